@@ -41,6 +41,8 @@ pub(super) struct Member {
     /// `last_hello_at` is not the time of a hello, but of an extension of the deadline; there is one extension for each
     /// silence.
     is_extended: bool,
+    /// Arrival of the last hello; unlike `last_hello_at` it is never postponed.
+    received_at: Time,
     pub(super) receives_us: bool,
     pub(super) shutting_down: bool,
     pub(super) owned_count: u32,
@@ -88,6 +90,7 @@ impl Member {
             mac,
             last_hello_at: now,
             is_extended: false,
+            received_at: now,
             receives_us: false,
             shutting_down: false,
             owned_count: 0,
@@ -124,6 +127,11 @@ impl Member {
     pub(super) fn is_restarting(&self, now: Time) -> bool {
         let is_answering = |time| now < self.last_hello_at + time;
         self.shutting_down && self.owned_count > 0 && self.answer_time.is_some_and(is_answering)
+    }
+
+    /// Returns whether a hello has arrived within the timeout, without any extension of the deadline.
+    pub(super) fn is_received(&self, now: Time) -> bool {
+        now < self.received_at + self.timeout
     }
 
     pub(super) fn is_silent(&self, now: Time) -> bool {
@@ -270,6 +278,7 @@ impl Members {
         member.round = hello.broadcast_sequence();
         member.last_hello_at = member.last_hello_at.max(now);
         member.is_extended = false;
+        member.received_at = member.received_at.max(now);
         member.failure_detector.record_hello(lost_hellos);
         let properties_changed = member.update_properties(hello, mac, us);
         member.timeout = member.failure_detector.timeout(member.interval);

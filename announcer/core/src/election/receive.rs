@@ -70,11 +70,14 @@ impl HelloElection {
             return;
         }
         self.on_frame(now, mac);
-        self.connectivity.on_neighbor_frame(now);
         let hello = &self.without_implausible_epochs(hello);
         let effect = self.members.apply_hello(now, hello, mac, self.our_id);
         if let Some(member) = self.members.get(hello.sender.id()) {
             self.address_probes.mark_as_member(&member.macs, now);
+            // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
+            if member.receives_us {
+                self.connectivity.on_neighbor_frame(now);
+            }
         }
         if effect.lost_hellos > 0 && !effect.is_new {
             self.events.push(ElectionEvent::HellosLost(effect.lost_hellos));

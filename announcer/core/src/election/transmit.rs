@@ -94,7 +94,7 @@ impl HelloElection {
 
     /// Returns a hello without statements.
     fn new_hello(&mut self, now: Time, hello_interval: Duration) -> Hello {
-        let heard = self.members.all().filter(|(_, member)| !member.is_silent(now));
+        let heard = self.members.all().filter(|(_, member)| member.is_received(now));
         let heard: Vec<SenderId> = heard.map(|(id, _)| id).take(MAX_HEARD_LIST).collect();
         Hello {
             sender: self.settings.sender.clone(),
