@@ -31,6 +31,10 @@ impl HelloElection {
                 self.kernel_probes.insert(id, probe);
                 self.timers.needs_evaluation = true;
                 has_new_probe = true;
+            } else if self.is_backup_for_new_suspect(now, id) {
+                // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
+                // node's own link, and extend the owner's deadline.
+                outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
             }
         }
         let before = outputs.len();
@@ -47,6 +51,18 @@ impl HelloElection {
             };
             self.hello_queue.request_hellos(now, interval);
         }
+    }
+
+    /// Returns whether the silence of the member `id` has just become suspicious, and this node is among those that take
+    /// the place of the first ranks for any of its groups.
+    fn is_backup_for_new_suspect(&self, now: Time, id: SenderId) -> bool {
+        let member =
+            self.members.get(id).filter(|it| it.suspect_at() > self.timers.last_timeout_at);
+        let mut ranks = member.into_iter().flat_map(Member::claims).filter_map(|(group_id, _)| {
+            let group = self.desired.groups.get(&group_id)?;
+            Some(self.rank(now, group_id, group, self.our_rank_key(group_id, group)?, Some(id)))
+        });
+        ranks.any(|rank| rank < PROBING_RANKS * 2)
     }
 
     /// Returns a probe of the member `id`, if this node is among the first ranks for any of its groups.
