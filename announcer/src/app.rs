@@ -12,6 +12,7 @@ use crate::k8s::nodes::NodeScope;
 use crate::k8s::watch::watch_cluster;
 use crate::k8s::{node_addresses, node_labels, node_name};
 use crate::metrics::AllMetrics;
+use crate::net::forwarding::ForwardingTables;
 use crate::net::link_monitor;
 use crate::net::route_table::RouteSyncHandle;
 use crate::net::self_fencing::vips_left_to_kernel;
@@ -23,6 +24,7 @@ use crate::{admin, bgp, dns, election, health_probes, ownership_source};
 use announcer_core::config::{Config, OwnershipMode, PeerSource};
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInputs;
+use announcer_core::forwarding::JOIN_TIME;
 use announcer_core::host_network::HostNetwork;
 use announcer_core::planner::Planner;
 use announcer_core::planner::node::LabelChanges;
@@ -155,7 +157,7 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
     let route_sync = RouteSyncHandle::start(daemon_config.config.routing_table);
     let mut controller = Controller {
         ownership_reporter: OwnershipReporter::new(node, clock, recorder.clone()),
-        planner: Planner::new(daemon_config.config),
+        planner: planner(daemon_config),
         clock,
         sinks: plan_sinks(client, clock, plan_senders, route_sync, recorder),
         not_ready_tx: unready_tx,
@@ -168,6 +170,17 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
         speaker,
     );
     controller.run(inputs, tasks).await
+}
+
+/// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
+const fn keeps_connections(daemon_config: &DaemonConfig) -> bool {
+    let config = &daemon_config.config;
+    config.keep_connections && config.services && daemon_config.hello.interval.is_some()
+}
+
+fn planner(daemon_config: DaemonConfig) -> Planner {
+    let waits_for_rules = keeps_connections(&daemon_config) && !daemon_config.config.arp;
+    Planner::new(daemon_config.config).with_first_route_delay(waits_for_rules.then_some(JOIN_TIME))
 }
 
 /// Gives this process an instance name of its own. Returns `None` if it is shut down before it gets one.
@@ -262,11 +275,16 @@ impl Threads {
             election_heartbeat: hello_heartbeat.clone(),
             heartbeat: vips_heartbeat.clone(),
         };
+        let metrics = all_metrics.forwarding.clone();
+        let (forwarding_tables, forwarding) =
+            ForwardingTables::start(instance, keeps_connections(daemon_config), clock, metrics)
+                .unzip();
         let ownership = ownership_rx.clone();
         let inputs = manager::VipManagerInputs {
             ownership_rx: ownership,
             routed_vips_rx: placements_rx,
             port_rules_rx: traffic_rx,
+            forwarding: forwarding_tables,
             shutdown_rx: vips_shutdown_rx,
         };
         let outputs = manager::VipManagerOutputs { installed_tx, network_tx };
@@ -280,6 +298,7 @@ impl Threads {
             installed_rx: installed_rx.clone(),
             ownership_tx,
             left_to_kernel,
+            forwarding,
         };
         let ownership_source = match hello {
             Some(hello) => ownership_source::start_hello_election(

@@ -12,6 +12,7 @@ use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInput;
 use announcer_core::election::InterfaceInputs;
 use announcer_core::election::{DesiredState, InterfaceState};
+use announcer_core::forwarding::ForwardingPlan;
 use announcer_core::interface::{AddressOwner, InterfaceName};
 use announcer_core::planner::node::LabelChanges;
 use announcer_core::planner::{Plan, Planner, VipHost, WarningEvent};
@@ -33,11 +34,12 @@ use shared::tasks::join_any;
 use shared::tasks::send_if_changed;
 use shared::work_queue::{PatchOutcome, PatchQueue};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
+use types::forwarding::NodeAddresses;
 use types::hello_message::{CandidateGroups, GroupId};
 use types::kubernetes::{Role, ServiceKey};
 use types::log_once::LogOnce;
@@ -378,14 +380,17 @@ fn interface_inputs(plan: &Plan, cluster: &ClusterState) -> InterfaceInputs {
             is_single_node: plan.is_only_node,
             shutting_down: cluster.shutting_down(),
         };
+        let ip = source_ipv4(cluster, name);
+        let forwarding = ForwardingPlan {
+            interface_index: link.index,
+            addresses: NodeAddresses { v4: ip, v6: next_hop_ipv6(cluster, name) },
+            default_group: wanted.candidate_groups.services.filter(|_| !plan.incomplete),
+            groups: Arc::clone(groups),
+            traffic_rules: Arc::clone(&plan.traffic_rules),
+        };
         Some((
             name.clone(),
-            InterfaceInput {
-                index: link.index,
-                ip: source_ipv4(cluster, name),
-                state,
-                desired: wanted,
-            },
+            InterfaceInput { index: link.index, ip, state, desired: wanted, forwarding },
         ))
     });
     links.collect()
@@ -409,6 +414,16 @@ fn source_ipv4(cluster: &ClusterState, link: &InterfaceName) -> Option<Ipv4Addr>
         IpAddr::V6(_) => None,
     });
     ipv4.min().map(|(_, ip)| ip)
+}
+
+/// An address by which neighbors on `link` reach this node. The link-local one is preferred: it needs no common subnet.
+fn next_hop_ipv6(cluster: &ClusterState, link: &InterfaceName) -> Option<Ipv6Addr> {
+    let stable = cluster
+        .addresses()
+        .iter()
+        .filter(|it| !it.is_host_prefix() && !it.is_temporary && it.interface == *link);
+    let ipv6 = stable.filter_map(|it| if let IpAddr::V6(ip) = it.ip { Some(ip) } else { None });
+    ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
 }
 
 fn service_warnings(

@@ -7,16 +7,19 @@
 //!   received frames -------------------+
 //! ```
 
+mod forwarder;
 pub mod frame_codec;
 pub mod interface_election;
 pub mod metrics;
 pub mod observer;
 pub mod socket;
 
+use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::HelloCodec;
 use crate::election::interface_election::InterfaceElection;
 use crate::election::metrics::HelloMetrics;
 use crate::heartbeat::Heartbeat;
+use crate::net::forwarding::ForwarderChannels;
 use crate::timer::OneShotTimer;
 use announcer_core::address_ownership::UnownedGroups;
 use announcer_core::election::InstalledByInterface;
@@ -88,6 +91,8 @@ pub struct HelloThreadConfig {
     pub hello: HelloConfig,
     /// VIPs that the kernel still answers for since the process before this one ended.
     pub left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
+    /// Channels to the forwarding tables, if connections are kept when their VIP moves.
+    pub forwarding: Option<ForwarderChannels>,
     /// The clock of all state machines.
     pub clock: Clock,
     /// Heartbeat of this thread.
@@ -211,6 +216,7 @@ impl HelloThread {
                 return tracing::error!(%error, "cannot create the timer for hellos, stopping");
             }
         };
+        let mut forwarding_changes = forwarder::KernelChanges::new(self.config.forwarding.as_ref());
         loop {
             let next_timeout = self.next_timeout();
             if let Err(error) = timer.set(next_timeout) {
@@ -232,6 +238,7 @@ impl HelloThread {
                 }
                 Ok(()) = inputs.lease_view_rx.changed() => self.update_leases(&mut inputs),
                 Some(request) = requests.recv() => self.answer(request),
+                () = forwarding_changes.next() => {}
                 () = self.wait_for_frames() => {}
                 () = timer.expired() => self.count_late_timer(next_timeout),
             }
@@ -275,8 +282,13 @@ impl HelloThread {
         }
         for (name, input) in latest.iter() {
             if !self.interfaces.contains_key(name) {
-                let mut interface =
-                    InterfaceElection::new(name.clone(), self.election_config(name), input);
+                let forwarder = ForwarderDriver::new(name, &mut self.config);
+                let mut interface = InterfaceElection::new(
+                    name.clone(),
+                    self.election_config(name),
+                    input,
+                    forwarder,
+                );
                 if let Some(lease_view) = inputs.lease_view_rx.borrow().clone() {
                     interface.update_leases(now, lease_view);
                 }
@@ -323,7 +335,7 @@ impl HelloThread {
     }
 
     /// Processes all queued frames before any timeout. Hellos are sent before ownership is published, so that the fence
-    /// is open when the first address is announced.
+    /// is open when the first address is announced; forwarding rules are published before it, too.
     fn process_queued(&mut self) {
         let Self { config, codec, interfaces, .. } = self;
         for interface in interfaces.values_mut() {
@@ -339,7 +351,7 @@ impl HelloThread {
         }
         let Self { config, codec, interfaces, outputs, .. } = self;
         for (name, interface) in interfaces {
-            for event in interface.execute_outputs(codec, &config.metrics) {
+            for event in interface.execute_outputs(now, codec, &config.metrics) {
                 config.metrics.count_event(&event);
                 send_event(outputs, OwnershipEvent { link: name.clone(), event });
             }

@@ -6,6 +6,7 @@ use crate::bgp::metrics::BgpMetrics;
 use crate::config::DaemonConfig;
 use crate::election::metrics::HelloMetrics;
 use crate::k8s::leases::LeaseMetrics;
+use crate::net::forwarding::ForwardingMetrics;
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::vip::manager::VipMetrics;
 use announcer_core::state::ClusterState;
@@ -27,6 +28,8 @@ pub struct AllMetrics {
     pub addresses: AddressMetrics,
     /// VIP thread.
     pub vips: VipMetrics,
+    /// Connections that are kept when their VIP moves.
+    pub forwarding: ForwardingMetrics,
     /// Kubernetes Events.
     pub events: EventMetrics,
     /// Hello thread.
@@ -54,6 +57,7 @@ impl AllMetrics {
             controller: ControllerMetrics::register(registry),
             addresses: AddressMetrics::register(registry),
             vips: VipMetrics::register(registry, links),
+            forwarding: ForwardingMetrics::register(registry),
             events: EventMetrics::register(registry),
             hellos: HelloMetrics::register(registry),
             lease_sync: LeaseMetrics::register(registry, node),

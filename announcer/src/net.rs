@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod conntrack;
+pub mod forwarding;
 pub mod link_monitor;
 pub mod nftables;
 pub mod packet_socket;

@@ -13,6 +13,7 @@ use crate::heartbeat::Heartbeat;
 use crate::k8s::cluster_id::{ClusterIdState, ClusterIdTask};
 use crate::k8s::leases;
 use crate::metrics::AllMetrics;
+use crate::net::forwarding::ForwarderChannels;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInputs;
 use announcer_core::election::ReleaseReason;
@@ -81,6 +82,8 @@ pub(crate) struct OwnershipChannels {
     pub(crate) ownership_tx: watch::Sender<Arc<OwnershipByInterface>>,
     /// VIPs that the kernel still answers for since the process before this one ended.
     pub(crate) left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
+    /// Channels to the forwarding tables, if connections are kept.
+    pub(crate) forwarding: Option<ForwarderChannels>,
 }
 
 /// Starts the hello election; the Leases follow it.
@@ -102,6 +105,7 @@ pub(crate) fn start_hello_election(
         installed_rx,
         ownership_tx,
         left_to_kernel,
+        forwarding,
     } = channels;
     let (lease_shutdown_tx, shutdown_rx) = watch::channel(false);
     let (lease_view_tx, lease_view_rx) = watch::channel(None);
@@ -139,6 +143,7 @@ pub(crate) fn start_hello_election(
             boot_id,
             hello,
             left_to_kernel,
+            forwarding,
             clock,
             heartbeat,
             metrics,

@@ -207,8 +207,13 @@ fn links(known: &[(String, Option<ServiceKey>)]) -> InterfaceInputs {
     });
     let claims = Arc::new(candidacies.collect::<VipGroups>());
     let wanted = DesiredState { groups: claims, ..DesiredState::default() };
-    let facts =
-        InterfaceInput { index: 1, ip: None, state: InterfaceState::default(), desired: wanted };
+    let facts = InterfaceInput {
+        index: 1,
+        forwarding: Default::default(),
+        ip: None,
+        state: InterfaceState::default(),
+        desired: wanted,
+    };
     BTreeMap::from([(link(), facts)])
 }
 

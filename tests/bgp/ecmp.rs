@@ -13,6 +13,7 @@ use std::time::Duration;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
 use tests::routers::{Program, Router, neighbour, next_hops_in_kernel};
+use tests::segment::echo_clients::EchoClients;
 use tests::segment::reachability::Reach;
 use types::bgp::PeerName;
 
@@ -123,4 +124,36 @@ async fn a_process_that_crashes_and_comes_back_loses_no_packet() -> Result<()> {
         ensure!(ping.gaps().is_empty(), "{node} was killed: {:?}", ping.gaps());
     }
     ways.paths(NODES.len()).await
+}
+
+#[tokio::test]
+async fn connections_are_kept_when_the_router_gets_other_next_hops() -> Result<()> {
+    let mut ways = Ways::make().await?;
+    ways.segment.translate_like_kube_proxy(&[ways.vip]).await?;
+    let mut clients = EchoClients::default();
+    clients.open(&ways.segment, CLIENT, &[ways.vip], 40).await?;
+    for (cordoned, paths) in [(true, 1), (false, 2)] {
+        ways.segment.set_cordoned("n1", cordoned).await?;
+        ways.paths(paths).await?;
+        clients.ensure_kept(&format!("n1 cordoned: {cordoned}")).await?;
+        clients.open(&ways.segment, CLIENT, &[ways.vip], 20).await?;
+    }
+    // A node that has booted has no table to begin with, and gets half of the connections of the other.
+    for (node, has_booted) in [("n1", false), ("n2", false), ("n2", true)] {
+        ways.segment.announcer(node)?.signal("TERM").await?;
+        ways.segment.announcer(node)?.ended(SOON).await?;
+        ways.paths(1).await?;
+        clients.ensure_kept(&format!("the end of {node}")).await?;
+        if has_booted {
+            clients = EchoClients::default();
+            clients.open(&ways.segment, CLIENT, &[ways.vip], 40).await?;
+            let mut flush = ways.segment.on(node, "nft");
+            flush.args(["flush", "ruleset", "ip"]);
+            output(flush).await?;
+        }
+        ways.start(node)?;
+        ways.paths(2).await?;
+        clients.ensure_kept(&format!("the start of {node}")).await?;
+    }
+    Ok(())
 }

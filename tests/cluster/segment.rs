@@ -2,15 +2,20 @@
 //! not asked.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use std::time::Duration;
-use tests::cluster::Cluster;
+use tests::cluster::service::NewService;
+use tests::cluster::{Cluster, SOON, wait};
+use tests::e2e_hosts::{CLIENT, NODES};
 use tests::failover::Verdict;
 use tests::failover::cable::{Cut, pull};
 use tests::failover::e2e::ClusterScenario;
 use tests::failover::outage::{cable_without_api_server, without_api_server};
-use tests::failover::planned::cordon;
+use tests::failover::planned::{Cordoned, cordon, roll};
 use tests::failover::process::kill;
 use tests::failover::vip_owner::DaemonSetPods;
+use tests::segment::carrying;
+use tests::segment::echo_clients::{EchoClients, connect};
 
 /// How long the API server is away: longer than a Lease lasts.
 const AWAY: Duration = Duration::from_secs(10);
@@ -46,12 +51,43 @@ async fn an_owner_that_is_killed_and_not_started_again_falls_silent() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cordoned_owner_hands_over_once() -> Result<()> {
+async fn a_cordoned_owner_hands_over_once_and_no_connection_breaks() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let scene =
-        ClusterScenario::set(&cluster, "cordoned", "198.18.0.144/32,fd98:18::1144/128").await?;
+        ClusterScenario::set(&cluster, "cordoned", "198.18.0.144/31,fd98:18::1144/127").await?;
+    scene.workspace.start_backend_off("local", 4, NODES[0]).await?;
+    let local = json!({"spec": {
+        "externalTrafficPolicy": "Local", "ipFamilyPolicy": "RequireDualStack", "selector": {"app": "local"},
+    }});
+    let local =
+        scene.workspace.create(NewService::called("local").with_echo().with(&local)).await?;
+    let addresses = [scene.addresses.clone(), local.addresses().await?].concat();
     let mut watch = scene.watch().await?;
-    moves("cordoned", &cordon(&mut watch).await?, 1)
+    for address in &addresses {
+        wait::answer("the rules of kube-proxy", SOON, || connect(&cluster.bed, CLIENT, *address))
+            .await?;
+    }
+    let mut clients = EchoClients::default();
+    clients.open(&cluster.bed, CLIENT, &addresses, 5).await?;
+    moves("cordoned", &cordon(&mut watch).await?, 1)?;
+    // Each address leaves each worker.
+    for node in ["n2", "n3"] {
+        let _cordoned = Cordoned::new(node).await?;
+        wait::answer(&format!("no address on {node}"), SOON, || async {
+            for address in &addresses {
+                ensure!(
+                    !carrying(&cluster.bed, *address).await?.contains(node),
+                    "it has {address}"
+                );
+            }
+            Ok(())
+        })
+        .await?;
+        clients.ensure_kept(&format!("a cordon of {node}")).await?;
+        clients.open(&cluster.bed, CLIENT, &addresses, 5).await?;
+    }
+    moves("rolled", &roll(&cluster, &mut watch).await?, 0)?;
+    clients.ensure_kept("a rollout").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

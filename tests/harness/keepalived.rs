@@ -108,6 +108,24 @@ impl Keepalived {
         }
     }
 
+    /// Gives `lowered` a lower priority than all others, lets them take the addresses from it, and has all read their
+    /// configuration again.
+    ///
+    /// # Errors
+    /// One does not run.
+    pub async fn lower_priority(&self, lowered: &str, advert_int: &str) -> Result<()> {
+        for (node, running) in &self.nodes {
+            let priority = if node == lowered { 50 } else { 150 };
+            let config = config(node, priority, self.addresses.as_slice().try_into()?, advert_int);
+            std::fs::write(
+                self.folder.join(&format!("{node}.conf")),
+                config.replace("  nopreempt\n", ""),
+            )?;
+            running.signal("HUP").await?;
+        }
+        Ok(())
+    }
+
     /// Asks the one on `node` to end, and waits until it has.
     ///
     /// # Errors

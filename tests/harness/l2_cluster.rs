@@ -20,11 +20,12 @@ use crate::api_server::Bare;
 use crate::cluster::programs::root;
 use crate::lan::netns_lan::MadeLan;
 use crate::local::{ANNOUNCER_SETTINGS, binary};
-use crate::process::Running;
+use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
 use anyhow::{Context, Result};
 use api_uplink::{ApiUplink, Way};
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 use web::Web;
 
@@ -129,6 +130,30 @@ impl BareSegment {
     /// None was started there.
     pub fn announcer(&mut self, place: &str) -> Result<&mut Running> {
         self.announcers.get_mut(place).with_context(|| format!("no announcer runs on {place}"))
+    }
+
+    /// Has every node translate TCP to `addresses` to its own servers, as kube-proxy does to pods. A connection then
+    /// depends on the conntrack entry of its node, and not on who has the address.
+    ///
+    /// # Errors
+    /// nft refuses.
+    pub async fn translate_like_kube_proxy(&self, addresses: &[IpAddr]) -> Result<()> {
+        for (node, number) in self.nodes().iter().zip(11_u8..) {
+            let rules = addresses.iter().map(|address| match address {
+                IpAddr::V4(_) => {
+                    format!("ip daddr {address} meta l4proto tcp dnat ip to 198.18.0.{number}\n")
+                }
+                IpAddr::V6(_) => {
+                    format!("ip6 daddr {address} meta l4proto tcp dnat ip6 to fd98:18::{number}\n")
+                }
+            });
+            let chain =
+                format!("type nat hook prerouting priority dstnat\n{}", rules.collect::<String>());
+            let mut command = self.on(node, "nft");
+            command.arg(format!("table inet proxy {{\nchain services {{\n{chain}}}\n}}"));
+            output(command).await?;
+        }
+        Ok(())
     }
 
     /// What the announcers said last, for a sentence about a failure.

@@ -3,6 +3,7 @@
 pub mod address_log;
 pub mod arp_observer;
 pub mod capture;
+pub mod echo_clients;
 pub mod frame;
 pub mod reachability;
 

@@ -260,6 +260,7 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         recent_senders: Vec::new(),
         owned_count: u32::from(owner),
         statements: Vec::new(),
+        forwarding: None,
         answer_time: None,
     };
     let ip = Ipv4Addr::UNSPECIFIED;

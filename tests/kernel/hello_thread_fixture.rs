@@ -75,6 +75,7 @@ pub(crate) fn facts(namespace: &Namespace, mac: MacAddress, vips: &[&str]) -> In
     let claims = if vips.is_empty() { VipGroups::new() } else { claims };
     InterfaceInput {
         index: namespace.index("eth0"),
+        forwarding: Default::default(),
         ip: address,
         state: InterfaceState { carrier: true, mac: Some(mac), ..InterfaceState::default() },
         desired: DesiredState { groups: Arc::new(claims), ..DesiredState::default() },
@@ -108,6 +109,7 @@ impl Speaker {
             boot_id: boot,
             hello,
             left_to_kernel: BTreeMap::new(),
+            forwarding: None,
             clock,
             heartbeat: beats,
             metrics: counted,

@@ -55,6 +55,7 @@ fn hello(sequence: u64) -> Hello {
         recent_senders: Vec::new(),
         owned_count: 0,
         statements: Vec::new(),
+        forwarding: None,
         answer_time: None,
     }
 }

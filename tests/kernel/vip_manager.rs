@@ -85,6 +85,7 @@ impl Keeping {
             ownership_rx,
             routed_vips_rx: placements_rx,
             port_rules_rx: traffic_rx,
+            forwarding: None,
             shutdown_rx: leave_rx,
         };
         let network_tx = watch::Sender::new(Arc::default());

@@ -9,6 +9,7 @@ mod control_plane;
 mod faults;
 mod foreign_addresses;
 mod keepalived_baseline;
+mod kept_connections;
 mod observability;
 mod process_pairs;
 mod two_clusters;

@@ -8,7 +8,7 @@
 //!
 //! [`election`]: candidates for one Lease. [`allocation`]: cloud providers that are elected, watch, and give addresses.
 //! [`segment`]: nodes that agree who answers for what. [`cluster_id`]: nodes that agree in which cluster they are. [`bgp`]:
-//! two speakers that tell each other routes.
+//! two speakers that tell each other routes. [`forwarding`]: nodes that keep connections while their address moves.
 
 pub mod allocation;
 pub mod bgp;
@@ -16,6 +16,7 @@ pub mod candidate;
 pub mod cluster_id;
 pub mod election;
 pub mod event_queue;
+pub mod forwarding;
 pub mod lease_store;
 pub mod rng;
 pub mod segment;

@@ -9,6 +9,7 @@ use simulation::allocation::{self, Circumstances, Outcome};
 use simulation::bgp;
 use simulation::cluster_id;
 use simulation::election::run;
+use simulation::forwarding::{self, Ending};
 use simulation::segment;
 
 /// How many runs when nobody says.
@@ -18,6 +19,9 @@ const SEGMENT_SHARE: u64 = 5;
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;
+
+/// The same for connections that are kept.
+const FORWARDING_SHARE: u64 = 20;
 
 fn number(name: &str) -> Result<Option<u64>> {
     let Ok(text) = std::env::var(name) else { return Ok(None) };
@@ -114,6 +118,25 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
     assert!(moves.free > runs && moves.silence * 2 > runs, "hardly anything happened: {moves:?}");
     assert!(moves.given > 0 && moves.released > 0 && moves.lapsed > 0, "{moves:?}");
     Ok(())
+}
+
+#[test]
+fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Result<()> {
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / FORWARDING_SHARE;
+    for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
+        let ending = match seed % 50 {
+            0 => Ending::DayPassed,
+            1..25 => Ending::Filtered,
+            _ => Ending::Closed,
+        };
+        assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_broken_connection_is_noticed() {
+    assert!((0..10).all(|seed| forwarding::run(seed, Ending::TableLost).is_err()));
 }
 
 #[test]

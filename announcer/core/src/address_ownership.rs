@@ -104,8 +104,17 @@ mod tests {
         let groups = groups.into_iter().map(|(id, group)| (id, Arc::new(group)));
         let groups = Arc::new(groups.collect());
         let desired = DesiredState { groups, ..DesiredState::default() };
-        [(eth0(), InterfaceInput { index: 2, ip: None, state: InterfaceState::default(), desired })]
-            .into()
+        [(
+            eth0(),
+            InterfaceInput {
+                index: 2,
+                forwarding: Default::default(),
+                ip: None,
+                state: InterfaceState::default(),
+                desired,
+            },
+        )]
+        .into()
     }
 
     fn addresses<'a>(listed: impl IntoIterator<Item = &'a WantedAddress>) -> Vec<String> {

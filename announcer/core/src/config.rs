@@ -47,6 +47,8 @@ pub struct Config {
     pub label_node: bool,
     /// Drops traffic to ports of a VIP that none of its Services has (`enable_service_security`).
     pub port_filter: bool,
+    /// Forwards established connections to the former owner of a VIP (`vip_keep_connections`).
+    pub keep_connections: bool,
 }
 
 impl Config {
@@ -70,6 +72,7 @@ impl Config {
             update_status: true,
             label_node: false,
             port_filter: false,
+            keep_connections: true,
         }
     }
 }

@@ -39,6 +39,7 @@ use crate::election::receive::ObservedOwner;
 use crate::election::restart::Restart;
 use crate::election::transmit::HelloQueue;
 use crate::election::witnesses::Witnesses;
+use crate::forwarding::ForwardingPlan;
 use crate::interface::InterfaceName;
 use crate::owner_leases::RecordedOwners;
 use crate::vip_groups::{OwnedGroup, Ownership, ShutdownProgress, TakeoverReason, VipGroups};
@@ -155,6 +156,16 @@ impl HelloElection {
     #[must_use]
     pub fn is_catching_up(&self, now: Time) -> bool {
         now < self.timers.catch_up_until
+    }
+
+    /// Sends a hello at the next timeout, even if none is due.
+    pub fn send_hello(&mut self) {
+        self.hello_queue.send_now();
+    }
+
+    /// Asks all members for a hello at the next timeout.
+    pub fn request_hellos(&mut self, now: Time) {
+        self.hello_queue.request_hellos(now, self.settings.interval);
     }
 
     fn group_mut(&mut self, group_mut: GroupId) -> &mut GroupState {
@@ -667,6 +678,8 @@ pub struct InterfaceInput {
     pub state: InterfaceState,
     /// The VIP groups that this node is a candidate for.
     pub desired: DesiredState,
+    /// The VIPs whose connections are kept when they move.
+    pub forwarding: ForwardingPlan,
 }
 
 /// Installed VIPs, by interface.

@@ -10,6 +10,7 @@ pub mod dns;
 pub mod doctor;
 pub mod drain;
 pub mod election;
+pub mod forwarding;
 pub mod health_checks;
 pub mod host_network;
 pub mod interface;

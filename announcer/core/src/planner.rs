@@ -8,6 +8,7 @@
 pub mod control_plane;
 pub mod groups;
 pub mod node;
+mod route_delay;
 mod route_withdrawal;
 pub mod routes;
 pub mod service_eligibility;
@@ -20,6 +21,7 @@ use crate::health_checks;
 use crate::interface::InterfaceName;
 use crate::planner::groups::PlannedGroups;
 use crate::planner::node::{LabelChanges, TrafficRules};
+use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::status_limiter::StatusLimiter;
@@ -51,6 +53,7 @@ pub struct Planner {
     service_plan: ServicePlan,
     /// Time of the next plan, if there are events that no plan includes yet.
     plan_due_at: Option<Time>,
+    first_route_delay: FirstRouteDelay,
     route_drain: RouteDrain,
     stale_route_hold: StaleRouteHold,
     status_limiter: StatusLimiter,
@@ -65,10 +68,17 @@ impl Planner {
             config,
             service_plan: ServicePlan::default(),
             plan_due_at: None,
+            first_route_delay: FirstRouteDelay::default(),
             route_drain: RouteDrain::default(),
             stale_route_hold: StaleRouteHold::default(),
             status_limiter: StatusLimiter::default(),
         }
+    }
+
+    /// Announces the first routes to Services only when these have been known for `delay`.
+    #[must_use]
+    pub fn with_first_route_delay(self, delay: Option<Duration>) -> Self {
+        Self { first_route_delay: FirstRouteDelay::new(delay), ..self }
     }
 
     /// Returns the state after all events so far.
@@ -122,6 +132,7 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.keep_router_id(&plan);
+        self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
         self.status_limiter.limit(&mut plan.status_updates, now);
@@ -131,6 +142,7 @@ impl StateMachine for Planner {
     fn next_timeout(&self) -> Option<Time> {
         let timeouts = [
             self.plan_due_at,
+            self.first_route_delay.next_timeout(),
             self.route_drain.next_timeout(),
             self.stale_route_hold.next_timeout(),
             self.status_limiter.next_timeout(),

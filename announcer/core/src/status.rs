@@ -32,6 +32,9 @@ pub struct Status {
     /// Addresses that every node which can serve them announces by routes, without an owner.
     #[serde(default)]
     pub routed: Vec<RoutedAddressStatus>,
+    /// Connections that are still served through former owners of their VIPs.
+    #[serde(default)]
+    pub kept_connections: Vec<KeptConnections>,
     /// Information that is missing and problems of this node, with the reason.
     pub notes: Vec<String>,
 }
@@ -126,6 +129,20 @@ pub struct MemberStatus {
     pub owned: u32,
     /// Its hellos have stopped.
     pub silent: bool,
+}
+
+/// Connections that a former owner still serves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptConnections {
+    /// The former owner.
+    pub node: String,
+    /// Interface that their packets are forwarded on.
+    pub link: String,
+    /// Their VIP; other nodes only tell the sum for all VIPs.
+    pub address: Option<IpAddr>,
+    /// Number of open TCP connections.
+    pub connections: u32,
 }
 
 /// Whether a Service is announced.
@@ -228,6 +245,11 @@ impl Status {
             .collect();
         members
             .sort_by(|a, b| (&a.link, &a.node, &a.instance).cmp(&(&b.link, &b.node, &b.instance)));
+        let kept = reports.iter().flat_map(|(name, it)| kept_connections(this_process, name, it));
+        let failures = reports.iter().filter_map(|(name, report)| {
+            let failure = report.forwarding.failure.as_ref()?;
+            Some(format!("connections end when a VIP on {name} moves: {failure}"))
+        });
         Self {
             node: this_process.node.0.clone(),
             instance: this_process.instance.clone(),
@@ -236,9 +258,30 @@ impl Status {
             members,
             services: context.services.services,
             routed: context.services.routed,
-            notes: [context.notes, context.services.notes].concat(),
+            kept_connections: kept.collect(),
+            notes: [context.notes, context.services.notes, failures.collect()].concat(),
         }
     }
+}
+
+fn kept_connections(
+    this_process: &Sender,
+    interface: &InterfaceName,
+    report: &ElectionReport,
+) -> Vec<KeptConnections> {
+    let here = report
+        .forwarding
+        .here
+        .iter()
+        .map(|(vip, count)| (&this_process.node, Some(vip.ip()), count));
+    let elsewhere = report.forwarding.elsewhere.iter().map(|(node, count)| (node, None, count));
+    let all = here.chain(elsewhere).map(|(node, address, count)| KeptConnections {
+        node: node.0.clone(),
+        link: interface.0.clone(),
+        address,
+        connections: *count,
+    });
+    all.collect()
 }
 
 fn group_status(

@@ -6,9 +6,11 @@
 
 use crate::netlink::{
     AttributeIter, Attributes, NFGENMSG_LENGTH, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE,
-    NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno,
+    NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno, nested_attribute,
 };
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use types::hello_message::hash64;
 
 /// `NFNL_SUBSYS_CTNETLINK` in the high octet, and `enum cntl_msg_types` in the low one.
 const IPCTNL_MSG_CT_NEW: u16 = 0x100;
@@ -18,10 +20,15 @@ const IPCTNL_MSG_CT_DELETE: u16 = 0x102;
 /// `enum ctattr_type`, as far as it is used here.
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_PROTOINFO: u16 = 4;
 const CTA_ID: u16 = 12;
 const CTA_ZONE: u16 = 18;
 /// `CTA_TUPLE_IP`.
 const CTA_TUPLE_IP: u16 = 1;
+/// `CTA_PROTOINFO_TCP`, and in it `CTA_PROTOINFO_TCP_STATE`.
+const TCP_STATE_PATH: [u16; 2] = [1, 1];
+/// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
+const OPEN_TCP_STATES: RangeInclusive<u8> = 2..=6;
 
 /// Address family of a dump request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,9 +44,19 @@ pub enum NfProto {
 pub struct ConntrackEntry {
     /// Source and destination of the first packet, then of a reply.
     pub addresses: [IpAddr; 4],
+    /// It is a TCP connection that was answered and is not closed yet.
+    pub is_open_tcp: bool,
     family: u8,
     /// Attributes that identify the entry in a delete request.
     id_attributes: Attributes,
+}
+
+impl ConntrackEntry {
+    /// Returns a number that tells this entry from others, and is the same in each dump.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        hash64(self.id_attributes.as_bytes())
+    }
 }
 
 /// Message from the kernel.
@@ -148,6 +165,7 @@ fn parse_message(message: &RawMessage<'_>) -> Option<ConntrackMessage> {
 fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let family = *body.first()?;
     let (mut original, mut reply) = (None, None);
+    let mut is_open_tcp = false;
     let mut id_attributes = Attributes::default();
     for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
         let (kind, value) = attribute.ok()?;
@@ -157,19 +175,27 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
                 id_attributes = id_attributes.nested_bytes(kind, value);
             }
             CTA_TUPLE_REPLY => reply = addresses(value),
+            CTA_PROTOINFO => {
+                let state = nested_attribute(value, &TCP_STATE_PATH).and_then(<[u8]>::first);
+                is_open_tcp = state.is_some_and(|state| OPEN_TCP_STATES.contains(state));
+            }
             // The ID prevents deleting a newer entry with the same addresses.
             CTA_ID | CTA_ZONE => id_attributes = id_attributes.bytes(kind, value),
             _ => {}
         }
     }
     let ([from, to], [answer_from, answer_to]) = (original?, reply?);
-    Some(ConntrackEntry { addresses: [from, to, answer_from, answer_to], family, id_attributes })
+    Some(ConntrackEntry {
+        addresses: [from, to, answer_from, answer_to],
+        is_open_tcp,
+        family,
+        id_attributes,
+    })
 }
 
 /// Parses source and destination of a tuple.
 fn addresses(tuple: &[u8]) -> Option<[IpAddr; 2]> {
-    let ip_attributes =
-        AttributeIter::new(tuple).flatten().find(|(kind, _)| *kind == CTA_TUPLE_IP)?.1;
+    let ip_attributes = nested_attribute(tuple, &[CTA_TUPLE_IP])?;
     let (mut source, mut destination) = (None, None);
     for (kind, value) in AttributeIter::new(ip_attributes).flatten() {
         match kind {

@@ -40,6 +40,8 @@
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |         Answer time, in milliseconds (absent in 0.1.0)        |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+//! |  Type (1)     |  Length (62)  |  Forwarding, if any ...
+//! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  Fields of later versions ...
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |  HMAC-SHA256 over all before it, 32 bytes, if S is set        |
@@ -53,6 +55,7 @@
 //! A later version may only append to a statement or to the message, or assign a meaning to an unused number; older
 //! versions skip what they do not know. An incompatible format would have another magic.
 
+mod forwarding;
 pub mod headers;
 
 use hmac::{Hmac, KeyInit, Mac};
@@ -78,7 +81,7 @@ pub const MAX_HELLO_LENGTH: usize = 1_200;
 /// Maximum number of hardware addresses in a hello.
 pub const MAX_MACS: usize = 16;
 
-/// Maximum number of members in a hello; fewer where names and statements leave less room, but never fewer than 11.
+/// Maximum number of members in a hello; fewer where names and statements leave less room, but never fewer than 3.
 pub const MAX_MEMBERS: usize = 64;
 
 const VERSION: u8 = 1;
@@ -193,6 +196,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         owned_count: owned,
         statements: parsed_statements,
         answer_time: (answer_time > 0).then(|| Duration::from_millis(answer_time.into())),
+        forwarding: forwarding::decode(&mut reader).map(Box::new),
     })
 }
 
@@ -318,7 +322,9 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     let [node, instance] = check_names(&hello.sender)?;
     let macs = hello.macs.get(..MAX_MACS).unwrap_or(&hello.macs);
     let statements = hello.statements.get(..STATEMENTS_PER_HELLO).unwrap_or(&hello.statements);
-    let other_lengths = [node.len(), instance.len(), macs.len() * 6, statements.len() * 25];
+    let advert = hello.forwarding.as_deref().map(forwarding::encode).unwrap_or_default();
+    let other_lengths =
+        [node.len(), instance.len(), macs.len() * 6, statements.len() * 25, advert.len()];
     let recent_senders =
         hello.recent_senders.get(..max_members(other_lengths)).unwrap_or(&hello.recent_senders);
 
@@ -343,7 +349,10 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     octets.extend(macs.iter().flat_map(|mac| mac.octets()));
     octets.extend(recent_senders.iter().flat_map(|sender| sender.0.to_be_bytes()));
     octets.extend(statements.iter().flat_map(encode_statement));
-    octets.extend(hello.answer_time.iter().flat_map(|time| to_milliseconds(*time).to_be_bytes()));
+    if hello.answer_time.is_some() || !advert.is_empty() {
+        octets.extend(hello.answer_time.map_or(0, to_milliseconds).to_be_bytes());
+    }
+    octets.extend(advert);
     if let Some(key) = key {
         let tag = key.sign(&octets);
         octets.extend(tag);
@@ -365,7 +374,7 @@ fn check_names(sender: &Sender) -> Result<[&[u8]; 2], EncodeHelloError> {
 }
 
 /// Returns how many members fit beside variable parts of these lengths in bytes.
-fn max_members(other_lengths: [usize; 4]) -> usize {
+fn max_members(other_lengths: [usize; 5]) -> usize {
     let always = FIXED_LENGTH + ANSWER_TIME_LENGTH + SIGNATURE_LENGTH;
     let used = other_lengths.into_iter().fold(always, usize::saturating_add);
     (MAX_HELLO_LENGTH.saturating_sub(used) / 8).min(MAX_MEMBERS)

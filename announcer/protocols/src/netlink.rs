@@ -165,6 +165,14 @@ impl<'a> Iterator for AttributeIter<'a> {
     }
 }
 
+/// Returns the value of the attribute that the types in `path` lead to, the outermost first.
+pub(crate) fn nested_attribute<'a>(attributes: &'a [u8], path: &[u16]) -> Option<&'a [u8]> {
+    path.iter().try_fold(attributes, |attributes, wanted| {
+        let found = AttributeIter::new(attributes).flatten().find(|(kind, _)| kind == wanted);
+        found.map(|(_, value)| value)
+    })
+}
+
 // Decoder for netlink datagrams from the kernel.
 //
 // An acknowledgement or error (`struct nlmsgerr`, netlink(7)) follows the 16 bytes of `nlmsghdr`:

@@ -1,4 +1,4 @@
-//! The part of nftables (nf_tables over netlink) that the fence and the port filter need: encoder for requests, decoder
+//! The part of nftables (nf_tables over netlink) that the tables of this program need: encoder for requests, decoder
 //! for responses.
 //!
 //! A batch is one transaction, which the kernel applies as a whole or not at all. It is sent in one datagram:
@@ -9,15 +9,17 @@
 //! +-------------+---------+---------+-----+---------+-----------+
 //! ```
 //!
-//! The layout of messages and attributes is documented in `netlink.rs`; the family is 5, the resource id 0.
+//! The layout of messages and attributes is documented in `netlink.rs`; the resource id is 0.
 //!
 //! Names and numbers are those of linux/netfilter/nf_tables.h. Attributes have the same order as in messages of `nft`,
 //! so that tests can compare both.
 //!
 //! - [`self_fencing`]: table that silences VIPs when this process stops sending hellos
 //! - [`port_filter`]: table that drops traffic to ports that no Service has
+//! - [`forwarding`]: table that sends packets of established connections to former owners of a VIP
 //! - [`queries`]: queries, and responses of the kernel
 
+pub mod forwarding;
 pub mod port_filter;
 pub mod queries;
 pub mod self_fencing;
@@ -27,9 +29,31 @@ use std::fmt;
 use std::fmt::Display;
 use std::net::IpAddr;
 use std::time::Duration;
+use types::address::Family;
 
-/// `NFPROTO_NETDEV`: hooks of a single network device.
-const NFPROTO_NETDEV: u8 = 5;
+/// Family of a table (`NFPROTO_*`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TableFamily {
+    /// Hooks of IPv4.
+    Ip = 2,
+    /// Hooks of a single network device.
+    #[default]
+    Netdev = 5,
+    /// Hooks of IPv6.
+    Ip6 = 10,
+}
+
+impl From<Family> for TableFamily {
+    fn from(family: Family) -> Self {
+        match family {
+            Family::V4 => Self::Ip,
+            Family::V6 => Self::Ip6,
+        }
+    }
+}
+
+/// `NFT_OBJECT_COUNTER`.
+const NFT_OBJECT_COUNTER: u32 = 1;
 /// `NFNL_SUBSYS_NFTABLES`, the high byte of a message type.
 const NFNL_SUBSYS_NFTABLES: u8 = 10;
 
@@ -51,6 +75,8 @@ enum NftMessageType {
     NewElements = 12,
     GetElements = 13,
     DeleteElements = 14,
+    NewObject = 18,
+    GetObject = 19,
 }
 
 impl NftMessageType {
@@ -76,6 +102,15 @@ mod chain {
     pub(super) const POLICY: u16 = 5;
     pub(super) const USE: u16 = 6;
     pub(super) const TYPE: u16 = 7;
+}
+
+/// Attributes of a stateful object, such as a counter.
+mod object {
+
+    pub(super) const TABLE: u16 = 1;
+    pub(super) const NAME: u16 = 2;
+    pub(super) const TYPE: u16 = 3;
+    pub(super) const DATA: u16 = 4;
 }
 
 /// Attributes of a list of elements.
@@ -120,13 +155,20 @@ struct Request {
     attributes: Attributes,
 }
 
-/// Transaction in the family `netdev`.
+/// Transaction in one family, by default `netdev`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Batch {
+    family: TableFamily,
     requests: Vec<Request>,
 }
 
 impl Batch {
+    /// Creates an empty transaction.
+    #[must_use]
+    pub const fn new(family: TableFamily) -> Self {
+        Self { family, requests: Vec::new() }
+    }
+
     /// Adds a table; no effect if it exists.
     #[must_use]
     pub fn add_table(self, name: &str) -> Self {
@@ -156,7 +198,12 @@ impl Batch {
 
     /// Adds `set` to `table`. `lifetime` is that of elements that rules add; `None` for other sets.
     #[must_use]
-    pub fn add_set(self, table: &str, set: &Set, lifetime: Option<Duration>) -> Self {
+    pub fn add_set(
+        self,
+        table: &str,
+        set: &Set<impl AsRef<str>>,
+        lifetime: Option<Duration>,
+    ) -> Self {
         // NFT_SET_EVAL allows rules to add elements, NFT_SET_TIMEOUT allows elements to expire.
         let (eval, timeout) = (0x20, 0x10);
         let (key_type, key_length) = set.key.type_and_length();
@@ -165,7 +212,8 @@ impl Batch {
             ElementLifetime::TimeoutPerElement => timeout,
             ElementLifetime::Permanent => 0,
         };
-        let named = Attributes::default().string(1, table).string(2, set.name).be32(3, flags);
+        let named =
+            Attributes::default().string(1, table).string(2, set.name.as_ref()).be32(3, flags);
         let keyed = named.be32(4, key_type).be32(5, key_length).be32(10, set.id);
         let timed = match (set.lifetime, lifetime) {
             (ElementLifetime::SharedTimeout { size }, Some(lifetime)) => keyed
@@ -198,10 +246,34 @@ impl Batch {
         self.push_request(NftMessageType::NewChain, NLM_F_CREATE, typed.nested(chain::HOOK, hook))
     }
 
+    /// Adds a chain that rules go to.
+    fn add_regular_chain(self, table: &str, name: &str) -> Self {
+        let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
+        self.push_request(NftMessageType::NewChain, NLM_F_CREATE, named)
+    }
+
+    /// Adds a chain that filters all received IP packets before they are routed; its policy is accept.
+    fn add_prerouting_chain(self, table: &str, name: &str, priority: i32) -> Self {
+        // Hook 0 is NF_INET_PRE_ROUTING.
+        let hook = Attributes::default().be32(1, 0).be32(2, priority.cast_unsigned());
+        let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
+        let typed = named.string(chain::TYPE, "filter").be32(chain::POLICY, 1);
+        self.push_request(NftMessageType::NewChain, NLM_F_CREATE, typed.nested(chain::HOOK, hook))
+    }
+
+    /// Adds a named counter.
+    fn add_counter(self, table: &str, name: &str) -> Self {
+        let named = Attributes::default().string(object::TABLE, table).string(object::NAME, name);
+        let counter = named
+            .be32(object::TYPE, NFT_OBJECT_COUNTER)
+            .nested(object::DATA, Attributes::default());
+        self.push_request(NftMessageType::NewObject, NLM_F_CREATE, counter)
+    }
+
     /// Appends a rule to `chain`.
     #[must_use]
-    pub fn add_rule(self, table: &str, chain: &Chain, expressions: &[Expression]) -> Self {
-        let named = Attributes::default().string(1, table).string(2, chain.name);
+    pub fn add_rule(self, table: &str, chain: &str, expressions: &[Expression]) -> Self {
+        let named = Attributes::default().string(1, table).string(2, chain);
         let attributes = named.nested(4, encode_expressions(expressions));
         self.push_request(NftMessageType::NewRule, NLM_F_CREATE | NLM_F_APPEND, attributes)
     }
@@ -213,12 +285,13 @@ impl Batch {
     pub fn add_elements(
         self,
         table: &str,
-        set: &Set,
+        set: &Set<impl AsRef<str>>,
         elements: &[Element],
         lifetime: Option<Duration>,
     ) -> Self {
         elements.chunks(MAX_ELEMENTS_PER_MESSAGE).fold(self, |batch, chunk| {
-            let named = Attributes::default().string(1, table).string(2, set.name).be32(4, set.id);
+            let named =
+                Attributes::default().string(1, table).string(2, set.name.as_ref()).be32(4, set.id);
             batch.push_request(
                 NftMessageType::NewElements,
                 NLM_F_CREATE,
@@ -271,7 +344,7 @@ impl Batch {
                 kind,
                 flags,
                 sequence,
-                &[NFPROTO_NETDEV, 0, 0, 0],
+                &[self.family as u8, 0, 0, 0],
                 attributes,
             ));
         }
@@ -387,10 +460,39 @@ pub enum Expression {
     Update(&'static Set),
     /// Removes the loaded data from the set.
     Remove(&'static Set),
+    /// Matches if the loaded data is in the set of this name.
+    InNamedSet(String),
+    /// Matches if the loaded byte is less than this.
+    Less(u8),
+    /// Matches if the loaded byte is greater than this.
+    Greater(u8),
+    /// Loads the state of the tracked connection, four bytes in host order with one bit set.
+    ConntrackState,
+    /// Writes the loaded byte into the network header.
+    WriteHeaderByte {
+        /// Offset of the byte; it has to be even if there is a checksum.
+        offset: u8,
+        /// Offset of the checksum of the header, which is updated.
+        checksum: Option<u8>,
+    },
+    /// Matches the packets beyond this number a second.
+    OverRate(u32),
+    /// Counts the packet in the counter of this name.
+    Count(String),
+    /// Sends a copy of the packet to the loaded address, on the interface whose index was loaded at offset 16.
+    Duplicate,
+    /// Continues in the chain of this name, and does not return.
+    Goto(String),
+    /// Drops the packet, and answers with a TCP reset.
+    RejectWithReset,
     /// Drops the packet.
     Drop,
     /// Accepts the packet; no further rule of this chain is evaluated.
     Accept,
+}
+
+const fn payload(base: HeaderBase, offset: u8, length: u8) -> Expression {
+    Expression::Payload { base, offset, length }
 }
 
 /// Encodes the expressions of a rule as the value of `NFTA_RULE_EXPRESSIONS`.
@@ -441,9 +543,33 @@ impl Expression {
             // NFT_DYNSET_OP_UPDATE and NFT_DYNSET_OP_DELETE.
             Self::Update(set) => ("dynset", encode_dynset(1, set)),
             Self::Remove(set) => ("dynset", encode_dynset(2, set)),
+            Self::InNamedSet(name) => ("lookup", empty.be32(2, NFT_REG_1).string(1, name)),
+            // NFT_CMP_LT and NFT_CMP_GT.
+            Self::Less(octet) => ("cmp", encode_cmp(2, &[*octet])),
+            Self::Greater(octet) => ("cmp", encode_cmp(4, &[*octet])),
+            // Key 0 is NFT_CT_STATE.
+            Self::ConntrackState => ("ct", empty.be32(2, 0).be32(1, register)),
+            Self::WriteHeaderByte { offset, checksum } => {
+                let source = empty.be32(5, NFT_REG_1).be32(2, HeaderBase::Network as u32);
+                let place = source.be32(3, u32::from(*offset)).be32(4, 1);
+                // NFT_PAYLOAD_CSUM_NONE or NFT_PAYLOAD_CSUM_INET.
+                let typed = place.be32(6, checksum.is_some().into());
+                ("payload", typed.be32(7, checksum.unwrap_or(0).into()))
+            }
+            Self::OverRate(rate) => {
+                let per_second = empty.be64(1, u64::from(*rate)).be64(2, 1).be32(3, rate / 2);
+                // NFT_LIMIT_PKTS and NFT_LIMIT_F_INV.
+                ("limit", per_second.be32(4, 0).be32(5, 1))
+            }
+            Self::Count(name) => ("objref", empty.be32(1, NFT_OBJECT_COUNTER).string(2, name)),
+            Self::Duplicate => ("dup", empty.be32(1, NFT_REG_1).be32(2, register_at(16))),
+            // NFT_GOTO.
+            Self::Goto(chain) => ("immediate", encode_verdict(-4, Some(chain))),
+            // NFT_REJECT_TCP_RST.
+            Self::RejectWithReset => ("reject", empty.be32(1, 1)),
             // NF_DROP and NF_ACCEPT.
-            Self::Drop => ("immediate", encode_verdict(0)),
-            Self::Accept => ("immediate", encode_verdict(1)),
+            Self::Drop => ("immediate", encode_verdict(0, None)),
+            Self::Accept => ("immediate", encode_verdict(1, None)),
         }
     }
 }
@@ -471,8 +597,11 @@ fn encode_bitwise(mask: &[u8]) -> Attributes {
     attributes.nested(5, Attributes::default().bytes(1, &vec![0; mask.len()]))
 }
 
-fn encode_verdict(code: u32) -> Attributes {
-    let code = Attributes::default().be32(1, code);
+fn encode_verdict(code: i32, chain: Option<&str>) -> Attributes {
+    let mut code = Attributes::default().be32(1, code.cast_unsigned());
+    if let Some(chain) = chain {
+        code = code.string(2, chain);
+    }
     Attributes::default().be32(1, NFT_REG_VERDICT).nested(2, Attributes::default().nested(2, code))
 }
 
@@ -537,9 +666,9 @@ impl KeyType {
 
 /// Set of a table.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Set {
+pub struct Set<Name = &'static str> {
     /// Name of the set in its table.
-    pub name: &'static str,
+    pub name: Name,
     /// ID by which other requests of the same batch refer to the set.
     pub id: u32,
     /// Key type.
@@ -601,6 +730,10 @@ pub enum TableKind {
     Fence,
     /// [`port_filter`].
     PortFilter,
+    /// [`forwarding`].
+    ForwardingA,
+    /// The same; the two replace each other in turns.
+    ForwardingB,
 }
 
 impl TableKind {
@@ -609,6 +742,8 @@ impl TableKind {
         match self {
             Self::Fence => "kube-vip-",
             Self::PortFilter => "kube-vip.ports-",
+            Self::ForwardingA => "kube-vip.forward.a-",
+            Self::ForwardingB => "kube-vip.forward.b-",
         }
     }
 }

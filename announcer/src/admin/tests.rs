@@ -79,6 +79,7 @@ fn reports() -> ElectionReports {
         ..unowned_group("vip:192.0.2.3")
     };
     let report = ElectionReport {
+        forwarding: Default::default(),
         unfenced: false,
         settled: true,
         health: NodeHealthByRole::services(NodeHealth::EXCLUDED),
@@ -213,7 +214,13 @@ fn collector(
         groups: Arc::new(BTreeMap::from([(id, Arc::new(candidacy))])),
         ..DesiredState::default()
     };
-    let facts = InterfaceInput { index: 2, ip: None, state: InterfaceState::default(), desired };
+    let facts = InterfaceInput {
+        index: 2,
+        forwarding: Default::default(),
+        ip: None,
+        state: InterfaceState::default(),
+        desired,
+    };
     let ownership =
         Ownership { groups: BTreeMap::from([(id, owned)]), settled: true, ..Ownership::default() };
     StatusCollector {

@@ -7,7 +7,8 @@ use crate::config::options::HTTP_ADDRESS;
 use crate::config::{Environment, http_address};
 use announcer_core::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
-    AddressStatus, InterfaceStatus, MemberStatus, ServiceStatus, Status, VipGroupStatus,
+    AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
+    VipGroupStatus,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -217,7 +218,7 @@ fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Opti
 // Text output of `kube-vip status`: one line per VIP, complete in itself so that `grep` finds everything about it,
 // then one line per Service that is not announced, and one per node and interface.
 
-/// Returns the tables of VIPs, of Services that are not announced, and of nodes.
+/// Returns the tables of VIPs, of Services that are not announced, of former owners, and of nodes.
 pub(crate) fn render_status(status: &Status) -> String {
     let mut parts = Vec::new();
     let rows: Vec<_> = status.claims.iter().flat_map(claim_rows).collect();
@@ -232,6 +233,11 @@ pub(crate) fn render_status(status: &Status) -> String {
     let rows: Vec<_> = status.services.iter().filter_map(not_announced_row).collect();
     if !rows.is_empty() {
         parts.push(format_table(["SERVICE", "NOT ANNOUNCED BECAUSE"], &rows));
+    }
+    let rows: Vec<_> =
+        status.kept_connections.iter().map(|it| kept_connections_row(status, it)).collect();
+    if !rows.is_empty() {
+        parts.push(format_table(["FORMER OWNER", "INTERFACE", "ADDRESS", "CONNECTIONS"], &rows));
     }
     let own_rows = status.links.iter().map(|link| own_row(status, link));
     let member_rows = status.members.iter().map(|member| member_row(status, member));
@@ -287,6 +293,16 @@ fn claim_row(claim: &VipGroupStatus, address: Option<&AddressStatus>) -> [String
 fn not_announced_row(status: &ServiceStatus) -> Option<[String; 2]> {
     let why = || status.why.clone().unwrap_or_default();
     (!status.announced).then(|| [status.service.clone(), why()])
+}
+
+fn kept_connections_row(status: &Status, kept: &KeptConnections) -> [String; 4] {
+    let here = if kept.node == status.node { " (here)" } else { "" };
+    [
+        format!("{}{here}", kept.node),
+        kept.link.clone(),
+        kept.address.map_or_else(|| "(all)".to_owned(), |ip| ip.to_string()),
+        kept.connections.to_string(),
+    ]
 }
 
 fn own_row(status: &Status, link: &InterfaceStatus) -> [String; 7] {

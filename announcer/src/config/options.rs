@@ -67,6 +67,7 @@ pub const SETTINGS: &[Setting] = &[
     DISABLE_SERVICE_UPDATES.setting,
     ENABLE_NODE_LABELING.setting,
     ENABLE_SERVICE_SECURITY.setting,
+    KEEP_CONNECTIONS.setting,
     LOG_LEVEL.setting,
     KUBECONFIG.setting,
     KUBERNETES_ADDRESS.setting,
@@ -430,6 +431,15 @@ pub(crate) const ENABLE_SERVICE_SECURITY: TypedSetting<bool> = Setting::new(
     "Drop packets to a VIP, except to the ports of its Services, UDP port 68 and ICMP.",
 )
 .with_file_keys(&["enableServiceSecurity"])
+.parsed_by(parse_go_bool);
+pub(crate) const KEEP_CONNECTIONS: TypedSetting<bool> = Setting::new(
+    "keepConnections",
+    "vip_keep_connections",
+    Bool,
+    "true",
+    "When the VIP of a Service moves to another node on purpose, forward established TCP connections to the former one.",
+)
+.since("0.2.0")
 .parsed_by(parse_go_bool);
 pub(crate) const LOG_LEVEL: TypedSetting<LogLevel> =
     Setting::new("log", "vip_loglevel", Text, "0", "Log level: -4 debug, 0 info, 4 warn, 8 error.")

@@ -161,6 +161,7 @@ mod tests {
             recent_senders: Vec::new(),
             owned_count: owned,
             statements: Vec::new(),
+            forwarding: None,
             answer_time: None,
         }
     }

@@ -1,5 +1,6 @@
 //! The election on one interface: its state machine and its socket.
 
+use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec};
 use crate::election::metrics::HelloMetrics;
 use crate::election::socket::HelloSocket;
@@ -10,6 +11,7 @@ use announcer_core::election::{
     DesiredState, ElectionEvent, ElectionOptions, HelloElection, Input, InstalledGroups,
     InterfaceState, Output,
 };
+use announcer_core::forwarding;
 use announcer_core::interface::InterfaceName;
 use announcer_core::owner_leases::RecordedOwners;
 use announcer_core::vip_groups::Ownership;
@@ -34,6 +36,8 @@ const INVALID_HELLO_LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct InterfaceElection {
     name: InterfaceName,
     election: HelloElection,
+    /// `None` if connections are not kept when their VIP moves.
+    forwarding: Option<ForwarderDriver>,
     interface_input: InterfaceInput,
     socket: Option<HelloSocket>,
     /// Earliest time to open a socket.
@@ -58,9 +62,11 @@ impl InterfaceElection {
         name: InterfaceName,
         settings: ElectionOptions,
         interface_input: &InterfaceInput,
+        forwarding: Option<ForwarderDriver>,
     ) -> Self {
         let initial = InterfaceInput {
             index: interface_input.index,
+            forwarding: Default::default(),
             ip: None,
             state: InterfaceState::default(),
             desired: DesiredState::default(),
@@ -68,6 +74,7 @@ impl InterfaceElection {
         Self {
             name,
             election: HelloElection::new(settings),
+            forwarding,
             interface_input: initial,
             socket: None,
             open_at: Time::START,
@@ -98,7 +105,9 @@ impl InterfaceElection {
 
     /// Returns the state of the election for the status command.
     pub(super) fn report(&self, now: Time) -> Option<ElectionReport> {
-        (!self.is_idle()).then(|| self.election.report(now))
+        let forwarding =
+            self.forwarding.as_ref().map(|it| it.forwarder.report()).unwrap_or_default();
+        (!self.is_idle()).then(|| ElectionReport { forwarding, ..self.election.report(now) })
     }
 
     /// Returns the VIP groups that have no owner.
@@ -121,12 +130,16 @@ impl InterfaceElection {
             return None;
         }
         let reopen_at = self.socket.is_none().then_some(self.open_at);
-        self.election.next_timeout().into_iter().chain(reopen_at).chain(self.closes_at).min()
+        let forwarding_at = self.forwarding.as_ref().and_then(|it| it.forwarder.next_timeout());
+        [self.election.next_timeout(), forwarding_at, reopen_at, self.closes_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Updates the state of the interface.
     pub(super) fn update(&mut self, now: Time, interface_input: &InterfaceInput) {
-        self.closes_at = None;
+        let was_unused = self.closes_at.take().is_some();
         let previous = std::mem::replace(&mut self.interface_input, interface_input.clone());
         if previous.index != interface_input.index {
             self.socket = None;
@@ -134,6 +147,14 @@ impl InterfaceElection {
         }
         if previous.desired != interface_input.desired {
             self.handle_input(now, Input::DesiredState(interface_input.desired.clone()));
+        }
+        if let Some(driver) = &mut self.forwarding
+            && (was_unused || previous.forwarding != interface_input.forwarding)
+        {
+            driver.handle_input(
+                now,
+                forwarding::Input::PlanChanged(interface_input.forwarding.clone()),
+            );
         }
         if previous.state != interface_input.state || self.socket.is_none() {
             self.update_link_state(now);
@@ -159,6 +180,7 @@ impl InterfaceElection {
         {
             if self.election.ownership().groups.is_empty() {
                 self.close(now);
+                self.forwarding.iter().for_each(ForwarderDriver::withdraw_rules);
             }
             self.closes_at = Some(now + LINGER_TIME);
         }
@@ -186,7 +208,7 @@ impl InterfaceElection {
 
     /// Passes all received frames to the state machine, each with the time at which the kernel received it.
     pub(super) fn receive(&mut self, now: Time, codec: &HelloCodec, metrics: &HelloMetrics) {
-        let Self { name, election, socket, outputs, logged, .. } = self;
+        let Self { name, election, forwarding, socket, outputs, logged, .. } = self;
         let Some(socket) = socket else { return };
         let result = socket.receive_queued(|at, frame| {
             let input = match codec.decode(frame) {
@@ -206,6 +228,9 @@ impl InterfaceElection {
                 DecodedFrame::NotEthernet => return,
             };
             metrics.count_received(&input);
+            if let Some(driver) = forwarding {
+                driver.handle_frame(at, &input);
+            }
             outputs.extend(election.handle_input(at, input));
         });
         if let Err(error) = result {
@@ -214,21 +239,39 @@ impl InterfaceElection {
         }
     }
 
-    /// Runs the timeout of the state machine if it is due.
+    /// Runs the timeouts that are due.
     pub(super) fn handle_timeout(&mut self, now: Time) {
-        if !self.is_idle() && self.election.next_timeout().is_some_and(|at| at <= now) {
+        if self.is_idle() {
+            return;
+        }
+        // Forwarding may want a hello to be sent, and has to follow a takeover before that is published.
+        self.poll_forwarding(now);
+        if self.election.next_timeout().is_some_and(|at| at <= now) {
             self.outputs.extend(self.election.handle_timeout(now));
+            self.poll_forwarding(now);
+        }
+    }
+
+    fn poll_forwarding(&mut self, now: Time) {
+        if let Some(driver) = &mut self.forwarding {
+            self.outputs.extend(driver.poll(now, &mut self.election));
         }
     }
 
     /// Executes the outputs of the state machine, and returns its events.
     pub(super) fn execute_outputs(
         &mut self,
+        now: Time,
         codec: &HelloCodec,
         metrics: &HelloMetrics,
     ) -> Vec<ElectionEvent> {
         let mut events = Vec::new();
-        for output in std::mem::take(&mut self.outputs) {
+        for mut output in std::mem::take(&mut self.outputs) {
+            if let (Output::SendHello { hello, to }, Some(driver)) =
+                (&mut output, &mut self.forwarding)
+            {
+                driver.forwarder.complete_hello(now, hello, to.is_none());
+            }
             match output {
                 Output::Report(it) => events.push(it),
                 output => self.send(&output, codec, metrics),

@@ -1,4 +1,4 @@
-//! Deletes conntrack entries of our addresses.
+//! Lists and deletes conntrack entries of our addresses.
 //!
 //! All entries of a family are dumped, and matching ones are deleted one by one: that handles any number of addresses
 //! at once, in any of the four places where an entry has one, and works with every kernel. Requires CAP_NET_ADMIN.
@@ -45,8 +45,13 @@ pub fn flush_addresses(addresses: &BTreeSet<IpAddr>) -> io::Result<usize> {
             continue;
         }
         let deadline = Instant::now() + FLUSH_TIMEOUT;
-        let found =
-            find_entries(&mut socket, family, addresses, deadline).map_err(netfilter_io_error)?;
+        let mut found = Vec::new();
+        let collect = |entry: ConntrackEntry| {
+            if entry.addresses.iter().any(|ip| addresses.contains(ip)) {
+                found.push(entry);
+            }
+        };
+        for_each_entry(&mut socket, family, deadline, collect).map_err(netfilter_io_error)?;
         for batch in found.chunks(DELETE_BATCH_SIZE) {
             deleted_count = deleted_count
                 .saturating_add(delete_entries(&mut socket, batch).map_err(netfilter_io_error)?);
@@ -63,25 +68,19 @@ fn check_deadline(deadline: Instant) -> io::Result<()> {
     Err(io::Error::new(io::ErrorKind::TimedOut, "too many conntrack entries"))
 }
 
-/// Returns the entries of `family` that contain one of `addresses`.
-fn find_entries(
+/// Passes each entry of `family` to `on_entry`.
+pub(super) fn for_each_entry(
     socket: &mut NetfilterSocket,
     family: NfProto,
-    addresses: &BTreeSet<IpAddr>,
     deadline: Instant,
-) -> Result<Vec<ConntrackEntry>, NetfilterError> {
+    mut on_entry: impl FnMut(ConntrackEntry),
+) -> Result<(), NetfilterError> {
     let sequence = socket.reserve_sequences(1);
-    let mut found = Vec::new();
     socket.exchange(&dump_request(family, sequence), |datagram| {
         check_deadline(deadline)?;
         for report in ConntrackMessages::new(datagram) {
             match report? {
-                (reply_to, ConntrackMessage::Entry(it))
-                    if reply_to == sequence
-                        && it.addresses.iter().any(|ip| addresses.contains(ip)) =>
-                {
-                    found.push(it);
-                }
+                (reply_to, ConntrackMessage::Entry(it)) if reply_to == sequence => on_entry(it),
                 (reply_to, ConntrackMessage::End) if reply_to == sequence => return Ok(true),
                 (reply_to, ConntrackMessage::Error { errno }) if reply_to == sequence => {
                     return Err(io::Error::from_raw_os_error(errno).into());
@@ -90,8 +89,7 @@ fn find_entries(
             }
         }
         Ok(false)
-    })?;
-    Ok(found)
+    })
 }
 
 /// Deletes `connections`, and returns how many of them existed.

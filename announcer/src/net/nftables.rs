@@ -7,15 +7,16 @@
 use announcer_core::interface::InterfaceName;
 use protocols::conntrack::DecodeConntrackError;
 use protocols::nftables::queries::{
-    DecodeNftError, NftResponse, NftResponses, ResponseBody, dump_elements_request,
-    dump_tables_request, get_chain_request, get_table_request,
+    DecodeNftError, NftResponse, NftResponses, ResponseBody, dump_counters_request,
+    dump_elements_request, dump_tables_request, get_chain_request, get_table_request,
 };
-use protocols::nftables::{Batch, TableKind, TableName};
+use protocols::nftables::{Batch, TableFamily, TableKind, TableName};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::io::Read;
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// Timeout for a response.
@@ -79,7 +80,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`]; after [`NetfilterError::Socket`] and [`NetfilterError::Decode`] the batch may have been applied.
-    fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+    pub(super) fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
         if batch.is_empty() {
             return Ok(());
         }
@@ -128,13 +129,55 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`].
-    fn elements(&mut self, table: &TableName, set: &str) -> Result<SetKeys, NetfilterError> {
-        let parts = self.dump(|sequence| dump_elements_request(table.table(), set, sequence))?;
+    pub(super) fn elements(
+        &mut self,
+        family: TableFamily,
+        table: &TableName,
+        set: &str,
+    ) -> Result<SetKeys, NetfilterError> {
+        let parts =
+            self.dump(|sequence| dump_elements_request(family, table.table(), set, sequence))?;
         let keys = parts.into_iter().filter_map(|part| match part {
             ResponseBody::Elements { keys } => Some(keys),
             _ => None,
         });
         Ok(keys.flatten().collect())
+    }
+
+    /// Returns the names of the tables that processes of `instance` created for `purpose`.
+    ///
+    /// # Errors
+    /// [`NetfilterError`].
+    pub(super) fn tables(
+        &mut self,
+        family: TableFamily,
+        purpose: TableKind,
+        instance: &str,
+    ) -> Result<Vec<TableName>, NetfilterError> {
+        let tables = self.dump(|sequence| dump_tables_request(family, sequence))?;
+        let names = tables.into_iter().filter_map(|table| match table {
+            ResponseBody::Table { name, .. } => TableName::parse(purpose, instance, &name),
+            _ => None,
+        });
+        Ok(names.collect())
+    }
+
+    /// Returns the number of packets of each counter of a table; nothing if there is no such table.
+    ///
+    /// # Errors
+    /// [`NetfilterError`].
+    pub(super) fn counters(
+        &mut self,
+        family: TableFamily,
+        table: &TableName,
+    ) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        let objects =
+            self.dump(|sequence| dump_counters_request(family, table.table(), sequence))?;
+        let counters = objects.into_iter().filter_map(|object| match object {
+            ResponseBody::Counter { name, packets } => Some((name, packets)),
+            _ => None,
+        });
+        Ok(counters.collect())
     }
 
     /// Reads responses up to and including the one that `last` accepts.
@@ -308,7 +351,7 @@ impl NftablesTable {
     /// # Errors
     /// The error of the kernel.
     pub(super) fn has_elements(&mut self, set: &str) -> Result<bool, NetfilterError> {
-        Ok(!self.socket.elements(&self.name, set)?.is_empty())
+        Ok(!self.socket.elements(TableFamily::Netdev, &self.name, set)?.is_empty())
     }
 
     /// Removes the table, unless another process has replaced it.
@@ -351,7 +394,9 @@ pub(super) fn remove_stale_tables(
     except: &[TableName],
 ) -> io::Result<Vec<TableName>> {
     let mut socket = NetfilterSocket::open()?;
-    let tables = socket.dump(dump_tables_request).map_err(netfilter_io_error)?;
+    let tables = socket
+        .dump(|sequence| dump_tables_request(TableFamily::Netdev, sequence))
+        .map_err(netfilter_io_error)?;
     let mut removed = Vec::new();
     for table in tables {
         let ResponseBody::Table { name, handle } = table else { continue };
@@ -378,6 +423,12 @@ pub(super) struct TableContents {
 /// Keys of the elements of a set.
 pub(super) type SetKeys = Vec<Vec<u8>>;
 
+/// Parses the key of an element of a set of addresses.
+pub(super) fn address_from_key(key: &[u8]) -> Option<IpAddr> {
+    let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
+    ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
+}
+
 /// Returns the tables that processes of `instance` created for `purpose`, each with the elements of `sets`.
 ///
 /// # Errors
@@ -388,15 +439,11 @@ pub(super) fn read_tables(
     sets: &[&str],
 ) -> Result<Vec<TableContents>, NetfilterError> {
     let mut socket = NetfilterSocket::open()?;
-    let tables = socket.dump(dump_tables_request)?;
-    let names = tables.into_iter().filter_map(|table| match table {
-        ResponseBody::Table { name, .. } => TableName::parse(purpose, instance, &name),
-        _ => None,
-    });
-    let names: Vec<TableName> = names.collect();
+    let names = socket.tables(TableFamily::Netdev, purpose, instance)?;
     let mut tables = Vec::new();
     for name in names {
-        let elements: Result<_, _> = sets.iter().map(|set| socket.elements(&name, set)).collect();
+        let elements: Result<_, _> =
+            sets.iter().map(|set| socket.elements(TableFamily::Netdev, &name, set)).collect();
         tables.push(TableContents { sets: elements?, name });
     }
     Ok(tables)

@@ -17,8 +17,8 @@
 
 use crate::net::addresses::Lifetime;
 use crate::net::nftables::{
-    NetfilterError, NftablesTable, TableCondition, TableContents, TableHealth, interface_exists,
-    is_not_found, netfilter_io_error, read_tables, remove_stale_tables,
+    NetfilterError, NftablesTable, TableCondition, TableContents, TableHealth, address_from_key,
+    interface_exists, is_not_found, netfilter_io_error, read_tables, remove_stale_tables,
 };
 use announcer_core::election::restart::RESTART_TIME;
 use announcer_core::host_network::HostNetwork;
@@ -365,13 +365,8 @@ pub fn vips_left_to_kernel(instance: &str) -> BTreeMap<InterfaceName, BTreeSet<V
     };
     let open = tables.into_iter().filter_map(|TableContents { name, mut sets }| {
         let is_open = !sets.first()?.is_empty();
-        let addresses = sets.drain(1..).flatten().filter_map(|key| {
-            let ip = match <[u8; 4]>::try_from(key.as_slice()) {
-                Ok(octets) => IpAddr::from(octets),
-                Err(_) => IpAddr::from(<[u8; 16]>::try_from(key.as_slice()).ok()?),
-            };
-            Vip::new(ip).ok()
-        });
+        let addresses =
+            sets.drain(1..).flatten().filter_map(|key| Vip::new(address_from_key(&key)?).ok());
         let addresses: BTreeSet<Vip> = addresses.collect();
         let interface = InterfaceName(name.interface().to_owned());
         (is_open && !addresses.is_empty()).then_some((interface, addresses))

@@ -1,5 +1,5 @@
 //! Finds kube-proxy in mode ipvs without strictARP: it puts the addresses of all Services on every node, and then the kernel
-//! of every node answers ARP for them.
+//! of every node answers ARP for them, or names them as the sender of its own ARP requests.
 
 use announcer_core::host_network::HostNetwork;
 use announcer_core::interface::InterfaceName;
@@ -18,28 +18,37 @@ impl StrictArpCheck {
     /// Checks the interfaces that carry VIPs.
     pub(crate) fn run<'a>(
         &mut self,
-        mut links: impl Iterator<Item = &'a InterfaceName>,
+        mut links: impl Iterator<Item = &'a InterfaceName> + Clone,
         network: &HostNetwork,
     ) {
         let has_ipvs = || network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
         if self.is_logged || !has_ipvs() {
             return;
         }
-        if let Some(interface) = links.find(|link| arp_ignore(link) == Some(0)) {
+        if let Some(interface) = links.clone().find(|link| sysctl(link, "arp_ignore") == Some(0)) {
             self.is_logged = true;
             tracing::warn!(
                 %interface,
                 "kube-proxy runs in mode ipvs without strictARP, every node answers for every Service; set ipvs.strictARP: true \
                  in its configuration and restart it on all nodes"
             );
+        } else if let Some(interface) =
+            links.find(|link| matches!(sysctl(link, "arp_announce"), Some(0 | 1)))
+        {
+            self.is_logged = true;
+            tracing::warn!(
+                %interface,
+                "kube-proxy runs in mode ipvs without arp_announce=2, ARP requests of a former owner draw clients back to it; \
+                 set ipvs.strictARP: true in its configuration and restart it on all nodes"
+            );
         }
     }
 }
 
 /// Returns the value that applies to `link`: the higher one of its own and that of `all`.
-fn arp_ignore(link: &InterfaceName) -> Option<u8> {
+fn sysctl(link: &InterfaceName, parameter: &str) -> Option<u8> {
     let read = |name: &str| {
-        let path = format!("/proc/sys/net/ipv4/conf/{name}/arp_ignore");
+        let path = format!("/proc/sys/net/ipv4/conf/{name}/{parameter}");
         fs::read_to_string(path).ok()?.trim().parse().ok()
     };
     read("all").max(read(&link.0))

@@ -5,6 +5,7 @@
 
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
+use crate::net::forwarding::ForwardingTables;
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::net::port_filter::PortFilterManager;
 use crate::net::self_fencing::{FenceManager, FenceMetrics};
@@ -23,6 +24,7 @@ use announcer_core::vip_groups::{
     AnnouncedVip, InterfaceVip, OwnershipByInterface, ShutdownProgress,
 };
 use anyhow::Context;
+use futures::future::OptionFuture;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use protocols::nftables::self_fencing::HelloMatch;
@@ -42,7 +44,7 @@ use types::log_once::LogOnce;
 pub type LatestPortRules = Option<Arc<TrafficRules>>;
 
 /// Inputs of the thread.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct VipManagerInputs {
     /// The VIP groups that this node owns.
     pub ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
@@ -50,6 +52,8 @@ pub struct VipManagerInputs {
     pub routed_vips_rx: watch::Receiver<Arc<BTreeSet<InterfaceVip>>>,
     /// Port rules of all these VIPs.
     pub port_rules_rx: watch::Receiver<LatestPortRules>,
+    /// Tables that keep connections when their VIP moves, unless that is off.
+    pub forwarding: Option<ForwardingTables>,
     /// Becomes true at shutdown.
     pub shutdown_rx: watch::Receiver<bool>,
 }
@@ -210,6 +214,7 @@ async fn run_vip_manager(
         addresses,
         fences,
         port_filters,
+        forwarding: inputs.forwarding,
         lifetime_tracker: LifetimeTracker::default(),
         host: HostAddresses::default(),
         installed_state: InstalledState::default(),
@@ -266,6 +271,7 @@ pub(crate) struct VipManager {
     addresses: AddressClient,
     fences: FenceManager,
     port_filters: PortFilterManager,
+    forwarding: Option<ForwardingTables>,
     lifetime_tracker: LifetimeTracker,
     host: HostAddresses,
     installed_state: InstalledState,
@@ -304,6 +310,7 @@ impl VipManager {
                 changed = self.ownership_rx.changed() => if changed.is_err() { return },
                 changed = self.port_rules_rx.changed() => if changed.is_err() { return },
                 () = self.routed_vips.changed() => {}
+                Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
                 _ = tick.tick() => if !self.renew_and_verify().await { continue },
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !self.shutting_down => self.shutting_down = true,
             }
@@ -357,6 +364,10 @@ impl VipManager {
             return;
         }
         let ownership = self.ownership();
+        // The rules were published before this ownership, and have to be in place before its addresses.
+        if let Some(forwarding) = &mut self.forwarding {
+            forwarding.sync();
+        }
         self.fences.take_back(&ownership, self.host.network());
         if !std::mem::replace(&mut self.cleaned_up, true) {
             // First fence the addresses that a previous process left behind, then remove its unused fences.

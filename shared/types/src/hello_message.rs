@@ -3,6 +3,7 @@
 //! The wire format is in the protocols package, the rules are in the hello election.
 
 use crate::address::MacAddress;
+use crate::forwarding::ForwardingAdvert;
 use crate::kubernetes::{NodeHealthByRole, NodeName, Role};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -93,6 +94,9 @@ pub struct Hello {
     /// the sender does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer_time: Option<Duration>,
+    /// Packets that the sender wants forwarded; `None` if it wants none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forwarding: Option<Box<ForwardingAdvert>>,
 }
 
 impl Hello {

@@ -76,6 +76,12 @@ impl Setting {
         }
     }
 
+    /// Names the first version with this setting.
+    #[must_use]
+    pub const fn since(self, version: &'static str) -> Self {
+        Self { since: version, ..self }
+    }
+
     /// Lets an empty variable mean "none".
     #[must_use]
     pub const fn empty_means_none(self) -> Self {

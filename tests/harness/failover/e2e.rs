@@ -11,9 +11,6 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use std::net::IpAddr;
 
-/// The variable with the pause between two hellos.
-const HELLO_INTERVAL: &str = "vip_hello_interval";
-
 /// A Service with an address of each family, a web page, an echo port, and two pods.
 pub struct ClusterScenario {
     /// The Service.
@@ -52,29 +49,29 @@ impl ClusterScenario {
     }
 }
 
-/// A pause between two hellos that is not the default, until this is dropped.
+/// A setting of the announcers that is not the default, until this is dropped.
 #[derive(Debug)]
-pub struct HelloInterval;
+pub struct AnnouncerSetting(&'static str);
 
-impl HelloInterval {
-    /// Has every announcer started anew with `interval`, as Go writes durations.
+impl AnnouncerSetting {
+    /// Has every announcer started anew with this variable.
     ///
     /// # Errors
     /// They do not come up.
-    pub async fn set(cluster: &Cluster, interval: &str) -> Result<Self> {
+    pub async fn set(cluster: &Cluster, name: &'static str, value: &str) -> Result<Self> {
         let set = format!("daemonset/{ANNOUNCER}");
-        let variable = format!("{HELLO_INTERVAL}={interval}");
+        let variable = format!("{name}={value}");
         output(kubectl(&["-n", SYSTEM, "set", "env", &set, &variable])).await?;
-        let made = Self;
+        let made = Self(name);
         cluster.await_announcers().await?;
         Ok(made)
     }
 }
 
-impl Drop for HelloInterval {
+impl Drop for AnnouncerSetting {
     fn drop(&mut self) {
         let set = format!("daemonset/{ANNOUNCER}");
-        put_back("kubectl", &["-n", SYSTEM, "set", "env", &set, &format!("{HELLO_INTERVAL}-")]);
+        put_back("kubectl", &["-n", SYSTEM, "set", "env", &set, &format!("{}-", self.0)]);
         put_back("kubectl", &["-n", SYSTEM, "rollout", "status", &set, "--timeout=60s"]);
     }
 }

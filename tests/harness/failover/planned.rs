@@ -44,8 +44,7 @@ pub async fn rest(watch: &mut Watch, time: Duration) -> Result<Verdict> {
 pub async fn cordon(watch: &mut Watch) -> Result<Verdict> {
     let from = watch.steady(REST).await?;
     let mark = watch.mark();
-    output(kubectl(&["cordon", &from])).await?;
-    let cordoned = Cordoned { node: from.clone() };
+    let cordoned = Cordoned::new(&from).await?;
     // Whether it has moved is counted by whoever asked.
     drop(watch.next_owner(&from, MOVES_WITHIN).await);
     drop(cordoned);
@@ -54,8 +53,19 @@ pub async fn cordon(watch: &mut Watch) -> Result<Verdict> {
 }
 
 /// A node that takes no pods, until this is dropped.
-struct Cordoned {
+pub struct Cordoned {
     node: String,
+}
+
+impl Cordoned {
+    /// `kubectl cordon`.
+    ///
+    /// # Errors
+    /// kubectl fails.
+    pub async fn new(node: &str) -> Result<Self> {
+        output(kubectl(&["cordon", node])).await?;
+        Ok(Self { node: node.to_owned() })
+    }
 }
 
 impl Drop for Cordoned {

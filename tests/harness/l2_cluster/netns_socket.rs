@@ -1,25 +1,47 @@
 //! Sockets on another host: a socket belongs to the network that its thread was in when it was made.
 
+use crate::cluster::SOON;
 use crate::lan::Lan;
 use anyhow::{Context, Result, anyhow};
 use nix::sched::{CloneFlags, setns};
 use std::fs::File;
 use std::net::SocketAddr;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 /// A listener at `address` on the network of `host`, for a task of this process.
 ///
 /// # Errors
 /// There is no such host, or somebody listens there already.
 pub fn listen(lan: &Lan, host: &str, address: SocketAddr) -> Result<TcpListener> {
+    let listener = on_host(lan, host, || {
+        std::net::TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))
+    })?;
+    listener.set_nonblocking(true)?;
+    Ok(TcpListener::from_std(listener)?)
+}
+
+/// A connection from `host` to `target`, for a task of this process.
+///
+/// # Errors
+/// There is no such host, or nobody accepts in time.
+pub async fn connect(lan: &Lan, host: &str, target: SocketAddr) -> Result<TcpStream> {
+    let open = if target.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
+    let socket = on_host(lan, host, || Ok(open()?))?;
+    socket.set_nodelay(true)?;
+    let connected = tokio::time::timeout(SOON, socket.connect(target)).await;
+    connected
+        .unwrap_or_else(|late| Err(late.into()))
+        .with_context(|| format!("cannot connect to {target}"))
+}
+
+fn on_host<T: Send>(lan: &Lan, host: &str, open: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let path = lan.path(host);
-    let thread = std::thread::spawn(move || {
+    let enter = move || {
         let namespace = File::open(&path).with_context(|| format!("cannot open {path}"))?;
         setns(namespace, CloneFlags::CLONE_NEWNET)
             .with_context(|| format!("cannot enter {path}"))?;
-        std::net::TcpListener::bind(address).with_context(|| format!("cannot listen on {address}"))
-    });
-    let listener = thread.join().map_err(|_| anyhow!("nobody entered the network of {host}"))??;
-    listener.set_nonblocking(true)?;
-    Ok(TcpListener::from_std(listener)?)
+        open()
+    };
+    let opened = std::thread::scope(|scope| scope.spawn(enter).join());
+    opened.map_err(|_| anyhow!("nobody entered the network of {host}"))?
 }

@@ -3,6 +3,7 @@
 use super::Lan;
 use crate::process::{output, put_back};
 use anyhow::Result;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::process::Command;
 
@@ -109,6 +110,15 @@ impl Lan {
         let rules =
             which.iter().map(|which| format!("{which} numgen random mod 100 < {percent} drop\n"));
         self.drop_frames(&rules.collect::<String>()).await
+    }
+
+    /// Nodes cannot send packets with the source address `foreign`, as with port security or IP source guard.
+    ///
+    /// # Errors
+    /// nft refuses.
+    pub async fn guard_source(&self, foreign: IpAddr) -> Result<Fault> {
+        let family = if foreign.is_ipv4() { "ip" } else { "ip6" };
+        self.drop_frames(&format!("iifname \"p-n*\" {family} saddr {foreign} drop\n")).await
     }
 
     /// What is sent to this TCP port of `host` is lost, by itself, too.

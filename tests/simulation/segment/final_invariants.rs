@@ -29,13 +29,13 @@ impl Run {
         self.judge.disturbed = self.now;
         self.judge.cut = None;
         self.network.heal(self.now);
+        self.power_off(self.scene.nodes);
         self.patience = self.patience_for_the_past();
         self.api.away = false;
         if matches!(self.scene.plot, FaultPlan::Trouble | FaultPlan::Repeating) {
             self.loss = if self.chance.one_in(3) { self.chance.next() % 51 } else { 0 };
         }
         (0..self.claims.len()).for_each(|claim| self.api.peer_releases(claim));
-        self.power_off(self.scene.nodes);
         for who in 0..self.scene.nodes {
             self.heal_node(who);
         }

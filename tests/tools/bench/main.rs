@@ -2,7 +2,7 @@
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
 //! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `services` or `segment`, or of that
-//! `cables`, `planned` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
+//! `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]
@@ -21,7 +21,6 @@ mod service_latency;
 use anyhow::{Context, Result, bail};
 use bulk_create::{BulkServices, Room};
 use report::Report;
-use segment::Parts;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
@@ -66,13 +65,9 @@ async fn measure() -> Result<()> {
     if wanted.part("services") {
         services(&Cluster::ready().await?, wanted.services, &mut report).await?;
     }
-    let parts = Parts {
-        cables: wanted.part("segment") || wanted.part("cables"),
-        planned: wanted.part("segment") || wanted.part("planned"),
-        faults: wanted.part("segment") || wanted.part("faults"),
-    };
-    if parts.any() {
-        segment::measure(&Cluster::ready().await?, parts, &mut report).await?;
+    let is_wanted = |part: &str| wanted.part("segment") || wanted.part(part);
+    if segment::PARTS.into_iter().any(is_wanted) {
+        segment::measure(&Cluster::ready().await?, is_wanted, &mut report).await?;
     }
     finish(&report, &wanted.json, start)
 }

@@ -9,11 +9,12 @@ use tests::e2e_hosts::{ipv4, ipv6};
 use tests::failover::Verdict;
 use tests::failover::cable::{Cut, pull};
 use tests::failover::client_probes::Watch;
-use tests::failover::e2e::{ClusterScenario, HelloInterval};
+use tests::failover::e2e::{AnnouncerSetting, ClusterScenario};
 use tests::failover::vip_owner::{DaemonSetPods, VipOwner};
 use tests::keepalived::Keepalived;
 use tests::stats::{percentile, written};
 
+mod connections;
 mod faults;
 mod planned;
 
@@ -27,30 +28,25 @@ const ASKED: [f64; 2] = [200.0, 50.0];
 const WORKERS: [&str; 2] = ["n2", "n3"];
 
 /// What is measured.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Parts {
-    pub(crate) cables: bool,
-    pub(crate) planned: bool,
-    pub(crate) faults: bool,
-}
-
-impl Parts {
-    /// Whether there is any.
-    pub(crate) const fn any(self) -> bool {
-        self.cables || self.planned || self.faults
-    }
-}
+pub(crate) const PARTS: [&str; 4] = ["cables", "planned", "connections", "faults"];
 
 /// Adds the tables about the segment.
-pub(crate) async fn measure(cluster: &Cluster, parts: Parts, report: &mut Report) -> Result<()> {
+pub(crate) async fn measure(
+    cluster: &Cluster,
+    is_wanted: impl Fn(&str) -> bool,
+    report: &mut Report,
+) -> Result<()> {
     let scene = ClusterScenario::set(cluster, "segment", POOL).await?;
-    if parts.cables {
+    if is_wanted("cables") {
         report.add(all_cables(cluster, &scene).await?);
     }
-    if parts.planned {
+    if is_wanted("planned") {
         planned::measure(&scene, report).await?;
     }
-    if parts.faults {
+    if is_wanted("connections") {
+        connections::measure(&scene, report).await?;
+    }
+    if is_wanted("faults") {
         faults::measure(&scene, report).await?;
     }
     Ok(())
@@ -62,7 +58,7 @@ async fn all_cables(cluster: &Cluster, scene: &ClusterScenario) -> Result<Table>
         &["v4 worst", "v4 median", "v6 worst", "v6 median"],
     );
     cables(scene, "0.1", "default hello", ASKED[0], &mut table).await?;
-    let fast = HelloInterval::set(cluster, "10ms").await?;
+    let fast = AnnouncerSetting::set(cluster, "vip_hello_interval", "10ms").await?;
     cables(scene, "0.01", "10 ms hello", ASKED[1], &mut table).await?;
     drop(fast);
     cluster.await_announcers().await?;

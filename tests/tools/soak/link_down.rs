@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use std::time::Instant;
 use tests::cluster::Cluster;
 use tests::failover::cable::{Cut, Failover, pull};
-use tests::failover::e2e::{ClusterScenario, HelloInterval};
+use tests::failover::e2e::{AnnouncerSetting, ClusterScenario};
 use tests::failover::vip_owner::DaemonSetPods;
 use tests::stats::written;
 
@@ -30,7 +30,7 @@ pub(crate) async fn play(cluster: &Cluster, hello: Hello, count: u64) -> Result<
     }
     let scene = ClusterScenario::set(cluster, kind, POOL).await?;
     let _fast = match hello {
-        Hello::Fast => Some(HelloInterval::set(cluster, "10ms").await?),
+        Hello::Fast => Some(AnnouncerSetting::set(cluster, "vip_hello_interval", "10ms").await?),
         Hello::Default => None,
     };
     while progress.done < count {

@@ -3,6 +3,7 @@
 use crate::election::members::Member;
 use crate::election::takeover::RankKey;
 use crate::election::{DesiredState, HelloElection};
+use crate::forwarding::ForwardingReport;
 use crate::vip_groups::{Ownership, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,6 +27,8 @@ pub struct ElectionReport {
     pub members: Vec<MemberReport>,
     /// Groups that this node may own.
     pub groups: Vec<GroupReport>,
+    /// Connections that former owners still serve.
+    pub forwarding: ForwardingReport,
 }
 
 /// Another member of the segment.
@@ -165,6 +168,7 @@ impl HelloElection {
             interval: self.current_interval(),
             unfenced: self.installed.unfenced,
             members: members.collect(),
+            forwarding: ForwardingReport::default(),
             groups: groups.map(|(id, group)| self.group_report(now, *id, group)).collect(),
         }
     }

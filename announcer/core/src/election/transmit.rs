@@ -108,6 +108,7 @@ impl HelloElection {
             recent_senders: heard,
             owned_count: u32::try_from(self.owned_groups().len()).unwrap_or(u32::MAX),
             statements: Vec::new(),
+            forwarding: None,
             answer_time: Some(if self.is_restarting(now) {
                 RESTART_TIME
             } else if self.installed.unfenced {

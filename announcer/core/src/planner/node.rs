@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::planner::groups::PlannedGroups;
-use crate::planner::routes::is_served_here;
+use crate::planner::routes::{is_served_here, should_drain};
 use crate::planner::service_eligibility::EligibleService;
 use crate::problems::NodeError;
 use crate::state::ClusterState;
@@ -19,6 +19,9 @@ pub struct TrafficRules {
     pub open_ports: BTreeMap<Vip, OpenPorts>,
     /// VIPs whose conntrack entries are deleted when a node takes them over.
     pub flush_conntrack: BTreeSet<Vip>,
+    /// VIPs that are reached by routes alone, and whether routers should send each to this node; empty unless connections
+    /// are kept.
+    pub routed: BTreeMap<Vip, bool>,
 }
 
 impl TrafficRules {
@@ -27,9 +30,11 @@ impl TrafficRules {
         for vip in vips {
             self.open_ports.remove(vip);
             self.flush_conntrack.remove(vip);
+            self.routed.remove(vip);
         }
         self.open_ports.extend(new.open_ports);
         self.flush_conntrack.extend(new.flush_conntrack);
+        self.routed.extend(new.routed);
     }
 
     /// Returns `true` if `vips` have the same rules in `other`.
@@ -37,13 +42,14 @@ impl TrafficRules {
         vips.iter().all(|vip| {
             self.open_ports.get(vip) == other.open_ports.get(vip)
                 && self.flush_conntrack.contains(vip) == other.flush_conntrack.contains(vip)
+                && self.routed.get(vip) == other.routed.get(vip)
         })
     }
 
     /// Returns `true` if there are no rules.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.open_ports.is_empty() && self.flush_conntrack.is_empty()
+        self.open_ports.is_empty() && self.flush_conntrack.is_empty() && self.routed.is_empty()
     }
 }
 
@@ -162,12 +168,23 @@ fn label_value(vips: impl Iterator<Item = Vip>) -> String {
 // Packet filter and conntrack rules requested by Services.
 
 /// Returns the rules of the VIPs of Services that some node announces.
-pub(super) fn traffic_rules(announced: &[EligibleService<'_>], config: &Config) -> TrafficRules {
+pub(super) fn traffic_rules(
+    announced: &[EligibleService<'_>],
+    state: &ClusterState,
+    config: &Config,
+) -> TrafficRules {
     let mut traffic_rules = TrafficRules::default();
     for eligible in announced {
         let options = &eligible.service.options;
         if options.flush_conntrack {
             traffic_rules.flush_conntrack.extend(eligible.vips());
+        }
+        if config.keep_connections && !config.arp {
+            let is_here =
+                is_served_here(eligible, state, config) && !should_drain(eligible, state, config);
+            eligible
+                .vips()
+                .for_each(|vip| *traffic_rules.routed.entry(vip).or_default() |= is_here);
         }
         for vip in eligible.vips().filter(|_| config.port_filter) {
             let ports = traffic_rules

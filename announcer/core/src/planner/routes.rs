@@ -475,7 +475,11 @@ pub(super) fn is_served_here(
 
 /// Returns `true` if routes of the Service to this node should be withdrawn: a healthier node may serve it, or with
 /// election another node owns it now.
-fn should_drain(eligible: &EligibleService<'_>, state: &ClusterState, config: &Config) -> bool {
+pub(super) fn should_drain(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> bool {
     match config.ownership_mode {
         OwnershipMode::AllNodes => state
             .healthier_nodes(Role::Services)

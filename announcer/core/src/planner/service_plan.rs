@@ -64,7 +64,7 @@ impl ServicePlan {
         let mut classified = service_eligibility::classified(services, state, config);
         let announced = &mut classified.announced;
         self.groups.update(&connected.services, announced, &resolver, (state, config))?;
-        let traffic_rules = node::traffic_rules(announced, config);
+        let traffic_rules = node::traffic_rules(announced, state, config);
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
         {

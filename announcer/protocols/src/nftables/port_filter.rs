@@ -29,7 +29,7 @@
 use crate::ethernet::EtherType;
 use crate::nftables::{
     Batch, Chain, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableName,
+    TableName, payload,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -94,7 +94,7 @@ fn empty_table(name: &TableName, lifetime: Option<Duration>) -> Batch {
     let with_sets = sets.into_iter().fold(with_table, |batch, set| batch.add_set(table, set, None));
     let with_chain = with_sets.add_chain(table, &INGRESS, &[name.interface()]);
     let rules = FAMILIES.iter().flat_map(rules);
-    rules.fold(with_chain, |batch, rule| batch.add_rule(table, &INGRESS, &rule))
+    rules.fold(with_chain, |batch, rule| batch.add_rule(table, INGRESS.name, &rule))
 }
 
 type Chunk<'a> = Vec<(&'a IpAddr, &'a BTreeSet<ServicePort>)>;
@@ -211,10 +211,6 @@ fn rules(family: &FamilyRules) -> [Vec<Expression>; 5] {
         rule(vec![destination(), transport, port, InSet(family.allowed_set), Accept]),
         rule(vec![destination(), InSet(family.guarded_set), Drop]),
     ]
-}
-
-const fn payload(base: HeaderBase, offset: u8, length: u8) -> Expression {
-    Expression::Payload { base, offset, length }
 }
 
 #[cfg(test)]

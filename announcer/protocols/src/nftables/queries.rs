@@ -2,9 +2,9 @@
 
 use crate::netlink::{
     AttributeIter, Attributes, NFGENMSG_LENGTH, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR,
-    RawMessage, RawMessages, encode_message, errno,
+    RawMessage, RawMessages, encode_message, errno, nested_attribute,
 };
-use crate::nftables::{NFPROTO_NETDEV, NftMessageType, chain, elements, table};
+use crate::nftables::{NftMessageType, TableFamily, chain, elements, object, table};
 
 /// One message from the kernel.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +41,13 @@ pub enum ResponseBody {
     Elements {
         /// Their keys.
         keys: Vec<Vec<u8>>,
+    },
+    /// A named counter.
+    Counter {
+        /// Name of the counter.
+        name: String,
+        /// Number of packets.
+        packets: u64,
     },
     /// End of a dump.
     End,
@@ -80,6 +87,7 @@ pub enum DecodeNftError {
 #[must_use]
 pub fn get_table_request(name: &str, sequence: u32) -> Vec<u8> {
     encode_query(
+        TableFamily::Netdev,
         NftMessageType::GetTable,
         0,
         sequence,
@@ -87,11 +95,11 @@ pub fn get_table_request(name: &str, sequence: u32) -> Vec<u8> {
     )
 }
 
-/// Encodes a request for all tables of the family `netdev`. The kernel responds with [`ResponseBody::Table`] for each, then
+/// Encodes a request for all tables of `family`. The kernel responds with [`ResponseBody::Table`] for each, then
 /// [`ResponseBody::End`].
 #[must_use]
-pub fn dump_tables_request(sequence: u32) -> Vec<u8> {
-    encode_query(NftMessageType::GetTable, NLM_F_DUMP, sequence, &Attributes::default())
+pub fn dump_tables_request(family: TableFamily, sequence: u32) -> Vec<u8> {
+    encode_query(family, NftMessageType::GetTable, NLM_F_DUMP, sequence, &Attributes::default())
 }
 
 /// Encodes a request for one chain of a table. The kernel responds with [`ResponseBody::Chain`], or [`ResponseBody::Error`] and
@@ -99,24 +107,38 @@ pub fn dump_tables_request(sequence: u32) -> Vec<u8> {
 #[must_use]
 pub fn get_chain_request(table: &str, name: &str, sequence: u32) -> Vec<u8> {
     let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
-    encode_query(NftMessageType::GetChain, 0, sequence, &named)
+    encode_query(TableFamily::Netdev, NftMessageType::GetChain, 0, sequence, &named)
 }
 
 /// Encodes a request for all elements of a set. The kernel responds with [`ResponseBody::Elements`] for each part of them,
 /// then [`ResponseBody::End`].
 #[must_use]
-pub fn dump_elements_request(table: &str, set: &str, sequence: u32) -> Vec<u8> {
+pub fn dump_elements_request(
+    family: TableFamily,
+    table: &str,
+    set: &str,
+    sequence: u32,
+) -> Vec<u8> {
     let named = Attributes::default().string(elements::TABLE, table).string(elements::SET, set);
-    encode_query(NftMessageType::GetElements, NLM_F_DUMP, sequence, &named)
+    encode_query(family, NftMessageType::GetElements, NLM_F_DUMP, sequence, &named)
+}
+
+/// Encodes a request for all counters of a table. The kernel responds with [`ResponseBody::Counter`] for each, then
+/// [`ResponseBody::End`]; also if there is no such table.
+#[must_use]
+pub fn dump_counters_request(family: TableFamily, table: &str, sequence: u32) -> Vec<u8> {
+    let named = Attributes::default().string(object::TABLE, table);
+    encode_query(family, NftMessageType::GetObject, NLM_F_DUMP, sequence, &named)
 }
 
 fn encode_query(
+    family: TableFamily,
     kind: NftMessageType,
     flags: u16,
     sequence: u32,
     attributes: &Attributes,
 ) -> Vec<u8> {
-    let start = [NFPROTO_NETDEV, 0, 0, 0];
+    let start = [family as u8, 0, 0, 0];
     encode_message(
         kind.message_type(),
         NLM_F_REQUEST | flags,
@@ -167,6 +189,7 @@ fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> 
         kind if kind == NftMessageType::NewElements.message_type() => {
             ResponseBody::Elements { keys: parse_elements(body, offset)? }
         }
+        kind if kind == NftMessageType::NewObject.message_type() => parse_counter(body, offset)?,
         kind => ResponseBody::Other { kind },
     })
 }
@@ -199,6 +222,25 @@ fn parse_chain(body: &[u8], offset: usize) -> Result<ResponseBody, DecodeNftErro
     Ok(ResponseBody::Chain { rules })
 }
 
+fn parse_counter(body: &[u8], offset: usize) -> Result<ResponseBody, DecodeNftError> {
+    let (mut name, mut packets) = (None, None);
+    for attribute in attributes(body, offset)? {
+        let (kind, value) = attribute.map_err(|_| DecodeNftError::Attribute { offset })?;
+        match kind {
+            object::NAME => name = Some(parse_string(value)),
+            // NFTA_COUNTER_PACKETS.
+            object::DATA => packets = nested_attribute(value, &[2]),
+            _ => {}
+        }
+    }
+    let missing = |what| DecodeNftError::MissingAttribute { offset, what };
+    let packets = fixed_size(packets.ok_or_else(|| missing("number of packets"))?, offset)?;
+    Ok(ResponseBody::Counter {
+        name: name.ok_or_else(|| missing("name"))?,
+        packets: u64::from_be_bytes(packets),
+    })
+}
+
 fn parse_elements(body: &[u8], offset: usize) -> Result<Vec<Vec<u8>>, DecodeNftError> {
     let mut keys = Vec::new();
     for attribute in attributes(body, offset)? {
@@ -213,9 +255,7 @@ fn parse_elements(body: &[u8], offset: usize) -> Result<Vec<Vec<u8>>, DecodeNftE
 
 /// Returns the key of an element, which is nested as data in the element's first attribute.
 fn parse_key(element: &[u8]) -> Option<Vec<u8>> {
-    let first = |octets| AttributeIter::new(octets).flatten().find(|(kind, _)| *kind == 1);
-    let (_, data) = first(element)?;
-    first(data).map(|(_, key)| key.to_vec())
+    nested_attribute(element, &[1, 1]).map(<[u8]>::to_vec)
 }
 
 /// Returns the attributes behind `nfgenmsg`.

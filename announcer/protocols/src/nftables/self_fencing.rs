@@ -44,7 +44,7 @@
 use crate::ethernet::EtherType;
 use crate::nftables::{
     Batch, Chain, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableName,
+    TableName, payload,
 };
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -156,9 +156,9 @@ fn create_table(
         .into_iter()
         .fold(with_sets, |batch, chain| batch.add_chain(table, chain, &[name.interface()]));
     let with_egress =
-        egress.iter().fold(with_chains, |batch, rule| batch.add_rule(table, &EGRESS, rule));
+        egress.iter().fold(with_chains, |batch, rule| batch.add_rule(table, EGRESS.name, rule));
     let with_ingress =
-        ingress.iter().fold(with_egress, |batch, rule| batch.add_rule(table, &INGRESS, rule));
+        ingress.iter().fold(with_egress, |batch, rule| batch.add_rule(table, INGRESS.name, rule));
     let devices: Vec<&str> = others.names.iter().map(String::as_str).collect();
     if devices.is_empty() {
         return with_ingress;
@@ -167,7 +167,7 @@ fn create_table(
     let with_others = with_ingress.add_chain(table, &OTHERS, &devices);
     ingress_rules(fenced_index)
         .iter()
-        .fold(with_others, |batch, rule| batch.add_rule(table, &OTHERS, rule))
+        .fold(with_others, |batch, rule| batch.add_rule(table, OTHERS.name, rule))
 }
 
 fn add_initial_addresses(
@@ -323,10 +323,6 @@ fn drop_unless_live(interface: Expression) -> Vec<Expression> {
 
 fn match_bytes(loaded: Expression, octets: &[u8]) -> [Expression; 2] {
     [loaded, Expression::Equal(octets.to_vec())]
-}
-
-const fn payload(base: HeaderBase, offset: u8, length: u8) -> Expression {
-    Expression::Payload { base, offset, length }
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ fn send_statement(
         recent_senders: vec![sender(to).id()],
         owned_count: u32::from(says.is_owner()),
         statements: vec![statement],
+        forwarding: None,
         answer_time: None,
     };
     network.nodes[to].election.handle_input(now, Input::HelloReceived { hello, mac });

@@ -59,6 +59,7 @@ fn hello() -> Hello {
             statement(0xa4, 8, ReportedState::Released),
             statement(0xa5, 9, ReportedState::NotOwned),
         ],
+        forwarding: None,
         answer_time: None,
     }
 }
@@ -189,6 +190,29 @@ fn the_answer_time_follows_the_last_statement() {
 }
 
 #[test]
+fn the_forwarding_field_follows_the_answer_time_and_is_ignored_if_truncated() {
+    use types::forwarding::{ForwardingAdvert, NodeAddresses, VipBuckets};
+    let advert = ForwardingAdvert {
+        addresses: NodeAddresses { v4: Some([192, 0, 2, 1].into()), v6: None },
+        former: VipBuckets(1),
+        serving: VipBuckets::ALL,
+        connections: 7,
+        counted_ago: Duration::from_millis(2),
+        received_v4_ago: Duration::from_millis(3),
+        received_v6_ago: Duration::from_millis(65_535),
+    };
+    let with_advert = Hello { forwarding: Some(Box::new(advert)), ..hello() };
+    let octets = encode(&with_advert, None).unwrap();
+    let numbers = [0, 0, 0, 7, 0, 2, 0, 3, 255, 255];
+    let field = [&[1, 62, 192, 0, 2, 1][..], &[0; 31], &[1], &[255; 16], &numbers].concat();
+    assert_eq!(octets, [&GOLDEN[..], &[0; 4], &field].concat());
+    assert_eq!(decode(&octets, None), Ok(with_advert));
+    for length in GOLDEN.len()..octets.len() {
+        assert_eq!(decode(&octets[..length], None), Ok(hello()));
+    }
+}
+
+#[test]
 fn statements_and_kinds_of_later_versions_are_ignored() {
     let mut expected = hello();
     expected.statements.remove(1);
@@ -217,6 +241,7 @@ fn encode_and_decode_full_hello(node: usize, instance: usize, macs: usize) -> (u
         macs: vec![MacAddress::BROADCAST; macs],
         recent_senders: vec![SenderId(1); 100],
         statements: vec![statement(1, 1, ReportedState::HandingOver(SenderId(1))); 100],
+        forwarding: None,
         answer_time: Some(Duration::from_millis(500)),
         ..hello()
     };
@@ -295,6 +320,7 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 recent_senders: heard.into_iter().map(SenderId).collect(),
                 owned_count: owned,
                 statements,
+                forwarding: None,
                 answer_time: (answers > 0).then(|| Duration::from_millis(answers.into())),
             }
         },

@@ -1,0 +1,531 @@
+//! Keeps established connections when their VIP moves: decides to which node the kernel forwards packets of connections
+//! that it does not know.
+//!
+//! ```text
+//!   client --> owner --unknown--> former owner --unknown--> former owner --> ... --> reset
+//!                |                     |                        |
+//!              known                 known                    known: kube-proxy's translation, pod
+//! ```
+//!
+//! The nodes that may have connections of a VIP say so in their hellos and form a ring, ordered by their addresses. The
+//! order does not depend on who owns the VIP, so a move inside a ring changes no next hop. In layer 2 mode a ring exists
+//! only while there is a former owner. Where routers spread connections over the nodes it always exists, because any
+//! change of their next hops moves connections.
+//!
+//! One packet that reaches a node without rules resets its connection. So a node installs its rules before it joins a
+//! ring, and keeps them for a while after it has left. Nothing here has an influence on who owns a VIP.
+
+mod peers;
+
+use crate::forwarding::peers::Peers;
+use crate::planner::node::TrafficRules;
+use crate::vip_groups::VipGroups;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use types::address::{Family, MacAddress, Vip};
+use types::forwarding::{ForwardingAdvert, ForwardingRules, NodeAddresses, VipBuckets};
+use types::hello_message::{GroupId, Hello, ReportedState, Sender};
+use types::kubernetes::{NodeName, Role};
+use types::state_machine::{StateMachine, Time};
+
+/// Longest time for which a former owner serves connections: conntrack remembers vanished clients for days.
+const MAX_FORMER_TIME: Duration = Duration::from_hours(24);
+/// Time after a move in which clients and routers may still open connections through the former owner.
+pub const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
+/// Time for which a node stays in its rings without a process. Its rules have to last as long.
+pub const MAX_SILENCE: Duration = Duration::from_secs(60);
+/// Time in which a process that starts learns the rings and installs its rules, before it attracts traffic by routes.
+pub const JOIN_TIME: Duration = Duration::from_millis(300);
+/// Part of that time in which the other nodes answer.
+const DISCOVERY_TIME: Duration = Duration::from_millis(100);
+/// Time in which a handover has succeeded or failed.
+const HANDOVER_TIME: Duration = Duration::from_secs(1);
+/// Time for which rules are kept after this node has left a ring: a node whose process restarts goes on sending to it.
+const LEAVE_TIME: Duration = MAX_SILENCE;
+/// Time for which forwarding stays off after it has failed.
+const RETRY_DELAY: Duration = Duration::from_hours(1);
+/// Interval of the check for everything that expires.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Time after the last forwarded packet in which hellos confirm it at the short interval.
+const CONFIRM_TIME: Duration = Duration::from_secs(1);
+/// Pause between two updates for changed Services, for each VIP in the rules: they are installed as a whole.
+const UPDATE_PAUSE_PER_VIP: Duration = Duration::from_micros(200);
+
+/// VIPs and addresses of one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ForwardingPlan {
+    /// Kernel index of the interface.
+    pub interface_index: u32,
+    /// Addresses of this node on it.
+    pub addresses: NodeAddresses,
+    /// Default group of the Services, which tells this cluster from others; `None` until they are known.
+    pub default_group: Option<GroupId>,
+    /// All VIP groups.
+    pub groups: Arc<VipGroups>,
+    /// VIPs that are reached by routes, and those whose connections must not be kept.
+    pub traffic_rules: Arc<TrafficRules>,
+}
+
+impl ForwardingPlan {
+    fn is_routed(&self) -> bool {
+        self.default_group.and_then(|id| self.groups.get(&id)).is_some_and(|group| group.routed)
+    }
+
+    fn is_kept(&self, vip: Vip) -> bool {
+        !self.traffic_rules.flush_conntrack.contains(&vip)
+    }
+
+    /// Returns the layer 2 VIPs of these groups. Connections to the control plane end in sockets, which need the address.
+    fn l2_vips<'a>(
+        &'a self,
+        groups: impl IntoIterator<Item = &'a GroupId>,
+    ) -> impl Iterator<Item = &'a Vip> {
+        let groups = groups.into_iter().filter_map(|id| self.groups.get(id));
+        let vips = groups.filter(|it| it.role == Role::Services).flat_map(|it| it.l2_vips());
+        vips.filter(|vip| self.is_kept(**vip))
+    }
+
+    /// Returns the VIPs that are reached by routes, and whether this node announces each.
+    fn routed_vips(&self) -> impl Iterator<Item = (&Vip, &bool)> {
+        let routed = self.is_routed().then_some(&self.traffic_rules.routed);
+        routed.into_iter().flatten().filter(|(vip, _)| self.is_kept(**vip))
+    }
+
+    fn all_vips(&self) -> impl Iterator<Item = &Vip> {
+        self.l2_vips(self.groups.keys()).chain(self.routed_vips().map(|(vip, _)| vip))
+    }
+}
+
+/// State of the forwarding tables of one interface in the kernel.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TableState {
+    /// [`ForwardingRules::buckets`] of the installed rules.
+    pub buckets: VipBuckets,
+    /// Why the last rules could not be installed.
+    pub error: Option<String>,
+    /// Time at which the tables were installed; packets that arrived before may not have been counted.
+    pub installed_at: Time,
+    /// Time just before the counters were last read.
+    pub counted_at: Option<Time>,
+    /// Time just after the counters last showed packets that other nodes have forwarded.
+    pub received_at: BTreeMap<Family, Time>,
+    /// Number of packets that were forwarded, by next hop.
+    pub sent: BTreeMap<IpAddr, u64>,
+}
+
+/// Input of [`Forwarder`], beside hellos.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Input {
+    /// The plan has changed.
+    PlanChanged(ForwardingPlan),
+    /// The election has settled, or this node owns other groups.
+    OwnershipChanged(BTreeSet<GroupId>),
+    /// An ARP message or neighbor advertisement from this address was received.
+    NeighborReceived(IpAddr),
+    /// Rules were installed, or counters read.
+    TableChanged(TableState),
+    /// Open connections of the VIPs that this node has given away were counted.
+    ConnectionsCounted(Arc<BTreeMap<Vip, u32>>),
+}
+
+/// Action requested by [`Forwarder`]. Rules are no output but a set: [`Forwarder::rules`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Output {
+    /// Send a hello now.
+    SendHello,
+    /// Ask all members for a hello.
+    RequestHellos,
+    /// Send an ARP probe or a neighbor solicitation.
+    SendProbe {
+        /// Address to ask for.
+        ip: IpAddr,
+        /// Destination hardware address; `None` for broadcast or multicast.
+        to: Option<MacAddress>,
+    },
+    /// Log that forwarding is off for an hour.
+    Report(ForwardingFailure),
+}
+
+/// Reason why connections cannot be kept on an interface.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ForwardingFailure {
+    /// Packets do not arrive at this next hop.
+    #[error(
+        "forwarded packets do not arrive at {0}; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
+    )]
+    PacketsDropped(IpAddr),
+    /// The kernel has rejected the rules, with this error.
+    #[error(
+        "cannot install the nftables table ({0}); load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
+    )]
+    RulesRejected(String),
+}
+
+/// State of forwarding on one interface, for `kube-vip status`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ForwardingReport {
+    /// Open connections of the VIPs that this node has given away.
+    pub here: BTreeMap<Vip, u32>,
+    /// Open connections of other former owners.
+    pub elsewhere: BTreeMap<NodeName, u32>,
+    /// Why forwarding is off.
+    pub failure: Option<ForwardingFailure>,
+}
+
+/// State machine of forwarding on one interface.
+#[derive(Debug, Clone)]
+pub struct Forwarder {
+    sender: Sender,
+    hello_interval: Duration,
+    plan: ForwardingPlan,
+    /// Owned groups; `None` until the election has settled.
+    owned: Option<BTreeSet<GroupId>>,
+    peers: Peers,
+    /// VIPs that this node has given away, and when.
+    former: BTreeMap<Vip, Time>,
+    /// Buckets of `former`.
+    former_buckets: VipBuckets,
+    /// VIPs that routers send to this node.
+    routed_here: BTreeSet<Vip>,
+    /// VIPs that this node serves and that have a ring.
+    serving: VipBuckets,
+    /// Rings that this node has left, and until when it keeps their rules.
+    left: (VipBuckets, Time),
+    connections: Arc<BTreeMap<Vip, u32>>,
+    table: TableState,
+    rules: Option<Arc<ForwardingRules>>,
+    /// Why forwarding is off, and until when.
+    failure: Option<(ForwardingFailure, Time)>,
+    /// `former` and `serving` of the last hello.
+    advertised: (VipBuckets, VipBuckets),
+    timers: Timers,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Timers {
+    /// Time from which on the other nodes are known; `None` until Services are.
+    discovered_at: Option<Time>,
+    /// Next update of the rules.
+    update_at: Option<Time>,
+    /// Earliest update for a changed plan.
+    pause_until: Time,
+    expiry_at: Time,
+    last_hello_at: Time,
+}
+
+impl Forwarder {
+    /// Creates the state machine. `inherited` are the rules that the process before this one has left in the kernel.
+    #[must_use]
+    pub fn new(
+        now: Time,
+        sender: Sender,
+        hello_interval: Duration,
+        inherited: &ForwardingRules,
+    ) -> Self {
+        let buckets = VipBuckets::of(inherited.next_hops.values().flatten());
+        Self {
+            sender,
+            hello_interval,
+            plan: ForwardingPlan::default(),
+            owned: None,
+            peers: Peers::from_rules(now, inherited),
+            former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
+            former_buckets: VipBuckets::of(inherited.former.keys()),
+            routed_here: BTreeSet::new(),
+            serving: buckets,
+            left: Default::default(),
+            connections: Arc::default(),
+            table: TableState { buckets, ..TableState::default() },
+            rules: None,
+            failure: None,
+            advertised: Default::default(),
+            timers: Timers::default(),
+        }
+    }
+
+    /// Returns the rules for the kernel, with another pointer after each change; `None` while inherited ones have to stay.
+    #[must_use]
+    pub const fn rules(&self) -> Option<&Arc<ForwardingRules>> {
+        self.rules.as_ref()
+    }
+
+    /// Handles a hello that was received from `mac`.
+    pub fn handle_hello(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
+        let has_same_services = self.plan.default_group.is_some()
+            && hello.candidate_groups.services == self.plan.default_group
+            && hello.sender.instance_name() == self.sender.instance_name();
+        if has_same_services
+            && hello.sender.node != self.sender.node
+            && self.peers.on_hello(now, hello, mac)
+        {
+            self.schedule_update(now);
+        }
+    }
+
+    /// Adds the field "forwarding" to a hello that is about to be sent. The hello that offers a group already asks for the
+    /// packets of its connections, so that the successor has its rules before it has the addresses.
+    pub fn complete_hello(&mut self, now: Time, hello: &mut Hello, is_multicast: bool) {
+        let offers =
+            hello.statements.iter().filter(|it| matches!(it.state, ReportedState::HandingOver(_)));
+        let offered: Vec<Vip> = self.plan.l2_vips(offers.map(|it| &it.group)).copied().collect();
+        self.add_former(now, &offered);
+        let (former, serving) = self.wanted_buckets();
+        if is_multicast {
+            self.advertised = (former, serving);
+            self.timers.last_hello_at = now;
+        }
+        let received_ago = |family| {
+            let received_at = self.table.received_at.get(&family).copied().unwrap_or_default();
+            now.since(received_at.max(self.table.installed_at))
+        };
+        // A process that starts knows its next hops by their addresses only, so these are also sent after a ring was left.
+        hello.forwarding = (!(former | serving | self.left.0).is_empty()).then(|| {
+            Box::new(ForwardingAdvert {
+                addresses: self.plan.addresses,
+                former,
+                serving,
+                connections: self
+                    .former_connections()
+                    .fold(0, |sum, (_, count)| sum.saturating_add(count)),
+                counted_ago: self.table.counted_at.map_or(Duration::MAX, |at| now.since(at)),
+                received_v4_ago: received_ago(Family::V4),
+                received_v6_ago: received_ago(Family::V6),
+            })
+        });
+    }
+
+    /// Returns the state for `kube-vip status`.
+    #[must_use]
+    pub fn report(&self) -> ForwardingReport {
+        ForwardingReport {
+            here: self.former_connections().collect(),
+            elsewhere: self.peers.connections(),
+            failure: self.failure.as_ref().map(|(failure, _)| failure.clone()),
+        }
+    }
+
+    fn former_connections(&self) -> impl Iterator<Item = (Vip, u32)> {
+        let open = self.connections.iter().map(|(vip, count)| (*vip, *count));
+        open.filter(|(vip, count)| *count > 0 && self.former.contains_key(vip))
+    }
+
+    /// Returns the VIPs whose packets this node asks for: those it has given away, and those it serves.
+    fn wanted_buckets(&self) -> (VipBuckets, VipBuckets) {
+        (self.former_buckets, self.serving & self.table.buckets)
+    }
+
+    fn schedule_update(&mut self, at: Time) {
+        self.timers.update_at = Some(self.timers.update_at.map_or(at, |known| known.min(at)));
+    }
+
+    fn add_former(&mut self, now: Time, vips: &[Vip]) {
+        if vips.is_empty() || self.failure.is_some() {
+            return;
+        }
+        for vip in vips {
+            // An offer is repeated in several hellos.
+            if self.former.get(vip).is_none_or(|since| now.since(*since) >= HANDOVER_TIME) {
+                self.former.insert(*vip, now);
+            }
+        }
+        self.former_buckets = self.former_buckets | VipBuckets::of(vips);
+        self.schedule_update(now);
+    }
+
+    /// Forgets the VIPs that were given away and for which `has_ended` is true; it gets the time since then.
+    fn remove_former(&mut self, now: Time, has_ended: impl Fn(&Self, Vip, Duration) -> bool) {
+        let mut former = std::mem::take(&mut self.former);
+        let before = former.len();
+        former.retain(|vip, since| !has_ended(self, *vip, now.since(*since)));
+        if former.len() < before {
+            self.schedule_update(now);
+        }
+        self.former = former;
+    }
+
+    fn expire(&mut self, now: Time) {
+        self.timers.expiry_at = now + EXPIRY_INTERVAL;
+        let has_left = !self.left.0.is_empty() && now >= self.left.1;
+        if has_left {
+            self.left.0 = VipBuckets::NONE;
+        }
+        let is_retry = self.failure.take_if(|(_, until)| now >= *until).is_some();
+        if self.peers.expire(now) || has_left || is_retry {
+            self.schedule_update(now);
+        }
+        if self.former.is_empty() {
+            return;
+        }
+        let owned: BTreeSet<Vip> =
+            self.plan.l2_vips(self.owned.iter().flatten()).copied().collect();
+        let forwarded = self.peers.all_buckets();
+        self.remove_former(now, |this, vip, age| {
+            let is_back = owned.contains(&vip) || this.routed_here.contains(&vip);
+            is_back && age >= HANDOVER_TIME * 2
+                || !forwarded.contains(vip) && age >= CONVERGENCE_TIME
+                || !this.plan.is_kept(vip)
+                || age >= MAX_FORMER_TIME
+        });
+    }
+
+    fn turn_off(&mut self, now: Time, failure: ForwardingFailure) -> Option<Output> {
+        if self.failure.is_some() {
+            return None;
+        }
+        self.failure = Some((failure.clone(), now + RETRY_DELAY));
+        self.former.clear();
+        self.schedule_update(now);
+        Some(Output::Report(failure))
+    }
+
+    /// Returns the time from which on enough is known to replace inherited rules.
+    fn ready_at(&self) -> Option<Time> {
+        let discovered_at = self.timers.discovered_at?;
+        if self.plan.is_routed() {
+            Some(discovered_at)
+        } else {
+            self.owned.as_ref().map(|_| Time::START)
+        }
+    }
+
+    /// Updates which rings this node is in. Returns the VIPs that it needs rules for.
+    fn update_membership(&mut self, now: Time) -> VipBuckets {
+        let routed_here =
+            self.plan.routed_vips().filter(|(_, is_here)| **is_here).map(|(vip, _)| *vip).collect();
+        let withdrawn: Vec<Vip> = self.routed_here.difference(&routed_here).copied().collect();
+        self.add_former(now, &withdrawn);
+        self.routed_here = routed_here;
+
+        let before = self.former_buckets | self.serving;
+        self.former_buckets = VipBuckets::of(self.former.keys());
+        let moved = self.peers.former_buckets();
+        self.serving = VipBuckets::NONE;
+        if self.failure.is_some() {
+            return VipBuckets::NONE;
+        }
+        if self.plan.is_routed() {
+            self.serving = VipBuckets::of(&self.routed_here);
+            // Routes are announced without a wait for rules, so these are there beforehand.
+            return VipBuckets::ALL;
+        }
+        if !moved.is_empty() {
+            self.serving = moved & VipBuckets::of(self.plan.l2_vips(self.owned.iter().flatten()));
+        }
+        let member = self.former_buckets | self.serving;
+        if before & member != before {
+            self.left = (self.left.0 | before & VipBuckets(!member.0), now + LEAVE_TIME);
+        }
+        member | self.left.0
+    }
+
+    fn update_rules(&mut self, now: Time) {
+        let buckets = self.update_membership(now);
+        let vips = (!buckets.is_empty()).then(|| self.plan.all_vips()).into_iter().flatten();
+        let vips: Vec<Vip> = vips.copied().filter(|vip| buckets.contains(*vip)).collect();
+        let next_hops = self.peers.choose_next_hops(self.plan.addresses, &vips);
+        let rules = ForwardingRules {
+            interface_index: self.plan.interface_index,
+            own_addresses: self.plan.addresses,
+            next_hops,
+            buckets,
+            former: self.former.clone(),
+            routed_here: self.plan.is_routed().then(|| self.routed_here.clone()),
+        };
+        let count = u32::try_from(vips.len()).unwrap_or(u32::MAX);
+        self.timers.pause_until = now + UPDATE_PAUSE_PER_VIP.saturating_mul(count);
+        self.timers.update_at = None;
+        if self.rules.as_deref() != Some(&rules) {
+            self.rules = Some(Arc::new(rules));
+        }
+    }
+
+    /// Returns the time of the next hello, if it cannot wait for the one that the election sends anyway.
+    fn next_hello_at(&self) -> Option<Time> {
+        let last = self.timers.last_hello_at;
+        if self.advertised != self.wanted_buckets() {
+            return Some(last);
+        }
+        let is_receiving = self.table.received_at.values().any(|at| last < *at + CONFIRM_TIME);
+        // As with owners, all together send at most 1,000 hellos a second.
+        let interval = self.hello_interval.max(Duration::from_millis(self.peers.count()));
+        (is_receiving || !self.former.is_empty()).then_some(last + interval)
+    }
+}
+
+impl StateMachine for Forwarder {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        match input {
+            Input::PlanChanged(plan) => {
+                self.plan = plan;
+                self.schedule_update(now.max(self.timers.pause_until));
+                if self.plan.default_group.is_some() && self.timers.discovered_at.is_none() {
+                    self.timers.discovered_at = Some(now + DISCOVERY_TIME);
+                    outputs.push(Output::RequestHellos);
+                }
+            }
+            Input::OwnershipChanged(owned) => {
+                if self.owned.as_ref() != Some(&owned) {
+                    self.owned = Some(owned);
+                    self.schedule_update(now);
+                }
+            }
+            Input::NeighborReceived(ip) => self.peers.on_neighbor(now, ip),
+            Input::TableChanged(table) => {
+                self.peers.on_counters(now, &self.table, &table);
+                let error = table.error.clone().map(ForwardingFailure::RulesRejected);
+                outputs.extend(error.and_then(|failure| self.turn_off(now, failure)));
+                self.table = table;
+            }
+            Input::ConnectionsCounted(connections) => {
+                self.remove_former(now, |_, vip, age| {
+                    age >= CONVERGENCE_TIME && connections.get(&vip) == Some(&0)
+                });
+                self.connections = connections;
+            }
+        }
+        outputs
+    }
+
+    fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        if self.ready_at().is_none_or(|at| now < at) {
+            return outputs;
+        }
+        if now >= self.timers.expiry_at {
+            self.expire(now);
+        }
+        if self.peers.check_next_hops(now, &mut outputs) {
+            self.schedule_update(now);
+        }
+        if let Some(next_hop) = self.peers.unreachable_next_hop() {
+            outputs.extend(self.turn_off(now, ForwardingFailure::PacketsDropped(next_hop)));
+        }
+        if self.timers.update_at.is_some_and(|at| now >= at) {
+            self.update_rules(now);
+        }
+        if self.next_hello_at().is_some_and(|at| now >= at) {
+            // Also if none can be sent now: then the next one has the news.
+            self.advertised = self.wanted_buckets();
+            self.timers.last_hello_at = now;
+            outputs.push(Output::SendHello);
+        }
+        outputs
+    }
+
+    fn next_timeout(&self) -> Option<Time> {
+        let is_idle = self.peers.count() == 0
+            && self.former.is_empty()
+            && self.left.0.is_empty()
+            && self.failure.is_none();
+        let expiry_at = (!is_idle).then_some(self.timers.expiry_at);
+        let timeouts =
+            [self.timers.update_at, expiry_at, self.next_hello_at(), self.peers.next_check_at()];
+        Some(timeouts.into_iter().flatten().min()?.max(self.ready_at()?))
+    }
+}

@@ -1,0 +1,304 @@
+//! Other nodes that ask for forwarded packets: which of them is the next hop, whether it is alive, and whether the packets
+//! arrive there.
+
+use crate::forwarding::{MAX_SILENCE, Output, TableState};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::time::Duration;
+use types::address::{Family, MacAddress, Vip};
+use types::forwarding::{
+    ForwardingAdvert, ForwardingRules, MAX_RING_NODES, NodeAddresses, VipBuckets,
+};
+use types::hello_message::{BootId, Hello};
+use types::kubernetes::NodeName;
+use types::state_machine::Time;
+
+/// Limit of known addresses of other nodes; more are a misconfiguration or an attack.
+const MAX_PEERS: usize = 2_048;
+/// Time between two checks of a next hop that is silent, or has not confirmed packets.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Shortest silence after which the kernel of a next hop is probed.
+const MIN_SILENCE: Duration = Duration::from_millis(150);
+/// Probes without an answer after which a next hop is lost. They are many, because a mistake ends all its connections.
+const MAX_PROBES: u8 = 10;
+/// Packets that have to be missing in a row; fewer are ordinary loss.
+const MIN_MISSING_PACKETS: u64 = 3;
+/// Hellos that have to say so: the times in a single one are wrong if it was delayed.
+const MIN_DENIALS: u8 = 2;
+/// Time in which a forwarded packet arrives.
+const DELIVERY_TIME: Duration = Duration::from_millis(50);
+/// Time after which packets are forgotten that were neither confirmed nor denied.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// One address of another node.
+#[derive(Debug, Clone, Default)]
+struct Peer {
+    /// `None` for a next hop of the process before this one, until it is heard.
+    source: Option<HelloSource>,
+    advert: ForwardingAdvert,
+    hello_at: Time,
+    hello_interval: Duration,
+}
+
+#[derive(Debug, Clone)]
+struct HelloSource {
+    node: NodeName,
+    mac: MacAddress,
+    process_start: BootId,
+    sequence: u64,
+}
+
+impl Peer {
+    fn buckets(&self) -> VipBuckets {
+        self.advert.former | self.advert.serving
+    }
+
+    /// Returns the address to probe. ARP is preferred: a neighbor solicitation from `::` disturbs a host that is just
+    /// configuring that address (RFC 4862 section 5.4.3).
+    fn probed_address(&self, ip: IpAddr) -> IpAddr {
+        self.advert.addresses.iter().next().unwrap_or(ip)
+    }
+
+    /// Returns the time without a hello after which its process may have ended.
+    fn hello_timeout(&self) -> Duration {
+        (self.hello_interval * 3 / 2).max(MIN_SILENCE)
+    }
+}
+
+/// State of a peer that packets are forwarded to.
+#[derive(Debug, Clone, Default)]
+struct NextHop {
+    /// Last answer of its kernel.
+    answered_at: Time,
+    unanswered_probes: u8,
+    checked_at: Time,
+    unconfirmed: Option<UnconfirmedPackets>,
+}
+
+/// Packets that were forwarded, and that the next hop has not reported yet.
+#[derive(Debug, Clone, Default)]
+struct UnconfirmedPackets {
+    /// None was sent before this time.
+    sent_after: Time,
+    /// Time at which the first ones were counted.
+    counted_at: Time,
+    count: u64,
+    /// Time by which [`MIN_MISSING_PACKETS`] should have arrived.
+    due_at: Option<Time>,
+    /// Number of hellos that say that none has.
+    denials: u8,
+}
+
+impl NextHop {
+    fn probe_at(&self, peer: &Peer) -> Time {
+        let timeout = if self.unconfirmed.is_some() { MIN_SILENCE } else { peer.hello_timeout() };
+        peer.hello_at.max(self.answered_at) + timeout
+    }
+
+    fn check_at(&self, peer: &Peer) -> Time {
+        let earliest = self.checked_at + CHECK_INTERVAL;
+        if self.unconfirmed.is_some() { earliest } else { earliest.max(self.probe_at(peer)) }
+    }
+
+    fn on_advert(&mut self, now: Time, family: Family, advert: &ForwardingAdvert) {
+        self.unanswered_probes = 0;
+        let received_ago = match family {
+            Family::V4 => advert.received_v4_ago,
+            Family::V6 => advert.received_v6_ago,
+        };
+        self.unconfirmed.take_if(|packets| packets.sent_after + received_ago <= now);
+        if let Some(packets) = &mut self.unconfirmed
+            && packets.due_at.is_some_and(|due_at| due_at + advert.counted_ago <= now)
+        {
+            packets.denials = packets.denials.saturating_add(1);
+        }
+    }
+}
+
+/// All nodes that ask for forwarded packets.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Peers {
+    by_address: BTreeMap<IpAddr, Peer>,
+    addresses: BTreeMap<NodeName, NodeAddresses>,
+    next_hops: BTreeMap<IpAddr, NextHop>,
+}
+
+impl Peers {
+    /// Begins with the next hops of the process before this one: their processes may be restarting, too.
+    pub(super) fn from_rules(now: Time, rules: &ForwardingRules) -> Self {
+        let by_address = rules.next_hops.iter().map(|(ip, vips)| {
+            let advert =
+                ForwardingAdvert { former: VipBuckets::of(vips), ..ForwardingAdvert::default() };
+            (*ip, Peer { advert, hello_at: now, ..Peer::default() })
+        });
+        Self { by_address: by_address.collect(), ..Self::default() }
+    }
+
+    /// Returns the number of known addresses.
+    pub(super) fn count(&self) -> u64 {
+        u64::try_from(self.by_address.len()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the VIPs that have a former owner.
+    pub(super) fn former_buckets(&self) -> VipBuckets {
+        self.by_address.values().fold(VipBuckets::NONE, |all, peer| all | peer.advert.former)
+    }
+
+    /// Returns the VIPs whose ring has another node.
+    pub(super) fn all_buckets(&self) -> VipBuckets {
+        self.by_address.values().fold(VipBuckets::NONE, |all, peer| all | peer.buckets())
+    }
+
+    /// Returns the number of connections of each former owner that has any.
+    pub(super) fn connections(&self) -> BTreeMap<NodeName, u32> {
+        let former = self.by_address.values().filter(|peer| peer.advert.connections > 0);
+        former
+            .filter_map(|peer| Some((peer.source.as_ref()?.node.clone(), peer.advert.connections)))
+            .collect()
+    }
+
+    /// Handles a hello. Returns whether a ring has changed.
+    pub(super) fn on_hello(&mut self, now: Time, hello: &Hello, mac: MacAddress) -> bool {
+        let node = &hello.sender.node;
+        let known = self.addresses.get(node).copied().unwrap_or_default();
+        let mut sources = known.iter().filter_map(|ip| self.by_address.get(&ip)?.source.as_ref());
+        if sources
+            .any(|it| it.process_start == hello.process_start && it.sequence >= hello.sequence)
+        {
+            return false;
+        }
+        let advert = hello.forwarding.as_deref().copied().unwrap_or_default();
+        let mut has_changed = false;
+        if known != advert.addresses {
+            for ip in known.iter() {
+                has_changed |= self.by_address.remove(&ip).is_some();
+            }
+            self.addresses.remove(node);
+            if self.by_address.len().max(self.addresses.len()) >= MAX_PEERS {
+                return has_changed;
+            }
+            self.addresses.insert(node.clone(), advert.addresses);
+        }
+        for ip in advert.addresses.iter() {
+            let (process_start, sequence) = (hello.process_start, hello.sequence);
+            let source = Some(HelloSource { node: node.clone(), mac, process_start, sequence });
+            let peer = Peer { source, advert, hello_at: now, hello_interval: hello.interval };
+            let before =
+                self.by_address.insert(ip, peer).map(|it| (it.advert.former, it.advert.serving));
+            has_changed |= before != Some((advert.former, advert.serving));
+            if let Some(next_hop) = self.next_hops.get_mut(&ip) {
+                next_hop.on_advert(now, Family::of(ip), &advert);
+            }
+        }
+        has_changed
+    }
+
+    /// Records that the kernel of the host with the address `sender` is alive.
+    pub(super) fn on_neighbor(&mut self, now: Time, sender: IpAddr) {
+        for (ip, next_hop) in &mut self.next_hops {
+            if self.by_address.get(ip).is_some_and(|peer| peer.probed_address(*ip) == sender) {
+                (next_hop.answered_at, next_hop.unanswered_probes) = (now, 0);
+            }
+        }
+    }
+
+    /// Records the packets that were forwarded between two readings of the counters.
+    pub(super) fn on_counters(&mut self, now: Time, before: &TableState, after: &TableState) {
+        for (ip, next_hop) in &mut self.next_hops {
+            let sent = |table: &TableState| table.sent.get(ip).copied().unwrap_or_default();
+            let count = sent(after).saturating_sub(sent(before));
+            if count == 0 {
+                continue;
+            }
+            let packets = next_hop.unconfirmed.get_or_insert(UnconfirmedPackets {
+                sent_after: before.counted_at.unwrap_or_default(),
+                counted_at: now,
+                ..UnconfirmedPackets::default()
+            });
+            packets.count = packets.count.saturating_add(count);
+            if packets.count >= MIN_MISSING_PACKETS {
+                packets.due_at.get_or_insert(now + DELIVERY_TIME);
+            }
+        }
+    }
+
+    /// Forgets nodes whose process has not come back. Returns whether there were any.
+    pub(super) fn expire(&mut self, now: Time) -> bool {
+        let before = self.by_address.len();
+        self.by_address.retain(|_, peer| now.since(peer.hello_at) < MAX_SILENCE);
+        self.addresses.retain(|_, it| it.iter().any(|ip| self.by_address.contains_key(&ip)));
+        self.by_address.len() < before
+    }
+
+    /// Returns `vips` by the node that follows the one with the addresses `own` in their ring, and watches those nodes.
+    pub(super) fn choose_next_hops(
+        &mut self,
+        own: NodeAddresses,
+        vips: &[Vip],
+    ) -> BTreeMap<IpAddr, BTreeSet<Vip>> {
+        let mut by_bucket = BTreeMap::new();
+        let mut chosen: BTreeMap<IpAddr, BTreeSet<Vip>> = BTreeMap::new();
+        for vip in vips {
+            let bucket = by_bucket.entry((vip.family(), VipBuckets::index(*vip)));
+            if let Some(ip) = bucket.or_insert_with(|| self.next_in_ring(own, *vip)) {
+                chosen.entry(*ip).or_default().insert(*vip);
+            }
+        }
+        let watched = chosen.keys().map(|ip| (*ip, self.next_hops.remove(ip).unwrap_or_default()));
+        self.next_hops = watched.collect();
+        chosen
+    }
+
+    fn next_in_ring(&self, own: NodeAddresses, vip: Vip) -> Option<IpAddr> {
+        let own = own.of_family(vip.family())?;
+        let members = self.by_address.iter().filter(|(_, peer)| peer.buckets().contains(vip));
+        let others =
+            members.map(|(ip, _)| *ip).filter(|ip| Family::of(*ip) == vip.family() && *ip != own);
+        let others: Vec<IpAddr> = others.take(MAX_RING_NODES.into()).collect();
+        let next = others.iter().find(|ip| **ip > own).or(others.first());
+        next.copied().filter(|_| others.len() < MAX_RING_NODES.into())
+    }
+
+    /// Returns when [`Self::check_next_hops`] has something to do.
+    pub(super) fn next_check_at(&self) -> Option<Time> {
+        self.next_hops
+            .iter()
+            .filter_map(|(ip, it)| Some(it.check_at(self.by_address.get(ip)?)))
+            .min()
+    }
+
+    /// Probes silent next hops, and asks for hellos where packets are not confirmed. Returns whether one is lost.
+    pub(super) fn check_next_hops(&mut self, now: Time, outputs: &mut Vec<Output>) -> bool {
+        let before = self.by_address.len();
+        for (ip, next_hop) in &mut self.next_hops {
+            let Some(peer) = self.by_address.get(ip).filter(|it| now >= next_hop.check_at(it))
+            else {
+                continue;
+            };
+            next_hop.checked_at = now;
+            next_hop.unconfirmed.take_if(|it| now.since(it.counted_at) >= CONFIRM_TIMEOUT);
+            // A node that gets the packets says so by itself; one that does not has to be asked.
+            let due_at = next_hop.unconfirmed.as_ref().and_then(|it| it.due_at);
+            if due_at.is_some_and(|at| now >= at.max(peer.hello_at) + CHECK_INTERVAL * 3 / 2)
+                && now < peer.hello_at + peer.hello_timeout()
+            {
+                outputs.push(Output::RequestHellos);
+            }
+            if next_hop.unanswered_probes >= MAX_PROBES {
+                self.by_address.remove(ip);
+            } else if now >= next_hop.probe_at(peer) {
+                next_hop.unanswered_probes += 1;
+                let to = peer.source.as_ref().map(|it| it.mac);
+                outputs.push(Output::SendProbe { ip: peer.probed_address(*ip), to });
+            }
+        }
+        self.by_address.len() < before
+    }
+
+    /// Returns a next hop that is alive and does not get what is forwarded to it.
+    pub(super) fn unreachable_next_hop(&self) -> Option<IpAddr> {
+        let is_denied =
+            |it: &NextHop| it.unconfirmed.as_ref().is_some_and(|it| it.denials >= MIN_DENIALS);
+        self.next_hops.iter().find(|(_, it)| is_denied(it)).map(|(ip, _)| *ip)
+    }
+}

@@ -1,0 +1,62 @@
+//! Delay of the first routes to Services. When routers get another next hop they send it connections of other nodes, so the
+//! rules that forward those have to be there first.
+
+use crate::planner::Plan;
+use crate::vip_groups::InterfaceVip;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use types::bgp::Routes;
+use types::state_machine::Time;
+
+/// Keeps the routes as they were before Services were known, for some time.
+#[derive(Debug, Default)]
+pub(super) struct FirstRouteDelay {
+    /// `None` if there is no delay, or it is over.
+    delay: Option<Duration>,
+    ends_at: Option<Time>,
+    /// BGP and table routes to the control plane.
+    earlier: (Routes, BTreeSet<InterfaceVip>),
+}
+
+impl FirstRouteDelay {
+    pub(super) fn new(delay: Option<Duration>) -> Self {
+        Self { delay, ..Self::default() }
+    }
+
+    /// Takes the routes that have to wait out of `plan`, made at `now`.
+    pub(super) fn hold_back(&mut self, plan: &mut Plan, now: Time) {
+        let Some(delay) = self.delay else { return };
+        if plan.incomplete {
+            (self.earlier, self.ends_at) = ((plan.routes.clone(), plan.table_routes.clone()), None);
+        } else if now < *self.ends_at.get_or_insert(now + delay) {
+            (plan.routes, plan.table_routes) = self.earlier.clone();
+        } else {
+            *self = Self::default();
+        }
+    }
+
+    pub(super) const fn next_timeout(&self) -> Option<Time> {
+        self.ends_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn routes_to_services_wait_once_and_the_route_to_the_control_plane_stays() {
+        let mut delay = FirstRouteDelay::new(Some(Duration::from_secs(1)));
+        let mut announced = |seconds, incomplete, count: u8| {
+            let route = |n| (format!("192.0.2.{n}/32").parse().unwrap(), Default::default());
+            let mut plan =
+                Plan { incomplete, routes: (0..count).map(route).collect(), ..Plan::default() };
+            delay.hold_back(&mut plan, Time::at(Duration::from_secs(seconds)));
+            (plan.routes.len(), delay.next_timeout().map(|at| at.since_start().as_secs()))
+        };
+        assert_eq!(announced(0, true, 1), (1, None));
+        assert_eq!(announced(5, false, 3), (1, Some(6)));
+        assert_eq!(announced(6, false, 3), (3, None));
+        assert_eq!(announced(6, false, 4), (4, None));
+    }
+}

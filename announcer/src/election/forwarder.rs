@@ -1,0 +1,148 @@
+//! Drives the [`Forwarder`] of an interface on the hello thread: its messages are a part of hellos.
+
+use crate::election::HelloThreadConfig;
+use crate::net::forwarding::{ForwarderChannels, RulesByInterface};
+use announcer_core::election::{self, HelloElection};
+use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
+use announcer_core::interface::InterfaceName;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tokio::sync::watch;
+use types::address::Vip;
+use types::state_machine::{StateMachine, Time};
+
+/// What the kernel reports.
+#[derive(Clone)]
+pub(super) struct KernelChanges {
+    tables_rx: watch::Receiver<BTreeMap<InterfaceName, TableState>>,
+    connections_rx: watch::Receiver<Arc<BTreeMap<Vip, u32>>>,
+}
+
+impl KernelChanges {
+    /// Without `channels` nothing ever changes.
+    pub(super) fn new(channels: Option<&ForwarderChannels>) -> Self {
+        match channels {
+            Some(it) => {
+                Self { tables_rx: it.tables_rx.clone(), connections_rx: it.connections_rx.clone() }
+            }
+            None => Self {
+                tables_rx: watch::channel(BTreeMap::new()).1,
+                connections_rx: watch::channel(Arc::default()).1,
+            },
+        }
+    }
+
+    /// Waits for a change.
+    pub(super) async fn next(&mut self) {
+        tokio::select! {
+            Ok(()) = self.tables_rx.changed() => {}
+            Ok(()) = self.connections_rx.changed() => {}
+            else => std::future::pending().await,
+        }
+    }
+}
+
+/// The state machine of one interface, with its channels.
+pub(super) struct ForwarderDriver {
+    pub(super) forwarder: Forwarder,
+    interface: InterfaceName,
+    rules_tx: watch::Sender<RulesByInterface>,
+    kernel: KernelChanges,
+    /// Revision of the ownership that the state machine knows.
+    revision: Option<u64>,
+    outputs: Vec<Output>,
+}
+
+impl ForwarderDriver {
+    /// Returns `None` if connections are not kept.
+    pub(super) fn new(interface: &InterfaceName, config: &mut HelloThreadConfig) -> Option<Self> {
+        let channels = config.forwarding.as_mut()?;
+        let inherited = channels.inherited.remove(interface).unwrap_or_default();
+        Some(Self {
+            forwarder: Forwarder::new(
+                config.clock.now(),
+                config.sender.clone(),
+                config.hello.interval,
+                &inherited,
+            ),
+            interface: interface.clone(),
+            rules_tx: channels.rules_tx.clone(),
+            kernel: KernelChanges::new(Some(channels)),
+            revision: None,
+            outputs: Vec::new(),
+        })
+    }
+
+    pub(super) fn handle_input(&mut self, now: Time, input: Input) {
+        self.outputs.extend(self.forwarder.handle_input(now, input));
+    }
+
+    /// Passes on what concerns forwarding of a frame that was received `at`.
+    pub(super) fn handle_frame(&mut self, at: Time, frame: &election::Input) {
+        match frame {
+            election::Input::HelloReceived { hello, mac } => {
+                self.forwarder.handle_hello(at, hello, *mac)
+            }
+            election::Input::NeighborReceived { ip, .. } => {
+                self.handle_input(at, Input::NeighborReceived(*ip))
+            }
+            _ => {}
+        }
+    }
+
+    /// Brings the rules up to date with `election` and the kernel, and publishes them. Returns probes to send.
+    pub(super) fn poll(
+        &mut self,
+        now: Time,
+        election: &mut HelloElection,
+    ) -> Vec<election::Output> {
+        self.read_inputs(now, election);
+        if self.forwarder.next_timeout().is_some_and(|at| at <= now) {
+            self.outputs.extend(self.forwarder.handle_timeout(now));
+            self.rules_tx.send_if_modified(|published| {
+                self.forwarder.rules().is_some_and(|rules| {
+                    published.insert(self.interface.clone(), Arc::clone(rules)).as_ref()
+                        != Some(rules)
+                })
+            });
+        }
+        let mut probes = Vec::new();
+        for output in self.outputs.drain(..) {
+            match output {
+                Output::SendHello => election.send_hello(),
+                Output::RequestHellos => election.request_hellos(now),
+                Output::SendProbe { ip, to } => probes.push(election::Output::SendProbe { ip, to }),
+                Output::Report(reason) => tracing::warn!(
+                    interface = %self.interface, %reason,
+                    "cannot keep connections when their VIP moves, forwarding is off for an hour"
+                ),
+            }
+        }
+        probes
+    }
+
+    /// Has the tables of an interface removed that is not used any more.
+    pub(super) fn withdraw_rules(&self) {
+        self.rules_tx.send_if_modified(|published| published.remove(&self.interface).is_some());
+    }
+
+    fn read_inputs(&mut self, now: Time, election: &HelloElection) {
+        let ownership = election.ownership();
+        if ownership.settled
+            && self.revision.replace(election.revision()) != Some(election.revision())
+        {
+            self.handle_input(
+                now,
+                Input::OwnershipChanged(ownership.groups.keys().copied().collect()),
+            );
+        }
+        let table = self.kernel.tables_rx.borrow().get(&self.interface).cloned();
+        if let Some(table) = table {
+            self.handle_input(now, Input::TableChanged(table));
+        }
+        if self.kernel.connections_rx.has_changed().unwrap_or(false) {
+            let connections = Arc::clone(&self.kernel.connections_rx.borrow_and_update());
+            self.handle_input(now, Input::ConnectionsCounted(connections));
+        }
+    }
+}

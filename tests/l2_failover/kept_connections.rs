@@ -1,0 +1,177 @@
+//! Established connections outlive planned moves of their address. Where they cannot, they get a reset and do not hang.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use tests::cluster::{LATER, SOON, wait};
+use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
+use tests::l2_cluster::BareSegment;
+use tests::local::binary;
+use tests::process::output;
+use tests::segment::carrying;
+use tests::segment::echo_clients::{EchoClients, connect, transfer};
+
+const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
+/// Address of a Service with `kube-vip.io/flush-conntrack`.
+const FLUSHED: IpAddr = ipv4(101);
+const TURNED_OFF: &str = "forwarding is off";
+
+/// Three announcers; n1 owns the addresses.
+async fn start() -> Result<BareSegment> {
+    let mut segment = BareSegment::make(NODES.len()).await?;
+    segment.expose("web", &VIPS, segment.nodes()).await?;
+    let flush = json!({"metadata": {"annotations": {"kube-vip.io/flush-conntrack": "true"}}});
+    segment.expose_with("flushed", &[FLUSHED], segment.nodes(), &flush).await?;
+    segment.translate_like_kube_proxy(&[VIPS[0], VIPS[1], FLUSHED]).await?;
+    segment.start_announcers(&[])?;
+    move_to(&segment, "n1").await?;
+    Ok(segment)
+}
+
+async fn run_on(segment: &BareSegment, host: &str, line: &str) -> Result<String> {
+    let mut words = line.split_whitespace();
+    let mut command = segment.on(host, words.next().context("no command")?);
+    command.args(words);
+    output(command).await
+}
+
+/// Waits until the command `line` on `host` prints `expected`, whatever the spacing.
+async fn await_output(segment: &BareSegment, host: &str, line: &str, expected: &str) -> Result<()> {
+    wait::answer(&format!("{expected:?} from `{line}` on {host}"), SOON, || async {
+        let text = run_on(segment, host, line).await?;
+        ensure!(text.split_whitespace().collect::<Vec<_>>().join(" ").contains(expected), "{text}");
+        Ok(())
+    })
+    .await
+}
+
+/// Cordons all other nodes, and waits until `owner` alone has the addresses.
+async fn move_to(segment: &BareSegment, owner: &str) -> Result<()> {
+    segment.set_cordoned(owner, false).await?;
+    for node in NODES.into_iter().filter(|node| *node != owner) {
+        segment.set_cordoned(node, true).await?;
+    }
+    wait::answer(&format!("all addresses on {owner}"), SOON, || async {
+        for address in VIPS.into_iter().chain([FLUSHED]) {
+            let nodes = carrying(segment, address).await?;
+            ensure!(nodes == BTreeSet::from([owner.to_owned()]), "{nodes:?} have {address}");
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Ends the processes of `nodes`, then starts one after the other.
+async fn restart(
+    segment: &mut BareSegment,
+    nodes: &[&str],
+    settings: &[(&str, &str)],
+) -> Result<()> {
+    for node in nodes {
+        segment.announcer(node)?.signal("TERM").await?;
+        segment.announcer(node)?.ended(SOON).await?;
+    }
+    for node in nodes {
+        segment.start_announcer(node, settings)?;
+        await_output(segment, node, "curl -s 127.0.0.1:2112/status", "\"settled\":true").await?;
+    }
+    Ok(())
+}
+
+async fn clients(segment: &BareSegment, addresses: &[IpAddr]) -> Result<EchoClients> {
+    let mut clients = EchoClients::default();
+    clients.open(segment, CLIENT, addresses, 5).await?;
+    Ok(clients)
+}
+
+fn times_turned_off(segment: &mut BareSegment, node: &str) -> Result<usize> {
+    Ok(segment.announcer(node)?.lines().iter().filter(|line| line.contains(TURNED_OFF)).count())
+}
+
+#[tokio::test]
+async fn connections_outlive_moves_and_restarts_and_their_tables_go_with_the_last_one() -> Result<()>
+{
+    let mut segment = start().await?;
+    segment.add_beyond("far").await?;
+    let mut distant =
+        [connect(&segment, "far", VIPS[0]).await?, connect(&segment, "far", VIPS[1]).await?];
+    let mut clients = clients(&segment, &VIPS).await?;
+    for owner in ["n2", "n3", "n1", "n3", "n2"] {
+        move_to(&segment, owner).await?;
+        clients.ensure_kept(&format!("a move to {owner}")).await?;
+        clients.open(&segment, CLIENT, &VIPS, 5).await?;
+    }
+    // The router tells the owner that answers are too big, and n1 has to learn of it.
+    run_on(&segment, "router", "ip route add 198.19.1.2 dev to-far mtu lock 1300").await?;
+    run_on(&segment, "router", "ip route add fd98:19:1::2 dev to-far mtu lock 1300").await?;
+    for stream in &mut distant {
+        transfer(stream, 2).await?;
+    }
+    for nodes in [&["n1"][..], &["n2"], &["n3"], &["n2", "n1", "n3"]] {
+        restart(&mut segment, nodes, &[]).await?;
+        clients.ensure_kept(&format!("a restart on {nodes:?}")).await?;
+    }
+    let status = format!("{} status", binary("kube-vip")?.display());
+    await_output(&segment, "n1", &status, "n1 (here) eth0 198.18.0.100 11 ").await?;
+    await_output(&segment, "n2", &status, "n1 eth0 (all) 22 n3 eth0 (all) 20 ").await?;
+    let metrics = "curl -s 127.0.0.1:2112/metrics";
+    await_output(&segment, "n3", metrics, "kube_vip_kept_connections 20 ").await?;
+    ensure!(!run_on(&segment, "n2", metrics).await?.contains("kube_vip_forwarded_packets_total 0"));
+    await_output(&segment, "n2", "nft list ruleset", "dup to 198.18.0.13 device \"eth0\" drop")
+        .await?;
+
+    drop((clients, distant));
+    for node in NODES {
+        wait::answer(&format!("no forwarding table on {node}"), LATER, || async {
+            let tables = run_on(&segment, node, "nft list tables").await?;
+            ensure!(!tables.contains("forward"), "{tables}");
+            Ok(())
+        })
+        .await?;
+        assert_eq!(times_turned_off(&mut segment, node)?, 0, "{node}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn connections_that_cannot_be_kept_are_reset() -> Result<()> {
+    let mut segment = start().await?;
+    let (flushed, forgotten) =
+        (clients(&segment, &[FLUSHED]).await?, clients(&segment, &VIPS).await?);
+    move_to(&segment, "n2").await?;
+    flushed.await_resets("a move with flush-conntrack").await?;
+    forgotten.ensure_kept("a move").await?;
+    run_on(&segment, "n1", "conntrack --flush").await?;
+    forgotten.await_resets("the former owner has forgotten them").await?;
+
+    let cut_off = clients(&segment, &VIPS).await?;
+    move_to(&segment, "n3").await?;
+    cut_off.ensure_kept("a second move").await?;
+    let cable = segment.cut("n2").await?;
+    cut_off.await_resets("the former owner was cut off").await?;
+    cable.mend();
+
+    restart(&mut segment, &["n1"], &[("vip_keep_connections", "false")]).await?;
+    let unwanted = clients(&segment, &VIPS).await?;
+    move_to(&segment, "n1").await?;
+    unwanted.await_resets("a move to a node with the setting off").await?;
+    ensure!(!run_on(&segment, "n1", "nft list tables").await?.contains("forward"));
+    assert_eq!(times_turned_off(&mut segment, "n3")?, 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn forwarding_is_turned_off_where_the_network_drops_foreign_source_addresses() -> Result<()> {
+    let mut segment = start().await?;
+    for (client, owner) in [(ipv4(250), "n2"), ("fd98:18::250".parse()?, "n3")] {
+        move_to(&segment, "n1").await?;
+        let _guard = segment.guard_source(client).await?;
+        let clients = clients(&segment, &VIPS).await?;
+        move_to(&segment, owner).await?;
+        clients.await_resets(&format!("packets from {client} were dropped")).await?;
+        assert_eq!(times_turned_off(&mut segment, owner)?, 1);
+        await_output(&segment, owner, "curl -s 127.0.0.1:2112/status", "do not arrive").await?;
+    }
+    Ok(())
+}
