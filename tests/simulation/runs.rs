@@ -16,6 +16,8 @@ use simulation::segment;
 const RUNS: u64 = 2_000;
 /// Of so many seeds one is played on the segment: its runs take longer.
 const SEGMENT_SHARE: u64 = 5;
+/// Seeds that have shown a fault; they are always played.
+const SEGMENT_REGRESSIONS: [u64; 6] = [818, 983, 3_701, 12_051, 12_706, 18_527];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;
@@ -109,7 +111,7 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();
-    for seed in 0..runs {
+    for seed in (0..runs).chain(SEGMENT_REGRESSIONS) {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
     }
     println!("seeds 0 to {runs}: {all:?}");

@@ -478,7 +478,10 @@ impl AddressProbes {
                 Some(Responder::UnknownHost(mac)) => {
                     outputs.extend(probe.report_conflict(*vip, mac));
                     probe.left_to = Some(mac);
-                    probe.retry_at(now + UNKNOWN_HOST_RETRY_DELAY);
+                    // The slow rounds before and after the delay count as a part of it.
+                    let slower_by = probe.spacing.saturating_sub(ADDRESS_PROBE_SPACING);
+                    let rounds = slower_by * u32::from(ADDRESS_PROBE_COUNT) * 2;
+                    probe.retry_at(now + UNKNOWN_HOST_RETRY_DELAY.saturating_sub(rounds));
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use crate::election::restart::RESTART_TIME;
 use crate::election::{ElectionEvent, HelloElection, OurRole, Output, UNFENCED_LIFETIME};
+use crate::vip_groups::TakeoverReason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::MacAddress;
@@ -12,6 +13,8 @@ use types::state_machine::Time;
 
 /// Limit of members listed as heard in a hello.
 const MAX_HEARD_LIST: usize = 64;
+/// Limit of members that are told by unicast of the takeover of a group without owner.
+const MAX_TAKEOVER_UNICASTS: usize = 8;
 /// Shortest hello interval for each member with a short one: together they stay below 1,000 hellos a second.
 const MIN_INTERVAL_PER_SENDER: Duration = Duration::from_millis(1);
 /// Interval of probes while nothing is received on the segment.
@@ -36,7 +39,7 @@ impl HelloElection {
             let page = self.hello_queue.next_groups(&owned);
             new_hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
             new_hello.kind = self.hello_kind(is_last);
-            for mac in self.unicast_targets(now, new_hello.kind) {
+            for mac in self.unicast_targets(now, &new_hello) {
                 outputs.push(Output::SendHello { hello: new_hello.clone(), to: Some(mac) });
             }
             outputs.push(Output::SendHello { hello: new_hello, to: None });
@@ -192,13 +195,20 @@ impl HelloElection {
     }
 
     /// Returns the members that get the hello by unicast as well: live ones that do not receive ours, and, with a hello
-    /// request, those whose silence is being investigated. Only multicast may be lost.
-    fn unicast_targets(&self, now: Time, hello_kind: HelloKind) -> BTreeSet<MacAddress> {
+    /// request, those whose silence is being investigated. Only multicast may be lost; then other nodes would take the
+    /// same group without owner, so some of them are told of such a takeover, too.
+    fn unicast_targets(&self, now: Time, hello: &Hello) -> BTreeSet<MacAddress> {
         let not_receiving =
             self.members.all().filter(|(_, it)| !it.receives_us && !it.is_silent(now));
-        let probed = self.kernel_probes.keys().filter(|_| hello_kind == HelloKind::Solicit);
+        let probed = self.kernel_probes.keys().filter(|_| hello.kind == HelloKind::Solicit);
         let suspects = probed.filter_map(|id| Some((*id, self.members.get(*id)?)));
-        not_receiving.chain(suspects).map(|(_, member)| member.mac).collect()
+        let acquired = hello.statements.iter().filter(|it| it.state == ReportedState::Acquiring);
+        let mut acquired = acquired.filter_map(|it| self.groups.get(&it.group)?.held());
+        let takes_unowned = acquired.any(|held| {
+            held.reason == TakeoverReason::Unowned && now.since(held.since) < self.settings.interval
+        });
+        let others = self.members.all().take(if takes_unowned { MAX_TAKEOVER_UNICASTS } else { 0 });
+        not_receiving.chain(suspects).chain(others).map(|(_, member)| member.mac).collect()
     }
 
     /// Probes a silent segment, and releases everything when this node is isolated.
