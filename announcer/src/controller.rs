@@ -48,6 +48,9 @@ use types::state_machine::StateMachine;
 /// Longest pause between two iterations, so that the liveness probe sees a running loop.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Time for which the owner of the control-plane address goes on after a signal. If its API server is being stopped, too,
+/// probes show that meanwhile, and the address is handed over instead of being left to the kernel.
+const CONTROL_PLANE_SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 /// Timeout of each shutdown step: handover of VIPs, removal of routes, end of BGP sessions, removal of addresses.
 const SHUTDOWN_STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the release of the Leases at shutdown.
@@ -103,6 +106,7 @@ impl Controller {
     ) -> anyhow::Result<()> {
         let mut ticks = interval(HEARTBEAT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut shutdown_at = None;
         loop {
             self.heartbeat.beat();
             let next_timeout = self.planner.next_timeout().map(|time| self.clock.instant(time));
@@ -129,7 +133,10 @@ impl Controller {
                 () = self.ownership_reporter.flush_due() => {}
                 _ = ticks.tick() => {}
                 () = sleep_until(next_timeout) => {}
-                () = signals::wait_for_shutdown(&mut inputs.shutdown_rx) => break,
+                () = signals::wait_for_shutdown(&mut inputs.shutdown_rx), if shutdown_at.is_none() => {
+                    shutdown_at = Some(self.clock.instant(self.clock.now() + self.shutdown_delay()));
+                }
+                () = sleep_until(shutdown_at) => break,
                 task_index = join_any(&mut tasks.background) => {
                     anyhow::bail!("background task {task_index} stopped")
                 }
@@ -145,6 +152,14 @@ impl Controller {
         }
         self.shut_down(inputs, tasks).await;
         Ok(())
+    }
+
+    fn shutdown_delay(&self) -> Duration {
+        let mut owned = self.planner.state().ownership().iter().flat_map(|(link, it)| {
+            it.groups.keys().filter_map(|id| self.sinks.vip_group(link, *id))
+        });
+        let has_address = owned.any(|group| group.role == Role::ControlPlane && !group.routed);
+        if has_address { CONTROL_PLANE_SHUTDOWN_DELAY } else { Duration::ZERO }
     }
 
     /// Handles `first` and all events queued behind it: a burst of a thousand Services costs one plan.

@@ -132,6 +132,13 @@ async fn connections_are_kept_when_the_router_gets_other_next_hops() -> Result<(
     ways.segment.translate_like_kube_proxy(&[ways.vip]).await?;
     let mut clients = EchoClients::default();
     clients.open(&ways.segment, CLIENT, &[ways.vip], 40).await?;
+    // Some segments get a sequence number far outside of the window, which only their own node can tell.
+    let damage = "add table ip damage; add chain ip damage out { type filter hook output priority 0; }; \
+                  add rule ip damage out tcp dport 7 tcp flags psh quota until 500 bytes tcp sequence set 1";
+    let mut nft = ways.segment.on(CLIENT, "nft");
+    nft.arg(damage);
+    output(nft).await?;
+    clients.ensure_kept("segments outside of the window").await?;
     for (cordoned, paths) in [(true, 1), (false, 2)] {
         ways.segment.set_cordoned("n1", cordoned).await?;
         ways.paths(paths).await?;

@@ -32,16 +32,20 @@ const COUNTER_INTERVAL: Duration = Duration::from_millis(80);
 const SETTLE_TIME: Duration = Duration::from_millis(150);
 /// Time in which a network that drops forwarded packets has to be noticed.
 const DETECTION_TIME: Duration = Duration::from_millis(500);
+/// The same where packets have arrived before.
+const LATE_DETECTION_TIME: Duration = Duration::from_millis(1_500);
 /// Time after the last connection in which all tables have to be empty.
-const CLEANUP_TIME: Duration = Duration::from_secs(20);
+const CLEANUP_TIME: Duration = Duration::from_secs(35);
 
 /// How a run ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
     /// All connections are closed.
     Closed,
-    /// The network begins to drop forwarded packets.
+    /// The network drops forwarded packets, and there is only one move.
     Filtered,
+    /// The network begins to drop forwarded packets after all moves.
+    FilteredLater,
     /// The connections stay open for more than a day.
     DayPassed,
     /// The owner loses its table, which has to be noticed as a violation.
@@ -81,17 +85,21 @@ struct Run {
 /// A connection has broken, or forwarding has not ended as it should.
 pub fn run(seed: u64, ending: Ending) -> Result<u64, Violation> {
     let mut run = Run::new(seed)?;
-    for _ in 0..12 {
+    run.is_filtered = ending == Ending::Filtered;
+    for _ in 0..if run.is_filtered { 0 } else { 12 } {
         run.play(Duration::from_millis(500))?;
         run.act()?;
     }
     run.hand_over()?;
     run.loss = u64::MAX;
-    run.play(Duration::from_secs(1))?;
     match ending {
-        Ending::Filtered => {
+        Ending::Filtered | Ending::FilteredLater => {
             run.is_filtered = true;
-            run.play(DETECTION_TIME)?;
+            run.play(if ending == Ending::Filtered {
+                DETECTION_TIME
+            } else {
+                LATE_DETECTION_TIME
+            })?;
             return run
                 .ensure(run.is_turned_off, "the filter was not noticed")
                 .map(|()| run.forwarded);
@@ -367,8 +375,8 @@ impl Run {
             let (lowest, highest) = ttl_limits(node.table.wraps_around(next_hop));
             (at, ttl) = (next, (ttl >= lowest).then(|| ttl.min(highest) - 1)?);
             *node.state.sent.entry(next_hop).or_default() += 1;
-            self.nodes.get_mut(&at).filter(|_| !self.is_filtered)?.has_received = true;
             self.forwarded += 1;
+            self.nodes.get_mut(&at).filter(|_| !self.is_filtered)?.has_received = true;
         }
         Some(())
     }

@@ -128,7 +128,8 @@ fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Resul
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
         let ending = match seed % 50 {
             0 => Ending::DayPassed,
-            1..25 => Ending::Filtered,
+            1..10 => Ending::Filtered,
+            10..25 => Ending::FilteredLater,
             _ => Ending::Closed,
         };
         assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");

@@ -25,7 +25,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::forwarding::{ForwardingAdvert, ForwardingRules, NodeAddresses, VipBuckets};
+use types::forwarding::{
+    ForwardingAdvert, ForwardingRules, MAX_RING_NODES, NodeAddresses, VipBuckets,
+};
 use types::hello_message::{GroupId, Hello, ReportedState, Sender};
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::{StateMachine, Time};
@@ -144,7 +146,7 @@ pub enum Output {
         /// Destination hardware address; `None` for broadcast or multicast.
         to: Option<MacAddress>,
     },
-    /// Log that forwarding is off for an hour.
+    /// Log that connections are not kept.
     Report(ForwardingFailure),
 }
 
@@ -153,14 +155,19 @@ pub enum Output {
 pub enum ForwardingFailure {
     /// Packets do not arrive at this next hop.
     #[error(
-        "forwarded packets do not arrive at {0}; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
+        "forwarded packets do not arrive at {0}, forwarding is off for an hour; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
     )]
     PacketsDropped(IpAddr),
     /// The kernel has rejected the rules, with this error.
     #[error(
-        "cannot install the nftables table ({0}); load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
+        "cannot install the nftables table ({0}), forwarding is off for an hour; load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
     )]
     RulesRejected(String),
+    /// The ring of some VIPs is too long; those of others still work.
+    #[error(
+        "some VIPs have connections on more than {MAX_RING_NODES} nodes of this segment, which is the limit"
+    )]
+    TooManyNodes,
 }
 
 /// State of forwarding on one interface, for `kube-vip status`.
@@ -170,7 +177,7 @@ pub struct ForwardingReport {
     pub here: BTreeMap<Vip, u32>,
     /// Open connections of other former owners.
     pub elsewhere: BTreeMap<NodeName, u32>,
-    /// Why forwarding is off.
+    /// Why connections are not kept.
     pub failure: Option<ForwardingFailure>,
 }
 
@@ -277,6 +284,10 @@ impl Forwarder {
             self.timers.last_hello_at = now;
         }
         let received_ago = |family| {
+            if self.rules.as_ref().is_none_or(|rules| !rules.has_family(family)) {
+                // Without a table nothing is counted, which must not look as if nothing arrived.
+                return Duration::ZERO;
+            }
             let received_at = self.table.received_at.get(&family).copied().unwrap_or_default();
             now.since(received_at.max(self.table.installed_at))
         };
@@ -299,10 +310,11 @@ impl Forwarder {
     /// Returns the state for `kube-vip status`.
     #[must_use]
     pub fn report(&self) -> ForwardingReport {
+        let too_many = self.peers.has_oversized_ring.then_some(ForwardingFailure::TooManyNodes);
         ForwardingReport {
             here: self.former_connections().collect(),
             elsewhere: self.peers.connections(),
-            failure: self.failure.as_ref().map(|(failure, _)| failure.clone()),
+            failure: self.failure.as_ref().map(|(failure, _)| failure.clone()).or(too_many),
         }
     }
 
@@ -507,7 +519,11 @@ impl StateMachine for Forwarder {
             outputs.extend(self.turn_off(now, ForwardingFailure::PacketsDropped(next_hop)));
         }
         if self.timers.update_at.is_some_and(|at| now >= at) {
+            let was_oversized = self.peers.has_oversized_ring;
             self.update_rules(now);
+            if self.peers.has_oversized_ring && !was_oversized {
+                outputs.push(Output::Report(ForwardingFailure::TooManyNodes));
+            }
         }
         if self.next_hello_at().is_some_and(|at| now >= at) {
             // Also if none can be sent now: then the next one has the news.

@@ -114,7 +114,7 @@ impl ForwarderDriver {
                 Output::SendProbe { ip, to } => probes.push(election::Output::SendProbe { ip, to }),
                 Output::Report(reason) => tracing::warn!(
                     interface = %self.interface, %reason,
-                    "cannot keep connections when their VIP moves, forwarding is off for an hour"
+                    "cannot keep connections when their VIP moves"
                 ),
             }
         }

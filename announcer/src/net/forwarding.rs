@@ -253,9 +253,11 @@ impl InterfaceTables {
                 let name = if newest.is_some_and(|it| it.name == a) { b } else { a };
                 self.tables.retain(|it| (it.family, &it.name) != (family, &name));
                 self.tables.push(Table { name: name.clone(), family, counters: BTreeMap::new() });
-                for batch in forwarding::install(&name, family, &rules, TABLE_LIFETIME) {
-                    socket.commit(&batch).map_err(netfilter_io_error)?;
-                }
+                let batches =
+                    forwarding::install(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
+                let mut install = || batches.iter().try_for_each(|batch| socket.commit(batch));
+                // Another program may flush the ruleset between two batches, and an error ends all kept connections.
+                install().or_else(|_| install()).map_err(netfilter_io_error)?;
                 current = Some(name);
             }
             let is_old = |it: &mut Table| it.family == family && Some(&it.name) != current.as_ref();
@@ -331,6 +333,12 @@ impl Table {
         }
         Ok(())
     }
+}
+
+/// Returns whether conntrack picks up connections whose beginning it has not seen, as it does by default.
+fn is_tcp_loose() -> bool {
+    !std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_tcp_loose")
+        .is_ok_and(|it| it.trim() == "0")
 }
 
 fn find_tables(socket: &mut NetfilterSocket, instance: &str) -> Result<Vec<Table>, NetfilterError> {

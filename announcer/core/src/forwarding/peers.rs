@@ -1,6 +1,7 @@
 //! Other nodes that ask for forwarded packets: which of them is the next hop, whether it is alive, and whether the packets
 //! arrive there.
 
+use crate::election::restart::RESTART_TIME;
 use crate::forwarding::{MAX_SILENCE, Output, TableState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -27,7 +28,10 @@ const MIN_MISSING_PACKETS: u64 = 3;
 const MIN_DENIALS: u8 = 2;
 /// Time in which a forwarded packet arrives.
 const DELIVERY_TIME: Duration = Duration::from_millis(50);
-/// Time after which packets are forgotten that were neither confirmed nor denied.
+/// Confirmations after which the way to a next hop is known to work. Then packets that were sent together count as one:
+/// a full queue may have dropped them.
+const PROVING_CONFIRMATIONS: u8 = 4;
+/// Time for which a next hop is asked about packets that it has not confirmed.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One address of another node.
@@ -36,6 +40,9 @@ struct Peer {
     /// `None` for a next hop of the process before this one, until it is heard.
     source: Option<HelloSource>,
     advert: ForwardingAdvert,
+    /// VIPs that the process before this one forwarded to it. That goes on for a while even if it leaves their rings: it
+    /// knows the nodes behind it, which this process may not have heard yet.
+    inherited: VipBuckets,
     hello_at: Time,
     hello_interval: Duration,
 }
@@ -50,7 +57,7 @@ struct HelloSource {
 
 impl Peer {
     fn buckets(&self) -> VipBuckets {
-        self.advert.former | self.advert.serving
+        self.advert.former | self.advert.serving | self.inherited
     }
 
     /// Returns the address to probe. ARP is preferred: a neighbor solicitation from `::` disturbs a host that is just
@@ -73,6 +80,7 @@ struct NextHop {
     unanswered_probes: u8,
     checked_at: Time,
     unconfirmed: Option<UnconfirmedPackets>,
+    confirmations: u8,
 }
 
 /// Packets that were forwarded, and that the next hop has not reported yet.
@@ -80,7 +88,7 @@ struct NextHop {
 struct UnconfirmedPackets {
     /// None was sent before this time.
     sent_after: Time,
-    /// Time at which the first ones were counted.
+    /// Time at which the last ones were counted.
     counted_at: Time,
     count: u64,
     /// Time by which [`MIN_MISSING_PACKETS`] should have arrived.
@@ -90,14 +98,20 @@ struct UnconfirmedPackets {
 }
 
 impl NextHop {
+    fn awaits_confirmation(&self) -> bool {
+        self.unconfirmed
+            .as_ref()
+            .is_some_and(|it| self.checked_at < it.counted_at + CONFIRM_TIMEOUT)
+    }
+
     fn probe_at(&self, peer: &Peer) -> Time {
-        let timeout = if self.unconfirmed.is_some() { MIN_SILENCE } else { peer.hello_timeout() };
+        let timeout = if self.awaits_confirmation() { MIN_SILENCE } else { peer.hello_timeout() };
         peer.hello_at.max(self.answered_at) + timeout
     }
 
     fn check_at(&self, peer: &Peer) -> Time {
         let earliest = self.checked_at + CHECK_INTERVAL;
-        if self.unconfirmed.is_some() { earliest } else { earliest.max(self.probe_at(peer)) }
+        if self.awaits_confirmation() { earliest } else { earliest.max(self.probe_at(peer)) }
     }
 
     fn on_advert(&mut self, now: Time, family: Family, advert: &ForwardingAdvert) {
@@ -106,7 +120,9 @@ impl NextHop {
             Family::V4 => advert.received_v4_ago,
             Family::V6 => advert.received_v6_ago,
         };
-        self.unconfirmed.take_if(|packets| packets.sent_after + received_ago <= now);
+        if self.unconfirmed.take_if(|packets| packets.sent_after + received_ago <= now).is_some() {
+            self.confirmations = self.confirmations.saturating_add(1);
+        }
         if let Some(packets) = &mut self.unconfirmed
             && packets.due_at.is_some_and(|due_at| due_at + advert.counted_ago <= now)
         {
@@ -121,6 +137,10 @@ pub(super) struct Peers {
     by_address: BTreeMap<IpAddr, Peer>,
     addresses: BTreeMap<NodeName, NodeAddresses>,
     next_hops: BTreeMap<IpAddr, NextHop>,
+    /// Time at which [`Peer::inherited`] ends.
+    inherited_until: Option<Time>,
+    /// A ring has too many nodes to be used.
+    pub(super) has_oversized_ring: bool,
 }
 
 impl Peers {
@@ -129,9 +149,13 @@ impl Peers {
         let by_address = rules.next_hops.iter().map(|(ip, vips)| {
             let advert =
                 ForwardingAdvert { former: VipBuckets::of(vips), ..ForwardingAdvert::default() };
-            (*ip, Peer { advert, hello_at: now, ..Peer::default() })
+            (*ip, Peer { advert, inherited: advert.former, hello_at: now, ..Peer::default() })
         });
-        Self { by_address: by_address.collect(), ..Self::default() }
+        Self {
+            by_address: by_address.collect(),
+            inherited_until: Some(now + RESTART_TIME),
+            ..Self::default()
+        }
     }
 
     /// Returns the number of known addresses.
@@ -182,7 +206,9 @@ impl Peers {
         for ip in advert.addresses.iter() {
             let (process_start, sequence) = (hello.process_start, hello.sequence);
             let source = Some(HelloSource { node: node.clone(), mac, process_start, sequence });
-            let peer = Peer { source, advert, hello_at: now, hello_interval: hello.interval };
+            let inherited = self.by_address.get(&ip).map(|it| it.inherited).unwrap_or_default();
+            let peer =
+                Peer { source, advert, inherited, hello_at: now, hello_interval: hello.interval };
             let before =
                 self.by_address.insert(ip, peer).map(|it| (it.advert.former, it.advert.serving));
             has_changed |= before != Some((advert.former, advert.serving));
@@ -212,9 +238,10 @@ impl Peers {
             }
             let packets = next_hop.unconfirmed.get_or_insert(UnconfirmedPackets {
                 sent_after: before.counted_at.unwrap_or_default(),
-                counted_at: now,
                 ..UnconfirmedPackets::default()
             });
+            let count = if next_hop.confirmations < PROVING_CONFIRMATIONS { count } else { 1 };
+            packets.counted_at = now;
             packets.count = packets.count.saturating_add(count);
             if packets.count >= MIN_MISSING_PACKETS {
                 packets.due_at.get_or_insert(now + DELIVERY_TIME);
@@ -222,12 +249,16 @@ impl Peers {
         }
     }
 
-    /// Forgets nodes whose process has not come back. Returns whether there were any.
+    /// Forgets nodes whose process has not come back. Returns whether a ring may have changed.
     pub(super) fn expire(&mut self, now: Time) -> bool {
         let before = self.by_address.len();
         self.by_address.retain(|_, peer| now.since(peer.hello_at) < MAX_SILENCE);
         self.addresses.retain(|_, it| it.iter().any(|ip| self.by_address.contains_key(&ip)));
-        self.by_address.len() < before
+        let has_heard_all = self.inherited_until.take_if(|until| now >= *until).is_some();
+        if has_heard_all {
+            self.by_address.values_mut().for_each(|peer| peer.inherited = VipBuckets::NONE);
+        }
+        has_heard_all || self.by_address.len() < before
     }
 
     /// Returns `vips` by the node that follows the one with the addresses `own` in their ring, and watches those nodes.
@@ -236,6 +267,7 @@ impl Peers {
         own: NodeAddresses,
         vips: &[Vip],
     ) -> BTreeMap<IpAddr, BTreeSet<Vip>> {
+        self.has_oversized_ring = false;
         let mut by_bucket = BTreeMap::new();
         let mut chosen: BTreeMap<IpAddr, BTreeSet<Vip>> = BTreeMap::new();
         for vip in vips {
@@ -249,14 +281,17 @@ impl Peers {
         chosen
     }
 
-    fn next_in_ring(&self, own: NodeAddresses, vip: Vip) -> Option<IpAddr> {
+    fn next_in_ring(&mut self, own: NodeAddresses, vip: Vip) -> Option<IpAddr> {
         let own = own.of_family(vip.family())?;
         let members = self.by_address.iter().filter(|(_, peer)| peer.buckets().contains(vip));
         let others =
             members.map(|(ip, _)| *ip).filter(|ip| Family::of(*ip) == vip.family() && *ip != own);
         let others: Vec<IpAddr> = others.take(MAX_RING_NODES.into()).collect();
-        let next = others.iter().find(|ip| **ip > own).or(others.first());
-        next.copied().filter(|_| others.len() < MAX_RING_NODES.into())
+        if others.len() >= MAX_RING_NODES.into() {
+            self.has_oversized_ring = true;
+            return None;
+        }
+        others.iter().find(|ip| **ip > own).or(others.first()).copied()
     }
 
     /// Returns when [`Self::check_next_hops`] has something to do.
@@ -276,7 +311,6 @@ impl Peers {
                 continue;
             };
             next_hop.checked_at = now;
-            next_hop.unconfirmed.take_if(|it| now.since(it.counted_at) >= CONFIRM_TIMEOUT);
             // A node that gets the packets says so by itself; one that does not has to be asked.
             let due_at = next_hop.unconfirmed.as_ref().and_then(|it| it.due_at);
             if due_at.is_some_and(|at| now >= at.max(peer.hello_at) + CHECK_INTERVAL * 3 / 2)

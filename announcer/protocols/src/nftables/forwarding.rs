@@ -69,7 +69,9 @@ const MAX_ELEMENTS_PER_BATCH: usize = 4_000;
 
 const TCP: u8 = 6;
 const TCP_FLAGS_OFFSET: u8 = 13;
+const FIN: u8 = 0x01;
 const SYN: u8 = 0x02;
+const RST: u8 = 0x04;
 /// Bits of `ct state`.
 const STATE_INVALID: u32 = 1;
 const STATE_NEW: u32 = 8;
@@ -130,13 +132,14 @@ pub fn remove(name: &TableName, family: Family) -> Batch {
 }
 
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and forwards nothing
-/// after `lifetime`.
+/// after `lifetime`. `tcp_loose` is the kernel's `nf_conntrack_tcp_loose`.
 #[must_use]
 pub fn install(
     name: &TableName,
     family: Family,
     rules: &ForwardingRules,
     lifetime: Duration,
+    tcp_loose: bool,
 ) -> Vec<Batch> {
     let table = name.table();
     let mut with_sets = remove(name, family).add_table(table);
@@ -150,7 +153,11 @@ pub fn install(
             Batch::new(family.into()).add_elements(table, &set, chunk, Some(lifetime))
         }));
     }
-    [with_sets].into_iter().chain(with_elements).chain([add_chains(table, family, rules)]).collect()
+    [with_sets]
+        .into_iter()
+        .chain(with_elements)
+        .chain([add_chains(table, family, rules, tcp_loose)])
+        .collect()
 }
 
 /// Returns name and elements of each set.
@@ -168,7 +175,7 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
     sets
 }
 
-fn add_chains(table: &str, family: Family, rules: &ForwardingRules) -> Batch {
+fn add_chains(table: &str, family: Family, rules: &ForwardingRules, tcp_loose: bool) -> Batch {
     let header = IpHeader::of(family);
     let mut batch = Batch::new(family.into())
         .add_counter(table, RECEIVED_COUNTER)
@@ -178,6 +185,9 @@ fn add_chains(table: &str, family: Family, rules: &ForwardingRules) -> Batch {
         .add_rule(table, NOT_FOUND_CHAIN, &reset_rule(rules));
     for rule in prerouting_rules(&header) {
         batch = batch.add_rule(table, PREROUTING_CHAIN, &rule);
+    }
+    if tcp_loose && rules.routed_here.is_some() {
+        batch = batch.add_rule(table, UNKNOWN_CHAIN, &out_of_window_rule());
     }
     for next_hop in rules.next_hops.keys().filter(|ip| Family::of(**ip) == family) {
         let name = next_hop_name(*next_hop);
@@ -229,15 +239,29 @@ fn next_hop_rules(
     ]
 }
 
-/// Resets the connections that would be reset without the table. A segment that conntrack finds invalid may belong to a
-/// live connection; only a node with the VIP on its interface answers that with a reset.
+/// Leaves segments alone that are outside of the window of a connection that this node knows: no other node knows it, and
+/// the last one would reset it. With `nf_conntrack_tcp_loose`, those of unknown connections are new unless they end it.
+fn out_of_window_rule() -> Vec<Expression> {
+    let tcp_flags = payload(HeaderBase::Transport, TCP_FLAGS_OFFSET, 1);
+    [
+        has_state(STATE_INVALID),
+        for_protocol(TCP, [tcp_flags, Mask(vec![FIN | RST]), Equal(vec![0]), Accept]),
+    ]
+    .concat()
+}
+
+fn has_state(state: u32) -> Vec<Expression> {
+    vec![ConntrackState, Mask(state.to_ne_bytes().to_vec()), NotEqual(vec![0; 4])]
+}
+
+/// Resets connections that no node knows. An invalid segment may belong to a live connection; it gets a reset only in
+/// layer 2 mode, where the owner's TCP would send one without the table, too.
 fn reset_rule(rules: &ForwardingRules) -> Vec<Expression> {
     let reset = for_protocol(TCP, [RejectWithReset]);
     if rules.routed_here.is_none() {
         return reset;
     }
-    [vec![ConntrackState, Mask(STATE_NEW.to_ne_bytes().to_vec()), NotEqual(vec![0; 4])], reset]
-        .concat()
+    [has_state(STATE_NEW), reset].concat()
 }
 
 fn for_protocol(protocol: u8, rest: impl IntoIterator<Item = Expression>) -> Vec<Expression> {
