@@ -109,6 +109,8 @@ struct Timers {
     raised_interval: std::time::Duration,
     /// Next probe of a segment on which nothing is received.
     isolation_probe_at: Time,
+    /// Time since which this node is an owner that none of the live members receives.
+    unheard_since: Option<Time>,
 }
 
 impl HelloElection {
@@ -275,6 +277,7 @@ impl StateMachine for HelloElection {
         let mut outputs = Vec::new();
         self.detect_delay(now);
         self.check_isolation(now, &mut outputs);
+        self.check_one_way_link(now, &mut outputs);
         if !self.is_catching_up(now) {
             self.finish_releases(now);
             self.probe_suspects(now, &mut outputs);
@@ -491,7 +494,7 @@ pub enum ReleaseReason {
     HigherEpoch(Sender),
     /// The interface has no carrier.
     NoCarrier,
-    /// Nothing is received on the segment any more.
+    /// Nothing is received on the segment any more, or nobody receives this node.
     Isolated,
     /// Another host uses the name of this node.
     DuplicateNodeName,
@@ -538,7 +541,7 @@ impl fmt::Display for ReleaseReason {
             Self::HandedOver(to) => write!(f, "handed over to {to}"),
             Self::HigherEpoch(by) => write!(f, "{by} claims it with a higher epoch"),
             Self::NoCarrier => f.write_str("interface has no carrier"),
-            Self::Isolated => f.write_str("no other host heard on the network"),
+            Self::Isolated => f.write_str("no other host answers on the network"),
             Self::DuplicateNodeName => f.write_str("duplicate node name on the network"),
             Self::LeaseHeldElsewhere => f.write_str("Lease has another holder"),
             Self::NotNeeded => f.write_str("not needed on this node any more"),

@@ -1,6 +1,7 @@
 //! Who would answer, all the time, and whether that may be so: not what machines say, but what kernels do.
 
 use super::Run;
+use super::api::LEASE;
 use super::network::{GATEWAY, Hosts, Path, each, only};
 use super::time_limits::STRANGER;
 use announcer_core::vip_groups::TakeoverReason;
@@ -273,7 +274,7 @@ impl Run {
         let now = self.now;
         let since = *self.judge.gaps.entry(claim).or_insert(now);
         let lasted = now.saturating_sub(since.max(self.judge.disturbed));
-        let bound = self.gap();
+        let bound = if self.lease_decides(claim) { self.gap() + LEASE } else { self.gap() };
         if lasted > bound {
             self.wrong(format!(
                 "nobody has answered for c{claim} for {lasted:?}, more than {bound:?}"
@@ -314,11 +315,24 @@ impl Run {
 
     fn hears_somebody(&self, who: usize) -> bool {
         let gateway = self.scene.gateway && self.network.is_clear(who, GATEWAY);
-        gateway
-            || (0..self.scene.nodes).any(|other| {
-                let runs = self.nodes.get(other).is_some_and(|it| it.is_up() && it.runs(self.now));
-                other != who && runs && self.network.is_clear(who, other)
-            })
+        gateway || self.hears_member(who)
+    }
+
+    /// Whether each node that could have the claim hears the gateway alone, while the Lease names another node: it may
+    /// have to wait until that has expired.
+    fn lease_decides(&self, claim: usize) -> bool {
+        let Some((holder, _)) = self.api.recorded(claim) else { return false };
+        let nodes = self.nodes.iter().enumerate();
+        let mut able =
+            nodes.filter(|(who, _)| self.may_have(*who, claim) && self.hears_somebody(*who));
+        able.all(|(who, node)| !self.hears_member(who) && node.name.0 != holder)
+    }
+
+    fn hears_member(&self, who: usize) -> bool {
+        (0..self.scene.nodes).any(|other| {
+            let runs = self.nodes.get(other).is_some_and(|it| it.is_up() && it.runs(self.now));
+            other != who && runs && self.network.is_clear(who, other)
+        })
     }
 
     /// Invariant 2, where only one thing has happened.

@@ -615,6 +615,18 @@ impl SegmentConnectivity {
         self.has_received && self.last_frame_at.is_some_and(|at| now.since(at) >= ISOLATED_AFTER)
     }
 
+    /// Returns whether hosts have to be asked because none has shown for long that it receives this node, and whether the
+    /// time for their answers is over.
+    pub(super) fn lacks_witness(&self, now: Time, since: Time) -> (bool, bool) {
+        let time = now.since(self.last_neighbor_frame_at.unwrap_or_default().max(since));
+        (time >= ISOLATION_PROBE_AFTER, time >= ISOLATED_AFTER)
+    }
+
+    /// Lets the next takeover wait for a new sign that this node is received.
+    pub(super) const fn forget_witnesses(&mut self) {
+        self.last_neighbor_frame_at = None;
+    }
+
     /// Blocks takeovers until the next frame arrives.
     pub(super) fn set_isolated(&mut self) {
         self.isolated = true;

@@ -239,6 +239,35 @@ impl HelloElection {
         }
     }
 
+    /// Releases everything if this node receives members, but neither they nor the gateway receive it. It would hold the
+    /// Lease, and a member that hears no other one leaves the addresses to the holder.
+    pub(super) fn check_one_way_link(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        let live = || self.members.all().filter(|(_, member)| member.is_received(now));
+        let is_unheard = live().next().is_some() && live().all(|(_, member)| !member.receives_us);
+        let was_delayed = now < self.timers.grace_until;
+        if !is_unheard
+            || was_delayed
+            || self.desired.is_single_node
+            || self.interface.gateways.is_empty()
+            || self.owns_nothing()
+        {
+            self.timers.unheard_since = None;
+            return;
+        }
+        let since = *self.timers.unheard_since.get_or_insert(now);
+        let (needs_probe, _) = self.connectivity.lacks_witness(now, since);
+        // As of the timeout before this one, so that hosts were asked even where hellos are seconds apart.
+        let (_, is_timed_out) = self.connectivity.lacks_witness(self.timers.last_timeout_at, since);
+        if is_timed_out {
+            self.timers.unheard_since = None;
+            self.connectivity.forget_witnesses();
+            self.release_all(now, &super::ReleaseReason::Isolated);
+        } else if needs_probe && now >= self.timers.isolation_probe_at {
+            self.timers.isolation_probe_at = now + ISOLATION_PROBE_INTERVAL;
+            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+        }
+    }
+
     /// Returns the time of the next probe of a silent segment.
     pub(super) fn next_isolation_probe(&self, now: Time) -> Option<Time> {
         let needs_probe = !self.owns_nothing()

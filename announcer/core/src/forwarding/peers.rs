@@ -98,20 +98,20 @@ struct UnconfirmedPackets {
 }
 
 impl NextHop {
-    fn awaits_confirmation(&self) -> bool {
+    fn expects_confirmation(&self) -> bool {
         self.unconfirmed
             .as_ref()
             .is_some_and(|it| self.checked_at < it.counted_at + CONFIRM_TIMEOUT)
     }
 
     fn probe_at(&self, peer: &Peer) -> Time {
-        let timeout = if self.awaits_confirmation() { MIN_SILENCE } else { peer.hello_timeout() };
+        let timeout = if self.expects_confirmation() { MIN_SILENCE } else { peer.hello_timeout() };
         peer.hello_at.max(self.answered_at) + timeout
     }
 
     fn check_at(&self, peer: &Peer) -> Time {
         let earliest = self.checked_at + CHECK_INTERVAL;
-        if self.awaits_confirmation() { earliest } else { earliest.max(self.probe_at(peer)) }
+        if self.expects_confirmation() { earliest } else { earliest.max(self.probe_at(peer)) }
     }
 
     fn on_advert(&mut self, now: Time, family: Family, advert: &ForwardingAdvert) {

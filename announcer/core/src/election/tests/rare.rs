@@ -23,10 +23,21 @@ fn send_statement(
     epoch: u64,
     says: ReportedState,
 ) {
-    network.forged_hellos += 1;
+    let hello = forged_hello(network, (from, to), epoch, says);
     let (now, mac) = (network.now, network.nodes[from].mac);
+    network.nodes[to].election.handle_input(now, Input::HelloReceived { hello, mac });
+}
+
+fn forged_hello(
+    network: &mut SimulatedNetwork,
+    (from, to): (usize, usize),
+    epoch: u64,
+    says: ReportedState,
+) -> Hello {
+    network.forged_hellos += 1;
+    let mac = network.nodes[from].mac;
     let statement = Statement { group: default_group_id(), epoch: Epoch(epoch), state: says };
-    let hello = Hello {
+    Hello {
         sender: sender(from),
         process_start: BootId(u64::try_from(from).unwrap()),
         sequence: network.forged_hellos << 40,
@@ -40,8 +51,7 @@ fn send_statement(
         statements: vec![statement],
         forwarding: None,
         answer_time: None,
-    };
-    network.nodes[to].election.handle_input(now, Input::HelloReceived { hello, mac });
+    }
 }
 
 fn sender(number: usize) -> Sender {
@@ -187,6 +197,31 @@ fn a_group_released_because_of_a_lease_is_not_taken_back_while_it_is_valid() {
         }
         network.run(SECOND);
         assert_eq!(network.owners().is_empty(), second >= 5, "at {:?}", network.now);
+    }
+}
+
+#[test]
+fn an_owner_that_no_member_receives_keeps_its_group_only_while_the_gateway_answers() {
+    let (mut network, owner) = three_nodes_with_owner();
+    (0..3).for_each(|node| network.nodes[node].is_running = node == owner);
+    let (other, gateway) = ((owner + 1) % 3, "192.0.2.1".parse().unwrap());
+    let election = &mut network.nodes[owner].election;
+    let interface = InterfaceState { gateways: [gateway].into(), ..election.interface.clone() };
+    election.handle_input(network.now, Input::InterfaceChanged(interface));
+    for second in 0..15 {
+        let mut hello = forged_hello(&mut network, (other, owner), 1, ReportedState::NotOwned);
+        hello.recent_senders.clear();
+        let (now, mac) = (network.now, network.nodes[other].mac);
+        let election = &mut network.nodes[owner].election;
+        election.handle_input(now, Input::HelloReceived { hello, mac });
+        if second <= 7 {
+            election.handle_input(
+                now,
+                Input::NeighborReceived { ip: gateway, mac: GATEWAY, gratuitous: false },
+            );
+        }
+        network.run(SECOND);
+        assert_eq!(network.owners().is_empty(), second > 7, "at {:?}", network.now);
     }
 }
 
