@@ -120,6 +120,10 @@ async fn connections_outlive_moves_and_restarts_and_their_tables_go_with_the_las
     ensure!(!run_on(&segment, "n2", metrics).await?.contains("kube_vip_forwarded_packets_total 0"));
     await_output(&segment, "n2", "nft list ruleset", "dup to 198.18.0.13 device \"eth0\" drop")
         .await?;
+    // People save their ruleset and load it again.
+    let mut reload = segment.on("n2", "sh");
+    reload.args(["-c", "{ nft list ruleset ip; nft list ruleset ip6; } | nft --check --file -"]);
+    output(reload).await?;
 
     drop((clients, distant));
     for node in NODES {

@@ -7,7 +7,7 @@
 //!     set next_hops     { type ipv4_addr; flags timeout; }     # these two are only read by the next process
 //!     set former        { type ipv4_addr; flags timeout; }
 //!     chain prerouting { type filter hook prerouting priority mangle; policy accept;
-//!       ip ttl < 30 ip ttl > 5 meta l4proto tcp counter name "received"
+//!       ip ttl < 30 meta l4proto tcp ip ttl > 5 counter name "received"
 //!       ct state ! invalid,new accept
 //!       tcp flags ! syn goto unknown
 //!       icmp type destination-unreachable goto unknown         # and the other errors
@@ -202,13 +202,14 @@ fn add_chains(table: &str, family: Family, rules: &ForwardingRules, tcp_loose: b
 }
 
 fn prerouting_rules(header: &IpHeader) -> Vec<Vec<Expression>> {
-    let is_forwarded =
-        vec![header.ttl(), Less(FIRST_ROUND_TTL), header.ttl(), Greater(MIN_TTL - 1)];
+    // `nft` prints two comparisons in a row as a range that it cannot read back, so the protocol stands between them.
+    let count =
+        for_protocol(TCP, [header.ttl(), Greater(MIN_TTL - 1), Count(RECEIVED_COUNTER.to_owned())]);
     let unknown_states = Mask((STATE_INVALID | STATE_NEW).to_ne_bytes().to_vec());
     let tcp_flags = payload(HeaderBase::Transport, TCP_FLAGS_OFFSET, 1);
     let to_unknown = || Goto(UNKNOWN_CHAIN.to_owned());
     let mut rules = vec![
-        [is_forwarded, for_protocol(TCP, [Count(RECEIVED_COUNTER.to_owned())])].concat(),
+        [vec![header.ttl(), Less(FIRST_ROUND_TTL)], count].concat(),
         vec![ConntrackState, unknown_states, Equal(vec![0; 4]), Accept],
         for_protocol(TCP, [tcp_flags, Mask(vec![SYN]), Equal(vec![0]), to_unknown()]),
     ];
