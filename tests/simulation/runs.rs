@@ -17,7 +17,8 @@ const RUNS: u64 = 2_000;
 /// Of so many seeds one is played on the segment: its runs take longer.
 const SEGMENT_SHARE: u64 = 5;
 /// Seeds that have shown a fault; they are always played.
-const SEGMENT_REGRESSIONS: [u64; 7] = [818, 983, 1_333, 3_701, 12_051, 12_706, 18_527];
+const SEGMENT_REGRESSIONS: [u64; 9] =
+    [818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;

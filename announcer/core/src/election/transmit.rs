@@ -205,7 +205,8 @@ impl HelloElection {
         let acquired = hello.statements.iter().filter(|it| it.state == ReportedState::Acquiring);
         let mut acquired = acquired.filter_map(|it| self.groups.get(&it.group)?.held());
         let takes_unowned = acquired.any(|held| {
-            held.reason == TakeoverReason::Unowned && now.since(held.since) < self.settings.interval
+            matches!(held.reason, TakeoverReason::Unowned | TakeoverReason::OwnerSilent(_))
+                && now.since(held.since) < self.settings.interval
         });
         let others = self.members.all().take(if takes_unowned { MAX_TAKEOVER_UNICASTS } else { 0 });
         not_receiving.chain(suspects).chain(others).map(|(_, member)| member.mac).collect()
