@@ -12,6 +12,7 @@ use tests::cluster::{Cluster, LATER, SOON, wait};
 use tests::e2e_hosts::CLIENT;
 use tests::failover::e2e::{AnnouncerSetting, ClusterScenario};
 use tests::failover::planned::{Cordoned, cordon, replace, roll};
+use tests::process::{kubectl, output};
 use tests::segment::carrying;
 use tests::segment::echo_clients::{EchoClients, connect, round_trip, transfer};
 use tests::segment::reachability::Reach;
@@ -34,6 +35,7 @@ const ROUND_TRIPS: usize = 5_000;
 #[derive(Default)]
 struct Outcome {
     broken: usize,
+    resent: usize,
     new_failed: usize,
     new_failed_at_rest: usize,
     /// Longest wait of any connection, for each move.
@@ -45,6 +47,7 @@ struct Outcome {
 #[expect(clippy::cast_precision_loss, reason = "counts are far below 2^52")]
 pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Result<()> {
     let cluster = &scene.workspace.cluster;
+    prefer_pods(&scene.workspace).await?;
     report.add(added_hop(scene).await?);
     let mut watch = scene.watch().await?;
     let cordon = async || {
@@ -58,16 +61,16 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
     kinds.push(("spreadings, each after a cordon", spreadings(cluster).await?));
     kinds.extend(keepalived_moves(scene).await?);
 
-    let title = format!("{CONNECTIONS} connections that talk every 50 ms, 100 new ones a second");
-    let mut counts = Table::new(title, &["broken", "new failed", "same at rest"]);
-    let columns = ["worst", "median", "rest: worst", "rest: median"];
+    let title = format!("{CONNECTIONS} busy connections, 100 new ones a second");
+    let mut counts = Table::new(title, &["broken", "resent", "new failed", "at rest"]);
+    let columns = ["worst", "median", "rest worst", "rest med."];
     let mut waits = Table::new("Longest wait of any of them during a move", &columns);
     for (what, it) in kinds {
         let what = format!("{} {what}", it.waits.len());
         counts.line(
             &what,
             Unit::Count,
-            &[it.broken, it.new_failed, it.new_failed_at_rest].map(|it| it as f64),
+            &[it.broken, it.resent, it.new_failed, it.new_failed_at_rest].map(|it| it as f64),
         );
         waits.line(
             what,
@@ -78,6 +81,27 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
     report.add(counts);
     report.add(waits);
     Ok(())
+}
+
+/// Requests processor time for the pods. Without a request they get next to none while kubectl or a kubelet is at work.
+async fn prefer_pods(workspace: &Workspace) -> Result<()> {
+    let (namespace, deployment) = (workspace.name.as_str(), "deployment/web");
+    output(kubectl(&["-n", namespace, "set", "resources", deployment, "--requests=cpu=900m"]))
+        .await?;
+    output(kubectl(&["-n", namespace, "rollout", "status", deployment, "--timeout=60s"])).await?;
+    wait::answer("the end of the former pods", LATER, || async {
+        let pods = output(kubectl(&["-n", namespace, "get", "pods", "--output=name"])).await?;
+        ensure!(pods.lines().count() == 2, "{pods}");
+        Ok(())
+    })
+    .await
+}
+
+/// TCP segments that the client has sent again: unlike a long wait, they show that packets were lost or held up.
+async fn retransmissions(cluster: &Cluster) -> Result<usize> {
+    let mut command = cluster.bed.on(CLIENT, "nstat");
+    command.args(["--ignore", "--noupdate", "--zeros", "TcpRetransSegs"]);
+    Ok(output(command).await?.split_whitespace().nth(2).context("no counter")?.parse()?)
 }
 
 /// Makes a move `times` times, each followed by a pause, while clients are connected to `addresses`.
@@ -101,10 +125,12 @@ async fn under_load(
         Reach::connections(&cluster.bed, *addresses.first().context("no address")?, 80, ECHO)?;
     let mut outcome = Outcome::default();
     for _ in 0..times {
+        let resent = retransmissions(cluster).await?;
         let (start, mark) = (Instant::now(), new.mark());
         one_move().await?;
         let (moved, took) = (clients.report().await?, start.elapsed());
         outcome.new_failed += new.failed(mark);
+        outcome.resent += retransmissions(cluster).await?.saturating_sub(resent);
         if moved.broken > 0 {
             drop(clients);
             clients = open().await?;
@@ -133,6 +159,7 @@ async fn under_load(
 async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
     let _setting = AnnouncerSetting::set(cluster, "svc_election", "true").await?;
     let workspace = Workspace::with_backend(cluster, "spread").await?;
+    prefer_pods(&workspace).await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), SPREAD_POOL).await?;
     let mut addresses = Vec::new();
     for number in 0..SPREAD_SERVICES {
