@@ -63,7 +63,8 @@ INIT
 chmod +x "$ROOT/init"
 (cd "$ROOT" && find . | cpio --quiet -o -H newc) | gzip -1 >"$WORK/initrd"
 
-timeout 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 768 -smp 2 -accel kvm -accel tcg \
+# Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
+timeout 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 768 -smp 2 -accel tcg \
   -kernel "$KERNEL/boot/vmlinuz-$VERSION" -initrd "$WORK/initrd" -append 'console=ttyS0 quiet panic=-1' </dev/null |
   tee "$WORK/output"
 grep -q '^exit status 0' "$WORK/output"
