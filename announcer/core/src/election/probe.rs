@@ -53,11 +53,12 @@ impl HelloElection {
         }
     }
 
-    /// Returns whether the silence of the member `id` has just become suspicious, and this node is among those that take
-    /// the place of the first ranks for any of its groups.
+    /// Returns whether the silence of the member `id` has just become suspicious or too long, and this node is among those
+    /// that take the place of the first ranks for any of its groups.
     fn is_backup_for_new_suspect(&self, now: Time, id: SenderId) -> bool {
+        let is_new = |at: Time| at > self.timers.last_timeout_at && at <= now;
         let member =
-            self.members.get(id).filter(|it| it.suspect_at() > self.timers.last_timeout_at);
+            self.members.get(id).filter(|it| is_new(it.suspect_at()) || is_new(it.silent_at()));
         let mut ranks = member.into_iter().flat_map(Member::claims).filter_map(|(group_id, _)| {
             let group = self.desired.groups.get(&group_id)?;
             Some(self.rank(now, group_id, group, self.our_rank_key(group_id, group)?, Some(id)))

@@ -264,10 +264,7 @@ impl HelloElection {
         let is_member = self.members.all().any(|(_, member)| member.macs.contains(&mac));
         // For a VIP a switch may answer in the name of an owner that is gone (RFC 9161).
         if !is_member || !self.is_wanted_vip(ip) {
-            // Members are asked anyway, and may all be lost together: they must not displace other hosts.
-            if !(is_member && self.interface.nodes.contains(&ip)) {
-                self.witnesses.on_neighbor(now, ip, mac);
-            }
+            self.witnesses.on_neighbor(now, ip, mac);
             self.connectivity.on_neighbor_frame(now);
         }
         if self.interface.nodes.contains(&ip) {
