@@ -26,10 +26,16 @@ struct Ways {
     segment: BareSegment,
     _router: Router,
     vip: IpAddr,
+    /// Nodes have the address on an interface.
+    is_attached: bool,
 }
 
 impl Ways {
     async fn make() -> Result<Self> {
+        Self::with_attached_address(true).await
+    }
+
+    async fn with_attached_address(is_attached: bool) -> Result<Self> {
         let mut segment = BareSegment::make(NODES.len()).await?;
         segment.add_beyond(CLIENT).await?;
         // Each connection finds a way of its own, not each client.
@@ -42,7 +48,7 @@ impl Ways {
         let peers = addresses.map(|it| neighbour(PeerName::Address(it), THEIRS, OURS));
         let peers: Vec<_> = peers.collect();
         let router = Router::start(Program::Frr, |it| segment.on(ROUTER, it), &peers).await?;
-        let mut ways = Self { segment, _router: router, vip };
+        let mut ways = Self { segment, _router: router, vip, is_attached };
         for (node, _) in NODES {
             ways.start(node)?;
         }
@@ -58,7 +64,7 @@ impl Ways {
             ("bgp_enable", "true"),
             ("bgp_as", own.as_str()),
             ("bgp_peers", peers.as_str()),
-            ("bgp_attach_ip_to_interface", "true"),
+            ("bgp_attach_ip_to_interface", if self.is_attached { "true" } else { "false" }),
         ];
         self.segment.start_announcer(node, &settings)
     }
@@ -128,7 +134,8 @@ async fn a_process_that_crashes_and_comes_back_loses_no_packet() -> Result<()> {
 
 #[tokio::test]
 async fn connections_are_kept_when_the_router_gets_other_next_hops() -> Result<()> {
-    let mut ways = Ways::make().await?;
+    // A node with the address resets connections for segments that are not translated, whatever kube-vip does.
+    let mut ways = Ways::with_attached_address(false).await?;
     ways.segment.translate_like_kube_proxy(&[ways.vip]).await?;
     let mut clients = EchoClients::default();
     clients.open(&ways.segment, CLIENT, &[ways.vip], 40).await?;
