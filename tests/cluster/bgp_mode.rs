@@ -131,7 +131,17 @@ async fn every_node_keeps_a_route_for_the_routing_daemon_of_its_host() -> Result
         command.args(["route", "show", "table", "198"]);
         output(command)
     };
-    for node in NODES {
+    let await_no_route = async |node: &'static str| {
+        wait::answer(&format!("no route on {node}"), LATER, || async {
+            // A table without a route is none.
+            let left = routes(node).await.unwrap_or_default();
+            ensure!(left.trim().is_empty(), "there is {left:?}");
+            Ok(())
+        })
+        .await
+    };
+    let [control_plane, workers @ ..] = NODES;
+    for node in workers {
         wait::answer(&format!("a route to {address} on {node}"), LATER, || async {
             let routes = routes(node).await?;
             let ours = format!("{address} dev eth0 proto 248");
@@ -140,15 +150,12 @@ async fn every_node_keeps_a_route_for_the_routing_daemon_of_its_host() -> Result
         })
         .await?;
     }
+    // kubeadm excludes it from load balancers.
+    cluster.await_announcers().await?;
+    await_no_route(control_plane).await?;
     service.delete().await?;
     for node in NODES {
-        wait::answer(&format!("no route any more on {node}"), LATER, || async {
-            // A table without a route is none.
-            let left = routes(node).await.unwrap_or_default();
-            ensure!(left.trim().is_empty(), "there is {left:?}");
-            Ok(())
-        })
-        .await?;
+        await_no_route(node).await?;
     }
     Ok(())
 }
