@@ -115,11 +115,12 @@ impl Run {
     /// Tells the segment where an address is, and again later; the fence keeps that back for a silent process.
     pub(super) fn announce(&mut self, who: usize, life: u64, ip: IpAddr, times: usize) {
         let now = self.now;
-        let runs = self.nodes.get(who).is_some_and(|node| node.runs(now) && node.lives == life);
-        if !runs || !self.answers_for(who, ip) {
-            return;
+        let node = self.nodes.get(who).filter(|node| node.lives == life && node.process.is_some());
+        let Some(node) = node.filter(|node| node.kernel.has(ip)) else { return };
+        // The schedule goes on after a pause of the process, as the real one does.
+        if node.runs(now) && self.lets_answer(who) {
+            self.send(who, None, Said::Announcement(ip));
         }
-        self.send(who, None, Said::Announcement(ip));
         let delay = AGAIN.get(times).or(AGAIN.last()).filter(|_| times != ONCE);
         if let Some(delay) = delay {
             self.plan(*delay, SimEvent::Announces(who, life, ip, times + 1));
