@@ -48,6 +48,7 @@ run() {
     compatibility) "${TEST[@]}" --test compatibility -- "${TIMES[@]}" --test-threads=2 ;;
     segment) "${TEST[@]}" --test l2_failover -- "${TIMES[@]}" --test-threads=3 ;;
     routers) "${TEST[@]}" --test bgp -- "${TIMES[@]}" --test-threads=3 ;;
+    "port mapping") "${TEST[@]}" --test port_mapping -- "${TIMES[@]}" --test-threads=3 ;;
     monitoring) "${TEST[@]}" --test monitoring -- "${TIMES[@]}" ;;
     cluster)
       # shellcheck disable=SC2016 # for the inner shell
@@ -177,6 +178,6 @@ stages "unit tests"
 stage "programs of the cluster"
 stages "command line" kernel "API server" # these leave no processor time
 beside idle simulation lints
-stages compatibility segment routers monitoring cluster "control plane"
+stages compatibility segment routers "port mapping" monitoring cluster "control plane"
 await_background
 stages "nothing left behind"

@@ -20,7 +20,7 @@ use crate::ownership_events::OwnershipReporter;
 use crate::ownership_source::{OwnershipChannels, OwnershipSource};
 use crate::vip::manager;
 use crate::vip::manager::LatestPortRules;
-use crate::{admin, bgp, dns, election, health_probes, ownership_source};
+use crate::{admin, bgp, dns, election, health_probes, ownership_source, port_mapping};
 use announcer_core::config::{Config, OwnershipMode, PeerSource};
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInputs;
@@ -28,6 +28,7 @@ use announcer_core::forwarding::JOIN_TIME;
 use announcer_core::host_network::HostNetwork;
 use announcer_core::planner::Planner;
 use announcer_core::planner::node::LabelChanges;
+use announcer_core::port_mapping::PlannedMappings;
 use announcer_core::state::Event;
 use announcer_core::status::ServiceReport;
 use announcer_core::vip_groups::InterfaceVip;
@@ -136,22 +137,22 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
     ));
     background_tasks.extend(spawn_peer_watch(&client, &daemon_config.config, &events_tx));
     background_tasks.extend(spawn_node_address_watch(&client, &daemon_config.config, &events_tx));
+    let (port_mappings_tx, mapper) = port_mapping::start(clock, &threads.network_rx, &events_tx);
     let network_changes = link_monitor::forward_changes(threads.network_rx.clone(), events_tx);
     let (labels_tx, labels_rx) = watch::channel(LabelChanges::default());
     let labels =
         node_labels::run_node_labeler(client.clone(), daemon_config.config.node.clone(), labels_rx);
     background_tasks.extend([AbortOnDrop::spawn(network_changes), AbortOnDrop::spawn(dump)]);
-    background_tasks.extend([AbortOnDrop::spawn(event_writer), AbortOnDrop::spawn(labels)]);
+    background_tasks.extend([AbortOnDrop::spawn(event_writer), AbortOnDrop::spawn(labels), mapper]);
+    let advertisements_tx = speaker.as_ref().map(|it| it.advertisements_tx.clone());
     let plan_senders = PlanSenders {
         interfaces_tx,
         placements_tx,
-        advertisements_tx: speaker
-            .as_ref()
-            .map(|it| it.advertisements_tx.clone())
-            .unwrap_or_default(),
+        advertisements_tx: advertisements_tx.unwrap_or_default(),
         traffic_tx,
         labels_tx,
         dns_names_tx,
+        port_mappings_tx,
     };
     let node = daemon_config.config.node.clone();
     let route_sync = RouteSyncHandle::start(daemon_config.config.routing_table);
@@ -212,6 +213,7 @@ struct PlanSenders {
     traffic_tx: watch::Sender<LatestPortRules>,
     labels_tx: watch::Sender<LabelChanges>,
     dns_names_tx: watch::Sender<Vec<String>>,
+    port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
 }
 
 /// Returns the options of the BGP speaker, or `None` where BGP is off.
@@ -515,6 +517,7 @@ fn plan_sinks(
         traffic_tx,
         labels_tx,
         dns_names_tx,
+        port_mappings_tx,
     } = plan_senders;
     PlanSinks {
         interfaces_tx,
@@ -523,6 +526,7 @@ fn plan_sinks(
         routes,
         port_rules_tx: traffic_tx,
         dns_names_tx,
+        port_mappings_tx,
         // Ownership is settled by the election, and every write carries the resourceVersion that it was decided on.
         status_patches: PatchQueue::new(ServiceWriter::without_leadership(client, clock)),
         labels_tx,

@@ -16,6 +16,7 @@ use announcer_core::forwarding::ForwardingPlan;
 use announcer_core::interface::{AddressOwner, InterfaceName};
 use announcer_core::planner::node::LabelChanges;
 use announcer_core::planner::{Plan, Planner, VipHost, WarningEvent};
+use announcer_core::port_mapping::PlannedMappings;
 use announcer_core::problems::NodeError;
 use announcer_core::readiness::not_ready_reason;
 use announcer_core::state::{ClusterState, Event};
@@ -316,6 +317,8 @@ pub struct PlanSinks {
     pub port_rules_tx: watch::Sender<LatestPortRules>,
     /// DNS names of Services to resolve.
     pub dns_names_tx: watch::Sender<Vec<String>>,
+    /// Ports that routers are to forward.
+    pub port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
     /// Status updates of Services.
     pub status_patches: PatchQueue<StatusPatch>,
     /// Labels of this Node.
@@ -362,6 +365,7 @@ impl PlanSinks {
             Advertisements::new(plan.peers, plan.routes, plan.withdraw_stale_routes);
         send_if_changed(&self.advertisements_tx, Arc::new(advertisements));
         send_if_changed(&self.dns_names_tx, plan.dns_names);
+        send_if_changed(&self.port_mappings_tx, plan.port_mappings);
         let patches = plan.status_updates.into_iter().map(|(key, it)| (key, StatusPatch(it)));
         let patches: BTreeMap<_, _> = patches.collect();
         self.rejections.retain(|service, _| patches.contains_key(service));

@@ -19,6 +19,7 @@ pub mod metrics;
 pub mod net;
 pub mod ownership_events;
 pub mod ownership_source;
+pub mod port_mapping;
 pub mod receive_time;
 pub mod timer;
 pub mod vip;

@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use types::address::Family;
 use types::annotations::{
-    EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, FORWARD_UPNP,
-    HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL,
-    LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN,
-    VIP_HOST, WITHOUT_ENDPOINTS,
+    EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL,
+    IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL, LEASE_NAME,
+    LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST,
+    WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::kubernetes::{
@@ -27,6 +27,7 @@ use types::kubernetes::{
     ResourceVersion, Service, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
     UnsupportedFeature,
 };
+use types::port_mapping::PortMappingOptions;
 
 /// Namespace and name of an object.
 #[must_use]
@@ -45,6 +46,10 @@ pub fn convert_service(object: ServiceObject) -> Service {
     let status = object.status.and_then(|status| status.load_balancer).unwrap_or_default();
     let annotations = metadata.annotations.unwrap_or_default();
     let labels = metadata.labels.unwrap_or_default();
+    let entries = status.ingress.unwrap_or_default();
+    let has_vip = entries.iter().any(|it| it.ip_mode.as_deref() == Some("VIP"));
+    let (proxies, own): (Vec<_>, Vec<_>) =
+        entries.iter().partition(|it| has_vip && it.ip_mode.as_deref() == Some("Proxy"));
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -88,13 +93,8 @@ pub fn convert_service(object: ServiceObject) -> Service {
             .collect(),
         // Collecting into a box first avoids unused capacity in the `Vec`, which nearly all Services would
         // keep.
-        ingress: status
-            .ingress
-            .iter()
-            .flatten()
-            .filter_map(parse_ingress)
-            .collect::<Box<_>>()
-            .into_vec(),
+        ingress: own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec(),
+        proxy_ingress: proxies.into_iter().filter_map(parse_ingress).collect(),
         deleting: metadata.deletion_timestamp.is_some(),
     }
 }
@@ -112,6 +112,7 @@ fn service_options(annotations: &BTreeMap<String, String>) -> ServiceOptions {
         vip_host: text(VIP_HOST),
         unsupported: unsupported_features(annotations),
         bgp_attributes: ServiceBgpAttributes::parse(annotations).map(Box::new),
+        port_mapping: PortMappingOptions::parse(annotations).map(Box::new),
     }
 }
 
@@ -120,7 +121,6 @@ fn unsupported_features(annotations: &BTreeMap<String, String>) -> Box<[Unsuppor
     let requested = [
         (is_true(annotations, EGRESS), UnsupportedFeature::Egress),
         (has_vlan, UnsupportedFeature::Vlan),
-        (is_true(annotations, FORWARD_UPNP), UnsupportedFeature::Upnp),
     ];
     requested.into_iter().filter_map(|(requested, feature)| requested.then_some(feature)).collect()
 }

@@ -12,6 +12,7 @@ declare -A PACKAGE=(
 declare -A TEST_PACKAGE=(
   [keepalived]=keepalived [shellcheck]=shellcheck [valgrind]=valgrind [/usr/lib/frr/bgpd]=frr [bird]=bird2 [gobgpd]=gobgpd
   [qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [ipvsadm]=ipvsadm
+  [miniupnpd]=miniupnpd-nftables # the program alone: its service is in the package miniupnpd
 )
 # Routers run on hosts of the tests alone. What their packages would start on this machine, now and after a boot:
 declare -A SERVICE=([frr]=frr [bird2]=bird [gobgpd]=gobgpd)

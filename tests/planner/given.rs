@@ -58,6 +58,7 @@ enum Fact {
     ControlPlaneAddresses(BTreeSet<Vip>),
     LookedUp(BTreeMap<String, Answer>),
     NodeAddresses(BTreeSet<IpAddr>),
+    Router(BTreeMap<String, super::port_mapping::Answer>),
     Shutdown(bool),
 }
 
@@ -275,6 +276,7 @@ impl<'a> Given<'a> {
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
             Fact::LookedUp(answers) => self.looked_up(answers),
             Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(addresses),
+            Fact::Router(answers) => super::port_mapping::event(answers)?,
             Fact::Shutdown(asked) => {
                 ensure!(asked, "a shutdown is never taken back");
                 Event::ShutdownRequested

@@ -38,6 +38,7 @@
 //! | `controlPlaneAddresses: [192.0.2.40]` | the control-plane addresses, after DNS lookup |
 //! | `lookedUp: {web.example.com: [192.0.2.10]}` | answers to DNS lookups for Services; a text is an error |
 //! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes, which are only read with `disable_service_updates` |
+//! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
 //! | `shutdown: true` | this process is asked to stop |
 //!
 //! **`plan`**: an empty value means that there must be nothing. Groups are named `default` (all Services without a group
@@ -66,12 +67,13 @@
 //! | `tableRoutes: {eth0: [192.0.2.10]}` | routes in the kernel table |
 //! | `configured: {lo: [192.0.2.40]}` | VIPs to configure on an interface without announcing them there |
 //! | `dnsNames: [web.example.com]` | DNS names of Services to look up |
+//! | `portMappings: {192.0.2.10:80/TCP: 3600s}` | what this node asks of the router: a lease, or `remove` |
 //! | `statuses: {shop/web: {ingress: [192.0.2.10]}}` | Services to update; of each, only the fields named here are compared |
 //! | `labels: {example.com/label: null}` | labels of this Node to change; `null`: remove |
 //! | `warnings: {shop/web: {reason: AddressTaken, mentions: shop/b}}` | Events of Services; compared like `statuses` |
 //! | `problems: [no default route]` | problems of this node |
 //!
-//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `node`, `epoch` and `resourceVersion`; `null` is
+//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
 //! a field that stays as it is. Fields of a peer: `port`, `localAS`, `peerAS`, `routerID`, `password`, `source`,
 //! `families`, `nextHops`, `holdSeconds`, `keepaliveSeconds`, `maxHops`, `bfd`, `role`, `gracefulNotification` and
 //! `attributes`. Fields of a warning: `reason`, `uid` and `mentions`, a part of its text.
@@ -86,6 +88,7 @@
 
 mod given;
 mod group;
+mod port_mapping;
 mod view;
 
 use announcer::config;

@@ -45,6 +45,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         table_routes: table,
         routed_vips: placements,
         dns_names,
+        port_mappings,
         status_updates: statuses,
         label_changes: labels,
         warnings: notices,
@@ -74,6 +75,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "tableRoutes": by_link(table),
         "configured": by_link(placements),
         "dnsNames": dns_names,
+        "portMappings": super::port_mapping::readable(port_mappings),
         "statuses": by_text(statuses, status),
         "labels": labels,
         "warnings": by_text(notices, warning),
@@ -215,7 +217,7 @@ fn route(attributes: &Attributes) -> Value {
 }
 
 fn status(write: &StatusUpdate) -> Value {
-    let StatusUpdate { version, ingress, vip_host: host } = write;
+    let StatusUpdate { version, ingress, vip_host: host, port_mappings } = write;
     let entries = |show: fn(&Ingress) -> Value| {
         let shown = ingress.as_ref()?.iter().map(show);
         Some(shown.collect::<Vec<_>>())
@@ -232,6 +234,7 @@ fn status(write: &StatusUpdate) -> Value {
         "ipMode": common(|it| json!(if it.is_vip { "VIP" } else { "Proxy" })),
         "node": host.as_ref().map(|it| &it.node.0),
         "epoch": host.as_ref().map(|it| it.epoch.0),
+        "portMappings": port_mappings,
         "resourceVersion": version.0,
     })
 }

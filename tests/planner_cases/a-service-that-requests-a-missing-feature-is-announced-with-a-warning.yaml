@@ -1,5 +1,5 @@
 why: >-
-  Egress, VLANs of Services and UPnP are features of kube-vip that are not supported yet. Incoming
+  Egress and VLANs of Services are features of kube-vip that are not supported yet. Incoming
   connections work without them, and an Event says what does not.
 steps:
   - given:
@@ -16,7 +16,6 @@ steps:
           annotations:
             kube-vip.io/loadbalancerIPs: 192.0.2.11
             kube-vip.io/serviceVLAN: eth0.100
-            kube-vip.io/forwardUPNP: "true"
         spec: {type: LoadBalancer, ports: [{port: 80}]}
       - {endpoints: {shop/mail: [n1], shop/web: [n1]}}
       - {owned: {eth0: {default: []}}}

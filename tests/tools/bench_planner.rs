@@ -185,6 +185,7 @@ fn service(number: u32) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
+        proxy_ingress: Box::default(),
         deleting: false,
     }
 }

@@ -47,6 +47,8 @@ pub struct Config {
     pub label_node: bool,
     /// Drops traffic to ports of a VIP that none of its Services has (`enable_service_security`).
     pub port_filter: bool,
+    /// Asks the router to forward the ports of Services that request it (`enable_upnp`).
+    pub port_mapping: bool,
     /// Forwards established connections to the former owner of a VIP (`vip_keep_connections`).
     pub keep_connections: bool,
 }
@@ -72,6 +74,7 @@ impl Config {
             update_status: true,
             label_node: false,
             port_filter: false,
+            port_mapping: false,
             keep_connections: true,
         }
     }

@@ -19,6 +19,7 @@ pub mod manifest;
 pub mod node_bgp_peers;
 pub mod owner_leases;
 pub mod planner;
+pub mod port_mapping;
 pub mod problems;
 pub mod rate_limiter;
 pub mod readiness;

@@ -8,6 +8,8 @@
 pub mod control_plane;
 pub mod groups;
 pub mod node;
+mod port_mapping_removal;
+mod port_mappings;
 mod route_delay;
 mod route_withdrawal;
 pub mod routes;
@@ -21,10 +23,12 @@ use crate::health_checks;
 use crate::interface::InterfaceName;
 use crate::planner::groups::PlannedGroups;
 use crate::planner::node::{LabelChanges, TrafficRules};
+use crate::planner::port_mapping_removal::MappingRemovals;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::status_limiter::StatusLimiter;
+use crate::port_mapping::PlannedMappings;
 use crate::problems::{NodeError, ServiceWarning};
 use crate::state::{ClusterState, Event};
 use crate::status::ServiceReport;
@@ -57,6 +61,7 @@ pub struct Planner {
     route_drain: RouteDrain,
     stale_route_hold: StaleRouteHold,
     status_limiter: StatusLimiter,
+    mapping_removals: MappingRemovals,
 }
 
 impl Planner {
@@ -72,6 +77,7 @@ impl Planner {
             route_drain: RouteDrain::default(),
             stale_route_hold: StaleRouteHold::default(),
             status_limiter: StatusLimiter::default(),
+            mapping_removals: MappingRemovals::default(),
         }
     }
 
@@ -136,6 +142,7 @@ impl StateMachine for Planner {
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
         self.status_limiter.limit(&mut plan.status_updates, now);
+        self.mapping_removals.add_to(&mut plan, (&self.state, &self.config), now);
         vec![plan]
     }
 
@@ -146,6 +153,7 @@ impl StateMachine for Planner {
             self.route_drain.next_timeout(),
             self.stale_route_hold.next_timeout(),
             self.status_limiter.next_timeout(),
+            self.mapping_removals.next_timeout(),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -186,10 +194,13 @@ pub struct Plan {
     pub draining_routes: BTreeSet<IpNet>,
     /// VIPs with a route in the kernel table, with the interface of the route. Kept during shutdown, as BGP routes are.
     pub table_routes: BTreeSet<InterfaceVip>,
-    /// VIPs to configure on an interface without announcing them there, because they are reached by routes.
+    /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
+    /// their port mappings are removed.
     pub routed_vips: BTreeSet<InterfaceVip>,
     /// DNS names of Services to resolve, the most important first.
     pub dns_names: Vec<String>,
+    /// Ports that routers are to forward, or to stop forwarding.
+    pub port_mappings: Arc<PlannedMappings>,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Labels of this Node that need an update.
@@ -209,6 +220,8 @@ pub struct StatusUpdate {
     pub ingress: Option<Vec<Ingress>>,
     /// New value of the announcing node; `None`: unchanged or not known here.
     pub vip_host: Option<VipHost>,
+    /// New value of [`types::annotations::PORT_MAPPINGS`]; `None`: unchanged; empty: removed.
+    pub port_mappings: Option<String>,
 }
 
 /// Node that announces a Service ([`types::annotations::VIP_HOST`]).
@@ -272,6 +285,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         plan.label_changes =
             node::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);
         service_plan.routes.add_interface_vips(state, config, &mut plan);
+        plan.port_mappings = Arc::clone(&service_plan.port_mappings);
         plan.status_updates = service_plan.status_updates.clone();
         plan.warnings = service_plan.warnings.clone();
     }

@@ -7,7 +7,7 @@ use crate::service_names::UnresolvedName;
 use std::fmt;
 use types::address::{Family, InvalidVipError, Vip};
 use types::annotations::{
-    EGRESS, FORWARD_UPNP, IGNORE, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_VLAN,
+    EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_VLAN,
     WITHOUT_ENDPOINTS,
 };
 use types::kubernetes::{NodeName, Service, TrafficPolicy, UnsupportedFeature};
@@ -123,6 +123,10 @@ pub enum ServiceWarning {
     LeaseNameIgnored(String),
     /// An annotation about its routes is ignored, with the reason. It is announced without.
     RouteIgnored(String),
+    /// An annotation about port mappings is ignored, with the reason. It is announced without.
+    PortMappingIgnored(String),
+    /// The router does not forward all its ports, with details.
+    PortMappingFailed(String),
     /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
     NodeUnknown(NodeName),
     /// It requests features that this version does not have. It is announced without.
@@ -142,6 +146,8 @@ impl ServiceWarning {
             Self::AddressTaken(_) => "AddressTaken",
             Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
             Self::RouteIgnored(_) => "RouteIgnored",
+            Self::PortMappingIgnored(_) => "PortMappingIgnored",
+            Self::PortMappingFailed(_) => "PortMappingFailed",
             Self::NodeUnknown(_) => "NodeUnknown",
             Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
         }
@@ -174,7 +180,10 @@ impl fmt::Display for ServiceWarning {
             Self::LeaseNameIgnored(detail) => {
                 write!(f, "ignoring {LEASE_NAME}: {detail}")
             }
-            Self::RouteIgnored(detail) => write!(f, "ignoring {detail}"),
+            Self::RouteIgnored(detail) | Self::PortMappingIgnored(detail) => {
+                write!(f, "ignoring {detail}")
+            }
+            Self::PortMappingFailed(detail) => f.write_str(detail),
             Self::NodeUnknown(name) => write!(
                 f,
                 "not announced by {name}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a \
@@ -208,9 +217,6 @@ fn without_feature(feature: &UnsupportedFeature) -> String {
         UnsupportedFeature::Vlan => format!(
             "ignoring {SERVICE_VLAN}, which is not supported yet: create the VLAN's interface on the nodes and name it in \
              {SERVICE_INTERFACE}"
-        ),
-        UnsupportedFeature::Upnp => format!(
-            "ignoring {FORWARD_UPNP}, which is not supported yet: forward its ports on the router yourself"
         ),
     }
 }

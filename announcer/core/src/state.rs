@@ -7,6 +7,7 @@ use crate::dns::ResolvedNames;
 use crate::host_network::HostNetwork;
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::node_bgp_peers::AnnotatedPeers;
+use crate::port_mapping;
 use crate::service_names::{ServiceNames, UnresolvedName};
 use crate::vip_groups::{OwnedGroup, Ownership};
 use ipnet::IpNet;
@@ -17,6 +18,7 @@ use types::hello_message::{Epoch, GroupId};
 use types::kubernetes::{
     EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Role, Service, ServiceKey, TrafficPolicy,
 };
+use types::port_mapping::Outcomes;
 
 /// State that the planner works on.
 #[derive(Debug, Clone, Default)]
@@ -32,6 +34,7 @@ pub struct ClusterState {
     node_addresses: Option<BTreeSet<IpAddr>>,
     ownership: BTreeMap<InterfaceName, Ownership>,
     announced_vips: BTreeSet<(InterfaceName, Vip)>,
+    port_mappings: Outcomes,
     host_health: HostHealth,
     control_plane_vips: Option<BTreeSet<Vip>>,
     annotated_peers: Option<AnnotatedPeers>,
@@ -129,6 +132,7 @@ impl ClusterState {
             Event::ServiceNamesResolved(resolved) => self.service_names.resolved() != resolved,
             Event::OwnershipChanged(ownership) => self.ownership != *ownership,
             Event::AnnouncedVipsChanged(vips) => self.announced_vips != *vips,
+            Event::PortMappingsChanged(outcomes) => self.port_mappings != *outcomes,
             _ => true,
         }
     }
@@ -207,6 +211,7 @@ impl ClusterState {
             Event::InterfacesSynced => drop(self.pending_lists.0.remove(&InitialList::Interfaces)),
             Event::OwnershipChanged(ownership) => self.ownership = ownership,
             Event::AnnouncedVipsChanged(announced_vips) => self.announced_vips = announced_vips,
+            Event::PortMappingsChanged(outcomes) => self.port_mappings = outcomes,
             Event::ApiServerHealthChanged(health) => self.host_health.api_server_health = health,
             Event::ControlPlaneHealthChecked(healthy) => {
                 self.host_health.health_check = Some(healthy)
@@ -479,6 +484,12 @@ impl ClusterState {
         self.announced_vips.contains(&(interface.clone(), vip))
     }
 
+    /// Returns what routers have answered to the port mappings of this node.
+    #[must_use]
+    pub const fn port_mappings(&self) -> &Outcomes {
+        &self.port_mappings
+    }
+
     /// Returns the health of the API server on this host, or the result of the health check URL if one is configured.
     #[must_use]
     pub const fn api_server_health(&self) -> ApiServerHealth {
@@ -592,6 +603,9 @@ impl AffectedServices {
             Event::AnnouncedVipsChanged(announced) => {
                 let changed = state.announced_vips.symmetric_difference(announced);
                 self.vips.extend(changed.map(|(_, vip)| *vip));
+            }
+            Event::PortMappingsChanged(outcomes) => {
+                self.vips.extend(port_mapping::changed_vips(&state.port_mappings, outcomes));
             }
             // An owner gets one of these for each of its VIPs.
             Event::AddressUpdated(address) | Event::AddressRemoved(address)
@@ -729,6 +743,8 @@ pub enum Event {
     OwnershipChanged(BTreeMap<InterfaceName, Ownership>),
     /// Complete set of VIPs that are installed on an interface and announced.
     AnnouncedVipsChanged(BTreeSet<(InterfaceName, Vip)>),
+    /// Complete set of what routers have answered to the port mappings of this node.
+    PortMappingsChanged(Outcomes),
     /// Health of the API server on this host; down until the first event.
     ApiServerHealthChanged(ApiServerHealth),
     /// Result of the health check URL for the control plane; replaces the health of the API server on this host.

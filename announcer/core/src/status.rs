@@ -3,6 +3,7 @@
 
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
 use crate::interface::InterfaceName;
+use crate::port_mapping::PortMappingStatus;
 use crate::vip_groups::TakeoverReason;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -160,6 +161,9 @@ pub struct ServiceStatus {
     /// The same reason as a sentence, with what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub why: Option<String>,
+    /// Ports that the router forwards, or does not.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub port_mappings: Vec<PortMappingStatus>,
 }
 
 /// Address that several nodes announce at the same time, by BGP or in a routing table.

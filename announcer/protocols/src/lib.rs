@@ -11,6 +11,7 @@
 //! - [`conntrack`]: listing and deleting connection tracking entries of the kernel
 //! - [`netlink`]: messages and attributes that all these kernel interfaces share
 //! - [`nftables`]: the part of nftables that the fence and the port filter need
+//! - [`port_mapping`]: PCP, NAT-PMP and UPnP, which ask a router to forward ports
 
 pub mod arp;
 pub mod bfd;
@@ -22,3 +23,4 @@ pub mod hello;
 pub mod ndp;
 pub mod netlink;
 pub mod nftables;
+pub mod port_mapping;

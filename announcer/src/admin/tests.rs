@@ -105,6 +105,7 @@ fn services() -> ServiceReport {
         announced: true,
         cause: None,
         why: None,
+        port_mappings: Vec::new(),
     };
     let why = "no endpoints: check its pods and its selector, or set the annotation \
                kube-vip.io/allow-reconcile-without-endpoints";

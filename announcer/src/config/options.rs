@@ -67,6 +67,7 @@ pub const SETTINGS: &[Setting] = &[
     DISABLE_SERVICE_UPDATES.setting,
     ENABLE_NODE_LABELING.setting,
     ENABLE_SERVICE_SECURITY.setting,
+    ENABLE_UPNP.setting,
     KEEP_CONNECTIONS.setting,
     LOG_LEVEL.setting,
     KUBECONFIG.setting,
@@ -431,6 +432,16 @@ pub(crate) const ENABLE_SERVICE_SECURITY: TypedSetting<bool> = Setting::new(
     "Drop packets to a VIP, except to the ports of its Services, UDP port 68 and ICMP.",
 )
 .with_file_keys(&["enableServiceSecurity"])
+.parsed_by(parse_go_bool);
+pub(crate) const ENABLE_UPNP: TypedSetting<bool> = Setting::new(
+    "",
+    "enable_upnp",
+    Bool,
+    "false",
+    "Ask the router to forward the ports of Services with the annotation kube-vip.io/forwardUPNP.",
+)
+.with_file_keys(&["enableUPNP"])
+.with_aliases(&["enableUPNP"])
 .parsed_by(parse_go_bool);
 pub(crate) const KEEP_CONNECTIONS: TypedSetting<bool> = Setting::new(
     "keepConnections",
@@ -811,13 +822,6 @@ pub const UNSUPPORTED: &[(Setting, &str, Without)] = &[
             .with_file_keys(&["enableWireguard"]),
         "WireGuard",
         Without::Mode,
-    ),
-    (
-        Setting::new("", "enable_upnp", Bool, "", "")
-            .with_file_keys(&["enableUPNP"])
-            .with_aliases(&["enableUPNP"]),
-        "UPnP",
-        Without::Continue,
     ),
     (Setting::new("ddns", "vip_ddns", Bool, "", ""), "dynamic DNS", Without::Continue),
     (

@@ -2,7 +2,7 @@
 
 use crate::config::options::{
     CLEAN_ROUTING_TABLE, DISABLE_SERVICE_UPDATES, ENABLE_NODE_LABELING, ENABLE_SERVICE_SECURITY,
-    KEEP_CONNECTIONS, LB_CLASS_LEGACY_HANDLING, LB_CLASS_NAME, LB_CLASS_ONLY,
+    ENABLE_UPNP, KEEP_CONNECTIONS, LB_CLASS_LEGACY_HANDLING, LB_CLASS_NAME, LB_CLASS_ONLY,
     PER_SERVICE_ELECTION_ON_DEMAND, ROUTE_PROTOCOL, ROUTE_TYPE, ROUTING_TABLE_ID,
     SERVICES_ELECTION, SERVICES_INTERFACE,
 };
@@ -39,6 +39,7 @@ pub(super) fn config(
         update_status: !options.get(&DISABLE_SERVICE_UPDATES),
         label_node: options.get(&ENABLE_NODE_LABELING),
         port_filter: options.get(&ENABLE_SERVICE_SECURITY),
+        port_mapping: options.get(&ENABLE_UPNP),
         keep_connections: options.get(&KEEP_CONNECTIONS),
         ..Config::new(node)
     }

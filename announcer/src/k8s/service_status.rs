@@ -8,9 +8,10 @@ use announcer_core::planner::StatusUpdate;
 use serde_json::{Value, json};
 use shared::service_writer::ServicePart;
 use shared::work_queue::VersionedPatch;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Display;
-use types::annotations::VIP_HOST;
+use types::annotations::{PORT_MAPPINGS, VIP_HOST};
 use types::kubernetes::{Ingress, ResourceVersion};
 
 /// A patch of a Service status.
@@ -31,11 +32,16 @@ impl VersionedPatch for StatusPatch {
             let ingress: Vec<_> = ingress.iter().map(ingress_json).collect();
             ("status".to_owned(), json!({"loadBalancer": {"ingress": ingress}}))
         });
-        let host =
-            self.0.vip_host.as_ref().map(|host| {
-                ("metadata".to_owned(), json!({"annotations": {VIP_HOST: host.node.0}}))
-            });
-        Value::Object(status.into_iter().chain(host).collect())
+        let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));
+        let mappings = self
+            .0
+            .port_mappings
+            .as_ref()
+            .map(|text| (PORT_MAPPINGS, (!text.is_empty()).then_some(text)));
+        let annotations: BTreeMap<_, _> = host.into_iter().chain(mappings).collect();
+        let metadata = (!annotations.is_empty())
+            .then(|| ("metadata".to_owned(), json!({"annotations": annotations})));
+        Value::Object(status.into_iter().chain(metadata).collect())
     }
 }
 
@@ -48,7 +54,7 @@ impl Display for StatusPatch {
                 f.write_str(&addresses.join(", "))
             }
             (None, Some(host)) => write!(f, "node {}", host.node),
-            (None, None) => f.write_str("no change"),
+            (None, None) => f.write_str("annotations"),
         }
     }
 }
@@ -76,7 +82,12 @@ mod tests {
 
     fn write(ingress: Option<Vec<Ingress>>, epoch: u64) -> StatusUpdate {
         let host = Some(VipHost { node: NodeName("n1".to_owned()), epoch: Epoch(epoch) });
-        StatusUpdate { version: ResourceVersion::default(), ingress, vip_host: host }
+        StatusUpdate {
+            version: ResourceVersion::default(),
+            ingress,
+            vip_host: host,
+            port_mappings: None,
+        }
     }
 
     #[test]

@@ -17,8 +17,14 @@ pub const WITHOUT_ENDPOINTS: &str = "kube-vip.io/allow-reconcile-without-endpoin
 pub const EGRESS: &str = "kube-vip.io/egress";
 /// VLAN on which the Service is announced, as `INTERFACE.ID`. Not supported.
 pub const SERVICE_VLAN: &str = "kube-vip.io/serviceVLAN";
-/// `true`: map its ports on a router by UPnP. Not supported.
+/// `true`: ask the router to forward its ports, by PCP, NAT-PMP or UPnP.
 pub const FORWARD_UPNP: &str = "kube-vip.io/forwardUPNP";
+/// Lease of its port mappings, as a Go duration; `0`: permanent.
+pub const UPNP_LEASE_DURATION: &str = "kube-vip.io/upnp-lease-duration";
+/// `true`: the router may forward another external port if that of the Service is taken.
+pub const UPNP_ALLOW_OTHER_PORT: &str = "kube-vip.io/upnp-allow-other-port";
+/// Port mappings that the router has granted, written by the announcer for the next owner.
+pub const PORT_MAPPINGS: &str = "kube-vip.io/port-mappings";
 /// `true`: delete the conntrack entries of the address when a node takes it over.
 pub const FLUSH_CONNTRACK: &str = "kube-vip.io/flush-conntrack";
 /// `true`: do not filter traffic to ports that the Service does not have.

@@ -5,6 +5,7 @@ use crate::address::{
     parse_address_sources,
 };
 use crate::bgp::service_annotations::ServiceBgpAttributes;
+use crate::port_mapping::PortMappingOptions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -97,8 +98,6 @@ pub enum UnsupportedFeature {
     Egress,
     /// [`crate::annotations::SERVICE_VLAN`]
     Vlan,
-    /// [`crate::annotations::FORWARD_UPNP`]
-    Upnp,
 }
 
 /// Options of a Service for the announcer, from annotations.
@@ -132,6 +131,9 @@ pub struct ServiceOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "route")]
     pub bgp_attributes: Option<Box<ServiceBgpAttributes>>,
+    /// Annotations about port mappings; boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_mapping: Option<Box<PortMappingOptions>>,
 }
 
 /// The fields of a Service in use.
@@ -192,9 +194,12 @@ pub struct Service {
     /// `spec.ports`.
     #[serde(default)]
     pub ports: Vec<ServicePort>,
-    /// Entries of `status.loadBalancer.ingress` with an IP address.
+    /// Entries of `status.loadBalancer.ingress` with an IP address, without `proxy_ingress`.
     #[serde(default)]
     pub ingress: Vec<Ingress>,
+    /// Entries with `ipMode: Proxy` beside one with `ipMode: VIP`: addresses of a router, not of the Service.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub proxy_ingress: Box<[Ingress]>,
     /// Whether `metadata.deletionTimestamp` is set: the Service is deleted once it has no finalizers.
     #[serde(default)]
     pub deleting: bool,

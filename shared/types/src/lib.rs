@@ -9,6 +9,7 @@ pub mod hello_message;
 pub mod kubernetes;
 pub mod leader_election;
 pub mod log_once;
+pub mod port_mapping;
 pub mod serde_map_as_pairs;
 pub mod settings;
 pub mod state_machine;

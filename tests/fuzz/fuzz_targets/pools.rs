@@ -103,6 +103,7 @@ fn service(number: u8, dual_stack: bool) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
+        proxy_ingress: Box::default(),
         deleting: false,
     }
 }

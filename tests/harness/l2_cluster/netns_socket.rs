@@ -34,7 +34,15 @@ pub async fn connect(lan: &Lan, host: &str, target: SocketAddr) -> Result<TcpStr
         .with_context(|| format!("cannot connect to {target}"))
 }
 
-fn on_host<T: Send>(lan: &Lan, host: &str, open: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+/// Calls `open` on the network of `host`.
+///
+/// # Errors
+/// There is no such host, or `open` fails.
+pub fn on_host<T: Send>(
+    lan: &Lan,
+    host: &str,
+    open: impl FnOnce() -> Result<T> + Send,
+) -> Result<T> {
     let path = lan.path(host);
     let enter = move || {
         let namespace = File::open(&path).with_context(|| format!("cannot open {path}"))?;

@@ -312,6 +312,7 @@ pub(super) fn blank(key: ServiceKey) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
+        proxy_ingress: Box::default(),
         deleting: false,
     }
 }

@@ -6,7 +6,7 @@ use crate::dns::LookupError;
 use crate::interface::InterfaceName;
 use crate::planner::groups::requested_lease;
 use crate::planner::routes::owned_group;
-use crate::planner::{StatusUpdate, VipHost, WarningEvent};
+use crate::planner::{StatusUpdate, VipHost, WarningEvent, port_mappings};
 use crate::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::state::ClusterState;
 use crate::vip_groups::{EligibleNodes, OwnedGroup};
@@ -152,7 +152,12 @@ impl<'a> ClassifiedServices<'a> {
             service.ingress.iter().filter(|it| is_requested(it.ip)).cloned().collect();
         if ingress.len() < service.ingress.len() {
             let version = service.version.clone();
-            let update = StatusUpdate { version, ingress: Some(ingress), vip_host: None };
+            let update = StatusUpdate {
+                version,
+                ingress: Some(ingress),
+                vip_host: None,
+                port_mappings: None,
+            };
             self.status_cleanups.insert(service.key.clone(), update);
         }
     }
@@ -325,6 +330,7 @@ pub(super) fn status_updates(
     if !owns_default_group {
         warnings.clear();
     }
+    port_mappings::add_warnings(&mut warnings, &announced, owns_default_group, state, config);
     if !owns_default_group || !config.update_status {
         status_cleanups.clear();
     }
@@ -361,10 +367,18 @@ fn status_update(
         }
     };
     // Replace the ingress as a whole, so that an edited address never leaves it empty.
-    let ingress = ingress(eligible.vips(), &service.ports);
-    let ingress = (ingress != service.ingress).then_some(ingress);
+    let mut ingress = ingress(eligible.vips(), &service.ports);
+    let (public, port_mappings) = port_mappings::status(eligible, state, config);
+    ingress.extend(public);
+    let ingress =
+        ingress.iter().ne(service.ingress.iter().chain(&service.proxy_ingress)).then_some(ingress);
     let version = service.version.clone();
-    (ingress.is_some() || vip_host.is_some()).then_some(StatusUpdate { version, ingress, vip_host })
+    (ingress.is_some() || vip_host.is_some() || port_mappings.is_some()).then_some(StatusUpdate {
+        version,
+        ingress,
+        vip_host,
+        port_mappings,
+    })
 }
 
 /// Returns `status.loadBalancer.ingress` for `vips`.

@@ -7,7 +7,8 @@ use crate::planner::groups::{
 };
 use crate::planner::node::{ServiceLabel, TrafficRules};
 use crate::planner::routes::ServiceRoutes;
-use crate::planner::{StatusUpdate, WarningEvent, node, service_eligibility};
+use crate::planner::{StatusUpdate, WarningEvent, node, port_mappings, service_eligibility};
+use crate::port_mapping::PlannedMappings;
 use crate::state::{AffectedServices, ClusterState, Event};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,6 +26,7 @@ pub(super) struct ServicePlan {
     pub(super) routes: ServiceRoutes,
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     pub(super) warnings: BTreeMap<ServiceKey, WarningEvent>,
+    pub(super) port_mappings: Arc<PlannedMappings>,
     addresses: AddressIndex,
 }
 
@@ -64,7 +66,10 @@ impl ServicePlan {
         let mut classified = service_eligibility::classified(services, state, config);
         let announced = &mut classified.announced;
         self.groups.update(&connected.services, announced, &resolver, (state, config))?;
-        let traffic_rules = node::traffic_rules(announced, state, config);
+        let mut traffic_rules = node::traffic_rules(announced, state, config);
+        let mappings = port_mappings::planned(announced, state, config);
+        port_mappings::open_client_ports(&mut traffic_rules, mappings.keys());
+        port_mappings::replace(&mut self.port_mappings, &connected.vips, mappings);
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
         {

@@ -2,6 +2,7 @@
 
 use crate::config::{Config, OwnershipMode};
 use crate::planner::{groups, routes, service_eligibility};
+use crate::port_mapping;
 use crate::problems::NodeError;
 use crate::state::ClusterState;
 use crate::status::{
@@ -22,6 +23,7 @@ pub(super) fn service_report(state: &ClusterState, config: &Config) -> ServiceRe
             announced: reason.is_none(),
             cause: reason.map(|(cause, _)| (*cause).to_owned()),
             why: reason.map(|(_, why)| why.clone()),
+            port_mappings: port_mapping::statuses(service, state),
         }
     };
     let unknown_node =

@@ -77,7 +77,12 @@ mod tests {
     #[test]
     fn updates_of_the_node_alone_are_limited_and_addresses_are_not() {
         let vip_host = Some(VipHost { node: NodeName("n1".to_owned()), epoch: Epoch(2) });
-        let update = StatusUpdate { version: ResourceVersion::default(), ingress: None, vip_host };
+        let update = StatusUpdate {
+            version: ResourceVersion::default(),
+            ingress: None,
+            vip_host,
+            port_mappings: None,
+        };
         let moved: BTreeMap<_, _> = (0..1_000)
             .map(|number| (ServiceKey::new("shop", format!("web-{number:03}")), update.clone()))
             .collect();

@@ -64,6 +64,7 @@ pub(crate) fn service(name: &str, addresses: &str) -> Service {
         traffic_policy: TrafficPolicy::Cluster,
         ports: Vec::new(),
         ingress: Vec::new(),
+        proxy_ingress: Box::default(),
         deleting: false,
     }
 }

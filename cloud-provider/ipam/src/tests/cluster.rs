@@ -169,6 +169,7 @@ pub(super) fn service(namespace: &str, name: &str) -> Service {
         traffic_policy: types::kubernetes::TrafficPolicy::Cluster,
         ports: vec![port(80)],
         ingress: Vec::new(),
+        proxy_ingress: Box::default(),
         deleting: false,
     }
 }

@@ -90,6 +90,7 @@ fn a_dual_stack_service_of_a_living_cluster_is_kept_field_by_field() {
             },
             Ingress { ip: "2001:db8::53".parse().unwrap(), is_vip: true, ports: vec![] },
         ],
+        proxy_ingress: Box::default(),
         deleting: false,
     };
     assert_eq!(read(dns()), expected);
@@ -139,13 +140,12 @@ fn what_annotations_ask_of_the_announcer_is_kept() {
         flush_conntrack: true,
         ignore_service_security: true,
         vip_host: Some("n1".to_owned()),
-        unsupported: [
-            UnsupportedFeature::Egress,
-            UnsupportedFeature::Vlan,
-            UnsupportedFeature::Upnp,
-        ]
-        .into(),
+        unsupported: [UnsupportedFeature::Egress, UnsupportedFeature::Vlan].into(),
         bgp_attributes: None,
+        port_mapping: Some(Box::new(types::port_mapping::PortMappingOptions {
+            requested: true,
+            ..Default::default()
+        })),
     };
     assert_eq!(wishes(all), expected);
     let nothing = json!({
@@ -205,10 +205,19 @@ fn an_entry_of_the_status_needs_an_address_and_only_the_mode_vip_is_vip() {
         {"hostname": "web.example"}, {"ip": "not an address"}, {"ip": "192.0.2.1"},
         {"ip": "192.0.2.2", "ipMode": "Proxy"}, {"ip": "192.0.2.3", "ipMode": "VIP", "hostname": "x"},
     ]}}});
-    let found: Vec<_> =
-        read(object).ingress.iter().map(|it| (it.ip.to_string(), it.is_vip)).collect();
-    let expected = [("192.0.2.1", false), ("192.0.2.2", false), ("192.0.2.3", true)];
+    let service = read(object);
+    let found: Vec<_> = service.ingress.iter().map(|it| (it.ip.to_string(), it.is_vip)).collect();
+    let expected = [("192.0.2.1", false), ("192.0.2.3", true)];
     assert_eq!(found, expected.map(|(ip, is_vip)| (ip.to_owned(), is_vip)));
+    let proxies: Vec<_> = service.proxy_ingress.iter().map(|it| it.ip.to_string()).collect();
+    assert_eq!(proxies, ["192.0.2.2"]);
+}
+
+#[test]
+fn a_proxy_address_without_a_vip_beside_it_is_that_of_the_service() {
+    let ingress = json!([{"ip": "192.0.2.2", "ipMode": "Proxy"}]);
+    let service = read(json!({"status": {"loadBalancer": {"ingress": ingress}}}));
+    assert_eq!((service.ingress.len(), service.proxy_ingress.len()), (1, 0));
 }
 
 /// EndpointSlice as written by its controller, with these endpoints.

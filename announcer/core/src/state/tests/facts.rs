@@ -16,6 +16,7 @@ use types::kubernetes::{
     EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion,
     Service, ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
 };
+use types::port_mapping::{Grant, MappingKey, Method, Outcome, Outcomes, PortMappingOptions};
 use types::state_machine::Time;
 
 /// Address lists as users write them, including invalid ones.
@@ -56,6 +57,7 @@ pub(crate) enum Subject {
     NodeAddresses,
     Peers,
     Proxy,
+    PortMappings,
     /// An initial list that is complete, or the shutdown: never reverted.
     Final(Box<Event>),
 }
@@ -82,6 +84,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::ApiServerHealthChanged(_) => Subject::ApiServer,
         Event::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
         Event::KubeProxyHealthChanged(_) => Subject::Proxy,
+        Event::PortMappingsChanged(_) => Subject::PortMappings,
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::PeerAnnotationsRead(_) | Event::PeerAnnotationsInvalid(_) => Subject::Peers,
         Event::ServicesSynced
@@ -126,6 +129,7 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         1 => any::<bool>().prop_map(Event::KubeProxyHealthChanged),
         1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
         1 => "[a-z]{4}".prop_map(Event::PeerAnnotationsInvalid),
+        2 => port_mappings().prop_map(Event::PortMappingsChanged),
         1 => select(final_events()),
     ]
 }
@@ -181,6 +185,19 @@ fn resolved_names() -> impl Strategy<Value = ResolvedNames> {
         select(vec!["a.example".to_owned(), "b.example".to_owned()]),
         result,
         0..3,
+    )
+}
+
+fn port_mappings() -> impl Strategy<Value = Outcomes> {
+    let key = select(vec!["192.0.2.1:80/TCP", "192.0.2.2:53/TCP"]);
+    let outcome = (80..82_u16).prop_map(|port| Outcome {
+        grant: Some(Grant::new(Method::Pcp, port)),
+        ..Outcome::default()
+    });
+    proptest::collection::btree_map(
+        key.prop_map(|it| MappingKey::parse(it).unwrap()),
+        outcome,
+        0..2,
     )
 }
 
@@ -255,6 +272,7 @@ fn service() -> impl Strategy<Value = Service> {
                 traffic_policy: policy,
                 ports,
                 ingress,
+                proxy_ingress: Box::default(),
                 deleting,
             }
         },
@@ -266,16 +284,20 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
     let lease = proptest::option::weighted(0.2, lease);
     let rare = || proptest::bool::weighted(0.1);
     let host = proptest::option::of(select(vec!["n1".to_owned(), "n2".to_owned()]));
-    let options = (lease, rare(), rare(), rare(), rare(), host);
-    options.prop_map(|(lease, alone, without_endpoints, flush, ignore, vip_host)| ServiceOptions {
-        lease_name: lease,
-        dedicated_owner: alone,
-        without_endpoints,
-        flush_conntrack: flush,
-        ignore_service_security: ignore,
-        vip_host,
-        unsupported: Box::default(),
-        bgp_attributes: None,
+    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>());
+    options.prop_map(|(lease, alone, without_endpoints, flush, ignore, vip_host, forward)| {
+        ServiceOptions {
+            lease_name: lease,
+            dedicated_owner: alone,
+            without_endpoints,
+            flush_conntrack: flush,
+            ignore_service_security: ignore,
+            vip_host,
+            unsupported: Box::default(),
+            bgp_attributes: None,
+            port_mapping: forward
+                .then(|| Box::new(PortMappingOptions { requested: true, ..Default::default() })),
+        }
     })
 }
 

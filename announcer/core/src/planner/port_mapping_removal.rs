@@ -1,0 +1,81 @@
+//! Removal of port mappings that no Service knows of any more. Routers accept it only from the VIP, so the last owner
+//! keeps the address until it is done. If another Service has the address by then, its owner does it.
+
+use crate::config::Config;
+use crate::planner::Plan;
+use crate::planner::node::OpenPorts;
+use crate::planner::port_mappings::open_client_ports;
+use crate::port_mapping::{PlannedMapping, PlannedMappings};
+use crate::state::ClusterState;
+use crate::vip_groups::InterfaceVip;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use types::address::Vip;
+use types::port_mapping::MappingKey;
+use types::state_machine::Time;
+
+/// Limit of the time for a removal: enough for a search for the router and some retries.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Mappings that have left the plan.
+#[derive(Debug, Default)]
+pub(super) struct MappingRemovals {
+    previous: Arc<PlannedMappings>,
+    pending: BTreeMap<MappingKey, (PlannedMapping, Time)>,
+}
+
+impl MappingRemovals {
+    /// Adds the removals to `plan`, with the addresses and open ports that they need.
+    pub(super) fn add_to(
+        &mut self,
+        plan: &mut Plan,
+        (state, config): (&ClusterState, &Config),
+        now: Time,
+    ) {
+        let is_removed = |key: &_| state.port_mappings().get(key).is_some_and(|it| it.removed);
+        let current = &plan.port_mappings;
+        let previous = std::mem::replace(&mut self.previous, Arc::clone(current));
+        if !Arc::ptr_eq(&previous, current) {
+            let gone = previous.iter().filter(|(key, _)| !current.contains_key(key));
+            self.pending.extend(gone.map(|(key, it)| (*key, (it.clone(), now + REMOVAL_TIMEOUT))));
+        }
+        self.pending.retain(|key, (_, deadline)| {
+            now < *deadline && !current.contains_key(key) && !state.shutting_down()
+        });
+        for (key, (mapping, _)) in &mut self.pending {
+            mapping.spec.remove = true;
+            let vip = key.vip;
+            let is_in_use = is_in_use(plan, vip);
+            if is_in_use {
+                mapping.interface =
+                    state.ownership().keys().find(|name| state.is_announced(name, vip)).cloned();
+            }
+            let Some(interface) = mapping.interface.clone() else { continue };
+            Arc::make_mut(&mut plan.port_mappings).insert(*key, mapping.clone());
+            if is_removed(key) {
+                continue;
+            }
+            if !is_in_use {
+                plan.routed_vips.insert(InterfaceVip { interface, vip });
+            }
+            if config.port_filter {
+                let rules = Arc::make_mut(&mut plan.traffic_rules);
+                rules.open_ports.entry(vip).or_insert_with(|| OpenPorts::Only(BTreeSet::new()));
+                open_client_ports(rules, std::iter::once(key));
+            }
+        }
+    }
+
+    /// Returns when the next removal is given up.
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        self.pending.values().map(|(_, deadline)| *deadline).min()
+    }
+}
+
+fn is_in_use(plan: &Plan, vip: Vip) -> bool {
+    plan.vip_groups
+        .values()
+        .flat_map(|groups| groups.values())
+        .any(|group| group.vips.contains(&vip))
+}

@@ -1,0 +1,191 @@
+//! Port mappings of announced Services, and what the answers of the router mean for their status and Events.
+
+use crate::config::Config;
+use crate::planner::WarningEvent;
+use crate::planner::node::{OpenPorts, TrafficRules};
+use crate::planner::routes::owned_group;
+use crate::planner::service_eligibility::EligibleService;
+use crate::port_mapping::{CLIENT_PORTS, PlannedMapping, PlannedMappings};
+use crate::problems::ServiceWarning;
+use crate::state::ClusterState;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::address::Vip;
+use types::annotations::{FORWARD_UPNP, UPNP_LEASE_DURATION};
+use types::kubernetes::{Ingress, Protocol, ServiceKey, ServicePort};
+use types::port_mapping::{
+    DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Problem,
+    format_record, is_public,
+};
+
+/// Returns all ports of a Service that a router could forward. An external port leads to one IPv4 address only.
+fn forwardable(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKey> {
+    let ipv4 = eligible.vips().find(|vip| vip.ip().is_ipv4());
+    let vips = ipv4.into_iter().chain(eligible.vips().filter(|vip| vip.ip().is_ipv6()));
+    vips.flat_map(|vip| eligible.service.ports.iter().map(move |&port| MappingKey { vip, port }))
+}
+
+fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
+    let requested = eligible.service.options.port_mapping.as_ref().is_some_and(|it| it.requested);
+    if !(requested && config.port_mapping && config.arp) {
+        return BTreeSet::new();
+    }
+    forwardable(eligible).take(MAX_MAPPINGS_PER_SERVICE).collect()
+}
+
+/// Returns the record of a Service without entries for other addresses, as in a copied manifest.
+fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
+    let options = eligible.service.options.port_mapping.as_ref().filter(|_| config.arp);
+    let mut recorded = options.map(|it| it.recorded()).unwrap_or_default();
+    recorded.retain(|key, _| eligible.vips().any(|vip| vip == key.vip));
+    recorded
+}
+
+/// Returns the mappings that the `announced` Services want, and the removal of others that they record.
+pub(super) fn planned(
+    announced: &[EligibleService<'_>],
+    state: &ClusterState,
+    config: &Config,
+) -> PlannedMappings {
+    let mut planned = PlannedMappings::new();
+    for eligible in announced {
+        let Some(options) = &eligible.service.options.port_mapping else { continue };
+        let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
+        let is_owner = !state.shutting_down() && owned_group(eligible, state, config).is_some();
+        let mapping = |key: &MappingKey| PlannedMapping {
+            spec: MappingSpec {
+                cluster: state.cluster_uid().unwrap_or_default().to_owned(),
+                service: eligible.service.key.clone(),
+                lease_seconds: options.lease_seconds().unwrap_or(DEFAULT_LEASE_SECONDS),
+                allow_other_port: options.allow_other_port,
+                recorded: recorded.get(key).copied(),
+                remove: !wanted.contains(key),
+            },
+            interface: eligible.group.as_ref().filter(|_| is_owner).map(|(name, _)| name.clone()),
+        };
+        planned.extend(wanted.iter().map(|key| (*key, mapping(key))));
+        // Another Service with this VIP may want the port now.
+        for key in recorded.keys() {
+            planned.entry(*key).or_insert_with(|| mapping(key));
+        }
+    }
+    planned
+}
+
+/// Replaces the mappings of `vips` by `new`. Keeps the allocation if they are the same.
+pub(super) fn replace(
+    known: &mut Arc<PlannedMappings>,
+    vips: &BTreeSet<Vip>,
+    new: PlannedMappings,
+) {
+    let old = vips.iter().flat_map(|&vip| {
+        let first = MappingKey { vip, port: ServicePort { protocol: Protocol::Tcp, port: 0 } };
+        known.range(first..).take_while(move |(key, _)| key.vip == vip)
+    });
+    if old.ne(&new) {
+        let known = Arc::make_mut(known);
+        known.retain(|key, _| !vips.contains(&key.vip));
+        known.extend(new);
+    }
+}
+
+/// Lets the answers of the router pass the port filter.
+pub(super) fn open_client_ports<'a>(
+    rules: &mut TrafficRules,
+    mappings: impl Iterator<Item = &'a MappingKey>,
+) {
+    for key in mappings {
+        if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&key.vip) {
+            for protocol in [Protocol::Tcp, Protocol::Udp] {
+                open.extend(CLIENT_PORTS.map(|port| ServicePort { protocol, port }));
+            }
+        }
+    }
+}
+
+/// Returns the status entry for the public address, and the new record if it differs. What the Service says stays until
+/// the router has answered this process, so a move or a restart changes neither.
+pub(super) fn status(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> (Option<Ingress>, Option<String>) {
+    let Some(options) = &eligible.service.options.port_mapping else { return (None, None) };
+    let (wanted, mut grants) = (wanted(eligible, config), recorded(eligible, config));
+    let outcomes = state.port_mappings();
+    grants.retain(|key, _| outcomes.get(key).is_none_or(|it| it.grant.is_some()));
+    grants.extend(wanted.iter().filter_map(|key| Some((*key, outcomes.get(key)?.grant?))));
+    let mut address = eligible.service.proxy_ingress.first().map(|entry| entry.ip);
+    let mut ports = Vec::new();
+    for (key, grant) in
+        grants.iter().filter(|(key, _)| key.vip.ip().is_ipv4() && wanted.contains(key))
+    {
+        ports.push(ServicePort { port: grant.external_port, ..key.port });
+        if let Some(told) = outcomes.get(key).and_then(|it| it.external_address) {
+            // A firewall without NAT tells the VIP itself.
+            address = (is_public(told) && told != key.vip.ip()).then_some(told.into());
+        }
+    }
+    let public =
+        address.filter(|_| !ports.is_empty()).map(|ip| Ingress { ip, is_vip: false, ports });
+    let record = format_record(&grants);
+    (public, (record != options.record).then_some(record))
+}
+
+/// Adds the problems that this node has with the router, and those of annotations if it reports for all Services.
+pub(super) fn add_warnings(
+    warnings: &mut BTreeMap<ServiceKey, WarningEvent>,
+    announced: &[EligibleService<'_>],
+    owns_default_group: bool,
+    state: &ClusterState,
+    config: &Config,
+) {
+    for eligible in announced {
+        let service = eligible.service;
+        let event = |warning| WarningEvent { uid: service.uid.clone(), warning };
+        if let Some(detail) = failure(eligible, state, config) {
+            warnings.insert(service.key.clone(), event(ServiceWarning::PortMappingFailed(detail)));
+        } else if owns_default_group && let Some(detail) = ignored(eligible, config) {
+            warnings
+                .entry(service.key.clone())
+                .or_insert_with(|| event(ServiceWarning::PortMappingIgnored(detail)));
+        }
+    }
+}
+
+/// Describes the first port with a problem. Naming all would make one Event for each answer.
+fn failure(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> Option<String> {
+    wanted(eligible, config).iter().find_map(|key| {
+        let outcome = state.port_mappings().get(key)?;
+        let problem = outcome.problem?;
+        Some(if outcome.grant.is_some() && problem != Problem::NoPublicAddress {
+            format!("cannot renew the port mapping to {key}: {problem}")
+        } else {
+            format!("{key} is not reachable from outside: {problem}")
+        })
+    })
+}
+
+fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
+    let options = eligible.service.options.port_mapping.as_ref().filter(|it| it.requested)?;
+    if !config.port_mapping {
+        Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))
+    } else if !config.arp {
+        Some(format!(
+            "{FORWARD_UPNP}: port mappings need an address on the router's network, enable ARP (vip_arp)"
+        ))
+    } else if options.lease_seconds().is_none() {
+        Some(format!(
+            "{UPNP_LEASE_DURATION} and using 1h: set a duration of up to 10 years, such as 30m, or 0"
+        ))
+    } else {
+        let first = forwardable(eligible).nth(MAX_MAPPINGS_PER_SERVICE)?;
+        Some(format!(
+            "{FORWARD_UPNP} from {first} on: a Service has at most {MAX_MAPPINGS_PER_SERVICE} port mappings"
+        ))
+    }
+}

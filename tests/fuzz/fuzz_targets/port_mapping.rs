@@ -1,0 +1,3 @@
+//! Answers of routers.
+
+#![no_main]

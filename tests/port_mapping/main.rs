@@ -1,0 +1,1 @@
+//! PCP, NAT-PMP and UPnP.
