@@ -49,6 +49,7 @@ run() {
     segment) "${TEST[@]}" --test l2_failover -- "${TIMES[@]}" --test-threads=3 ;;
     routers) "${TEST[@]}" --test bgp -- "${TIMES[@]}" --test-threads=3 ;;
     "port mapping") "${TEST[@]}" --test port_mapping -- "${TIMES[@]}" --test-threads=3 ;;
+    DHCP) "${TEST[@]}" --test dhcp -- "${TIMES[@]}" --test-threads=4 ;;
     monitoring) "${TEST[@]}" --test monitoring -- "${TIMES[@]}" ;;
     cluster)
       # shellcheck disable=SC2016 # for the inner shell
@@ -178,6 +179,6 @@ stages "unit tests"
 stage "programs of the cluster"
 stages "command line" kernel "API server" # these leave no processor time
 beside idle simulation lints
-stages compatibility segment routers "port mapping" monitoring cluster "control plane"
+stages compatibility segment routers DHCP "port mapping" monitoring cluster "control plane"
 await_background
 stages "nothing left behind"

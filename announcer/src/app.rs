@@ -5,6 +5,7 @@ use crate::admin::{STALL_TIMEOUT, StatusCollector, Watchdogs};
 use crate::bgp::{Advertisements, SpeakerHandle};
 use crate::config::{DaemonConfig, LoadedFiles};
 use crate::controller::{Controller, ControllerInputs, ControllerTasks, PlanSinks};
+use crate::dhcp::DhcpHandle;
 use crate::election::HelloConfig;
 use crate::heartbeat::Heartbeat;
 use crate::instance_lock::InstanceLock;
@@ -138,12 +139,11 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
     background_tasks.extend(spawn_peer_watch(&client, &daemon_config.config, &events_tx));
     background_tasks.extend(spawn_node_address_watch(&client, &daemon_config.config, &events_tx));
     let (port_mappings_tx, mapper) = port_mapping::start(clock, &threads.network_rx, &events_tx);
+    let dhcp = threads.start_dhcp(&daemon_config, &events_tx)?;
     let network_changes = link_monitor::forward_changes(threads.network_rx.clone(), events_tx);
-    let (labels_tx, labels_rx) = watch::channel(LabelChanges::default());
-    let labels =
-        node_labels::run_node_labeler(client.clone(), daemon_config.config.node.clone(), labels_rx);
+    let (labels_tx, labeler) = spawn_node_labeler(&client, &daemon_config.config);
     background_tasks.extend([AbortOnDrop::spawn(network_changes), AbortOnDrop::spawn(dump)]);
-    background_tasks.extend([AbortOnDrop::spawn(event_writer), AbortOnDrop::spawn(labels), mapper]);
+    background_tasks.extend([AbortOnDrop::spawn(event_writer), labeler, mapper]);
     let advertisements_tx = speaker.as_ref().map(|it| it.advertisements_tx.clone());
     let plan_senders = PlanSenders {
         interfaces_tx,
@@ -160,7 +160,7 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
         ownership_reporter: OwnershipReporter::new(node, clock, recorder.clone()),
         planner: planner(daemon_config),
         clock,
-        sinks: plan_sinks(client, clock, plan_senders, route_sync, recorder),
+        sinks: plan_sinks(client, clock, plan_senders, route_sync, dhcp, recorder),
         not_ready_tx: unready_tx,
         heartbeat,
         metrics: all_metrics.controller,
@@ -355,6 +355,16 @@ impl Threads {
         (inputs, tasks)
     }
 
+    fn start_dhcp(
+        &self,
+        daemon_config: &DaemonConfig,
+        events_tx: &mpsc::Sender<Event>,
+    ) -> anyhow::Result<DhcpHandle> {
+        let (instance, attempts) =
+            (daemon_config.hello.sender.instance.clone(), daemon_config.config.dhcp.attempts);
+        DhcpHandle::start(instance, attempts, self.network_rx.clone(), events_tx.clone())
+    }
+
     /// Returns the watchdogs of both threads and of the controller loop.
     fn watchdogs(&self, main: &Heartbeat) -> Watchdogs {
         Watchdogs {
@@ -503,11 +513,28 @@ fn spawn_node_address_watch(
     })
 }
 
+/// Starts the task that writes the labels of our Node.
+fn spawn_node_labeler(
+    client: &kube::Client,
+    config: &Config,
+) -> (watch::Sender<LabelChanges>, AbortOnDrop<()>) {
+    let (labels_tx, labels_rx) = watch::channel(LabelChanges::default());
+    (
+        labels_tx,
+        AbortOnDrop::spawn(node_labels::run_node_labeler(
+            client.clone(),
+            config.node.clone(),
+            labels_rx,
+        )),
+    )
+}
+
 fn plan_sinks(
     client: kube::Client,
     clock: Clock,
     plan_senders: PlanSenders,
     routes: RouteSyncHandle,
+    dhcp: DhcpHandle,
     recorder: EventRecorder,
 ) -> PlanSinks {
     let PlanSenders {
@@ -524,6 +551,7 @@ fn plan_sinks(
         routed_vips_tx: placements_tx,
         advertisements_tx,
         routes,
+        dhcp,
         port_rules_tx: traffic_tx,
         dns_names_tx,
         port_mappings_tx,

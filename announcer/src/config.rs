@@ -3,6 +3,7 @@
 
 pub mod bgp;
 pub mod control_plane;
+mod dhcp;
 pub mod election;
 pub mod file;
 pub mod options;
@@ -262,6 +263,7 @@ fn build_config(options: &mut ParsedSettings, env: &Environment) -> DaemonConfig
             bgp: modes.bgp,
             routing_table: modes.routing_table.then_some(all_options),
             services,
+            dhcp: dhcp::config(options, control_plane.as_ref(), dns_mode),
             control_plane,
             dns_mode,
             ownership_mode,

@@ -1,6 +1,7 @@
 //! The controller: passes events to the planner, and each part of a plan to the feature that applies it.
 
 use crate::bgp::{Advertisements, SpeakerHandle};
+use crate::dhcp::DhcpHandle;
 use crate::election::OwnershipEvent;
 use crate::heartbeat::Heartbeat;
 use crate::k8s::service_status::StatusPatch;
@@ -11,7 +12,7 @@ use crate::vip::manager::LatestPortRules;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInput;
 use announcer_core::election::InterfaceInputs;
-use announcer_core::election::{DesiredState, InterfaceState};
+use announcer_core::election::{DesiredState, ElectionEvent, InterfaceState};
 use announcer_core::forwarding::ForwardingPlan;
 use announcer_core::interface::{AddressOwner, InterfaceName};
 use announcer_core::planner::node::LabelChanges;
@@ -146,6 +147,7 @@ impl Controller {
                     return ended.context("VIP thread failed")?
                 }
                 ended = self.sinks.routes.ended() => return ended,
+                ended = self.sinks.dhcp.ended() => return ended,
                 ended = tasks.lease_sync.join() => return ended.context("Lease sync failed"),
                 () = bgp_speaker_stopped(&mut tasks.bgp_speaker) => anyhow::bail!("BGP speaker stopped"),
             }
@@ -205,6 +207,11 @@ impl Controller {
     /// Hands over all VIPs, waits until none of our addresses and routes are left in the kernel, and releases the
     /// Leases.
     async fn shut_down(&mut self, mut inputs: ControllerInputs, mut tasks: ControllerTasks) {
+        // First, while this node may still announce: leased addresses go back to its own hardware address.
+        if !matches!(timeout(SHUTDOWN_STEP_TIMEOUT, self.sinks.dhcp.shut_down()).await, Ok(Ok(())))
+        {
+            tracing::warn!("failed to delete the interfaces of DHCP leases, the next process does");
+        }
         self.handle_event(Event::ShutdownRequested);
         self.apply_due_plan();
         let is_finished = |link: &Ownership| link.shutdown != ShutdownProgress::Unfinished;
@@ -258,6 +265,9 @@ impl Controller {
     }
 
     fn report_ownership_event(&mut self, event: &OwnershipEvent) {
+        if let ElectionEvent::AddressConflict { ip, mac } = event.event {
+            self.sinks.dhcp.report_conflict(ip, mac);
+        }
         let find_group = |link: &_, group_id| self.sinks.vip_group(link, group_id);
         self.ownership_reporter.report(event, self.planner.state(), find_group);
     }
@@ -319,6 +329,8 @@ pub struct PlanSinks {
     pub dns_names_tx: watch::Sender<Vec<String>>,
     /// Ports that routers are to forward.
     pub port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
+    /// DHCP leases.
+    pub dhcp: DhcpHandle,
     /// Status updates of Services.
     pub status_patches: PatchQueue<StatusPatch>,
     /// Labels of this Node.
@@ -366,6 +378,7 @@ impl PlanSinks {
         send_if_changed(&self.advertisements_tx, Arc::new(advertisements));
         send_if_changed(&self.dns_names_tx, plan.dns_names);
         send_if_changed(&self.port_mappings_tx, plan.port_mappings);
+        self.dhcp.set_plan(plan.dhcp);
         let patches = plan.status_updates.into_iter().map(|(key, it)| (key, StatusPatch(it)));
         let patches: BTreeMap<_, _> = patches.collect();
         self.rejections.retain(|service, _| patches.contains_key(service));

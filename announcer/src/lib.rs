@@ -9,6 +9,7 @@ pub mod bgp;
 pub mod commands;
 pub mod config;
 pub mod controller;
+pub mod dhcp;
 pub mod dns;
 pub mod election;
 pub mod health_probes;

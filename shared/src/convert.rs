@@ -22,6 +22,7 @@ use types::annotations::{
     WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
+use types::dhcp::DhcpAnnotations;
 use types::kubernetes::{
     EndpointSlice, FamilyPolicy, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol,
     ResourceVersion, Service, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
@@ -63,7 +64,10 @@ pub fn convert_service(object: ServiceObject) -> Service {
         },
         load_balancer_class: spec.load_balancer_class,
         interface: annotations.get(SERVICE_INTERFACE).cloned(),
-        options: service_options(&annotations),
+        options: service_options(
+            &annotations,
+            metadata.creation_timestamp.map_or(0, |it| it.0.as_second()),
+        ),
         ignored: is_true(&annotations, IGNORE),
         loadbalancer_ips: annotations.get(LOADBALANCER_IPS).cloned(),
         load_balancer_ip: spec.load_balancer_ip.filter(|text| !text.is_empty()),
@@ -99,7 +103,7 @@ pub fn convert_service(object: ServiceObject) -> Service {
     }
 }
 
-fn service_options(annotations: &BTreeMap<String, String>) -> ServiceOptions {
+fn service_options(annotations: &BTreeMap<String, String>, created: i64) -> ServiceOptions {
     let text = |name| annotations.get(name).filter(|text| !text.is_empty()).cloned();
     ServiceOptions {
         lease_name: text(LEASE_NAME),
@@ -111,6 +115,7 @@ fn service_options(annotations: &BTreeMap<String, String>) -> ServiceOptions {
         ignore_service_security: is_true(annotations, IGNORE_SERVICE_SECURITY),
         vip_host: text(VIP_HOST),
         unsupported: unsupported_features(annotations),
+        dhcp: DhcpAnnotations::read(annotations, created).map(Box::new),
         bgp_attributes: ServiceBgpAttributes::parse(annotations).map(Box::new),
         port_mapping: PortMappingOptions::parse(annotations).map(Box::new),
     }

@@ -22,6 +22,7 @@
 #   restart-apiserver         kill it and let the kubelet bring it back
 #   manifest NODE [FLAG...]   write kube-vip's static pod of that node anew; without flags as `up` does
 #   upgrade NODE              another image in that manifest: the same one by another name
+#   init NODE ENDPOINT        make a node that is in no cluster the control plane of a second one
 #   kube-vip NODE ARGUMENT... run kube-vip once from its image
 #   join NODE [worker]        make it one more control plane, or a worker
 #   reset NODE                take it out of the cluster, and leave it as it was at first
@@ -161,6 +162,7 @@ main() {
     upgrade) takes $# 1; upgrade "$1" ;;
     kube-vip) (($# >= 1)) || usage; kube_vip "$@" ;;
     join) if [[ ${2:-} == worker ]]; then join_worker "$1"; else takes $# 1; join_control_plane "$1"; fi ;;
+    init) takes $# 2; init_other_cluster "$@" ;;
     reset) takes $# 1; reset_node "$1" ;;
     members) members ;;
     *) usage ;;

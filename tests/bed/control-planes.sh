@@ -42,6 +42,13 @@ join_control_plane() {
   say "$1 is a control plane"
 }
 
+# init_other_cluster NODE ENDPOINT
+init_other_cluster() {
+  local config=$BED_STATE/$1/other-cluster.yaml
+  render kubeadm.yaml "$1" | sed "s/^controlPlaneEndpoint:.*/controlPlaneEndpoint: $2:6443/" >"$config"
+  kubeadm_on "$1" init --config "$config" --skip-phases=addon,show-join-command
+}
+
 join_worker() {
   join "$1" join
   say "$1 is a worker"

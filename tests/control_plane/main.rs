@@ -4,6 +4,7 @@
 //! `BED_CONTROL_PLANES=3 tests/bed/bed.sh run cargo test --workspace --test control_plane -- --test-threads=1`.
 
 mod documentation;
+mod dynamic_dns;
 mod faults;
 mod generated_manifests;
 mod node_membership;

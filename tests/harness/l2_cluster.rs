@@ -96,7 +96,8 @@ impl BareSegment {
         let (node, instance) = place.split_once('/').unwrap_or((place, ""));
         let seat = self.seats.get(node).with_context(|| format!("there is no node {node}"))?;
         // Its own /run and /sys, as a pod has them; killed with us.
-        let script = "mount --bind \"$0\" /run && mount -t sysfs sysfs /sys && exec \"$@\"";
+        let script = "mount --bind \"$0\" /run && mount -t sysfs sysfs /sys && \
+                      { [ ! -d /run/etc ] || mount -t overlay -o lowerdir=/run/etc:/etc overlay /etc; } && exec \"$@\"";
         let mut command = self.lan.on(node, "unshare");
         command
             .args(["--mount", "--propagation", "private", "--"])
@@ -112,6 +113,18 @@ impl BareSegment {
             .env("instance_name", instance)
             .envs(settings.iter().copied());
         self.announcers.insert(place.to_owned(), Running::start(command)?);
+        Ok(())
+    }
+
+    /// Has announcers that are started from now on ask the router for DNS names.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn use_router_for_dns(&self) -> Result<()> {
+        for seat in self.seats.values() {
+            std::fs::create_dir_all(seat.run.join("etc"))?;
+            std::fs::write(seat.run.join("etc/resolv.conf"), "nameserver 198.18.0.1\n")?;
+        }
         Ok(())
     }
 

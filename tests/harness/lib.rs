@@ -19,6 +19,7 @@ pub mod audit;
 pub mod cluster;
 pub mod control_planes;
 pub mod demo_output;
+pub mod dhcp_servers;
 pub mod documents;
 pub mod e2e_hosts;
 pub mod failover;

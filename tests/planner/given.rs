@@ -59,6 +59,7 @@ enum Fact {
     LookedUp(BTreeMap<String, Answer>),
     NodeAddresses(BTreeSet<IpAddr>),
     Router(BTreeMap<String, super::port_mapping::Answer>),
+    Leased(BTreeMap<String, Answer>),
     Shutdown(bool),
 }
 
@@ -130,10 +131,10 @@ impl From<ApiServer> for ApiServerHealth {
     }
 }
 
-/// Answer to a DNS lookup.
+/// Answer of a DNS or DHCP server.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Answer {
+pub(crate) enum Answer {
     Addresses(Vec<IpAddr>),
     Error(String),
 }
@@ -274,6 +275,7 @@ impl<'a> Given<'a> {
             Fact::ApiServer(health) => Event::ApiServerHealthChanged(health.into()),
             Fact::KubeProxy(health) => Event::KubeProxyHealthChanged(health == KubeProxy::Healthy),
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
+            Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),
             Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(addresses),
             Fact::Router(answers) => super::port_mapping::event(answers)?,

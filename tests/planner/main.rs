@@ -39,6 +39,7 @@
 //! | `lookedUp: {web.example.com: [192.0.2.10]}` | answers to DNS lookups for Services; a text is an error |
 //! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes, which are only read with `disable_service_updates` |
 //! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
+//! | `leased: {UID: [192.0.2.10]}` | what the DHCP clients of this node have, by Service UID or control-plane name; a text is a problem |
 //! | `shutdown: true` | this process is asked to stop |
 //!
 //! **`plan`**: an empty value means that there must be nothing. Groups are named `default` (all Services without a group
@@ -68,6 +69,7 @@
 //! | `configured: {lo: [192.0.2.40]}` | VIPs to configure on an interface without announcing them there |
 //! | `dnsNames: [web.example.com]` | DNS names of Services to look up |
 //! | `portMappings: {192.0.2.10:80/TCP: 3600s}` | what this node asks of the router: a lease, or `remove` |
+//! | `dhcp: {vip-UID: held for UID}` | DHCP leases by interface name: `held` by this node or `standby`, and their Services |
 //! | `statuses: {shop/web: {ingress: [192.0.2.10]}}` | Services to update; of each, only the fields named here are compared |
 //! | `labels: {example.com/label: null}` | labels of this Node to change; `null`: remove |
 //! | `warnings: {shop/web: {reason: AddressTaken, mentions: shop/b}}` | Events of Services; compared like `statuses` |
@@ -86,6 +88,7 @@
     reason = "tests"
 )]
 
+mod dhcp;
 mod given;
 mod group;
 mod port_mapping;

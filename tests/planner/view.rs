@@ -45,6 +45,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         table_routes: table,
         routed_vips: placements,
         dns_names,
+        dhcp,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,
@@ -74,6 +75,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "draining": texts(drains),
         "tableRoutes": by_link(table),
         "configured": by_link(placements),
+        "dhcp": super::dhcp::readable(dhcp),
         "dnsNames": dns_names,
         "portMappings": super::port_mapping::readable(port_mappings),
         "statuses": by_text(statuses, status),
@@ -217,7 +219,7 @@ fn route(attributes: &Attributes) -> Value {
 }
 
 fn status(write: &StatusUpdate) -> Value {
-    let StatusUpdate { version, ingress, vip_host: host, port_mappings } = write;
+    let StatusUpdate { version, ingress, vip_host: host, port_mappings, dhcp } = write;
     let entries = |show: fn(&Ingress) -> Value| {
         let shown = ingress.as_ref()?.iter().map(show);
         Some(shown.collect::<Vec<_>>())
@@ -232,6 +234,7 @@ fn status(write: &StatusUpdate) -> Value {
         "ingress": entries(|it| json!(it.ip)),
         "ports": common(|it| json!(it.ports.iter().map(port).collect::<Vec<_>>())),
         "ipMode": common(|it| json!(if it.is_vip { "VIP" } else { "Proxy" })),
+        "dhcp": dhcp,
         "node": host.as_ref().map(|it| &it.node.0),
         "epoch": host.as_ref().map(|it| it.epoch.0),
         "portMappings": port_mappings,

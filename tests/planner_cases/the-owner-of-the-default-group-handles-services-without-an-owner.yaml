@@ -1,12 +1,12 @@
 why: >-
-  No node announces these Services: `dhcp` requests an address by DHCP, which is not supported yet,
+  No node announces these Services: `dhcp` requests an address by DHCP with an invalid option,
   and `old` has lost its endpoints and one of its addresses. One node sends the warning and removes
   the address from the status: another one in step 1, this one in step 2.
 config: {svc_election: true}
 steps:
   - given:
       - kind: Service
-        metadata: {namespace: shop, name: dhcp, annotations: {kube-vip.io/loadbalancerIPs: 0.0.0.0}}
+        metadata: {namespace: shop, name: dhcp, annotations: {kube-vip.io/loadbalancerIPs: 0.0.0.0, kube-vip.io/rp_filter: "3"}}
         spec: {type: LoadBalancer, ports: [{port: 80}]}
       - kind: Service
         metadata: {namespace: shop, name: old, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.20}}
@@ -25,4 +25,4 @@ steps:
       - {owned: {eth0: {default: []}}}
     plan:
       statuses: {shop/old: {ingress: [192.0.2.20]}}
-      warnings: {shop/dhcp: {reason: AwaitsDHCP}}
+      warnings: {shop/dhcp: {reason: DHCPRefused}}

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use simulation::allocation::{self, Circumstances, Outcome};
 use simulation::bgp;
 use simulation::cluster_id;
+use simulation::dhcp::{self, Defect};
 use simulation::election::run;
 use simulation::forwarding::{self, Ending};
 use simulation::segment;
@@ -136,6 +137,22 @@ fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Resul
         assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");
     }
     Ok(())
+}
+
+#[test]
+fn no_address_is_used_without_a_dhcp_lease_and_no_lease_is_left() -> Result<()> {
+    let all = 0..2 * number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
+    let mut seeds = number("SEED")?.map_or(all, |seed| seed..seed + 1);
+    Ok(seeds.try_for_each(|seed| dhcp::run(seed, None))?)
+}
+
+#[test]
+fn a_dhcp_lease_that_is_too_short_or_left_is_noticed() {
+    for (defect, text) in
+        [(Defect::ShortLeases, "without a lease"), (Defect::NoRelease, "leases are left")]
+    {
+        assert!(dhcp::run(0, Some(defect)).unwrap_err().sentence.contains(text), "{defect:?}");
+    }
 }
 
 #[test]

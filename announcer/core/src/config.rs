@@ -1,5 +1,6 @@
 //! Configuration of the announcer: parsed settings in types that exclude invalid combinations.
 
+use crate::dhcp::DhcpConfig;
 use crate::interface::InterfaceName;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,8 @@ pub struct Config {
     pub control_plane: Option<ControlPlaneConfig>,
     /// Addresses to use of a DNS name (`dns_mode`).
     pub dns_mode: DnsMode,
+    /// Settings of DHCP.
+    pub dhcp: DhcpConfig,
     /// Interface for Services; `None`: the interface of the default route.
     pub services_interface: Option<InterfaceName>,
     /// Prefers an interface whose subnet contains the VIP (`vip_servicesinterface=auto`).
@@ -66,6 +69,7 @@ impl Config {
             services: true,
             control_plane: None,
             dns_mode: DnsMode::First,
+            dhcp: DhcpConfig::default(),
             services_interface: None,
             interface_by_subnet: false,
             class: ClassRule { name: "kube-vip.io/kube-vip-class".to_owned(), accept_unset: true },

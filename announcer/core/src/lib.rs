@@ -6,6 +6,7 @@ pub mod announce_schedule;
 pub mod api_server_health;
 pub mod cluster_id;
 pub mod config;
+pub mod dhcp;
 pub mod dns;
 pub mod doctor;
 pub mod drain;

@@ -6,6 +6,7 @@
 //! ```
 
 pub mod control_plane;
+mod dhcp;
 pub mod groups;
 pub mod node;
 mod port_mapping_removal;
@@ -38,9 +39,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::bgp::{PeerConfig, Routes};
+use types::dhcp::DhcpPlan;
 use types::hello_message::{Epoch, GroupName};
 use types::kubernetes::{
-    Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, ServiceKey,
+    Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, Service, ServiceKey,
 };
 use types::state_machine::{StateMachine, Time};
 
@@ -69,7 +71,7 @@ impl Planner {
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
-            state: ClusterState::new(config.services, config.dns_mode),
+            state: ClusterState::for_config(&config),
             config,
             service_plan: ServicePlan::default(),
             plan_due_at: None,
@@ -201,6 +203,8 @@ pub struct Plan {
     pub dns_names: Vec<String>,
     /// Ports that routers are to forward, or to stop forwarding.
     pub port_mappings: Arc<PlannedMappings>,
+    /// DHCP leases, and which of them this node holds.
+    pub dhcp: Arc<DhcpPlan>,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Labels of this Node that need an update.
@@ -212,7 +216,7 @@ pub struct Plan {
 }
 
 /// Changes of a Service, written in one request.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct StatusUpdate {
     /// Resource version that the change is based on.
     pub version: ResourceVersion,
@@ -222,6 +226,15 @@ pub struct StatusUpdate {
     pub vip_host: Option<VipHost>,
     /// New value of [`types::annotations::PORT_MAPPINGS`]; `None`: unchanged; empty: removed.
     pub port_mappings: Option<String>,
+    /// New values of the annotations about its DHCP lease.
+    pub dhcp: BTreeMap<&'static str, String>,
+}
+
+impl StatusUpdate {
+    /// Returns an update of `service` that changes nothing.
+    fn unchanged(service: &Service) -> Self {
+        Self { version: service.version.clone(), ..Self::default() }
+    }
 }
 
 /// Node that announces a Service ([`types::annotations::VIP_HOST`]).
@@ -290,6 +303,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         plan.warnings = service_plan.warnings.clone();
     }
     control_plane::add(&mut vip_groups, state, config);
+    dhcp::add(&mut plan, service_plan, &vip_groups, state, config);
     plan.label_changes.extend(node::control_plane_label(&vip_groups, state, config));
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
     service_plan.routes.add_bgp_routes(&control_plane_routes, config, &mut plan);

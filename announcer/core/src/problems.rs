@@ -5,11 +5,12 @@ use crate::config::ClassRule;
 use crate::dns::LookupError;
 use crate::service_names::UnresolvedName;
 use std::fmt;
-use types::address::{Family, InvalidVipError, Vip};
+use types::address::{InvalidVipError, Vip};
 use types::annotations::{
     EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_VLAN,
     WITHOUT_ENDPOINTS,
 };
+use types::dhcp::LeaseProblem;
 use types::kubernetes::{NodeName, Service, TrafficPolicy, UnsupportedFeature};
 
 /// Reason why no node announces a Service.
@@ -31,8 +32,8 @@ pub enum NotAnnouncedReason {
     NoEndpoints,
     /// Another Service or the control plane already uses its address, with details.
     AddressTaken(String),
-    /// It requests addresses by DHCP only, which is not supported.
-    AwaitsDhcp,
+    /// It requests addresses by DHCP only, and has no lease; with the problem, if this node knows one.
+    AwaitsDhcp(Option<LeaseProblem>),
     /// The only enabled announcement mode is not supported.
     ModeUnsupported(&'static str),
 }
@@ -54,7 +55,7 @@ impl NotAnnouncedReason {
             Self::NameNotResolved(_) => "nameNotResolved",
             Self::NoEndpoints => "noEndpoints",
             Self::AddressTaken(_) => "addressTaken",
-            Self::AwaitsDhcp => "dhcp",
+            Self::AwaitsDhcp(_) => "dhcp",
             Self::ModeUnsupported(_) => "modeUnsupported",
         }
     }
@@ -100,8 +101,9 @@ impl NotAnnouncedReason {
                 "no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"
             ),
             Self::AddressTaken(detail) => detail.clone(),
-            Self::AwaitsDhcp => {
-                "DHCP addresses are not supported yet: set an address or a pool".to_owned()
+            Self::AwaitsDhcp(Some(problem)) => problem.to_string(),
+            Self::AwaitsDhcp(None) => {
+                "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned()
             }
             Self::ModeUnsupported(mode) => without_mode(mode),
         }
@@ -111,8 +113,8 @@ impl NotAnnouncedReason {
 /// Problem of a Service, reported once as a Warning Event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceWarning {
-    /// It requests an address by DHCP, which is not supported.
-    AwaitsDhcp(Vec<Family>),
+    /// It gets no DHCP lease, or is about to lose it.
+    Dhcp(LeaseProblem),
     /// One of its addresses is invalid, with the reason.
     AddressInvalid(String),
     /// A DNS name gives it no address, with the reason.
@@ -140,7 +142,8 @@ impl ServiceWarning {
     #[must_use]
     pub const fn reason(&self) -> &'static str {
         match self {
-            Self::AwaitsDhcp(_) => "AwaitsDHCP",
+            Self::Dhcp(LeaseProblem::Waiting(_)) => "AwaitsDHCP",
+            Self::Dhcp(LeaseProblem::Refused(_)) => "DHCPRefused",
             Self::AddressInvalid(_) => "AddressInvalid",
             Self::NameNotResolved(_) => "NameNotResolved",
             Self::AddressTaken(_) => "AddressTaken",
@@ -157,17 +160,7 @@ impl ServiceWarning {
 impl fmt::Display for ServiceWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::AwaitsDhcp(families) => {
-                let markers: Vec<_> = families
-                    .iter()
-                    .map(|family| if *family == Family::V4 { "0.0.0.0" } else { "::" })
-                    .collect();
-                write!(
-                    f,
-                    "{}: DHCP addresses are not supported yet, set an address or a pool",
-                    markers.join(" and ")
-                )
-            }
+            Self::Dhcp(problem) => problem.fmt(f),
             Self::NameNotResolved(detail) => {
                 write!(
                     f,

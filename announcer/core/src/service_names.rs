@@ -42,7 +42,7 @@ impl ServiceNames {
     /// Takes over the names of a Service that was added or changed.
     pub(crate) fn update_service(&mut self, service: &Service) {
         let names = service.dns_names();
-        if names.is_empty() {
+        if names.is_empty() || service.uses_ddns() {
             self.by_service.remove(&service.key);
         } else {
             self.by_service.insert(service.key.clone(), names.into());

@@ -2,7 +2,8 @@
 //! subject.
 
 use crate::api_server_health::ApiServerHealth;
-use crate::config::DnsMode;
+use crate::config::{Config, DnsMode};
+use crate::dhcp::DhcpServices;
 use crate::dns::ResolvedNames;
 use crate::host_network::HostNetwork;
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
@@ -14,6 +15,7 @@ use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::{AddressRequest, AddressSource, Family, InvalidVipError, Vip};
+use types::dhcp::LeaseStatuses;
 use types::hello_message::{Epoch, GroupId};
 use types::kubernetes::{
     EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Role, Service, ServiceKey, TrafficPolicy,
@@ -28,6 +30,7 @@ pub struct ClusterState {
     services: BTreeMap<ServiceKey, Box<Service>>,
     written_hosts: BTreeMap<ServiceKey, Epoch>,
     service_names: ServiceNames,
+    dhcp: DhcpServices,
     endpoint_slices: EndpointSliceIndex,
     host_network: HostNetwork,
     nodes: KnownNodes,
@@ -37,6 +40,8 @@ pub struct ClusterState {
     port_mappings: Outcomes,
     host_health: HostHealth,
     control_plane_vips: Option<BTreeSet<Vip>>,
+    /// The same before the DHCP lease of the control plane is taken into account.
+    resolved_control_plane_vips: Option<BTreeSet<Vip>>,
     annotated_peers: Option<AnnotatedPeers>,
     peers_error: Option<String>,
     shutting_down: bool,
@@ -107,6 +112,12 @@ impl ClusterState {
         Self { pending_lists: lists, service_names, ..Self::default() }
     }
 
+    /// Creates an empty state for a process with `config`.
+    #[must_use]
+    pub fn for_config(config: &Config) -> Self {
+        Self { dhcp: DhcpServices::new(config), ..Self::new(config.services, config.dns_mode) }
+    }
+
     /// Returns `false` if `event` makes no difference to the plan: it repeats what is known, or it is about endpoints on
     /// which no announced address depends. In a large cluster, that is nearly every event.
     #[must_use]
@@ -169,12 +180,14 @@ impl ClusterState {
             Event::ClusterIdentified(uid) => self.cluster_uid = Some(uid),
             Event::ServiceUpdated(service) => {
                 self.service_names.update_service(&service);
+                self.dhcp.update_service(&service.key, Some(&service));
                 self.services.insert(service.key.clone(), Box::new(service));
             }
             Event::ServiceDeleted(key) => {
                 self.services.remove(&key);
                 self.written_hosts.remove(&key);
                 self.service_names.remove_service(&key);
+                self.dhcp.update_service(&key, None);
             }
             Event::VipHostWritten(key, epoch) => {
                 if self.services.contains_key(&key) {
@@ -217,13 +230,37 @@ impl ClusterState {
                 self.host_health.health_check = Some(healthy)
             }
             Event::KubeProxyHealthChanged(healthy) => self.host_health.kube_proxy_failed = !healthy,
-            Event::ControlPlaneAddressesResolved(vips) => self.control_plane_vips = Some(vips),
+            Event::ControlPlaneAddressesResolved(vips) => {
+                self.resolved_control_plane_vips = Some(vips);
+                self.update_control_plane_vips();
+            }
+            Event::DhcpLeasesChanged(statuses) => {
+                self.dhcp.set_statuses(statuses);
+                self.update_control_plane_vips();
+            }
             Event::PeerAnnotationsRead(annotated_peers) => {
                 (self.annotated_peers, self.peers_error) = (Some(annotated_peers), None);
             }
             Event::PeerAnnotationsInvalid(error) => self.peers_error = Some(error),
             Event::ShutdownRequested => self.shutting_down = true,
         }
+    }
+
+    fn update_control_plane_vips(&mut self) {
+        self.control_plane_vips = self
+            .resolved_control_plane_vips
+            .as_ref()
+            .map(|it| self.dhcp.control_plane_addresses(it));
+    }
+
+    /// Returns the control-plane addresses as the configuration and DNS have them.
+    pub(crate) fn resolved_control_plane_addresses(&self) -> impl Iterator<Item = Vip> {
+        self.resolved_control_plane_vips.iter().flatten().copied()
+    }
+
+    /// Returns the DHCP leases.
+    pub(crate) const fn dhcp(&self) -> &DhcpServices {
+        &self.dhcp
     }
 
     /// Returns the UID of the cluster, if known.
@@ -243,14 +280,14 @@ impl ClusterState {
         self.services.get(key).map(Box::as_ref)
     }
 
-    /// Returns the addresses of `service`: those it requests, with those of DNS names, else those that another controller
+    /// Returns the addresses of `service`: those it requests, with leased ones and those of DNS names, else those that another controller
     /// has written into its status. The latter only count where this program does not write the status, and never if they
     /// belong to a Node: k3s announces Services by the addresses of its nodes.
     ///
     /// # Errors
     /// The first invalid element.
     pub fn addresses_of(&self, service: &Service) -> Result<Vec<AddressRequest>, InvalidVipError> {
-        let sources = service.address_sources()?;
+        let sources = self.dhcp.leased_sources(service)?;
         let requested: Option<Vec<_>> = sources.iter().map(AddressSource::request).collect();
         match requested {
             Some(requested) if !requested.is_empty() || self.node_addresses.is_none() => {
@@ -582,6 +619,7 @@ impl AffectedServices {
 
     /// Adds the Services that `event` affects, which `state` does not include yet; `None` if it may affect all of them.
     pub(crate) fn add(mut self, event: &Event, state: &ClusterState) -> Option<Self> {
+        self.services.extend(state.dhcp.services_affected_by(event)?);
         match event {
             Event::ServiceUpdated(Service { key, .. })
             | Event::ServiceDeleted(key)
@@ -614,6 +652,7 @@ impl AffectedServices {
             Event::ApiServerHealthChanged(_)
             | Event::ControlPlaneHealthChecked(_)
             | Event::KubeProxyHealthChanged(_)
+            | Event::DhcpLeasesChanged(_)
             | Event::PeerAnnotationsRead(_)
             | Event::PeerAnnotationsInvalid(_) => {}
             _ => return None,
@@ -706,6 +745,8 @@ pub enum Event {
     ServicesSynced,
     /// Complete set of the DNS names of Services that were looked up, with their addresses.
     ServiceNamesResolved(ResolvedNames),
+    /// Complete set of the DHCP leases of the plan, as the clients know them.
+    DhcpLeasesChanged(LeaseStatuses),
     /// An EndpointSlice was added or changed.
     EndpointSliceUpdated(EndpointSlice),
     /// An EndpointSlice was deleted; the key is that of the slice.

@@ -8,7 +8,7 @@ use crate::vip_groups::TakeoverReason;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::address::Vip;
+use types::address::{Family, Vip};
 use types::hello_message::Sender;
 use types::kubernetes::{Role, ServiceKey};
 use types::state_machine::Time;
@@ -36,6 +36,9 @@ pub struct Status {
     /// Connections that are still served through former owners of their VIPs.
     #[serde(default)]
     pub kept_connections: Vec<KeptConnections>,
+    /// DHCP leases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dhcp_leases: Vec<DhcpLeaseStatus>,
     /// Information that is missing and problems of this node, with the reason.
     pub notes: Vec<String>,
 }
@@ -146,6 +149,24 @@ pub struct KeptConnections {
     pub connections: u32,
 }
 
+/// DHCP lease of one address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DhcpLeaseStatus {
+    /// Its Services, as `namespace/name`; none for the control plane.
+    pub services: Vec<String>,
+    /// Address family.
+    pub family: Family,
+    /// Its hardware address, unless it uses that of the node.
+    pub mac: Option<String>,
+    /// The leased address.
+    pub address: Option<IpAddr>,
+    /// End of the lease in Unix seconds.
+    pub expires_at: Option<u64>,
+    /// What is wrong; only the node that holds the lease knows.
+    pub problem: Option<String>,
+}
+
 /// Whether a Service is announced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -202,6 +223,8 @@ pub struct ServiceReport {
     pub services: Vec<ServiceStatus>,
     /// Addresses that several nodes announce at the same time.
     pub routed: Vec<RoutedAddressStatus>,
+    /// DHCP leases.
+    pub dhcp_leases: Vec<DhcpLeaseStatus>,
     /// Problems of this node that keep it from announcing some Services.
     pub notes: Vec<String>,
 }
@@ -263,6 +286,7 @@ impl Status {
             services: context.services.services,
             routed: context.services.routed,
             kept_connections: kept.collect(),
+            dhcp_leases: context.services.dhcp_leases,
             notes: [context.notes, context.services.notes, failures.collect()].concat(),
         }
     }

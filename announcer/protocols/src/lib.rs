@@ -7,6 +7,7 @@
 //! - [`ndp`]: unsolicited neighbor advertisements and solicitations, the same for IPv6
 //! - [`bgp`]: BGP messages and the state machine of a session that only advertises routes
 //! - [`bfd`]: BFD packets and sessions, which detect that a BGP peer is unreachable
+//! - [`dhcp`]: DHCPv4 and DHCPv6 clients, whose leases move between nodes
 //! - [`hello`]: hellos, by which nodes agree on the owner of each VIP group
 //! - [`conntrack`]: listing and deleting connection tracking entries of the kernel
 //! - [`netlink`]: messages and attributes that all these kernel interfaces share
@@ -18,6 +19,7 @@ pub mod bfd;
 pub mod bgp;
 pub mod checksum;
 pub mod conntrack;
+pub mod dhcp;
 pub mod ethernet;
 pub mod hello;
 pub mod ndp;

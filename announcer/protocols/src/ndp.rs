@@ -65,7 +65,7 @@ impl NdpMessage {
 }
 
 /// Returns the Ethernet address of an IPv6 multicast group: 33:33 and the group's last four bytes (RFC 2464 section 7).
-const fn multicast_mac(group: Ipv6Addr) -> MacAddress {
+pub(crate) const fn multicast_mac(group: Ipv6Addr) -> MacAddress {
     let [.., a, b, c, d] = group.octets();
     MacAddress::new([0x33, 0x33, a, b, c, d])
 }

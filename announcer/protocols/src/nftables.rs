@@ -17,9 +17,11 @@
 //! - [`self_fencing`]: table that silences VIPs when this process stops sending hellos
 //! - [`port_filter`]: table that drops traffic to ports that no Service has
 //! - [`forwarding`]: table that sends packets of established connections to former owners of a VIP
+//! - [`mac_translation`]: table that gives leased VIPs the hardware address of their lease
 //! - [`queries`]: queries, and responses of the kernel
 
 pub mod forwarding;
+pub mod mac_translation;
 pub mod port_filter;
 pub mod queries;
 pub mod self_fencing;
@@ -29,7 +31,7 @@ use std::fmt;
 use std::fmt::Display;
 use std::net::IpAddr;
 use std::time::Duration;
-use types::address::Family;
+use types::address::{Family, MacAddress};
 
 /// Family of a table (`NFPROTO_*`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -228,6 +230,46 @@ impl Batch {
         )
     }
 
+    /// Adds `map`, whose values are hardware addresses, with `entries` that expire after `lifetime`.
+    fn add_mac_map(
+        self,
+        table: &str,
+        map: &Set,
+        entries: &[(Element, MacAddress)],
+        lifetime: Duration,
+    ) -> Self {
+        let named = || Attributes::default().string(1, table).string(2, map.name);
+        let ((key_type, key_length), (data_type, data_length)) =
+            (map.key.type_and_length(), KeyType::Mac.type_and_length());
+        // NFT_SET_MAP and NFT_SET_TIMEOUT.
+        let typed = named()
+            .be32(3, 0x8 | 0x10)
+            .be32(4, key_type)
+            .be32(5, key_length)
+            .be32(6, data_type)
+            .be32(7, data_length);
+        let batch = self.push_request(
+            NftMessageType::NewSet,
+            NLM_F_CREATE,
+            typed.be32(10, map.id).bytes(13, &map.key.userdata()),
+        );
+        let value = |octets: &[u8]| Attributes::default().bytes(1, octets);
+        entries.chunks(MAX_ELEMENTS_PER_MESSAGE / 2).fold(batch, |batch, chunk| {
+            let list = chunk.iter().fold(Attributes::default(), |list, (Element(key), mac)| {
+                let entry = Attributes::default().be64(4, to_milliseconds(lifetime));
+                list.nested(
+                    NFTA_LIST_ELEM,
+                    entry.nested(1, value(key)).nested(2, value(&mac.octets())),
+                )
+            });
+            batch.push_request(
+                NftMessageType::NewElements,
+                NLM_F_CREATE,
+                named().be32(4, map.id).nested(3, list),
+            )
+        })
+    }
+
     /// Adds `chain` to `table` and attaches it to `devices`, of which there has to be one at least.
     #[must_use]
     pub fn add_chain(self, table: &str, chain: &Chain, devices: &[&str]) -> Self {
@@ -397,17 +439,25 @@ const NFTA_EXPR_DATA: u16 = 2;
 pub enum MetaKey {
     /// EtherType, two bytes.
     Protocol = 1,
+    /// Priority, as the sending socket has it; four bytes in host order.
+    Priority = 2,
     /// Index of the input interface, four bytes in host order.
     InputInterface = 4,
     /// Index of the output interface, four bytes in host order.
     OutputInterface = 5,
+    /// Hardware type of the input interface, two bytes in host order.
+    InputType = 8,
     /// Protocol of the transport header, behind all IPv6 extension headers; one byte.
     Transport = 16,
+    /// Whether the frame is for this host, for another one, or for many; one byte.
+    PacketType = 19,
 }
 
 /// Base for offsets into a packet (`enum nft_payload_bases`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeaderBase {
+    /// Start of the Ethernet header.
+    Link = 0,
     /// Start of the network header.
     Network = 1,
     /// Start of the transport header, behind all IPv6 extension headers.
@@ -475,6 +525,19 @@ pub enum Expression {
         /// Offset of the checksum of the header, which is updated.
         checksum: Option<u8>,
     },
+    /// Replaces the loaded data by its value in the map; does not match if there is none.
+    LookUp(&'static Set),
+    /// Writes the loaded hardware address into the packet.
+    WriteMac {
+        /// Header that the offsets are relative to.
+        base: HeaderBase,
+        /// Offset of the address.
+        offset: u8,
+        /// Offset of a checksum, which is updated.
+        checksum: Option<u8>,
+    },
+    /// Sets metadata to the loaded data.
+    SetMeta(MetaKey),
     /// Matches the packets beyond this number a second.
     OverRate(u32),
     /// Counts the packet in the counter of this name.
@@ -550,12 +613,13 @@ impl Expression {
             // Key 0 is NFT_CT_STATE.
             Self::ConntrackState => ("ct", empty.be32(2, 0).be32(1, register)),
             Self::WriteHeaderByte { offset, checksum } => {
-                let source = empty.be32(5, NFT_REG_1).be32(2, HeaderBase::Network as u32);
-                let place = source.be32(3, u32::from(*offset)).be32(4, 1);
-                // NFT_PAYLOAD_CSUM_NONE or NFT_PAYLOAD_CSUM_INET.
-                let typed = place.be32(6, checksum.is_some().into());
-                ("payload", typed.be32(7, checksum.unwrap_or(0).into()))
+                ("payload", encode_write(HeaderBase::Network, *offset, 1, *checksum))
             }
+            Self::WriteMac { base, offset, checksum } => {
+                ("payload", encode_write(*base, *offset, 6, *checksum))
+            }
+            Self::LookUp(map) => ("lookup", encode_lookup(map).be32(3, NFT_REG_1)),
+            Self::SetMeta(key) => ("meta", empty.be32(2, *key as u32).be32(3, NFT_REG_1)),
             Self::OverRate(rate) => {
                 let per_second = empty.be64(1, u64::from(*rate)).be64(2, 1).be32(3, rate / 2);
                 // NFT_LIMIT_PKTS and NFT_LIMIT_F_INV.
@@ -581,6 +645,13 @@ const fn register_at(offset: u32) -> u32 {
     } else {
         NFT_REG32_00.saturating_add(offset / 4)
     }
+}
+
+fn encode_write(base: HeaderBase, offset: u8, length: u32, checksum: Option<u8>) -> Attributes {
+    let source = Attributes::default().be32(5, NFT_REG_1).be32(2, base as u32);
+    let place = source.be32(3, offset.into()).be32(4, length);
+    // NFT_PAYLOAD_CSUM_NONE or NFT_PAYLOAD_CSUM_INET.
+    place.be32(6, checksum.is_some().into()).be32(7, checksum.unwrap_or(0).into())
 }
 
 fn encode_cmp(operation: u32, octets: &[u8]) -> Attributes {
@@ -621,6 +692,8 @@ fn encode_lookup(set: &Set) -> Attributes {
 pub enum KeyType {
     /// Interface indexes, in host order.
     InterfaceIndex,
+    /// Hardware addresses.
+    Mac,
     /// IPv4 addresses.
     Ipv4,
     /// IPv6 addresses.
@@ -637,6 +710,7 @@ impl KeyType {
     const fn type_and_length(self) -> (u32, u32) {
         match self {
             Self::InterfaceIndex => (20, 4),
+            Self::Mac => (9, 6),
             Self::Ipv4 => (7, 4),
             Self::Ipv6 => (8, 16),
             Self::Ipv4Port => (7 << 12 | 12 << 6 | 13, 12),
@@ -649,7 +723,7 @@ impl KeyType {
     fn userdata(self) -> Vec<u8> {
         let (byte_order, more): (u32, &[u8]) = match self {
             Self::InterfaceIndex => (1, &[]),
-            Self::Ipv4 | Self::Ipv6 => (2, &[]),
+            Self::Mac | Self::Ipv4 | Self::Ipv6 => (2, &[]),
             Self::Ipv4Port | Self::Ipv6Port => (0, &[3, 8]),
         };
         let mut userdata = vec![0, 4];
@@ -734,6 +808,8 @@ pub enum TableKind {
     ForwardingA,
     /// The same; the two replace each other in turns.
     ForwardingB,
+    /// [`mac_translation`].
+    MacTranslation,
 }
 
 impl TableKind {
@@ -742,6 +818,7 @@ impl TableKind {
         match self {
             Self::Fence => "kube-vip-",
             Self::PortFilter => "kube-vip.ports-",
+            Self::MacTranslation => "kube-vip.macs-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

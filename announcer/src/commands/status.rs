@@ -5,7 +5,7 @@ use crate::config;
 use crate::config::file::ConfigFile;
 use crate::config::options::HTTP_ADDRESS;
 use crate::config::{Environment, http_address};
-use crate::port_mapping;
+use crate::{dhcp, port_mapping};
 use announcer_core::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
     AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
@@ -240,6 +240,7 @@ pub(crate) fn render_status(status: &Status) -> String {
     if !rows.is_empty() {
         parts.push(format_table(["FORMER OWNER", "INTERFACE", "ADDRESS", "CONNECTIONS"], &rows));
     }
+    parts.extend(dhcp::status::render(&status.dhcp_leases));
     parts.extend(port_mapping::status::render(&status.services));
     let own_rows = status.links.iter().map(|link| own_row(status, link));
     let member_rows = status.members.iter().map(|member| member_row(status, member));

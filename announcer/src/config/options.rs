@@ -33,6 +33,10 @@ pub const SETTINGS: &[Setting] = &[
     SERVICES.setting,
     ADDRESS.setting,
     DNS_MODE.setting,
+    DDNS.setting,
+    DHCP_MODE,
+    DHCP_ATTEMPTS,
+    DHCP_NODE_MAC.setting,
     PORT.setting,
     VIP_SUBNET.setting,
     DETECT_CONTROL_PLANE.setting,
@@ -156,6 +160,31 @@ pub(crate) const DNS_MODE: TypedSetting<DnsMode> = Setting::new(
 )
 .with_file_keys(&["dnsMode", "dnsDualStackMode"])
 .parsed_by(control_plane::parse_dns_mode);
+pub(crate) const DDNS: TypedSetting<bool> = Setting::new("ddns", "vip_ddns", Bool, "false",
+    "Lease the control-plane address by DHCP; the server publishes it under the DNS name in address.").parsed_by(parse_go_bool);
+pub(crate) const DHCP_MODE: Setting = Setting::new(
+    "dhcpMode",
+    "dhcp_mode",
+    Text,
+    "as dns_mode",
+    "Addresses to lease for a DNS name: ipv4, ipv6, dual.",
+)
+.with_file_keys(&["dhcpMode", "dhcpDualStackMode"]);
+pub(crate) const DHCP_ATTEMPTS: Setting = Setting::new(
+    "dhcpBackoffAttempts",
+    "dhcp_backoff_attempts",
+    Text,
+    "3",
+    "Attempts to find a DHCP server until that is reported; the client goes on trying.",
+);
+pub(crate) const DHCP_NODE_MAC: TypedSetting<bool> = Setting::new(
+    "dhcpNodeMac",
+    "dhcp_node_mac",
+    Bool,
+    "false",
+    "Use the MAC address of the node for DHCP leases, where the network refuses a second one.",
+)
+.parsed_by(parse_go_bool);
 pub(crate) const PORT: TypedSetting<u16> =
     Setting::new("port", "port", Text, "6443", "Port of the API server on this node.")
         .parsed_by(control_plane::parse_port);
@@ -823,7 +852,6 @@ pub const UNSUPPORTED: &[(Setting, &str, Without)] = &[
         "WireGuard",
         Without::Mode,
     ),
-    (Setting::new("ddns", "vip_ddns", Bool, "", ""), "dynamic DNS", Without::Continue),
     (
         Setting::new("metal", "vip_metal", Bool, "", "")
             .with_file_keys(&["enableMetal"])
@@ -879,9 +907,6 @@ pub const IGNORED: &[Setting] = &[
     LEADER_ELECTION_TYPE,
     Setting::new("enableEndpoints", "enable_endpoints", Bool, "", ""),
     Setting::new("enableEndpointSlices", "enable_endpointslices", Bool, "", ""),
-    Setting::new("dhcpMode", "dhcp_mode", Text, "", "")
-        .with_file_keys(&["dhcpMode", "dhcpDualStackMode"]),
-    Setting::new("dhcpBackoffAttempts", "dhcp_backoff_attempts", Text, "", ""),
     LOAD_BALANCER,
     Setting::new("lbPort", "lb_port", Text, "", "").with_file_keys(&["lbPort", "loadBalancerPort"]),
     Setting::new("lbForwardingMethod", "lb_fwdmethod", Text, "", "")

@@ -1,5 +1,10 @@
 //! Packet socket for hellos, ARP and NDP on one interface; frames come with the time at which the kernel received them.
 
+use crate::net::packet_socket::bpf::{
+    FRAGMENT_MASK, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET,
+    LOAD_WORD, NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
+    RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
+};
 use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
 };
@@ -93,33 +98,6 @@ impl HelloSocket {
 //
 // A classic BPF program (<https://docs.kernel.org/networking/filter.html>). It drops frames to other hosts and
 // outgoing frames, and also those of a VLAN: they are received on the interface of the VLAN.
-
-/// Bytes of a frame that are passed on; more than any of these frames has.
-const SNAP_LEN: u32 = 2_048;
-
-const UDP: u32 = 17;
-const ICMPV6: u32 = 58;
-const NEIGHBOUR_SOLICITATION: u32 = 135;
-const NEIGHBOUR_ADVERTISEMENT: u32 = 136;
-/// The last of host, broadcast and multicast (`PACKET_*`); frames to other hosts and outgoing ones have higher values.
-const PACKET_MULTICAST: u32 = 2;
-/// Mask of the VLAN identifier in a tag; zero is a tag that has only a priority.
-const VLAN_ID_MASK: u32 = 0x0fff;
-/// Mask for "more fragments" and the fragment offset.
-const FRAGMENT_MASK: u32 = 0x3fff;
-
-const LOAD_WORD: u16 = 0x20;
-const LOAD_HALF: u16 = 0x28;
-const LOAD_OCTET: u16 = 0x30;
-const JUMP_IF_EQUAL: u16 = 0x15;
-const JUMP_IF_GREATER: u16 = 0x25;
-const JUMP_IF_ANY_BIT: u16 = 0x45;
-const RETURN: u16 = 0x06;
-
-/// Offset of the kernel's metadata about a frame (`SKF_AD_OFF`).
-const SKF_AD_OFF: u32 = 0xffff_f000;
-const PACKET_TYPE: u32 = SKF_AD_OFF + 4;
-const VLAN_TAG: u32 = SKF_AD_OFF + 44;
 
 /// Returns the program for hellos to `port`.
 fn bpf_program(port: u16) -> [SockFilter; 23] {

@@ -38,7 +38,8 @@ impl VersionedPatch for StatusPatch {
             .port_mappings
             .as_ref()
             .map(|text| (PORT_MAPPINGS, (!text.is_empty()).then_some(text)));
-        let annotations: BTreeMap<_, _> = host.into_iter().chain(mappings).collect();
+        let dhcp = self.0.dhcp.iter().map(|(name, value)| (*name, Some(value)));
+        let annotations: BTreeMap<_, _> = host.into_iter().chain(mappings).chain(dhcp).collect();
         let metadata = (!annotations.is_empty())
             .then(|| ("metadata".to_owned(), json!({"annotations": annotations})));
         Value::Object(status.into_iter().chain(metadata).collect())
@@ -86,7 +87,7 @@ mod tests {
             version: ResourceVersion::default(),
             ingress,
             vip_host: host,
-            port_mappings: None,
+            ..StatusUpdate::default()
         }
     }
 

@@ -252,7 +252,7 @@ fn existing_address_message(index: u32, ip: IpAddr, length: u8) -> AddressMessag
 }
 
 /// Converts to the kernel's error, if it is one.
-pub(super) fn rtnetlink_io_error(error: rtnetlink::Error) -> io::Error {
+pub(crate) fn rtnetlink_io_error(error: rtnetlink::Error) -> io::Error {
     match error {
         rtnetlink::Error::NetlinkError(answer) => answer.to_io(),
         other => io::Error::other(other.to_string()),

@@ -80,7 +80,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`]; after [`NetfilterError::Socket`] and [`NetfilterError::Decode`] the batch may have been applied.
-    pub(super) fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+    pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
         if batch.is_empty() {
             return Ok(());
         }
@@ -388,7 +388,7 @@ impl NftablesTable {
 ///
 /// # Errors
 /// The error of the kernel; some may have been removed.
-pub(super) fn remove_stale_tables(
+pub(crate) fn remove_stale_tables(
     purpose: TableKind,
     instance: &str,
     except: &[TableName],
@@ -450,7 +450,7 @@ pub(super) fn read_tables(
 }
 
 /// Converts to the kernel's error, if it is one.
-pub(super) fn netfilter_io_error(error: NetfilterError) -> io::Error {
+pub(crate) fn netfilter_io_error(error: NetfilterError) -> io::Error {
     match error {
         NetfilterError::Rejected { source, .. } | NetfilterError::Socket(source) => source,
         other => io::Error::other(other),

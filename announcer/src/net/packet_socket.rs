@@ -9,6 +9,8 @@
     reason = "no safe crate builds the address of a packet socket, sets its options, reads the kernel's receive time, or waits for any descriptor"
 )]
 
+pub(crate) mod bpf;
+
 use protocols::ethernet;
 use protocols::ethernet::EtherType;
 use socket2::{Domain, Protocol, SockAddr, SockAddrStorage, SockFilter, Socket, Type};
@@ -92,7 +94,19 @@ impl PacketSocket {
     /// # Errors
     /// [`SendFrameError`]; the frame was not sent.
     pub fn send(&self, frame: &[u8]) -> Result<(), SendFrameError> {
-        let index = self.index;
+        self.send_on(self.index, frame)
+    }
+
+    /// Gives the frames that are sent this priority (`SO_PRIORITY`).
+    pub(crate) fn with_priority(self, priority: u32) -> Result<Self, OpenPacketSocketError> {
+        self.sender
+            .set_priority(priority)
+            .map_err(|source| OpenPacketSocketError { index: self.index, source })?;
+        Ok(self)
+    }
+
+    /// Like [`Self::send`], on the interface with the kernel's `index`.
+    pub(crate) fn send_on(&self, index: u32, frame: &[u8]) -> Result<(), SendFrameError> {
         let other_error = |source| SendFrameError::Refused { index, length: frame.len(), source };
         let (header, packet) = ethernet::Header::decode(frame)
             .map_err(|error| other_error(io::Error::other(error)))?;

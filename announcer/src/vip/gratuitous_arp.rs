@@ -14,6 +14,7 @@ use prometheus_client::metrics::family::Family as Labelled;
 use prometheus_client::registry::Registry;
 use protocols::arp::ArpMessage;
 use protocols::ndp::unsolicited_advertisement;
+use protocols::nftables::mac_translation::ANNOUNCEMENT_PRIORITY;
 use shared::clock;
 use shared::clock::Clock;
 use std::collections::{BTreeMap, BTreeSet};
@@ -215,9 +216,9 @@ impl AnnounceSender {
     ) -> Result<(), AnnounceError> {
         let socket = match self.sockets.entry(announced_vip.index) {
             std::collections::btree_map::Entry::Occupied(open) => open.into_mut(),
-            std::collections::btree_map::Entry::Vacant(entry) => {
-                entry.insert(PacketSocket::open(announced_vip.index)?)
-            }
+            std::collections::btree_map::Entry::Vacant(entry) => entry.insert(
+                PacketSocket::open(announced_vip.index)?.with_priority(ANNOUNCEMENT_PRIORITY)?,
+            ),
         };
         Ok(socket.send(frame)?)
     }

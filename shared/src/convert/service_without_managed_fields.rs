@@ -60,6 +60,7 @@ struct UsedMetadata {
     annotations: Option<BTreeMap<String, String>>,
     labels: Option<BTreeMap<String, String>>,
     finalizers: Option<Vec<String>>,
+    creation_timestamp: Option<Time>,
     deletion_timestamp: Option<Time>,
 }
 
@@ -75,6 +76,7 @@ pub(crate) fn without_managed_fields<'de, D: Deserializer<'de>>(
         annotations: used.annotations,
         labels: used.labels,
         finalizers: used.finalizers,
+        creation_timestamp: used.creation_timestamp,
         deletion_timestamp: used.deletion_timestamp,
         ..ObjectMeta::default()
     })

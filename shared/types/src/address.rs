@@ -276,6 +276,20 @@ impl MacAddress {
         Self(octets)
     }
 
+    /// Parses twelve hexadecimal digits, with colons, dashes or dots between them.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let digits = text.replace([':', '-', '.'], "");
+        let [_, _, octets @ ..] = u64::from_str_radix(&digits, 16).ok()?.to_be_bytes();
+        (digits.len() == 12 && !digits.starts_with('+')).then_some(Self(octets))
+    }
+
+    /// Returns whether an interface can have this address.
+    #[must_use]
+    pub fn is_unicast(self) -> bool {
+        self.0[0] & 1 == 0 && self.0 != [0; 6]
+    }
+
     /// The octets in transmission order.
     #[must_use]
     pub const fn octets(self) -> [u8; 6] {

@@ -29,6 +29,24 @@ pub const PORT_MAPPINGS: &str = "kube-vip.io/port-mappings";
 pub const FLUSH_CONNTRACK: &str = "kube-vip.io/flush-conntrack";
 /// `true`: do not filter traffic to ports that the Service does not have.
 pub const IGNORE_SERVICE_SECURITY: &str = "kube-vip.io/ignore-service-security";
+/// Hardware address of the DHCP lease of the Service; written back.
+pub const HWADDR: &str = "kube-vip.io/hwaddr";
+/// Addresses to ask a DHCP server for; the last leased ones are written back.
+pub const REQUESTED_IP: &str = "kube-vip.io/requestedIP";
+/// Host name that the DHCP server is to publish, and the client identifier of a new lease.
+pub const HOSTNAME: &str = "kube-vip.io/loadbalancerHostname";
+/// Name of the macvlan interface of the DHCP lease. Services with the same one share the lease.
+pub const MACVLAN_NAME: &str = "kube-vip.io/macvlanName";
+/// `true`: ask the DHCP server to answer by broadcast.
+pub const DHCP_BROADCAST: &str = "kube-vip.io/dhcp-broadcast";
+/// `rp_filter` of the macvlan interface: 0, 1 or 2.
+pub const RP_FILTER: &str = "kube-vip.io/rp_filter";
+/// `true`: the DNS name in [`LOADBALANCER_IPS`] gets its addresses by DHCP.
+pub const DDNS: &str = "kube-vip.io/ddns";
+/// `true`: the DHCP lease uses the hardware address of the node.
+pub const DHCP_NODE_MAC: &str = "kube-vip.io/dhcp-node-mac";
+/// The DHCP lease of the Service ([`crate::dhcp::LeaseRecord`]), written by the announcer.
+pub const DHCP_LEASE: &str = "kube-vip.io/dhcp-lease";
 /// BGP communities of any kind, comma-separated: `65000:100,no-export`.
 pub const BGP_COMMUNITIES: &str = "bgp.kube-vip.io/communities";
 /// BGP `LOCAL_PREF`, for peers in our own AS.

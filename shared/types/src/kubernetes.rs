@@ -5,6 +5,7 @@ use crate::address::{
     parse_address_sources,
 };
 use crate::bgp::service_annotations::ServiceBgpAttributes;
+use crate::dhcp::DhcpAnnotations;
 use crate::port_mapping::PortMappingOptions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -131,6 +132,9 @@ pub struct ServiceOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "route")]
     pub bgp_attributes: Option<Box<ServiceBgpAttributes>>,
+    /// Annotations about DHCP; boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dhcp: Option<Box<DhcpAnnotations>>,
     /// Annotations about port mappings; boxed because few Services have any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_mapping: Option<Box<PortMappingOptions>>,
@@ -228,6 +232,12 @@ impl Service {
     /// The first invalid element.
     pub fn requested_addresses(&self) -> Result<Vec<AddressRequest>, InvalidVipError> {
         Ok(self.address_sources()?.iter().filter_map(AddressSource::request).collect())
+    }
+
+    /// Returns whether its DNS name gets addresses by DHCP, instead of being looked up.
+    #[must_use]
+    pub fn uses_ddns(&self) -> bool {
+        self.options.dhcp.as_ref().is_some_and(|it| it.ddns)
     }
 
     /// Returns the DNS names whose addresses it requests; none if another element is invalid.

@@ -4,6 +4,7 @@ pub mod address;
 pub mod annotations;
 pub mod backoff;
 pub mod bgp;
+pub mod dhcp;
 pub mod forwarding;
 pub mod hello_message;
 pub mod kubernetes;

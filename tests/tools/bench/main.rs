@@ -1,7 +1,7 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `services` or `segment`, or of that
+//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `services` or `segment`, or of that
 //! `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
@@ -11,6 +11,7 @@ mod allocator;
 mod bgp;
 mod bulk_create;
 mod control_plane;
+mod dhcp;
 mod idle_footprint;
 mod large_cluster;
 mod report;
@@ -61,6 +62,9 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("bgp") {
         bgp::measure(&mut report).await?;
+    }
+    if wanted.part("dhcp") {
+        dhcp::measure(&mut report).await?;
     }
     if wanted.part("services") {
         services(&Cluster::ready().await?, wanted.services, &mut report).await?;

@@ -28,7 +28,10 @@ pub(super) fn add(vip_groups: &mut PlannedGroups, state: &ClusterState, config: 
         vip_groups
             .node_errors
             .extend(own_addresses.is_empty().then_some(NodeError::NoControlPlaneAddress));
-        return;
+        // With dynamic DNS, the name has no address until the owner of the group has leased one.
+        if state.dhcp().control_plane().is_none() {
+            return;
+        }
     }
     let resolver = InterfaceResolver::new(state, config);
     let interface = if config.arp {

@@ -315,6 +315,16 @@ impl ServiceGroups {
         }
     }
 
+    /// Returns the group of a Service that is in one, with `None` inside if this node has no interface for it.
+    pub(super) fn group_of(
+        &self,
+        service: &ServiceKey,
+        resolver: &InterfaceResolver<'_>,
+    ) -> Option<Option<(InterfaceName, GroupId)>> {
+        let group = &self.members.get(service)?.group;
+        Some(resolver.interface(&group.choice).ok().map(|it| (it.name.clone(), group.id)))
+    }
+
     /// Returns all groups that have a usable interface.
     pub(super) fn planned(&self, state: &ClusterState, config: &Config) -> PlannedGroups {
         let resolver = InterfaceResolver::new(state, config);
@@ -586,6 +596,20 @@ impl<'a> InterfaceResolver<'a> {
             }
         };
         self.usable_interface(name, missing)
+    }
+
+    /// Returns the interface on which a Service gets its DHCP lease. There is no subnet yet to choose one by.
+    ///
+    /// # Errors
+    /// This node has no such Ethernet interface.
+    pub(super) fn dhcp_interface(
+        &self,
+        requested: Option<&str>,
+    ) -> Result<&'a Interface, NodeError> {
+        match requested.map(str::trim) {
+            None | Some("" | "auto") => self.interface(&InterfaceChoice::Default),
+            Some(name) => self.interface(&InterfaceChoice::Named(InterfaceName(name.to_owned()))),
+        }
     }
 
     /// Returns the interface for the election of VIPs that are reached by routes: the one for Services, or that of the

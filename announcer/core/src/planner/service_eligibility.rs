@@ -11,7 +11,7 @@ use crate::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::state::ClusterState;
 use crate::vip_groups::{EligibleNodes, OwnedGroup};
 use std::collections::{BTreeMap, HashMap};
-use types::address::{AddressRequest, Family, Vip};
+use types::address::{AddressRequest, Vip};
 use types::hello_message::GroupId;
 use types::kubernetes::{
     Ingress, NodeHealth, NodeName, Service, ServiceKey, ServicePort, TrafficPolicy,
@@ -79,8 +79,6 @@ pub(super) fn classified<'a>(
 
 impl<'a> ClassifiedServices<'a> {
     fn announce(&mut self, eligible: EligibleService<'a>) {
-        let dhcp_families = eligible.requests.iter().filter(|request| request.vip().is_none());
-        let dhcp_families: Vec<Family> = dhcp_families.map(|request| request.family()).collect();
         let unsupported = &eligible.service.options.unsupported;
         if !unsupported.is_empty() {
             self.warn(eligible.service, ServiceWarning::FeatureUnsupported(unsupported.clone()));
@@ -92,8 +90,8 @@ impl<'a> ClassifiedServices<'a> {
         let unresolved = self.state.unresolved_name(eligible.service);
         if let Some(name) = unresolved.filter(|name| name.error.is_some()) {
             self.warn(eligible.service, ServiceWarning::NameNotResolved(name.to_string()));
-        } else if !dhcp_families.is_empty() {
-            self.warn(eligible.service, ServiceWarning::AwaitsDhcp(dhcp_families));
+        } else if let Some(refusal) = self.state.dhcp().refusal(&eligible.service.key) {
+            self.warn(eligible.service, ServiceWarning::Dhcp(refusal));
         } else if let Err(detail) = requested_lease(eligible.service) {
             self.warn(eligible.service, ServiceWarning::LeaseNameIgnored(detail));
         }
@@ -106,7 +104,11 @@ impl<'a> ClassifiedServices<'a> {
             self.announced.push(eligible);
         } else {
             self.clean_up_status(eligible.service, &eligible.requests);
-            self.reject(eligible.service, NotAnnouncedReason::AwaitsDhcp);
+            let (dhcp, key) = (self.state.dhcp(), &eligible.service.key);
+            self.reject(
+                eligible.service,
+                NotAnnouncedReason::AwaitsDhcp(dhcp.refusal(key).or_else(|| dhcp.problem(key))),
+            );
         }
     }
 
@@ -130,6 +132,9 @@ impl<'a> ClassifiedServices<'a> {
                 self.warn(service, ServiceWarning::ModeUnsupported(mode));
             }
             NotAnnouncedReason::NoEndpoints => {
+                if let Some(refusal) = self.state.dhcp().refusal(&service.key) {
+                    self.warn(service, ServiceWarning::Dhcp(refusal));
+                }
                 self.clean_up_status(
                     service,
                     &self.state.addresses_of(service).unwrap_or_default(),
@@ -139,7 +144,7 @@ impl<'a> ClassifiedServices<'a> {
             | NotAnnouncedReason::ForeignClass
             | NotAnnouncedReason::Deleting
             | NotAnnouncedReason::NoAddress
-            | NotAnnouncedReason::AwaitsDhcp => {}
+            | NotAnnouncedReason::AwaitsDhcp(_) => {}
         }
         self.not_announced.push((service, reason));
     }
@@ -151,13 +156,8 @@ impl<'a> ClassifiedServices<'a> {
         let ingress: Vec<_> =
             service.ingress.iter().filter(|it| is_requested(it.ip)).cloned().collect();
         if ingress.len() < service.ingress.len() {
-            let version = service.version.clone();
-            let update = StatusUpdate {
-                version,
-                ingress: Some(ingress),
-                vip_host: None,
-                port_mappings: None,
-            };
+            let update =
+                StatusUpdate { ingress: Some(ingress), ..StatusUpdate::unchanged(service) };
             self.status_cleanups.insert(service.key.clone(), update);
         }
     }
@@ -275,7 +275,7 @@ pub(super) struct EligibleService<'a> {
 }
 
 impl EligibleService<'_> {
-    /// Returns the requested addresses that are known, which excludes those from DHCP.
+    /// Returns the requested addresses that are known, which excludes those that are not leased yet.
     pub(super) fn vips(&self) -> impl Iterator<Item = Vip> {
         self.requests.iter().filter_map(|request| request.vip())
     }
@@ -378,6 +378,7 @@ fn status_update(
         ingress,
         vip_host,
         port_mappings,
+        dhcp: BTreeMap::new(),
     })
 }
 

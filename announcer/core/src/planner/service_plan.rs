@@ -36,6 +36,11 @@ impl ServicePlan {
         self.affected = self.affected.take().and_then(|affected| affected.add(event, state));
     }
 
+    /// Returns the addresses of all Services.
+    pub(super) fn vips(&self) -> impl Iterator<Item = &(Vip, ServiceKey)> {
+        self.addresses.by_vip.iter()
+    }
+
     /// Plans the Services again that events have affected, and those that have an address in common with them.
     pub(super) fn update(&mut self, state: &ClusterState, config: &Config) {
         if let Some(affected) = self.affected.replace(AffectedServices::default()) {

@@ -1,7 +1,7 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
 use crate::config::{Config, OwnershipMode};
-use crate::planner::{groups, routes, service_eligibility};
+use crate::planner::{dhcp, groups, routes, service_eligibility};
 use crate::port_mapping;
 use crate::problems::NodeError;
 use crate::state::ClusterState;
@@ -31,6 +31,7 @@ pub(super) fn service_report(state: &ClusterState, config: &Config) -> ServiceRe
     ServiceReport {
         by_vip: state.services_by_vip(),
         services: state.services().map(status).collect(),
+        dhcp_leases: dhcp::report(state),
         routed: routed_addresses(state, config),
         notes: unknown_node.map(|it| it.to_string()).into_iter().collect(),
     }

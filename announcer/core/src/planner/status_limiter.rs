@@ -81,7 +81,7 @@ mod tests {
             version: ResourceVersion::default(),
             ingress: None,
             vip_host,
-            port_mappings: None,
+            ..StatusUpdate::default()
         };
         let moved: BTreeMap<_, _> = (0..1_000)
             .map(|number| (ServiceKey::new("shop", format!("web-{number:03}")), update.clone()))

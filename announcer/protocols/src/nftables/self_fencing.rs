@@ -285,8 +285,8 @@ fn ingress_rules(interface: impl Fn() -> Expression) -> [Vec<Expression>; 2] {
 }
 
 /// ICMPv6 types, RFC 4861 sections 4.3 and 4.4.
-const NEIGHBOR_SOLICITATION: u8 = 135;
-const NEIGHBOR_ADVERTISEMENT: u8 = 136;
+pub(super) const NEIGHBOR_SOLICITATION: u8 = 135;
+pub(super) const NEIGHBOR_ADVERTISEMENT: u8 = 136;
 const ICMPV6: u8 = 58;
 const UDP: u8 = 17;
 /// Length of a UDP header in bytes.
@@ -306,14 +306,14 @@ fn match_own_hello(hello: &HelloMatch) -> Vec<Expression> {
     rule
 }
 
-fn match_neighbor_discovery(kind: u8) -> Vec<Expression> {
+pub(super) fn match_neighbor_discovery(kind: u8) -> Vec<Expression> {
     let mut rule = match_ether_type(EtherType::IPV6);
     rule.extend(match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]));
     rule.extend(match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind]));
     rule
 }
 
-fn match_ether_type(ether_type: EtherType) -> Vec<Expression> {
+pub(super) fn match_ether_type(ether_type: EtherType) -> Vec<Expression> {
     match_bytes(Expression::MetaKey(MetaKey::Protocol), &ether_type.0.to_be_bytes()).to_vec()
 }
 

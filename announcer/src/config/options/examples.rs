@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 55] = [
+const EXAMPLE_VALUES: [(&str, &str); 59] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -43,6 +43,10 @@ const EXAMPLE_VALUES: [(&str, &str); 55] = [
     ("svc_namespace", "blue"),
     ("lbClassName", "example.com/class"),
     ("lbClassNameLegacyHandling", "false"),
+    ("ddns", "true"),
+    ("dhcpMode", "dual"),
+    ("dhcpBackoffAttempts", "5"),
+    ("dhcpNodeMac", "true"),
     ("keepConnections", "false"),
     ("log", "4"),
     ("k8sConfigPath", "/etc/other/admin.conf"),

@@ -134,6 +134,7 @@ fn what_annotations_ask_of_the_announcer_is_kept() {
         "kube-vip.io/egress": "true", "kube-vip.io/serviceVLAN": "eth0.100", "kube-vip.io/forwardUPNP": "true",
     });
     let expected = ServiceOptions {
+        dhcp: None,
         lease_name: Some("shop/red".to_owned()),
         dedicated_owner: true,
         without_endpoints: true,

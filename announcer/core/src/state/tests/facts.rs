@@ -58,6 +58,7 @@ pub(crate) enum Subject {
     Peers,
     Proxy,
     PortMappings,
+    DhcpLeases,
     /// An initial list that is complete, or the shutdown: never reverted.
     Final(Box<Event>),
 }
@@ -84,6 +85,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::ApiServerHealthChanged(_) => Subject::ApiServer,
         Event::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
         Event::KubeProxyHealthChanged(_) => Subject::Proxy,
+        Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
         Event::PortMappingsChanged(_) => Subject::PortMappings,
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::PeerAnnotationsRead(_) | Event::PeerAnnotationsInvalid(_) => Subject::Peers,
@@ -295,6 +297,7 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
             vip_host,
             unsupported: Box::default(),
             bgp_attributes: None,
+            dhcp: None,
             port_mapping: forward
                 .then(|| Box::new(PortMappingOptions { requested: true, ..Default::default() })),
         }

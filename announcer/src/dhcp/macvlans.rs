@@ -1,0 +1,314 @@
+//! The macvlan interface of each lease. It exists on every node, and is up on the holder: there it sends the frames of the DHCP
+//! client, and has the network card accept its hardware address.
+//!
+//! Its mode is `source`, without any source: nothing is received on it. So it needs no firewall rules, takes no router
+//! advertisement, and costs no copy of each broadcast. Frames to its address arrive on the parent ([`super::translation`]).
+//!
+//! Our interfaces are in a link group of their own. No other interface is changed or deleted.
+
+use crate::net::addresses::rtnetlink_io_error;
+use announcer_core::dhcp::default_macvlan;
+use announcer_core::host_network::HostNetwork;
+use announcer_core::interface::InterfaceName;
+use nix::net::if_::if_nametoindex;
+use protocols::dhcp::leases::{Leases, TrackedLease};
+use protocols::nftables::mac_translation::MacTranslations;
+use rtnetlink::packet_core::{DefaultNla, NLA_F_NESTED};
+use rtnetlink::packet_route::link::{
+    AfSpecInet, AfSpecInet6, AfSpecUnspec, In6AddrGenMode, LinkAttribute, MacVlanMode,
+};
+use rtnetlink::{Handle, LinkMacVlan, LinkUnspec};
+use shared::clock::Clock;
+use shared::tasks::AbortOnDrop;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use types::address::MacAddress;
+use types::annotations::{DHCP_NODE_MAC, HWADDR, MACVLAN_NAME};
+use types::dhcp::{ParentInterface, WantedLease};
+use types::hello_message::hash64;
+use types::state_machine::Time;
+
+/// First of the link groups of this program; the low 24 bits stand for the instance.
+const FIRST_GROUP: u32 = 0x6b00_0000;
+/// Time for which an interface stays up after its lease has moved: frames to it are on their way, and taking it down would hold
+/// up the removal of addresses.
+const DOWN_DELAY: Duration = Duration::from_secs(1);
+/// Time until an interface that failed is tried again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// Time for which interfaces are changed before the timers of the leases get their turn.
+const MAX_SYNC_TIME: Duration = Duration::from_millis(100);
+const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What an interface is made of; another value needs another interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct LinkSpec {
+    name: String,
+    parent: ParentInterface,
+    rp_filter: u8,
+}
+
+impl LinkSpec {
+    fn of(wanted: &WantedLease) -> Option<Self> {
+        let parent = wanted.parent.clone().ok().filter(|_| !wanted.spec.uses_node_mac)?;
+        Some(Self { name: wanted.spec.macvlan.clone(), parent, rp_filter: wanted.spec.rp_filter })
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum LinkState {
+    Down(u32),
+    /// With the time at which it is taken down.
+    Up(u32, Option<Time>),
+    /// kube-vip has left it here for this very Service. It is used as it is.
+    Foreign(u32),
+    /// With the time of the next attempt.
+    Failed(String, Time),
+}
+
+/// The interfaces of all leases.
+pub(super) struct Macvlans {
+    handle: Handle,
+    group: u32,
+    links: BTreeMap<MacAddress, (LinkSpec, LinkState)>,
+    network_rx: watch::Receiver<Arc<HostNetwork>>,
+    next_timeout: Option<Time>,
+    _connection: AbortOnDrop<()>,
+}
+
+async fn request(response: impl Future<Output = Result<(), rtnetlink::Error>>) -> io::Result<()> {
+    tokio::time::timeout(NETLINK_TIMEOUT, response).await?.map_err(rtnetlink_io_error)
+}
+
+impl Macvlans {
+    /// Opens a netlink socket, and deletes the interfaces that a crashed process has left.
+    pub(super) async fn open(
+        instance: &str,
+        network_rx: watch::Receiver<Arc<HostNetwork>>,
+    ) -> io::Result<Self> {
+        let (connection, handle, _) = rtnetlink::new_connection()?;
+        let group =
+            FIRST_GROUP | u32::try_from(hash64(instance.as_bytes()) >> 40).unwrap_or_default();
+        let _connection = AbortOnDrop::spawn(connection);
+        let macvlans = Self {
+            handle,
+            group,
+            links: BTreeMap::new(),
+            network_rx,
+            next_timeout: None,
+            _connection,
+        };
+        macvlans.delete_all().await;
+        Ok(macvlans)
+    }
+
+    /// Deletes the whole link group, which takes about as long as one interface.
+    pub(super) async fn delete_all(&self) {
+        let group = LinkUnspec::new_with_index(0).link_group(self.group).build();
+        log_failed_deletion(request(self.handle.link().del_with_message(group).execute()).await);
+    }
+
+    pub(super) const fn next_timeout(&self) -> Option<Time> {
+        self.next_timeout
+    }
+
+    /// Returns the index of the interface that sends for a lease. It is set up first: somebody may have taken it down or deleted
+    /// it, and a lease may be released by a node that does not hold it any more.
+    pub(super) async fn sending_interface(&mut self, wanted: &WantedLease) -> Option<u32> {
+        if wanted.spec.uses_node_mac {
+            return wanted.parent.as_ref().ok().map(|it| it.index);
+        }
+        let index = match self.links.get(&wanted.spec.mac)?.1 {
+            LinkState::Foreign(index) => return Some(index),
+            LinkState::Up(index, _) | LinkState::Down(index) => index,
+            LinkState::Failed(..) => return None,
+        };
+        let state = self.set_up(index, true).await;
+        self.links.get_mut(&wanted.spec.mac)?.1 =
+            state.unwrap_or_else(|error| LinkState::Failed(error, Time::START));
+        Some(index)
+    }
+
+    /// Makes the interfaces match the leases, as far as there is time. Returns for active leases whether they can send.
+    pub(super) async fn sync(
+        &mut self,
+        leases: &Leases,
+        clock: Clock,
+    ) -> Vec<(MacAddress, Result<(), String>)> {
+        let now = clock.now();
+        let has_time = || clock.now().since(now) < MAX_SYNC_TIME;
+        let wanted_spec = |mac| leases.all().get(mac).and_then(|it| LinkSpec::of(it.wanted()));
+        let unwanted =
+            self.links.iter().filter(|(mac, (spec, _))| wanted_spec(*mac).as_ref() != Some(spec));
+        for mac in
+            unwanted.map(|(mac, _)| *mac).collect::<Vec<_>>().into_iter().take_while(|_| has_time())
+        {
+            if let Some((_, LinkState::Up(index, _) | LinkState::Down(index))) =
+                self.links.remove(&mac)
+            {
+                self.delete(index).await;
+            }
+        }
+        let (mut results, mut timeouts) = (Vec::new(), Vec::new());
+        for (mac, lease) in leases.all().iter().take_while(|_| has_time()) {
+            let Some(spec) = LinkSpec::of(lease.wanted()) else {
+                results.extend(lease.wanted().parent.is_ok().then_some((*mac, Ok(()))));
+                continue;
+            };
+            let known = self.links.remove(mac).map(|(_, state)| state);
+            let state = self.next_state(lease, &spec, known.clone(), now).await;
+            let state =
+                state.unwrap_or_else(|error| LinkState::Failed(error, now + RETRY_INTERVAL));
+            // A change leads to another pass, which reports it and takes the next step.
+            timeouts.extend((known.as_ref() != Some(&state)).then_some(now));
+            match &state {
+                LinkState::Up(_, Some(down_at)) => timeouts.push(*down_at),
+                LinkState::Up(..) | LinkState::Foreign(_) => results.push((*mac, Ok(()))),
+                LinkState::Failed(error, retry_at) if lease.is_active() => {
+                    timeouts.push(*retry_at);
+                    results.push((*mac, Err(error.clone())));
+                }
+                LinkState::Failed(..) | LinkState::Down(_) => {}
+            }
+            self.links.insert(*mac, (spec, state));
+        }
+        self.next_timeout = if has_time() { timeouts.into_iter().min() } else { Some(now) };
+        results
+    }
+
+    async fn next_state(
+        &self,
+        lease: &TrackedLease,
+        spec: &LinkSpec,
+        state: Option<LinkState>,
+        now: Time,
+    ) -> Result<LinkState, String> {
+        let is_gone = |index| if_nametoindex(spec.name.as_str()) != Ok(index);
+        match (state, lease.is_active()) {
+            (None, _) => self.create(lease.wanted(), spec).await,
+            (Some(LinkState::Failed(_, retry_at)), true) if now >= retry_at => {
+                self.create(lease.wanted(), spec).await
+            }
+            (Some(LinkState::Foreign(index)), true) if is_gone(index) => {
+                self.create(lease.wanted(), spec).await
+            }
+            (Some(LinkState::Down(index)), true) => self.set_up(index, true).await,
+            (Some(LinkState::Up(index, _)), true) => {
+                let is_listed = self
+                    .network_rx
+                    .borrow()
+                    .interface(&InterfaceName(spec.name.clone()))
+                    .is_some_and(|it| it.carrier);
+                if is_listed {
+                    Ok(LinkState::Up(index, None))
+                } else {
+                    self.set_up(index, true).await
+                }
+            }
+            (Some(LinkState::Up(index, None)), false) => {
+                Ok(LinkState::Up(index, Some(now + DOWN_DELAY)))
+            }
+            (Some(LinkState::Up(index, Some(down_at))), false) if now >= down_at => {
+                self.set_up(index, false).await
+            }
+            (Some(state), _) => Ok(state),
+        }
+    }
+
+    async fn create(&self, wanted: &WantedLease, spec: &LinkSpec) -> Result<LinkState, String> {
+        let (name, mac) = (spec.name.as_str(), wanted.spec.mac);
+        let same_mac =
+            self.network_rx.borrow().interfaces().find(|it| it.mac == Some(mac)).cloned();
+        // The link monitor may not know yet that we have deleted one.
+        if let Some(other) =
+            same_mac.filter(|it| if_nametoindex(it.name.0.as_str()) == Ok(it.index))
+        {
+            if wanted.spec.service_uids.iter().any(|uid| default_macvlan(uid) == other.name.0) {
+                tracing::warn!(
+                    interface = name,
+                    "interface was left by kube-vip, delete it so that its address can move"
+                );
+                return Ok(LinkState::Foreign(other.index));
+            }
+            return Err(format!(
+                "interface {} has the hardware address {mac}, change or remove {HWADDR}",
+                other.name
+            ));
+        }
+        let link = LinkMacVlan::new(name, spec.parent.index, MacVlanMode::Source)
+            .address(mac.octets().to_vec());
+        let created =
+            request(self.handle.link().add(link.link_group(self.group).down().build()).execute())
+                .await;
+        let index = created.and_then(|()| Ok(if_nametoindex(name)?)).map_err(|error| match error.kind() {
+            io::ErrorKind::AlreadyExists => format!("interface {name} belongs to another program, use another {MACVLAN_NAME}"),
+            _ => format!("cannot create the macvlan interface {name}: {error}; dhcp_node_mac or {DHCP_NODE_MAC} needs none"),
+        })?;
+        // Over netlink, because /proc/sys is read-only in a pod. A kernel without IPv6 refuses the second.
+        let no_link_local =
+            AfSpecUnspec::Inet6(vec![AfSpecInet6::AddrGenMode(In6AddrGenMode::None)]);
+        for option in [rp_filter_option(spec.rp_filter), no_link_local] {
+            let link = LinkUnspec::new_with_index(index)
+                .append_extra_attribute(LinkAttribute::AfSpecUnspec(vec![option]));
+            if let Err(error) = request(self.handle.link().set(link.build()).execute()).await {
+                tracing::debug!(interface = name, %error, "failed to set an option of the macvlan interface");
+            }
+        }
+        Ok(LinkState::Down(index))
+    }
+
+    /// Sets an interface up or down. One that refuses is deleted.
+    async fn set_up(&self, index: u32, up: bool) -> Result<LinkState, String> {
+        let link = LinkUnspec::new_with_index(index);
+        let (link, state) = if up {
+            (link.up(), LinkState::Up(index, None))
+        } else {
+            (link.down(), LinkState::Down(index))
+        };
+        if let Err(error) = request(self.handle.link().set(link.build()).execute()).await {
+            self.delete(index).await;
+            return Err(format!("cannot change the macvlan interface, creating it again: {error}"));
+        }
+        Ok(state)
+    }
+
+    async fn delete(&self, index: u32) {
+        log_failed_deletion(request(self.handle.link().del(index).execute()).await);
+    }
+
+    /// Returns the hardware addresses of the interfaces that are up, and the VIPs that belong to them.
+    pub(super) fn translations(
+        &self,
+        leases: &Leases,
+    ) -> BTreeMap<ParentInterface, MacTranslations> {
+        let mut by_parent: BTreeMap<ParentInterface, MacTranslations> = BTreeMap::new();
+        for (mac, (spec, state)) in &self.links {
+            let LinkState::Up(_, down_at) = state else { continue };
+            let translations = by_parent.entry(spec.parent.clone()).or_default();
+            translations.accepted.insert(*mac);
+            let lease = leases.all().get(mac).filter(|_| down_at.is_none());
+            translations
+                .announced
+                .extend(lease.into_iter().flat_map(TrackedLease::addresses).map(|vip| (vip, *mac)));
+        }
+        by_parent
+    }
+}
+
+/// Returns `IFLA_INET_CONF` with `IPV4_DEVCONF_RP_FILTER` alone; the library cannot send one value that is zero.
+fn rp_filter_option(value: u8) -> AfSpecUnspec {
+    let (length, rp_filter) = (8_u16.to_ne_bytes(), 8_u16.to_ne_bytes());
+    let attribute = [length.as_slice(), &rp_filter, &u32::from(value).to_ne_bytes()].concat();
+    AfSpecUnspec::Inet(vec![AfSpecInet::Other(DefaultNla::new(1 | NLA_F_NESTED, attribute))])
+}
+
+/// Without the permission to delete interfaces, none was created.
+fn log_failed_deletion(result: io::Result<()>) {
+    if let Some(error) =
+        result.err().filter(|it| !matches!(it.raw_os_error(), Some(libc::ENODEV | libc::EPERM)))
+    {
+        tracing::warn!(%error, "failed to delete macvlan interfaces of DHCP leases");
+    }
+}

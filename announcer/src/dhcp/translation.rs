@@ -1,0 +1,106 @@
+//! Keeps the tables of [`protocols::nftables::mac_translation`] installed. Without one, leased VIPs are announced with the
+//! hardware address of the node.
+
+use crate::net::nftables::{NetfilterSocket, netfilter_io_error, remove_stale_tables};
+use crate::net::packet_socket::PacketSocket;
+use protocols::dhcp::frames::announcement;
+use protocols::dhcp::leases::Leases;
+use protocols::nftables::mac_translation::{self, MacTranslations};
+use protocols::nftables::{TableKind, TableName};
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Duration;
+use types::dhcp::ParentInterface;
+use types::log_once::LogOnce;
+use types::state_machine::Time;
+
+/// Entries expire, so that a crashed process leaves nothing that has an effect.
+const ENTRY_LIFETIME: Duration = Duration::from_secs(65);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
+/// Rounds of announcements at shutdown, and the time after each in which frames to the old address are still accepted.
+const SHUTDOWN_ROUNDS: u32 = 3;
+const SHUTDOWN_ROUND_TIME: Duration = Duration::from_millis(50);
+
+/// The tables of all interfaces.
+pub(super) struct TranslationTables {
+    instance: String,
+    /// Kept open: closing it waits until the kernel has freed the replaced table.
+    socket: Option<NetfilterSocket>,
+    installed: BTreeMap<ParentInterface, MacTranslations>,
+    refresh_at: Time,
+    errors: LogOnce<String>,
+}
+
+impl TranslationTables {
+    /// Removes the tables that a crashed process has left.
+    pub(super) fn new(instance: String) -> Self {
+        if let Err(error) = remove_stale_tables(TableKind::MacTranslation, &instance, &[]) {
+            tracing::debug!(%error, "failed to remove nftables tables of a previous process");
+        }
+        Self {
+            instance,
+            socket: None,
+            installed: BTreeMap::new(),
+            refresh_at: Time::START,
+            errors: LogOnce::new(),
+        }
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        (!self.installed.is_empty()).then_some(self.refresh_at)
+    }
+
+    pub(super) fn sync(&mut self, wanted: BTreeMap<ParentInterface, MacTranslations>, now: Time) {
+        if wanted == self.installed && now < self.refresh_at {
+            return;
+        }
+        let before = std::mem::take(&mut self.installed);
+        let parents = before.keys().filter(|it| !wanted.contains_key(it)).chain(wanted.keys());
+        let errors: Vec<String> = parents
+            .filter_map(|it| Some(self.replace(it, wanted.get(it)).err()?.to_string()))
+            .collect();
+        for error in self.errors.update(errors) {
+            tracing::warn!(%error, "failed to install nftables table, leased VIPs have the MAC address of this node");
+        }
+        (self.installed, self.refresh_at) = (wanted, now + REFRESH_INTERVAL);
+    }
+
+    fn replace(
+        &mut self,
+        parent: &ParentInterface,
+        wanted: Option<&MacTranslations>,
+    ) -> io::Result<()> {
+        let name = TableName::new(TableKind::MacTranslation, &self.instance, &parent.name)
+            .map_err(io::Error::other)?;
+        let batch = match wanted {
+            Some(translations) => mac_translation::install(&name, translations, ENTRY_LIFETIME),
+            None => mac_translation::uninstall(&name),
+        };
+        let socket = self.socket.take().map_or_else(NetfilterSocket::open, Ok)?;
+        self.socket.insert(socket).commit(&batch).map_err(netfilter_io_error)
+    }
+
+    /// Tells neighbors that the VIPs are at the hardware address of the node, and removes the tables.
+    pub(super) async fn shut_down(&mut self, leases: &Leases, now: Time) {
+        let mut accepting = self.installed.clone();
+        accepting.values_mut().for_each(|it| it.announced.clear());
+        self.sync(accepting, now);
+        for parent in self.installed.keys() {
+            let Ok(socket) = PacketSocket::open(parent.index) else { continue };
+            let on_parent = leases
+                .all()
+                .values()
+                .map(|it| it.wanted())
+                .filter(|it| it.parent.as_ref() == Ok(parent));
+            let frames: Vec<_> = on_parent
+                .flat_map(|it| &it.announced)
+                .map(|vip| announcement(vip.ip(), parent.mac))
+                .collect();
+            for _ in 0..SHUTDOWN_ROUNDS {
+                frames.iter().for_each(|frame| drop(socket.send(frame)));
+                tokio::time::sleep(SHUTDOWN_ROUND_TIME).await;
+            }
+        }
+        self.sync(BTreeMap::new(), now);
+    }
+}

@@ -1,0 +1,49 @@
+//! The control-plane address by dynamic DNS, without any API server.
+
+use crate::fixture::{served_at, succeeds};
+use anyhow::{Result, ensure};
+use tests::cluster::{LATER, wait};
+use tests::dhcp_servers::{DhcpServer, resolve};
+use tests::e2e_hosts::NODES;
+use tests::l2_cluster::BareSegment;
+use tests::l2_cluster::api_uplink::Way;
+use types::dhcp::derived_mac;
+
+#[tokio::test]
+async fn the_name_is_published_and_its_addresses_move() -> Result<()> {
+    const NAME: &str = "api.dhcp.test";
+    let mut segment = BareSegment::make(3).await?;
+    segment.api_way_of_all(Way::Refused);
+    segment.use_router_for_dns()?;
+    let server = DhcpServer::dnsmasq(&segment, 100..=120, "").await?;
+    segment.start_announcers(&[
+        ("cp_enable", "true"),
+        ("svc_enable", "false"),
+        ("address", NAME),
+        ("vip_ddns", "true"),
+        ("dns_mode", "dual"),
+    ])?;
+    let addresses = wait::answer("both addresses in DNS", LATER, || async {
+        let found = resolve(&segment, "api").await?;
+        ensure!(found.len() == 2, "{}", segment.last_lines());
+        Ok(found)
+    })
+    .await?;
+    let (mac, mut owner) = (derived_mac(NAME).to_string(), String::new());
+    for address in &addresses {
+        owner = served_at(&segment, *address, &mac).await?;
+        for node in NODES {
+            succeeds(&segment, node, &format!("curl -s 127.0.0.1:2112/status | grep -F {address}"))
+                .await?;
+        }
+    }
+    let _cable = segment.cut(&owner).await?;
+    server.logs(&["DHCPACK", &addresses[0].to_string(), "api"], 2).await?;
+    server.logs(&["DHCPREPLY", &addresses[1].to_string(), "api"], 2).await?;
+    for address in &addresses {
+        assert_ne!(served_at(&segment, *address, &mac).await?, owner);
+    }
+    assert_eq!(resolve(&segment, "api").await?, addresses);
+    assert_eq!(server.count(&["DHCPRELEASE"]) + server.count(&["DHCPDECLINE"]), 0);
+    Ok(())
+}

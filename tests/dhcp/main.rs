@@ -1,0 +1,7 @@
+//! Announcers that lease addresses from real DHCP servers. Needs root, `make static` and `tests/bed/bed.sh build`.
+
+mod annotations;
+mod control_plane;
+mod faults;
+mod fixture;
+mod servers;

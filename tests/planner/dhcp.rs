@@ -1,0 +1,46 @@
+//! DHCP leases in planner cases.
+
+use super::given::Answer;
+use announcer_core::dhcp::default_macvlan;
+use announcer_core::state::Event;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use types::address::Vip;
+use types::dhcp::{ClientSpec, DhcpPlan, LeaseProblem, LeaseRecord, LeaseStatus, RecordedAddress};
+
+pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
+    let statuses = answers.into_iter().map(|(seed, answer)| {
+        let mut record =
+            LeaseRecord::empty(&ClientSpec::new(&seed, default_macvlan(&seed), [].into()));
+        let (addresses, problem): (Vec<Vip>, _) = match answer {
+            Answer::Addresses(all) => (all.into_iter().flat_map(Vip::new).collect(), None),
+            Answer::Error(text) => (Vec::new(), Some(LeaseProblem::Waiting(text))),
+        };
+        for &address in &addresses {
+            record.revision += 1;
+            record.addresses.insert(
+                address.family(),
+                RecordedAddress {
+                    address,
+                    server_id: vec![1],
+                    renew_at: 1,
+                    rebind_at: 2,
+                    expires_at: 3,
+                },
+            );
+        }
+        (record.mac, LeaseStatus { addresses, record, is_writer: true, problem })
+    });
+    Event::DhcpLeasesChanged(statuses.collect())
+}
+
+pub(crate) fn readable(plan: &DhcpPlan) -> Value {
+    let leases = plan.leases.values().map(|it| {
+        let part = if it.is_holder { "held" } else { "standby" };
+        if it.spec.is_control_plane() {
+            return ("controlPlane".to_owned(), part.to_owned());
+        }
+        (it.spec.macvlan.clone(), format!("{part} for {}", it.spec.service_uids.join(" ")))
+    });
+    leases.collect()
+}

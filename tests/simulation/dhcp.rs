@@ -1,0 +1,384 @@
+//! DHCP leases that move between three nodes, with a server that is away, loses frames, refuses and forgets, and an API server
+//! that is late with their records.
+//!
+//! No node may use an address beyond the time for which the server has given it to that client. Nothing is released while its
+//! Service exists. After the faults every lease has its addresses, and once the Services are gone the server's table is empty.
+
+use crate::Violation;
+use crate::event_queue::Agenda;
+use crate::rng::Chance;
+use protocols::dhcp::frames::{Incoming, Outgoing};
+use protocols::dhcp::leases::{Input, Leases, Output};
+use protocols::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server, ServerMessage};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use types::address::{Family, MacAddress, Vip};
+use types::dhcp::{ClientSpec, DhcpPlan, LeaseRecord, ParentInterface, WantedLease};
+use types::state_machine::{StateMachine, Time};
+
+const NODES: usize = 3;
+const FAULTS_END: Duration = Duration::from_secs(400);
+/// A Solicit waits for as long as it has been unanswered.
+const DELETION: Duration = Duration::from_secs(1_100);
+const END: Duration = Duration::from_secs(1_130);
+const UNIX_START: Duration = Duration::from_secs(1_800_000_000);
+const FOREIGN_HOST: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 9]);
+
+/// What is broken on purpose, to show that it is noticed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Defect {
+    /// The server keeps leases for half the time that it says.
+    ShortLeases,
+    /// The server ignores releases.
+    NoRelease,
+}
+
+enum Happening {
+    Fault,
+    Move(MacAddress, usize),
+    ToServer(usize, MacAddress, ClientMessage),
+    ToNode(usize, Incoming),
+    Written(LeaseRecord),
+    Plan(usize),
+    Timeout(usize),
+    Delete,
+}
+
+#[derive(Default)]
+struct ModelServer {
+    table: BTreeMap<Vip, (MacAddress, Duration)>,
+    /// Until when each address was given to each client, whatever the table says.
+    promised: BTreeMap<(Vip, MacAddress), Duration>,
+    declined: BTreeSet<Vip>,
+    lease_time: Duration,
+    is_authoritative: bool,
+    away_until: Duration,
+    defect: Option<Defect>,
+}
+
+fn pool(family: Family) -> impl Iterator<Item = Vip> {
+    (1..=250_u8).filter_map(move |number| match family {
+        Family::V4 => Vip::new(IpAddr::from([192, 0, 2, number])).ok(),
+        Family::V6 => Vip::new(IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, number.into()])).ok(),
+    })
+}
+
+/// A host has the first address of each pool.
+fn is_foreign(ip: IpAddr) -> bool {
+    pool(Family::of(ip)).next().map(Vip::ip) == Some(ip)
+}
+
+impl ModelServer {
+    fn answer(&mut self, now: Duration, mac: MacAddress, message: &ClientMessage) -> Option<Reply> {
+        self.table.retain(|_, (_, until)| now < *until);
+        let is_v6 = message.family == Family::V6;
+        let own = self
+            .table
+            .iter()
+            .find(|(vip, (it, _))| *it == mac && vip.family() == message.family)
+            .map(|(vip, _)| *vip);
+        let is_free = |vip: &Vip| !self.table.contains_key(vip) && !self.declined.contains(vip);
+        if message.kind == MessageKind::Discover {
+            let address = own.or_else(|| {
+                message.address.into_iter().chain(pool(message.family)).find(is_free)
+            })?;
+            return Some(Reply::Offer { address, preference: if is_v6 { 0 } else { 255 } });
+        }
+        let address = message.address?;
+        match message.kind {
+            MessageKind::Release if self.defect == Some(Defect::NoRelease) => None,
+            MessageKind::Release | MessageKind::Decline => {
+                if own == Some(address) {
+                    self.table.remove(&address);
+                    self.declined.extend((message.kind == MessageKind::Decline).then_some(address));
+                }
+                is_v6.then_some(Reply::Success)
+            }
+            MessageKind::Confirm if is_v6 => Some(Reply::Success),
+            kind if own == Some(address)
+                || own.is_none()
+                    && is_free(&address)
+                    && (self.is_authoritative || kind == MessageKind::Request) =>
+            {
+                let valid = self.lease_time;
+                let until =
+                    now + if self.defect == Some(Defect::ShortLeases) { valid / 2 } else { valid };
+                self.table.insert(address, (mac, until));
+                self.promised.insert((address, mac), until);
+                Some(Reply::Ack(Grant { address, t1: valid / 2, t2: valid / 8 * 7, valid }))
+            }
+            MessageKind::Renew | MessageKind::Rebind if is_v6 => Some(Reply::NoBinding),
+            MessageKind::Confirm | MessageKind::Rebind if !self.is_authoritative => None,
+            _ => Some(Reply::Nak(String::new())),
+        }
+    }
+}
+
+struct Node {
+    leases: Leases,
+    wakes_at: Option<Time>,
+    written: BTreeMap<MacAddress, u32>,
+}
+
+impl Node {
+    fn new(chance: &mut Chance) -> Self {
+        let mut leases = Leases::new(3, chance.next());
+        leases.set_unix_time(Time::START, UNIX_START);
+        Self { leases, wakes_at: None, written: BTreeMap::new() }
+    }
+}
+
+struct World {
+    now: Duration,
+    chance: Chance,
+    agenda: Agenda<Happening>,
+    server: ModelServer,
+    nodes: Vec<Node>,
+    /// Services as the API server has them, and the node that owns each.
+    services: BTreeMap<MacAddress, (ClientSpec, Option<usize>)>,
+    api_away_until: Duration,
+}
+
+impl World {
+    fn after(&mut self, longest_ms: u64, what: Happening) {
+        self.agenda.plan(self.now + self.chance.time(Duration::from_millis(longest_ms)), what);
+    }
+
+    fn transmit(&mut self, what: Happening) {
+        if self.now >= FAULTS_END || !self.chance.one_in(6) {
+            // Frames keep their order once the faults have ended.
+            let delay = if self.now < FAULTS_END {
+                self.chance.time(Duration::from_millis(200))
+            } else {
+                Duration::from_millis(1)
+            };
+            self.agenda.plan(self.now + delay, what);
+        }
+    }
+
+    fn plan_everywhere(&mut self) {
+        (0..NODES).for_each(|node| self.after(100, Happening::Plan(node)));
+    }
+
+    fn plan(&self, node: usize) -> Input {
+        let leases = self.services.iter().map(|(mac, (spec, owner))| {
+            let parent =
+                Ok(ParentInterface { name: String::new(), index: 1, mac: MacAddress::new([2; 6]) });
+            let announced = spec
+                .record
+                .iter()
+                .flat_map(|it| it.addresses.values())
+                .map(|it| it.address)
+                .collect();
+            (
+                *mac,
+                WantedLease {
+                    spec: spec.clone(),
+                    parent,
+                    is_holder: *owner == Some(node),
+                    announced,
+                },
+            )
+        });
+        Input::Planned(Arc::new(DhcpPlan { leases: leases.collect(), ..DhcpPlan::default() }))
+    }
+
+    fn fault(&mut self) {
+        let until = (self.now + self.chance.time(self.server.lease_time * 2)).min(FAULTS_END);
+        let node = self.chance.between(0, NODES - 1);
+        match self.chance.between(0, 7) {
+            0 => self.server.away_until = until,
+            1 => self.server.table.clear(),
+            2 => self.api_away_until = until,
+            3 => {
+                if let Some(crashed) = self.nodes.get_mut(node) {
+                    *crashed = Node::new(&mut self.chance);
+                }
+            }
+            which => {
+                if let Some((&mac, (_, owner))) = self.services.iter_mut().nth(which % 2) {
+                    *owner = None;
+                    self.after(2_000, Happening::Move(mac, node));
+                }
+            }
+        }
+        self.plan_everywhere();
+        self.after(50_000, Happening::Fault);
+    }
+
+    fn drive(&mut self, index: usize, input: Option<Input>) -> Result<(), String> {
+        let (now, node) = (Time::at(self.now), self.nodes.get_mut(index).ok_or("no such node")?);
+        let mut outputs = input.map(|it| node.leases.handle_input(now, it)).unwrap_or_default();
+        for mac in self.services.keys() {
+            node.leases.handle_input(now, Input::InterfaceChanged(*mac, Ok(())));
+        }
+        outputs.extend(node.leases.handle_timeout(now));
+        let due = node.leases.next_timeout();
+        if let Some(due) = due.filter(|it| Some(*it) != node.wakes_at) {
+            self.agenda.plan(due.since_start().max(self.now), Happening::Timeout(index));
+        }
+        node.wakes_at = due;
+        for (mac, status) in node.leases.statuses().into_iter().filter(|(_, it)| it.is_writer) {
+            if node.written.insert(mac, status.record.revision) != Some(status.record.revision) {
+                let record = LeaseRecord::parse(&status.record.to_string())
+                    .ok_or("a record cannot be read")?;
+                let at = self.now.max(self.api_away_until)
+                    + self.chance.time(Duration::from_millis(500));
+                self.agenda.plan(at, Happening::Written(record));
+            }
+        }
+        for output in outputs {
+            match output {
+                Output::Send(mac, Outgoing::Message(it))
+                    if it.kind == MessageKind::Release && self.services.contains_key(&mac) =>
+                {
+                    return Err(format!(
+                        "node {index} releases the lease of a Service that exists"
+                    ));
+                }
+                Output::Send(mac, Outgoing::Message(it)) => {
+                    self.transmit(Happening::ToServer(index, mac, it))
+                }
+                Output::Send(_, Outgoing::Probe(ip)) if is_foreign(ip) => {
+                    self.after(200, Happening::ToNode(index, Incoming::Neighbor(ip, FOREIGN_HOST)));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the addresses of all nodes: any of them may be the owner in the next moment.
+    fn check_addresses(&self) -> Result<(), String> {
+        for (mac, lease) in self.nodes.iter().flat_map(|node| node.leases.all()) {
+            let is_leased = |vip: &Vip| {
+                self.server.promised.get(&(*vip, *mac)).is_some_and(|until| self.now <= *until)
+            };
+            if let Some(vip) = lease.addresses().find(|vip| !is_leased(vip) || is_foreign(vip.ip()))
+            {
+                return Err(format!("{mac} uses {vip} without a lease, or although a host has it"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_recovery(&self) -> Result<(), String> {
+        for (mac, lease) in self.nodes.iter().flat_map(|node| node.leases.all()) {
+            let known = lease
+                .addresses()
+                .filter(|vip| self.server.table.get(vip).is_some_and(|(it, _)| it == mac));
+            if known.count() != lease.wanted().spec.families.len() {
+                return Err(format!("long after the last fault, an address is missing: {lease:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, happening: Happening) -> Result<(), String> {
+        self.check_addresses()?;
+        match happening {
+            Happening::Fault if self.now < FAULTS_END => self.fault(),
+            Happening::Move(mac, node) => {
+                self.services.entry(mac).and_modify(|(_, owner)| *owner = Some(node));
+                self.plan_everywhere();
+            }
+            Happening::ToServer(node, mac, message) if self.now >= self.server.away_until => {
+                let Some(reply) = self.server.answer(self.now, mac, &message) else {
+                    return Ok(());
+                };
+                let (ClientMessage { family, xid, .. }, server) =
+                    (message, Server { id: vec![1; 4], next_hop: FOREIGN_HOST });
+                let reply = ServerMessage {
+                    family,
+                    xid,
+                    client_mac: Some(mac),
+                    client_id: None,
+                    server,
+                    reply,
+                };
+                for _ in 0..if self.chance.one_in(10) { 2 } else { 1 } {
+                    self.transmit(Happening::ToNode(node, Incoming::Message(reply.clone())));
+                }
+            }
+            Happening::ToNode(node, frame) => self.drive(node, Some(Input::Received(1, frame)))?,
+            Happening::Written(record) => {
+                let Some((spec, _)) = self.services.get_mut(&record.mac) else { return Ok(()) };
+                if spec.record.as_ref().map_or(0, |it| it.revision) < record.revision {
+                    spec.record = Some(record);
+                    self.plan_everywhere();
+                }
+            }
+            Happening::Plan(node) => self.drive(node, Some(self.plan(node)))?,
+            Happening::Timeout(node)
+                if self
+                    .nodes
+                    .get(node)
+                    .and_then(|it| it.wakes_at)
+                    .is_some_and(|it| it <= Time::at(self.now)) =>
+            {
+                self.drive(node, None)?;
+            }
+            Happening::Delete => {
+                self.check_recovery()?;
+                self.services.clear();
+                self.plan_everywhere();
+            }
+            Happening::Fault | Happening::ToServer(..) | Happening::Timeout(_) => {}
+        }
+        Ok(())
+    }
+}
+
+/// Plays one run.
+///
+/// # Errors
+/// The first rule that was broken.
+pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
+    let mut chance = Chance::new(seed);
+    let lease_time = Duration::from_secs(60) + chance.time(Duration::from_secs(200));
+    let services =
+        [("a", vec![Family::V4]), ("b", vec![Family::V4, Family::V6])].map(|(uid, families)| {
+            let spec = ClientSpec::new(uid, uid.to_owned(), families.into_iter().collect());
+            (
+                spec.mac,
+                (
+                    ClientSpec {
+                        service_uids: vec![uid.to_owned()],
+                        is_mac_preset: chance.one_in(3),
+                        ..spec
+                    },
+                    Some(0),
+                ),
+            )
+        });
+    let mut world = World {
+        now: Duration::ZERO,
+        server: ModelServer {
+            lease_time,
+            is_authoritative: chance.one_in(2),
+            defect,
+            ..ModelServer::default()
+        },
+        nodes: (0..NODES).map(|_| Node::new(&mut chance)).collect(),
+        chance,
+        agenda: Agenda::default(),
+        services: services.into(),
+        api_away_until: Duration::ZERO,
+    };
+    world.agenda.plan(Duration::ZERO, Happening::Fault);
+    world.agenda.plan(DELETION, Happening::Delete);
+    while let Some((at, happening)) = world.agenda.next(END) {
+        world.now = at;
+        world.handle(happening).map_err(|sentence| Violation { seed, at, sentence })?;
+    }
+    if world.server.table.is_empty() && world.nodes.iter().all(|it| it.leases.all().is_empty()) {
+        return Ok(());
+    }
+    Err(Violation {
+        seed,
+        at: END,
+        sentence: format!("leases are left; at the server: {:?}", world.server.table),
+    })
+}
