@@ -265,7 +265,7 @@ impl Controller {
     }
 
     fn report_ownership_event(&mut self, event: &OwnershipEvent) {
-        if let ElectionEvent::AddressConflict { ip, mac } = event.event {
+        if let ElectionEvent::AddressConflict { ip, mac, is_confirmed: true } = event.event {
             self.sinks.dhcp.report_conflict(ip, mac);
         }
         let find_group = |link: &_, group_id| self.sinks.vip_group(link, group_id);
@@ -402,6 +402,7 @@ fn interface_inputs(plan: &Plan, cluster: &ClusterState) -> InterfaceInputs {
             mac: link.mac,
             gateways: cluster.gateways(name),
             nodes: cluster.nodes_on_link(name),
+            leased: cluster.leased_vips(),
         };
         let wanted = DesiredState {
             groups: Arc::clone(groups),

@@ -79,7 +79,7 @@ impl OwnershipReporter {
                 let Some(group) = group(group_id) else { return };
                 self.batch_group(LogKind::SplitSegment(link), &group, Duration::ZERO);
             }
-            ElectionEvent::AddressConflict { ip, mac } => {
+            ElectionEvent::AddressConflict { ip, mac, .. } => {
                 self.report_conflict(link, *ip, *mac, cluster)
             }
             ElectionEvent::DuplicateNodeName(mac) => {

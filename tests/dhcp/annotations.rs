@@ -7,11 +7,12 @@ use anyhow::Result;
 use serde_json::json;
 use tests::dhcp_servers::{DhcpServer, resolve};
 use tests::e2e_hosts::{NODES, ipv4};
+use tests::l2_cluster::BareSegment;
 
 #[tokio::test]
 async fn a_lease_of_kube_vip_is_kept_and_shared_until_its_last_service_goes() -> Result<()> {
     const MAC: &str = "00:00:6c:12:34:56";
-    let segment = start(&[]).await?;
+    let mut segment = BareSegment::make(3).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping --log-dhcp").await?;
     // As kube-vip asks: from a macvlan interface, with the bare host name as client identifier.
     let old_client = format!(
@@ -27,6 +28,14 @@ async fn a_lease_of_kube_vip_is_kept_and_shared_until_its_last_service_goes() ->
         ("dhcp-broadcast", "true"),
     ];
     let first = expose(&segment, "first", IPV4, &annotations).await?;
+    first.change(&annotated(&[("requestedIP", "198.18.0.117")])).await?;
+    first.change_status(&json!({"loadBalancer": {"ingress": [{"ip": "198.18.0.117"}]}})).await?;
+    // One that names the leased address, to share it.
+    segment
+        .create_service("static", &[ipv4(117)], &json!({"spec": {"ports": [{"port": 82}]}}))
+        .await?;
+    segment.start_announcers(&[])?;
+    record(&first).await?;
     let named =
         expose(&segment, "named", IPV4, &[("loadbalancerIPs", "mail.dhcp.test"), ("ddns", "true")])
             .await?;
@@ -68,7 +77,8 @@ async fn names_and_hardware_addresses_of_others_are_refused_and_left_alone() -> 
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let mut cases = vec![
         ("macvlanName", "theirs".to_owned(), "another program"),
-        ("macvlanName", "eth0".to_owned(), "another program"),
+        ("macvlanName", "lo".to_owned(), "another program"),
+        ("macvlanName", "cni0".to_owned(), "no other program needs"),
         ("macvlanName", "sixteen-letters0".to_owned(), "at most 15"),
         ("hwaddr", "01:00:5e:00:00:01".to_owned(), "multicast"),
         ("hwaddr", segment.mac("router").await?, "has the hardware address"),

@@ -13,7 +13,7 @@ steps:
             kube-vip.io/loadbalancerIPs: "0.0.0.0"
             kube-vip.io/hwaddr: "00:00:6c:00:00:01"
             kube-vip.io/loadbalancerHostname: "shop"
-            kube-vip.io/dhcp-lease: "revision=1 mac=00:00:6c:00:00:01 interface=vip-web lease=192.0.2.10,01,1,2,3"
+            kube-vip.io/dhcp-lease: "uid=web revision=1 mac=00:00:6c:00:00:01 interface=vip-web lease=192.0.2.10,01,1,2,3"
         spec: {type: LoadBalancer, ports: [{port: 80}]}
       - kind: Service
         metadata:

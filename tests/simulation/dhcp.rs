@@ -211,10 +211,10 @@ impl World {
     fn drive(&mut self, index: usize, input: Option<Input>) -> Result<(), String> {
         let (now, node) = (Time::at(self.now), self.nodes.get_mut(index).ok_or("no such node")?);
         let mut outputs = input.map(|it| node.leases.handle_input(now, it)).unwrap_or_default();
+        outputs.extend(node.leases.handle_timeout(now));
         for mac in self.services.keys() {
             node.leases.handle_input(now, Input::InterfaceChanged(*mac, Ok(())));
         }
-        outputs.extend(node.leases.handle_timeout(now));
         let due = node.leases.next_timeout();
         if let Some(due) = due.filter(|it| Some(*it) != node.wakes_at) {
             self.agenda.plan(due.since_start().max(self.now), Happening::Timeout(index));

@@ -13,7 +13,8 @@ use types::address::{
 };
 use types::annotations::{DHCP_LEASE, HOSTNAME, HWADDR, MACVLAN_NAME, REQUESTED_IP, RP_FILTER};
 use types::dhcp::{
-    ClientSpec, DhcpAnnotations, LeaseProblem, LeaseRecord, LeaseStatus, LeaseStatuses, derived_mac,
+    ClientSpec, DhcpAnnotations, LeaseProblem, LeaseRecord, LeaseStatus, LeaseStatuses,
+    RecordedAddress, derived_mac,
 };
 use types::hello_message::hash64;
 use types::kubernetes::{Service, ServiceKey, is_dns_subdomain};
@@ -22,6 +23,30 @@ use types::kubernetes::{Service, ServiceKey, is_dns_subdomain};
 pub const MAX_LEASES: usize = 1_000;
 /// Longest host name that fits into one option 81.
 const MAX_HOSTNAME_LENGTH: usize = 250;
+
+/// Beginnings of interface names that the node or its pod network may need later, so that they must stay free.
+const RESERVED_NAMES: [&str; 20] = [
+    "antrea",
+    "bond",
+    "br-",
+    "cali",
+    "cilium",
+    "cni",
+    "docker",
+    "eno",
+    "enp",
+    "ens",
+    "eth",
+    "flannel",
+    "kube-bridge",
+    "kube-ipvs",
+    "nodelocaldns",
+    "ovn",
+    "tunl",
+    "vxlan",
+    "wg",
+    "wireguard",
+];
 
 /// Settings of DHCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,11 +88,13 @@ fn client_name(hostname: Option<&String>) -> Option<String> {
 }
 
 /// What one Service asks for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Request {
     uid: String,
     created: i64,
     has_macvlan_name: bool,
+    /// What is wrong with annotations that were replaced by those of its running lease.
+    ignored: Option<String>,
     /// The client that it would have by itself, or what is wrong with its annotations; `None` if the Service is ignored.
     spec: Option<Result<ClientSpec, String>>,
 }
@@ -130,7 +157,8 @@ impl DhcpServices {
         }
         let Ok(sources) = service.address_sources() else {
             // A typing error must not release the lease.
-            return self.requests.get(&service.key).map(|it| Request { spec: None, ..it.clone() });
+            return recorded_lease(service)
+                .map(|_| Request { uid: service.uid.clone(), ..Request::default() });
         };
         let name = sources.iter().find_map(|it| match it {
             AddressSource::DnsName(name) if service.uses_ddns() => {
@@ -148,11 +176,26 @@ impl DhcpServices {
         let mut annotations = service.options.dhcp.as_deref().cloned().unwrap_or_default();
         annotations.hostname = name.or(annotations.hostname);
         annotations.node_mac.get_or_insert(self.config.node_mac);
+        let (mut spec, mut ignored) =
+            (parse_client(service, families.clone(), annotations.clone()), None);
+        if let (Err(error), Some(record)) = (&spec, recorded_lease(service)) {
+            ignored = Some(error.clone());
+            let recorded = DhcpAnnotations {
+                hwaddr: Some(record.mac.to_string()),
+                macvlan_name: Some(record.macvlan),
+                hostname: record.client_name,
+                requested_ip: None,
+                rp_filter: None,
+                ..annotations.clone()
+            };
+            spec = parse_client(service, families, recorded);
+        }
         Some(Request {
+            ignored,
             uid: service.uid.clone(),
             created: annotations.created,
             has_macvlan_name: annotations.macvlan_name.is_some(),
-            spec: (!service.ignored).then(|| parse_client(&service.uid, families, annotations)),
+            spec: (!service.ignored).then_some(spec),
         })
     }
 
@@ -215,6 +258,11 @@ impl DhcpServices {
         self.statuses.get(&mac)
     }
 
+    /// Returns all leased addresses, with the hardware addresses of their leases.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (Vip, MacAddress)> {
+        self.statuses.iter().flat_map(|(mac, it)| it.addresses.iter().map(|vip| (*vip, *mac)))
+    }
+
     /// Returns all Services that ask for DHCP, with their UIDs.
     pub(crate) fn services(&self) -> impl Iterator<Item = (&ServiceKey, &String)> {
         self.requests.iter().map(|(key, it)| (key, &it.uid))
@@ -232,7 +280,7 @@ impl DhcpServices {
         self.assignment().leases.values()
     }
 
-    fn lease_of(&self, service: &ServiceKey) -> Option<&ClientSpec> {
+    pub(crate) fn lease_of(&self, service: &ServiceKey) -> Option<&ClientSpec> {
         let Assignment { leases, by_service } = self.assignment();
         leases.get(by_service.get(service)?.as_ref().ok()?).map(|it| &it.spec)
     }
@@ -265,7 +313,9 @@ impl DhcpServices {
 
     /// Returns why the annotations of a Service are refused. All nodes know that.
     pub(crate) fn refusal(&self, service: &ServiceKey) -> Option<LeaseProblem> {
-        self.assignment().by_service.get(service)?.clone().err().map(LeaseProblem::Refused)
+        let refused =
+            self.assignment().by_service.get(service)?.clone().err().map(LeaseProblem::Refused);
+        refused.or_else(|| self.requests.get(service)?.ignored.clone().map(LeaseProblem::Ignored))
     }
 
     /// Returns the problem of the lease of a Service. Only its holder knows that.
@@ -288,7 +338,7 @@ impl DhcpServices {
                 record.addresses.values().map(|it| it.address.to_string()).collect();
             let mut annotations = BTreeMap::from([
                 (REQUESTED_IP, addresses.join(",")),
-                (DHCP_LEASE, record.to_string()),
+                (DHCP_LEASE, format!("uid={} {record}", service.uid)),
             ]);
             // One that a person has written keeps its spelling.
             annotations.extend(
@@ -300,12 +350,21 @@ impl DhcpServices {
     }
 }
 
+/// Returns the record on a Service, unless it came with a copy of another one, whose lease may have been released.
+fn recorded_lease(service: &Service) -> Option<LeaseRecord> {
+    let text = service.options.dhcp.as_ref()?.record.as_ref()?;
+    text.split_whitespace()
+        .find(|it| it.strip_prefix("uid=") == Some(&service.uid))
+        .and(LeaseRecord::parse(text))
+}
+
 /// Returns the client that `annotations` describe, or what is wrong with them.
 fn parse_client(
-    uid: &str,
+    service: &Service,
     families: BTreeSet<Family>,
     annotations: DhcpAnnotations,
 ) -> Result<ClientSpec, String> {
+    let uid = service.uid.as_str();
     let invalid =
         |name: &str, value: &str, valid: &str| format!("{name} is {value:?}, use {valid}");
     let macvlan = annotations.macvlan_name.unwrap_or_else(|| default_macvlan(uid));
@@ -315,6 +374,13 @@ fn parse_client(
             MACVLAN_NAME,
             &macvlan,
             "at most 15 letters, digits, dashes, underscores and dots",
+        ));
+    }
+    if RESERVED_NAMES.iter().any(|it| macvlan.starts_with(it)) {
+        return Err(invalid(
+            MACVLAN_NAME,
+            &macvlan,
+            "a name that no other program needs, such as vip-web",
         ));
     }
     let mut spec = ClientSpec::new(uid, macvlan, families);
@@ -347,14 +413,21 @@ fn parse_client(
             .filter(|it| *it <= 2)
             .ok_or_else(|| invalid(RP_FILTER, text, "0, 1 or 2"))?;
     }
-    spec.record =
-        annotations.record.as_deref().and_then(LeaseRecord::parse).filter(|it| it.mac == spec.mac);
+    spec.record = recorded_lease(service).filter(|it| it.mac == spec.mac);
     spec.client_name = spec
         .record
         .as_ref()
         .map_or_else(|| client_name(annotations.hostname.as_ref()), |it| it.client_name.clone());
     (spec.broadcast, spec.uses_node_mac) =
         (annotations.broadcast, annotations.node_mac == Some(true));
+    // kube-vip leaves no record. Its status, which users cannot write, shows that the addresses were this Service's.
+    let reported =
+        spec.requested.iter().filter(|vip| service.ingress.iter().any(|it| it.ip == vip.ip()));
+    let addresses: BTreeMap<_, _> =
+        reported.map(|vip| (vip.family(), RecordedAddress::ended(*vip))).collect();
+    if spec.record.is_none() && !addresses.is_empty() {
+        spec.record = Some(LeaseRecord { addresses, ..LeaseRecord::empty(&spec) });
+    }
     spec.service_uids = vec![uid.to_owned()];
     Ok(spec)
 }
@@ -380,12 +453,12 @@ fn assign(
             None => {}
         }
     }
+    let is_established =
+        |spec: &ClientSpec| spec.record.as_ref().is_some_and(|it| it.macvlan == spec.macvlan);
     // A lease that runs is not taken by a Service that comes later or is edited.
     valid.sort_by_key(|(_, request, spec)| {
-        let is_established = spec.record.as_ref().is_some_and(|it| it.macvlan == spec.macvlan);
-        // A copy of a Service has the record of the original, but not the UID that the address was derived from.
-        let is_original = is_established && !spec.is_mac_preset;
-        (!is_original, !is_established, spec.record.is_none(), !spec.is_mac_preset, request.created)
+        let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
+        (!is_established(spec), spec.record.is_none(), has_no_identity, request.created)
     });
     let (mut by_macvlan, mut by_hostname, mut client_names) =
         (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
@@ -395,7 +468,12 @@ fn assign(
             .hostname
             .as_ref()
             .filter(|_| !request.has_macvlan_name)
-            .and_then(|it| by_hostname.get(it));
+            .and_then(|it| by_hostname.get(it))
+            .filter(|mac| {
+                **mac == spec.mac
+                    || !is_established(spec)
+                    || spec.client_name.as_ref().is_some_and(|it| client_names.contains(it))
+            });
         let shared = by_macvlan
             .get(&spec.macvlan)
             .or(same_name)
@@ -426,10 +504,6 @@ impl SharedLease {
         self.services.push(key.clone());
         spec.service_uids.extend_from_slice(&other.service_uids);
         spec.families.extend(&other.families);
-        let revision = |it: &ClientSpec| it.record.as_ref().map(|it| it.revision);
-        if other.mac == spec.mac && revision(other) > revision(spec) {
-            spec.record.clone_from(&other.record);
-        }
         spec.mac
     }
 }

@@ -414,6 +414,8 @@ pub struct InterfaceState {
     pub gateways: BTreeSet<IpAddr>,
     /// Addresses of other nodes of the cluster in the subnets of the interface, whether kube-vip runs there or not.
     pub nodes: BTreeSet<IpAddr>,
+    /// VIPs from DHCP with the hardware addresses of their leases, which every owner uses.
+    pub leased: BTreeSet<(Vip, MacAddress)>,
 }
 
 /// Groups whose addresses the kernel has.
@@ -474,6 +476,8 @@ pub enum ElectionEvent {
         ip: IpAddr,
         /// Hardware address of that host.
         mac: MacAddress,
+        /// It keeps answering probes, so the address is left to it. Otherwise it was heard once, and the address is defended.
+        is_confirmed: bool,
     },
     /// Another host uses the name of this node; its hardware address.
     DuplicateNodeName(MacAddress),

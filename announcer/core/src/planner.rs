@@ -28,7 +28,7 @@ use crate::planner::port_mapping_removal::MappingRemovals;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::status_limiter::StatusLimiter;
+use crate::planner::status_limiter::{RewriteLimiter, StatusLimiter};
 use crate::port_mapping::PlannedMappings;
 use crate::problems::{NodeError, ServiceWarning};
 use crate::state::{ClusterState, Event};
@@ -63,6 +63,7 @@ pub struct Planner {
     route_drain: RouteDrain,
     stale_route_hold: StaleRouteHold,
     status_limiter: StatusLimiter,
+    rewrite_limiter: RewriteLimiter,
     mapping_removals: MappingRemovals,
 }
 
@@ -79,6 +80,7 @@ impl Planner {
             route_drain: RouteDrain::default(),
             stale_route_hold: StaleRouteHold::default(),
             status_limiter: StatusLimiter::default(),
+            rewrite_limiter: RewriteLimiter::default(),
             mapping_removals: MappingRemovals::default(),
         }
     }
@@ -143,6 +145,8 @@ impl StateMachine for Planner {
         self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
+        let is_leased = |key: &_| self.state.dhcp().lease_of(key).is_some();
+        self.rewrite_limiter.limit(&mut plan.status_updates, is_leased, now);
         self.status_limiter.limit(&mut plan.status_updates, now);
         self.mapping_removals.add_to(&mut plan, (&self.state, &self.config), now);
         vec![plan]
@@ -155,6 +159,7 @@ impl StateMachine for Planner {
             self.route_drain.next_timeout(),
             self.stale_route_hold.next_timeout(),
             self.status_limiter.next_timeout(),
+            self.rewrite_limiter.next_timeout(),
             self.mapping_removals.next_timeout(),
         ];
         timeouts.into_iter().flatten().min()

@@ -143,7 +143,7 @@ impl ServiceWarning {
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::Dhcp(LeaseProblem::Waiting(_)) => "AwaitsDHCP",
-            Self::Dhcp(LeaseProblem::Refused(_)) => "DHCPRefused",
+            Self::Dhcp(LeaseProblem::Refused(_) | LeaseProblem::Ignored(_)) => "DHCPRefused",
             Self::AddressInvalid(_) => "AddressInvalid",
             Self::NameNotResolved(_) => "NameNotResolved",
             Self::AddressTaken(_) => "AddressTaken",

@@ -14,7 +14,7 @@ use crate::vip_groups::{OwnedGroup, Ownership};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::address::{AddressRequest, AddressSource, Family, InvalidVipError, Vip};
+use types::address::{AddressRequest, AddressSource, Family, InvalidVipError, MacAddress, Vip};
 use types::dhcp::LeaseStatuses;
 use types::hello_message::{Epoch, GroupId};
 use types::kubernetes::{
@@ -256,6 +256,15 @@ impl ClusterState {
     /// Returns the control-plane addresses as the configuration and DNS have them.
     pub(crate) fn resolved_control_plane_addresses(&self) -> impl Iterator<Item = Vip> {
         self.resolved_control_plane_vips.iter().flatten().copied()
+    }
+
+    /// Returns the VIPs from DHCP, with the hardware addresses of their leases.
+    #[must_use]
+    pub fn leased_vips(&self) -> BTreeSet<(Vip, MacAddress)> {
+        let control_plane = self.dhcp.control_plane().into_iter();
+        let in_dns = control_plane
+            .flat_map(|it| self.resolved_control_plane_addresses().map(|vip| (vip, it.mac)));
+        self.dhcp.addresses().chain(in_dns).collect()
     }
 
     /// Returns the DHCP leases.

@@ -239,8 +239,9 @@ impl Batch {
         lifetime: Duration,
     ) -> Self {
         let named = || Attributes::default().string(1, table).string(2, map.name);
-        let ((key_type, key_length), (data_type, data_length)) =
-            (map.key.type_and_length(), KeyType::Mac.type_and_length());
+        let (key_type, key_length) = map.key.type_and_length();
+        // Integers of six bytes.
+        let (data_type, data_length) = (4, 6);
         // NFT_SET_MAP and NFT_SET_TIMEOUT.
         let typed = named()
             .be32(3, 0x8 | 0x10)
@@ -251,7 +252,7 @@ impl Batch {
         let batch = self.push_request(
             NftMessageType::NewSet,
             NLM_F_CREATE,
-            typed.be32(10, map.id).bytes(13, &map.key.userdata()),
+            typed.be32(10, map.id).bytes(13, &map.key.mac_map_userdata()),
         );
         let value = |octets: &[u8]| Attributes::default().bytes(1, octets);
         entries.chunks(MAX_ELEMENTS_PER_MESSAGE / 2).fold(batch, |batch, chunk| {
@@ -716,6 +717,29 @@ impl KeyType {
             Self::Ipv4Port => (7 << 12 | 12 << 6 | 13, 12),
             Self::Ipv6Port => (8 << 12 | 12 << 6 | 13, 24),
         }
+    }
+
+    /// User data that makes `nft list` print `typeof ip saddr : @ll,48,48`. It has no names for the fields that the values are
+    /// written to, and would not read its own listing again with the type `ether_addr`.
+    fn mac_map_userdata(self) -> Vec<u8> {
+        let numbers = |values: &[u32]| -> Vec<u8> {
+            (0..)
+                .zip(values)
+                .flat_map(|(kind, value)| [kind, 4].into_iter().chain(value.to_ne_bytes()))
+                .collect()
+        };
+        let nested = |kind, inner: Vec<u8>| {
+            [vec![kind, u8::try_from(inner.len()).unwrap_or_default()], inner].concat()
+        };
+        // A payload expression (7): protocol and field, or zeros and then header, offset and length.
+        let payload = |fields: &[u32]| [numbers(&[7]), nested(1, numbers(fields))].concat();
+        let source_address = if self == Self::Ipv4 { [12, 11] } else { [13, 8] };
+        [
+            numbers(&[2, 2]),
+            nested(3, payload(&source_address)),
+            nested(4, payload(&[0, 0, 1, 48, 48])),
+        ]
+        .concat()
     }
 
     /// User data that only `nft list` evaluates: the byte order of keys (0 for concatenations, 1 for host order, 2 for

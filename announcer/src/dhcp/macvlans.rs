@@ -125,10 +125,11 @@ impl Macvlans {
             LinkState::Up(index, _) | LinkState::Down(index) => index,
             LinkState::Failed(..) => return None,
         };
-        let state = self.set_up(index, true).await;
+        let state = self.bring_up(wanted, &self.links.get(&wanted.spec.mac)?.0, index).await;
+        let index = if let Ok(LinkState::Up(index, _)) = state { Some(index) } else { None };
         self.links.get_mut(&wanted.spec.mac)?.1 =
             state.unwrap_or_else(|error| LinkState::Failed(error, Time::START));
-        Some(index)
+        index
     }
 
     /// Makes the interfaces match the leases, as far as there is time. Returns for active leases whether they can send.
@@ -194,7 +195,9 @@ impl Macvlans {
             (Some(LinkState::Foreign(index)), true) if is_gone(index) => {
                 self.create(lease.wanted(), spec).await
             }
-            (Some(LinkState::Down(index)), true) => self.set_up(index, true).await,
+            (Some(LinkState::Down(index)), true) => {
+                self.bring_up(lease.wanted(), spec, index).await
+            }
             (Some(LinkState::Up(index, _)), true) => {
                 let is_listed = self
                     .network_rx
@@ -204,7 +207,7 @@ impl Macvlans {
                 if is_listed {
                     Ok(LinkState::Up(index, None))
                 } else {
-                    self.set_up(index, true).await
+                    self.bring_up(lease.wanted(), spec, index).await
                 }
             }
             (Some(LinkState::Up(index, None)), false) => {
@@ -257,6 +260,22 @@ impl Macvlans {
             }
         }
         Ok(LinkState::Down(index))
+    }
+
+    /// Sets an interface up, and creates it again if somebody has deleted it.
+    async fn bring_up(
+        &self,
+        wanted: &WantedLease,
+        spec: &LinkSpec,
+        index: u32,
+    ) -> Result<LinkState, String> {
+        if let Ok(state) = self.set_up(index, true).await {
+            return Ok(state);
+        }
+        match self.create(wanted, spec).await? {
+            LinkState::Down(index) => self.set_up(index, true).await,
+            other => Ok(other),
+        }
     }
 
     /// Sets an interface up or down. One that refuses is deleted.

@@ -97,7 +97,7 @@ pub struct ClientSpec {
     pub families: BTreeSet<Family>,
     /// Addresses to ask for where there is no record of a lease.
     pub requested: Vec<Vip>,
-    /// The newest record on its Services.
+    /// The record on the first of its Services.
     pub record: Option<LeaseRecord>,
     /// UIDs of its Services; none for the control plane.
     pub service_uids: Vec<String>,
@@ -189,6 +189,9 @@ pub enum LeaseProblem {
     /// No server is asked, because of an annotation or of this node.
     #[error("not asking for a DHCP lease: {0}")]
     Refused(String),
+    /// An invalid annotation was added to a Service that has a lease.
+    #[error("keeping the DHCP lease as it is: {0}")]
+    Ignored(String),
     /// No server gives or renews an address that can be used.
     #[error("{0}")]
     Waiting(String),
@@ -209,6 +212,14 @@ pub struct RecordedAddress {
     pub expires_at: u64,
 }
 
+impl RecordedAddress {
+    /// Returns the entry of an address whose lease has ended.
+    #[must_use]
+    pub const fn ended(address: Vip) -> Self {
+        Self { address, server_id: Vec::new(), renew_at: 0, rebind_at: 0, expires_at: 0 }
+    }
+}
+
 /// Value of [`DHCP_LEASE`]: `KEY=VALUE` separated by spaces. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseRecord {
@@ -220,6 +231,8 @@ pub struct LeaseRecord {
     pub macvlan: String,
     /// [`ClientSpec::client_name`], which stays when the host name is changed.
     pub client_name: Option<String>,
+    /// Unix time before which no node asks again for an address that was lost; zero if none was.
+    pub retry_at: u64,
     /// The current or last address of each family.
     pub addresses: BTreeMap<Family, RecordedAddress>,
 }
@@ -229,7 +242,14 @@ impl LeaseRecord {
     #[must_use]
     pub fn empty(spec: &ClientSpec) -> Self {
         let (macvlan, client_name) = (spec.macvlan.clone(), spec.client_name.clone());
-        Self { revision: 0, mac: spec.mac, macvlan, client_name, addresses: BTreeMap::new() }
+        Self {
+            revision: 0,
+            mac: spec.mac,
+            macvlan,
+            client_name,
+            retry_at: 0,
+            addresses: BTreeMap::new(),
+        }
     }
 
     /// Parses the annotation; `None` if it is invalid.
@@ -248,6 +268,7 @@ impl LeaseRecord {
                 .next()
                 .filter(|it| (2..=253).contains(&it.len()))
                 .map(str::to_owned),
+            retry_at: values("retry").next().map_or(Ok(0), str::parse).ok()?,
             addresses: addresses.collect::<Option<_>>()?,
         })
     }
@@ -276,6 +297,9 @@ impl fmt::Display for LeaseRecord {
         if let Some(name) = &self.client_name {
             write!(f, " client={name}")?;
         }
+        if self.retry_at > 0 {
+            write!(f, " retry={}", self.retry_at)?;
+        }
         for it in self.addresses.values() {
             write!(f, " lease={},", it.address)?;
             it.server_id.iter().try_for_each(|octet| write!(f, "{octet:02x}"))?;
@@ -289,7 +313,7 @@ impl fmt::Display for LeaseRecord {
 mod tests {
     use super::*;
 
-    const RECORD: &str = "revision=3 mac=02:00:00:00:00:01 interface=vip-1 client=web lease=192.0.2.7,c0000201,10,20,30 \
+    const RECORD: &str = "revision=3 mac=02:00:00:00:00:01 interface=vip-1 client=web retry=5 lease=192.0.2.7,c0000201,10,20,30 \
                           lease=2001:db8::7,,0,0,0";
 
     #[test]

@@ -161,6 +161,7 @@ impl Run {
             mac: node.map(|node| node.mac),
             gateways: self.scene.gateway.then(super::network::gateway_ip).into_iter().collect(),
             nodes: (0..self.scene.nodes).filter(|other| *other != who).map(node_ip).collect(),
+            ..InterfaceState::default()
         }
     }
 

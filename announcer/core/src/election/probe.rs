@@ -504,8 +504,9 @@ impl AddressProbe {
     /// Returns the report of a conflict; once for each address.
     fn report_conflict(&mut self, vip: Vip, mac: MacAddress) -> Option<Output> {
         let was_reported = std::mem::replace(&mut self.is_reported, true);
-        (!was_reported)
-            .then(|| Output::Report(ElectionEvent::AddressConflict { ip: vip.ip(), mac }))
+        (!was_reported).then(|| {
+            Output::Report(ElectionEvent::AddressConflict { ip: vip.ip(), mac, is_confirmed: true })
+        })
     }
 }
 

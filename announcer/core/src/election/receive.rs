@@ -280,6 +280,10 @@ impl HelloElection {
             self.hello_queue.queue_answer(mac, None);
         }
         let Ok(vip) = Vip::new(ip) else { return };
+        // The former owner, during a handover.
+        if !is_member && self.interface.leased.contains(&(vip, mac)) {
+            return;
+        }
         if gratuitous {
             self.on_announcement(now, vip, mac, is_member);
         } else if !is_node
@@ -309,7 +313,11 @@ impl HelloElection {
                 now + DEFENSE_INTERVAL.max(DEFENSE_INTERVAL_PER_VIP.saturating_mul(count));
             held.announce_generation = held.announce_generation.saturating_add(1);
             self.timers.needs_evaluation = true;
-            self.events.push(ElectionEvent::AddressConflict { ip: vip.ip(), mac });
+            self.events.push(ElectionEvent::AddressConflict {
+                ip: vip.ip(),
+                mac,
+                is_confirmed: false,
+            });
             self.hello_queue.queue_answer(mac, Some(group_id));
         }
     }

@@ -9,6 +9,7 @@ mod reported;
 mod restart;
 
 use super::{ElectionEvent, Input, InstalledGroups, InterfaceState, ReleaseReason};
+use crate::election::Output;
 use crate::election::takeover::rendezvous_hash;
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
 use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
@@ -16,6 +17,7 @@ use crate::vip_groups::{ShutdownProgress, TakeoverReason};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::MacAddress;
+use types::address::Vip;
 use types::hello_message::Epoch;
 use types::kubernetes::{NodeHealth, NodeName};
 use types::state_machine::StateMachine;
@@ -383,6 +385,33 @@ fn an_address_used_by_an_unknown_host_is_reported_and_not_installed() {
     network.nodes[2].kernel_answers = false;
     network.run(SECOND * 6);
     assert_eq!(network.nodes[owner].election.ownership().groups[&default_group_id()].vips.len(), 1);
+}
+
+#[test]
+fn the_hardware_address_of_a_lease_is_no_conflict_and_one_announcement_no_confirmed_one() {
+    let mut network = SimulatedNetwork::with_nodes(2);
+    network.run(SECOND * 3);
+    let (owner, now, vip) = (network.owner(), network.now, "192.0.2.7".parse::<Vip>().unwrap());
+    let election = &mut network.nodes[owner].election;
+    let [lease, other] = [0x12, 0x22].map(|octet| MacAddress::new([octet; 6]));
+    election.interface.leased.insert((vip, lease));
+    let mut outputs = Vec::new();
+    for mac in [lease, other] {
+        outputs.extend(
+            election
+                .handle_input(now, Input::NeighborReceived { ip: vip.ip(), mac, gratuitous: true }),
+        );
+        outputs.extend(election.handle_timeout(now));
+    }
+    outputs.retain(|it| matches!(it, Output::Report(_)));
+    assert_eq!(
+        outputs,
+        [Output::Report(ElectionEvent::AddressConflict {
+            ip: vip.ip(),
+            mac: other,
+            is_confirmed: false
+        })]
+    );
 }
 
 #[test]

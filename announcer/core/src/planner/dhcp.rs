@@ -47,7 +47,9 @@ pub(super) fn add(
             state,
         );
         planned.leases.insert(lease.spec.mac, wanted);
-        add_reports(plan, lease, state, config);
+        if !state.shutting_down() {
+            add_reports(plan, lease, state, config);
+        }
     }
     if let (Some(spec), Some(group)) = (dhcp.control_plane(), &groups.control_plane) {
         let requested = state.resolved_control_plane_addresses().collect();

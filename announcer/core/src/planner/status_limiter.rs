@@ -4,7 +4,7 @@
 use crate::planner::StatusUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::kubernetes::ServiceKey;
+use types::kubernetes::{ResourceVersion, ServiceKey};
 use types::state_machine::Time;
 
 /// Updates per second that only change the announcing node.
@@ -63,6 +63,47 @@ impl StatusLimiter {
     }
 }
 
+/// Changes of the addresses in the status of one Service that are written within [`REWRITE_PERIOD`].
+const MAX_REWRITES: usize = 10;
+const REWRITE_PERIOD: Duration = Duration::from_secs(10);
+
+/// Limits how often the addresses of one Service are written. Nodes can disagree on whether a DHCP lease runs, because of their
+/// clocks or their versions, and would undo each other's status as fast as the API server answers.
+#[derive(Debug, Default)]
+pub(super) struct RewriteLimiter {
+    /// End of the period, and the versions that were to be changed in it.
+    recent: BTreeMap<ServiceKey, (Time, BTreeSet<ResourceVersion>)>,
+}
+
+impl RewriteLimiter {
+    /// Removes the updates that have to wait, of the Services that `applies` to.
+    pub(super) fn limit(
+        &mut self,
+        updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
+        applies: impl Fn(&ServiceKey) -> bool,
+        now: Time,
+    ) {
+        self.recent.retain(|_, (until, _)| now < *until);
+        updates.retain(|key, update| {
+            if update.ingress.is_none() || !applies(key) {
+                return true;
+            }
+            let (_, versions) =
+                self.recent.entry(key.clone()).or_insert((now + REWRITE_PERIOD, BTreeSet::new()));
+            versions.insert(update.version.clone());
+            versions.len() <= MAX_REWRITES
+        });
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        self.recent
+            .values()
+            .filter(|(_, it)| it.len() > MAX_REWRITES)
+            .map(|(until, _)| *until)
+            .min()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -72,6 +113,23 @@ mod tests {
 
     fn at(millis: u64) -> Time {
         Time::at(Duration::from_millis(millis))
+    }
+
+    #[test]
+    fn addresses_that_another_node_keeps_removing_are_written_ten_times_in_ten_seconds() {
+        let mut limiter = RewriteLimiter::default();
+        let mut written = |version: u32, now| {
+            let version = ResourceVersion(version.to_string());
+            let update =
+                StatusUpdate { version, ingress: Some(Vec::new()), ..StatusUpdate::default() };
+            let mut updates = BTreeMap::from([(ServiceKey::new("shop", "web"), update)]);
+            limiter.limit(&mut updates, |_| true, now);
+            (updates.len(), limiter.next_timeout())
+        };
+        let end = Time::at(REWRITE_PERIOD);
+        assert!((0..10).all(|version| written(version, Time::START) == (1, None)));
+        assert_eq!(written(10, Time::START), (0, Some(end)));
+        assert_eq!(written(10, end), (1, None));
     }
 
     #[test]

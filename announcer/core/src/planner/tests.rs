@@ -188,7 +188,7 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, ..
+            vip_groups, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, ..
         } = before;
         let expected = Plan {
             vip_groups,
@@ -198,6 +198,7 @@ proptest! {
             is_only_node,
             traffic_rules,
             dns_names,
+            dhcp,
             ..Plan::default()
         };
         prop_assert_eq!(plan(&state, &config()), expected);

@@ -28,7 +28,7 @@ const CONFIRM_DURATION_V6: Duration = Duration::from_secs(10);
 /// Pause before the client begins again. The first lets the node remove the address before a server pings it.
 const RESTART: Backoff = Backoff { first: SECOND, max: Duration::from_secs(64) };
 /// RFC 2131 section 3.1, step 5.
-const DECLINE_PAUSE: Duration = Duration::from_secs(10);
+pub(super) const DECLINE_PAUSE: Duration = Duration::from_secs(10);
 /// RFC 5227 section 1.1; also used for the duplicate address detection of IPv6.
 const PROBE_NUM: u8 = 3;
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(2);

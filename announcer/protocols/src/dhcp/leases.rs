@@ -6,7 +6,7 @@
 //!   others:  annotation -> record -> addresses, until they expire
 //! ```
 
-use crate::dhcp::client::{self, AddressUser, Client, Lease, Problem, Start};
+use crate::dhcp::client::{self, AddressUser, Client, DECLINE_PAUSE, Lease, Problem, Start};
 use crate::dhcp::frames::{Incoming, Outgoing, link_local_address};
 use crate::dhcp::{Reply, Server, ServerMessage, duid, v4};
 use std::collections::BTreeMap;
@@ -88,9 +88,21 @@ struct UnixClock {
 }
 
 impl UnixClock {
+    fn seconds(self, time: Time) -> u64 {
+        (time + self.start).since_start().as_secs()
+    }
+
+    fn time(self, seconds: u64) -> Time {
+        Time::at(
+            Duration::from_secs(seconds)
+                .saturating_sub(self.start)
+                .min(Duration::from_secs(u32::MAX.into())),
+        )
+    }
+
     fn record(self, lease: &Lease) -> RecordedAddress {
-        let [renew_at, rebind_at, expires_at] = [lease.renew_at, lease.rebind_at, lease.expires_at]
-            .map(|it| (it + self.start).since_start().as_secs());
+        let [renew_at, rebind_at, expires_at] =
+            [lease.renew_at, lease.rebind_at, lease.expires_at].map(|it| self.seconds(it));
         RecordedAddress {
             address: lease.address,
             server_id: lease.server.id.clone(),
@@ -101,14 +113,8 @@ impl UnixClock {
     }
 
     fn lease(self, recorded: &RecordedAddress) -> Lease {
-        let time = |seconds| {
-            Duration::from_secs(seconds)
-                .saturating_sub(self.start)
-                .min(Duration::from_secs(u32::MAX.into()))
-        };
         let [renew_at, rebind_at, expires_at] =
-            [recorded.renew_at, recorded.rebind_at, recorded.expires_at]
-                .map(|it| Time::at(time(it)));
+            [recorded.renew_at, recorded.rebind_at, recorded.expires_at].map(|it| self.time(it));
         let server = Server { id: recorded.server_id.clone(), next_hop: MacAddress::BROADCAST };
         Lease { address: recorded.address, server, renew_at, rebind_at, expires_at }
     }
@@ -264,23 +270,28 @@ impl TrackedLease {
         if before != (client.lease().cloned(), is_refused(client)) {
             self.running.retain(|it| it.address.family() != family);
             self.running.extend(client.lease().cloned());
-            let ended = |address| RecordedAddress {
-                address,
-                server_id: Vec::new(),
-                renew_at: 0,
-                rebind_at: 0,
-                expires_at: 0,
+            // The next client may run on another node: without its address, a Service has another owner.
+            let pause = if client.last_address().is_some() {
+                Duration::from_secs(1)
+            } else {
+                DECLINE_PAUSE
             };
+            let retry_at =
+                if client.lease().is_some() { 0 } else { clock.seconds(now + pause) + 1 };
             let recorded = client
                 .lease()
                 .map(|it| clock.record(it))
-                .or_else(|| client.last_address().map(ended));
+                .or_else(|| client.last_address().map(RecordedAddress::ended));
             let mut addresses = std::mem::take(&mut self.record.addresses);
             addresses.remove(&family);
             addresses.extend(recorded.map(|it| (family, it)));
             let revision = self.record.revision.saturating_add(1).min(u32::MAX - 1);
-            self.record =
-                LeaseRecord { revision, addresses, ..LeaseRecord::empty(&self.wanted.spec) };
+            self.record = LeaseRecord {
+                revision,
+                retry_at,
+                addresses,
+                ..LeaseRecord::empty(&self.wanted.spec)
+            };
             self.is_own_record = true;
         }
         frames.into_iter().map(|frame| Output::Send(self.wanted.spec.mac, frame)).collect()
@@ -320,8 +331,7 @@ impl TrackedLease {
         let spec = &self.wanted.spec;
         if mac == spec.mac && matches!(self.phase, Phase::ChecksMac(_)) {
             // The former holder, which may be a kube-vip, has these with good reason.
-            let is_own = self.has_address(ip)
-                || spec.requested.iter().any(|it| it.ip() == ip)
+            let is_own = self.record.addresses.values().any(|it| it.address.ip() == ip)
                 || ip == link_local_address(mac);
             if !is_own || plan.hosts.contains(&ip) {
                 self.phase = Phase::AwaitsMacCheck(now + MAC_RECHECK_INTERVAL, Some(ip));
@@ -488,10 +498,13 @@ impl Leases {
             releases && !lease.clients.is_empty()
         });
         for (mac, wanted) in &plan.leases {
-            self.by_mac
-                .entry(*mac)
-                .or_insert_with(|| TrackedLease::new(wanted.clone()))
-                .update(now, wanted, self.clock);
+            let lease =
+                self.by_mac.entry(*mac).or_insert_with(|| TrackedLease::new(wanted.clone()));
+            lease.update(now, wanted, self.clock);
+            // Anybody who may edit a Service can write a record.
+            if lease.clients.is_empty() {
+                lease.running.retain(|it| !plan.hosts.contains(&it.address.ip()));
+            }
         }
         self.plan = plan;
         outputs
@@ -509,10 +522,11 @@ impl Leases {
                 };
                 self.recent_starts = (now, count);
                 self.random = hash64(&self.random.to_be_bytes());
+                let retry_at = self.clock.time(lease.record.retry_at).min(now + DECLINE_PAUSE);
                 let delay =
                     if count > MAX_IMMEDIATE_STARTS { 1_000 + self.random % 9_000 } else { 0 };
                 lease.start_clients(
-                    now + Duration::from_millis(delay),
+                    retry_at.max(now + Duration::from_millis(delay)),
                     self.attempts_until_problem,
                     self.random,
                 );

@@ -4,11 +4,11 @@
 //! ```text
 //!   table netdev kube-vip.macs-svc/eth0 {
 //!     set macs  { type ether_addr; flags timeout; }
-//!     map macs4 { type ipv4_addr : ether_addr; flags timeout; }
-//!     map macs6 { type ipv6_addr : ether_addr; flags timeout; }
+//!     map macs4 { typeof ip saddr : @ll,48,48; flags timeout; }
+//!     map macs6 { typeof ip6 saddr : @ll,48,48; flags timeout; }
 //!     chain ingress { ether daddr @macs meta pkttype set host }
 //!     chain egress {
-//!       # ARP from a VIP, neighbor advertisements for one, and solicitations from one:
+//!       # ARP, neighbor advertisements and solicitations from a VIP:
 //!       # the source of the frame and the hardware address in the message are set from the map
 //!     }
 //!   }
@@ -111,11 +111,15 @@ fn egress_rules() -> [Vec<Expression>; 4] {
         vec![key.clone(), LookUp(map), source, key, LookUp(map), in_message]
     };
     // The link-layer address is the first option. A message without one ends before it, and so does the rule.
-    let ndp =
-        |key| translate(key, &MACS6, WriteMac { base: Transport, offset: 26, checksum: Some(2) });
+    let ndp = || {
+        translate(
+            payload(Network, 8, 16),
+            &MACS6,
+            WriteMac { base: Transport, offset: 26, checksum: Some(2) },
+        )
+    };
     let advertisement = |test: Vec<Expression>| {
-        [match_neighbor_discovery(NEIGHBOR_ADVERTISEMENT), test, ndp(payload(Transport, 8, 16))]
-            .concat()
+        [match_neighbor_discovery(NEIGHBOR_ADVERTISEMENT), test, ndp()].concat()
     };
     let arp = translate(
         payload(Network, 14, 4),
@@ -131,6 +135,6 @@ fn egress_rules() -> [Vec<Expression>; 4] {
             Expression::MetaKey(MetaKey::Priority),
             Equal(ANNOUNCEMENT_PRIORITY.to_ne_bytes().to_vec()),
         ]),
-        [match_neighbor_discovery(NEIGHBOR_SOLICITATION), ndp(payload(Network, 8, 16))].concat(),
+        [match_neighbor_discovery(NEIGHBOR_SOLICITATION), ndp()].concat(),
     ]
 }
