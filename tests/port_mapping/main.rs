@@ -1,1 +1,7 @@
-//! PCP, NAT-PMP and UPnP.
+//! Ports of Services through a masquerading router, by PCP, NAT-PMP and UPnP. Needs root, nftables, miniupnpd and
+//! `tests/bed/bed.sh build`.
+
+mod fixture;
+mod lifecycle;
+mod refusals;
+mod router_double;

@@ -7,8 +7,10 @@ use std::net::SocketAddr;
 
 /// Returns the table; `None` if there are no port mappings.
 pub(crate) fn render(services: &[ServiceStatus]) -> Option<String> {
+    // The record of a Service without endpoints stays, although its mappings are removed.
     let rows = services
         .iter()
+        .filter(|it| it.announced)
         .flat_map(|it| it.port_mappings.iter().map(|mapping| row(&it.service, mapping)));
     let rows: Vec<_> = rows.collect();
     let notes = if rows.iter().all(|[.., note]| note.is_empty()) { "" } else { "NOTE" };

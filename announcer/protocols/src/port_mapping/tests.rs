@@ -1,0 +1,5 @@
+mod bench;
+mod conversations;
+mod router;
+mod simulation;
+mod wire;

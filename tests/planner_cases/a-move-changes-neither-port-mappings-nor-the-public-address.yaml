@@ -1,0 +1,30 @@
+why: >-
+  The router forwards to the VIP, whichever node has it.
+config: {enable_upnp: true}
+steps:
+  - given:
+      - kind: Service
+        metadata:
+          namespace: shop
+          name: web
+          annotations:
+            kube-vip.io/loadbalancerIPs: 192.0.2.10
+            kube-vip.io/forwardUPNP: "true"
+            kube-vip.io/port-mappings: 192.0.2.10:80/TCP PCP 80
+        spec: {type: LoadBalancer, ports: [{port: 80}]}
+        status:
+          loadBalancer:
+            ingress:
+              - {ip: 192.0.2.10, ipMode: VIP, ports: [{port: 80, protocol: TCP}]}
+              - {ip: 203.0.113.1, ipMode: Proxy, ports: [{port: 80, protocol: TCP}]}
+      - {endpoints: {shop/web: [n1]}}
+      - {owned: {eth0: {default: [192.0.2.10]}}}
+      - {announced: {eth0: [192.0.2.10]}}
+    plan:
+      portMappings: {"192.0.2.10:80/TCP": 3600s}
+      statuses: {shop/web: {node: n1, ingress: null, portMappings: null}}
+  - given:
+      - {owned: {eth0: {}}}
+    plan:
+      portMappings: {}
+      configured: {}
