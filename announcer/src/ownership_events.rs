@@ -136,7 +136,10 @@ impl OwnershipReporter {
             let addresses: Vec<String> =
                 addresses.iter().filter_map(|it| it.vip()).map(|vip| vip.to_string()).collect();
             self.recorder.record(EventRequest {
-                subject: subject(service),
+                subject: Subject::ServiceOwner {
+                    key: service.key.clone(),
+                    uid: service.uid.clone(),
+                },
                 severity: Severity::Normal,
                 reason: "AddressMoved".to_owned(),
                 message: format!(

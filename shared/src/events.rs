@@ -54,6 +54,14 @@ pub enum Subject {
         /// UID, required for `kubectl describe` to find the Event.
         uid: String,
     },
+    /// A Service, for Events about which node announces it. They do not replace a warning, which is still true after a
+    /// move and is not repeated.
+    ServiceOwner {
+        /// Namespace and name.
+        key: ServiceKey,
+        /// UID of the Service.
+        uid: String,
+    },
     /// A Node.
     Node {
         /// Name of the Node.
@@ -418,7 +426,9 @@ fn build_event(source: EventSource, queued: &QueuedEvent) -> Event {
 
 fn object_reference(subject: &Subject) -> ObjectReference {
     let (kind, namespace, name, uid) = match subject {
-        Subject::Service { key, uid } => ("Service", Some(&*key.namespace), &*key.name, uid),
+        Subject::Service { key, uid } | Subject::ServiceOwner { key, uid } => {
+            ("Service", Some(&*key.namespace), &*key.name, uid)
+        }
         // Like the kubelet, use the name of the Node as its UID.
         Subject::Node { name, .. } => ("Node", None, name.0.as_str(), &name.0),
     };

@@ -463,14 +463,14 @@ pub(crate) const ENABLE_SERVICE_SECURITY: TypedSetting<bool> = Setting::new(
 .with_file_keys(&["enableServiceSecurity"])
 .parsed_by(parse_go_bool);
 pub(crate) const ENABLE_UPNP: TypedSetting<bool> = Setting::new(
-    "",
+    "enableUPNP",
     "enable_upnp",
     Bool,
     "false",
     "Ask the router to forward the ports of Services with the annotation kube-vip.io/forwardUPNP.",
 )
-.with_file_keys(&["enableUPNP"])
 .with_aliases(&["enableUPNP"])
+.since("0.2.0")
 .parsed_by(parse_go_bool);
 pub(crate) const KEEP_CONNECTIONS: TypedSetting<bool> = Setting::new(
     "keepConnections",

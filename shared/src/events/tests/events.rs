@@ -236,6 +236,22 @@ async fn what_waits_makes_way_for_what_is_newer_about_the_same_service() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_move_does_not_replace_a_warning_about_the_same_service() {
+    let mut fixture = fixture();
+    fixture.recorder.record(event_request("web", Severity::Warning, "ignored"));
+    let subject =
+        Subject::ServiceOwner { key: ServiceKey::new("shop", "web"), uid: "u".to_owned() };
+    fixture
+        .recorder
+        .record(EventRequest { subject, ..event_request("web", Severity::Normal, "moved") });
+    for message in ["ignored", "moved"] {
+        let request = fixture.server.next_request().await;
+        assert_eq!(request.body["message"], message);
+        request.accept();
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_event_is_not_tried_again_once_something_newer_is_known() {
     let mut fixture = fixture();
     fixture.recorder.record(event_request("web", Severity::Warning, "full"));
