@@ -2,6 +2,7 @@
 //! `tests/bed/bed.sh build`.
 
 mod fixture;
+mod leased;
 mod lifecycle;
 mod refusals;
 mod router_double;

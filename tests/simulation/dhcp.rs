@@ -216,7 +216,7 @@ impl World {
             node.leases.handle_input(now, Input::InterfaceChanged(*mac, Ok(())));
         }
         let due = node.leases.next_timeout();
-        if let Some(due) = due.filter(|it| Some(*it) != node.wakes_at) {
+        if let Some(due) = due.filter(|it| *it <= now || Some(*it) != node.wakes_at) {
             self.agenda.plan(due.since_start().max(self.now), Happening::Timeout(index));
         }
         node.wakes_at = due;

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
+use types::dhcp::{DhcpPlan, WantedLease};
 use types::port_mapping::MappingKey;
 use types::state_machine::Time;
 
@@ -23,6 +24,9 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) struct MappingRemovals {
     previous: Arc<PlannedMappings>,
     pending: BTreeMap<MappingKey, (PlannedMapping, Time)>,
+    previous_dhcp: Arc<DhcpPlan>,
+    /// DHCP leases of the addresses in `pending`. They are released after the removal, and the removal ends with them.
+    leases: BTreeMap<Vip, WantedLease>,
 }
 
 impl MappingRemovals {
@@ -43,6 +47,7 @@ impl MappingRemovals {
         self.pending.retain(|key, (_, deadline)| {
             now < *deadline && !current.contains_key(key) && !state.shutting_down()
         });
+        self.follow_leases(plan, state);
         for (key, (mapping, _)) in &mut self.pending {
             mapping.spec.remove = true;
             let vip = key.vip;
@@ -58,6 +63,12 @@ impl MappingRemovals {
             }
             if !is_in_use {
                 plan.routed_vips.insert(InterfaceVip { interface, vip });
+                if let Some(lease) = self.leases.get(&vip) {
+                    Arc::make_mut(&mut plan.dhcp)
+                        .leases
+                        .entry(lease.spec.mac)
+                        .or_insert_with(|| lease.clone());
+                }
             }
             if config.port_filter {
                 let rules = Arc::make_mut(&mut plan.traffic_rules);
@@ -65,6 +76,23 @@ impl MappingRemovals {
                 open_client_ports(rules, std::iter::once(key));
             }
         }
+    }
+
+    fn follow_leases(&mut self, plan: &Plan, state: &ClusterState) {
+        let previous = std::mem::replace(&mut self.previous_dhcp, Arc::clone(&plan.dhcp));
+        let vips: BTreeSet<Vip> = self.pending.keys().map(|key| key.vip).collect();
+        self.leases.retain(|vip, _| vips.contains(vip));
+        for lease in previous.leases.values() {
+            self.leases.extend(
+                lease
+                    .announced
+                    .iter()
+                    .filter(|vip| vips.contains(vip))
+                    .map(|vip| (*vip, lease.clone())),
+            );
+        }
+        let is_leased = |vip| state.dhcp().addresses().any(|(leased, _)| leased == vip);
+        self.pending.retain(|key, _| !self.leases.contains_key(&key.vip) || is_leased(key.vip));
     }
 
     /// Returns when the next removal is given up.

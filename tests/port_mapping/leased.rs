@@ -1,0 +1,25 @@
+//! One router that leases the address and forwards its port.
+
+use crate::fixture::{ENABLED, Home, PUBLIC, await_record};
+use anyhow::Result;
+use serde_json::json;
+use tests::dhcp_servers::DhcpServer;
+use types::port_mapping::Method;
+
+#[tokio::test]
+async fn the_mapping_of_a_leased_address_is_removed_before_the_lease_is_released() -> Result<()> {
+    let mut home = Home::make(1).await?;
+    home.start_router(Method::Upnp, true).await?;
+    let server = DhcpServer::dnsmasq(&home.segment, 100..=100, "--no-ping").await?;
+    home.segment.start_announcers(&ENABLED)?;
+    let web = home.expose("web", &["0.0.0.0".parse()?], &[80], json!({})).await?;
+    let status = await_record(&web, "198.18.0.100:80/TCP UPnP 80").await?;
+    assert_eq!(status, ["198.18.0.100 VIP [80]", "11.0.0.1 Proxy [80]"]);
+    assert_eq!(home.fetch(PUBLIC, 80).await?, "n1");
+    web.delete().await?;
+    server.logs(&["DHCPRELEASE"], 1).await?;
+    assert!(
+        !home.run("router", "nft", "list chain inet filter miniupnpd").await?.contains("accept")
+    );
+    Ok(())
+}
