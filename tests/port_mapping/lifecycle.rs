@@ -100,7 +100,9 @@ async fn move_and_restart(home: &mut Home, web: &TestService, method: Method) ->
         await_owner(web, "n2").await?;
         assert_eq!(home.fetch(PUBLIC, 80).await?, "n2");
     }
-    assert_eq!((home.logged(mapped) - requests, home.logged(removed)), (4, 0));
+    // A request is repeated if the router takes a quarter of a second.
+    assert!(home.logged(mapped) - requests >= 4);
+    assert_eq!(home.logged(removed), 0);
     let last = web.now().await?.resource_version();
     let (api, since) =
         (home.segment.api.services(NAMESPACE), before.resource_version().unwrap_or_default());

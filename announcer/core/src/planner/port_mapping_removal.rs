@@ -44,6 +44,10 @@ impl MappingRemovals {
             let gone = previous.iter().filter(|(key, _)| !current.contains_key(key));
             self.pending.extend(gone.map(|(key, it)| (*key, (it.clone(), now + REMOVAL_TIMEOUT))));
         }
+        // Routers take one request at a time, so the time counts from the last removal.
+        if self.pending.extract_if(.., |key, _| is_removed(key)).count() > 0 {
+            self.pending.values_mut().for_each(|(_, deadline)| *deadline = now + REMOVAL_TIMEOUT);
+        }
         self.pending.retain(|key, (_, deadline)| {
             now < *deadline && !current.contains_key(key) && !state.shutting_down()
         });
@@ -58,9 +62,6 @@ impl MappingRemovals {
             }
             let Some(interface) = mapping.interface.clone() else { continue };
             Arc::make_mut(&mut plan.port_mappings).insert(*key, mapping.clone());
-            if is_removed(key) {
-                continue;
-            }
             if !is_in_use {
                 plan.routed_vips.insert(InterfaceVip { interface, vip });
                 if let Some(lease) = self.leases.get(&vip) {

@@ -159,10 +159,13 @@ fn failure(
     state: &ClusterState,
     config: &Config,
 ) -> Option<String> {
-    wanted(eligible, config).iter().find_map(|key| {
+    let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
+    wanted.iter().chain(recorded.keys()).find_map(|key| {
         let outcome = state.port_mappings().get(key)?;
         let problem = outcome.problem?;
-        Some(if outcome.grant.is_some() && problem != Problem::NoPublicAddress {
+        Some(if !wanted.contains(key) {
+            format!("cannot remove the port mapping to {key}: {problem}")
+        } else if outcome.grant.is_some() && problem != Problem::NoPublicAddress {
             format!("cannot renew the port mapping to {key}: {problem}")
         } else {
             format!("{key} is not reachable from outside: {problem}")

@@ -33,6 +33,8 @@ pub(super) struct Task {
     pub(super) spec: MappingSpec,
     /// What the router has granted by this method before.
     pub(super) previous: Option<Grant>,
+    /// That is known from the router, not only from the record on the Service.
+    pub(super) is_confirmed: bool,
 }
 
 impl Task {
@@ -75,11 +77,19 @@ pub(super) fn start(task: Task, server: &Server) -> Box<dyn Attempt> {
         Server::Pcp(gateway) => Box::new(datagram::DatagramAttempt::pcp(task, *gateway)),
         Server::NatPmp(gateway) => Box::new(datagram::DatagramAttempt::nat_pmp(task, *gateway)),
         Server::Upnp(service) => {
+            // The ID in a record may be that of a pinhole of the node, which the router would let the node delete.
+            let may_use_node = vip.is_ipv4() || task.goal != Goal::Remove || task.is_confirmed;
             let calls: Box<dyn Calls> = match vip {
                 IpAddr::V4(_) => Box::new(upnp::MappingCalls::new(task, service.service_type)),
                 IpAddr::V6(_) => Box::new(pinhole::PinholeCalls::new(task)),
             };
-            Box::new(SoapAttempt { service: service.clone(), vip, calls, answer_to_vip: None })
+            Box::new(SoapAttempt {
+                service: service.clone(),
+                vip,
+                calls,
+                may_use_node,
+                answer_to_vip: None,
+            })
         }
     }
 }
@@ -98,6 +108,7 @@ struct SoapAttempt {
     service: ControlService,
     vip: IpAddr,
     calls: Box<dyn Calls>,
+    may_use_node: bool,
     /// Set while the call is repeated.
     answer_to_vip: Option<Answer>,
 }
@@ -112,7 +123,7 @@ impl Attempt for SoapAttempt {
         let answer = Answer::decode(reply.data());
         let has_failed = matches!(answer, Answer::Missing | Answer::Error(NOT_AUTHORIZED));
         match self.answer_to_vip.take() {
-            None if has_failed => {
+            None if has_failed && self.may_use_node => {
                 self.answer_to_vip = Some(answer);
                 None
             }

@@ -176,7 +176,7 @@ impl Client {
             // Those that have failed keep their delay, or a router whose epoch never advances would be asked without pause.
             let granted = self.mappings.values_mut().filter(|it| it.is_granted_by(method));
             granted.for_each(|it| {
-                if it.failed_rounds == 0 { it.renew(now) } else { it.trusts_pinhole = false }
+                if it.failed_rounds == 0 { it.renew(now) } else { it.is_confirmed = false }
             });
         }
     }
@@ -203,7 +203,7 @@ impl Client {
                 let same_id = |it: &&mut Mapping| {
                     grant.pinhole.is_some() && it.grant.and_then(|it| it.pinhole) == grant.pinhole
                 };
-                self.mappings.values_mut().filter(same_id).for_each(|it| it.trusts_pinhole = false);
+                self.mappings.values_mut().filter(same_id).for_each(|it| it.is_confirmed = false);
             }
             Finished::Failed(problem) => {
                 router.set_failed();

@@ -51,6 +51,9 @@ impl Attempt for DatagramAttempt {
         Some(match result {
             _ if self.is_undoing => Finished::Failed(Problem::PortTaken(None)),
             Err(problem @ (Problem::NoAnswer | Problem::NotAllowed)) => Finished::Failed(problem),
+            Err(problem @ Problem::NoPublicAddress) if self.method == Method::Pcp => {
+                Finished::Failed(problem)
+            }
             // miniupnpd answers with an error if there is nothing to remove.
             _ if *goal == Goal::Remove => Finished::Removed,
             Err(Problem::Refused(_, code))

@@ -160,9 +160,10 @@ impl MappingCalls {
             Answer::Missing => Some(Finished::Failed(Problem::NoAnswer)),
             Answer::Values(_) if self.is_own(entry) => self.go_to(Step::Delete),
             // Not every router finds the entries that it has.
-            Answer::Error(code) if *code == NO_SUCH_ENTRY || self.task.previous.is_some() => {
+            Answer::Error(_) if self.task.is_confirmed && self.task.previous.is_some() => {
                 self.go_to(Step::Delete)
             }
+            Answer::Error(code) if *code != NO_SUCH_ENTRY => Some(Finished::Failed(problem(entry))),
             _ => Some(Finished::Removed),
         }
     }

@@ -29,8 +29,8 @@ pub(super) struct Mapping {
     expires_at: Option<Time>,
     /// Methods that were tried, with what each has granted; `None` if not even a previous owner has told.
     tried: Option<BTreeMap<Method, Option<Grant>>>,
-    /// The ID of the pinhole cannot have passed to another one, as far as this process knows.
-    pub(super) trusts_pinhole: bool,
+    /// The router has told this process of the grant, and has not restarted since. A record alone may be outdated or forged.
+    pub(super) is_confirmed: bool,
     /// Remaining methods of the round, and its most specific problem.
     round: VecDeque<Method>,
     problem: Option<Problem>,
@@ -48,7 +48,7 @@ impl Mapping {
             grant,
             expires_at: grant.filter(|it| !it.permanent).and(expiry(now, spec.lease_seconds)),
             tried: grant.map(|it| [(it.method, grant)].into()),
-            trusts_pinhole: false,
+            is_confirmed: false,
             round: VecDeque::new(),
             problem: None,
             failed_rounds: 0,
@@ -73,7 +73,7 @@ impl Mapping {
 
     /// Renews it at once, after the router may have lost it.
     pub(super) fn renew(&mut self, now: Time) {
-        self.trusts_pinhole = false;
+        self.is_confirmed = false;
         self.check_at = None;
         self.round_at = self.round_at.map(|at| at.min(now));
     }
@@ -129,9 +129,15 @@ impl Mapping {
             self.tried.get_or_insert_default().entry(method).or_default();
             // Adding a pinhole that exists renews it and tells its ID.
             previous = previous
-                .map(|it| Grant { pinhole: it.pinhole.filter(|_| self.trusts_pinhole), ..it });
+                .map(|it| Grant { pinhole: it.pinhole.filter(|_| self.is_confirmed), ..it });
         }
-        Task { goal, key: self.key, spec: self.spec.clone(), previous }
+        Task {
+            goal,
+            key: self.key,
+            spec: self.spec.clone(),
+            previous,
+            is_confirmed: self.is_confirmed,
+        }
     }
 
     /// Passes over a method for which no router answers.
@@ -167,7 +173,7 @@ impl Mapping {
     fn set_mapped(&mut self, grant: Grant, lease: u32, now: Time, random: u8) {
         self.tried.get_or_insert_default().insert(grant.method, Some(grant));
         (self.grant, self.expires_at) = (Some(grant), expiry(now, lease));
-        (self.trusts_pinhole, self.failed_rounds) = (true, 0);
+        (self.is_confirmed, self.failed_rounds) = (true, 0);
         self.outcome = Some(Outcome { grant: self.grant, ..Outcome::default() });
         let half = self.expires_at.map_or(Duration::MAX, |at| at.since(now) / 2);
         let half = half.clamp(MIN_RENEWAL_INTERVAL, MAX_RENEWAL_INTERVAL);
@@ -199,7 +205,10 @@ impl Mapping {
     /// Ends a round that has not mapped the port.
     pub(super) fn end_round(&mut self, now: Time) {
         let removes = self.goal() == Goal::Remove;
-        if removes && (self.problem.is_none() || self.failed_rounds >= MAX_REMOVAL_ROUNDS) {
+        let may_be_open = self.grant.is_some() && self.expires_at.is_none_or(|at| at > now);
+        if removes
+            && (self.problem.is_none() || self.failed_rounds >= MAX_REMOVAL_ROUNDS && !may_be_open)
+        {
             (self.grant, self.tried, self.round_at) = (None, Some(BTreeMap::new()), None);
             self.outcome = Some(Outcome {
                 problem: self.problem,

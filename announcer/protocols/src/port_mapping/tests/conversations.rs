@@ -4,7 +4,7 @@ use super::bench::{Bench, foreign, spec};
 use super::router::{Leases, PUBLIC, Router};
 use std::net::Ipv4Addr;
 use types::port_mapping::Method::{NatPmp, Pcp, Upnp};
-use types::port_mapping::{MappingSpec, Method, Outcome, Problem};
+use types::port_mapping::{Grant, MappingSpec, Method, Outcome, Problem};
 
 const WEB: &str = "192.0.2.10:80/TCP";
 const WEB6: &str = "[2001:db8::10]:8443/TCP";
@@ -164,4 +164,36 @@ fn no_pinhole_is_requested_of_a_firewall_that_is_off_or_allows_none() {
         assert_eq!(bench.run(3), ["search", FIREWALL]);
         assert_eq!(outcome(&bench).problem, problem);
     }
+}
+
+#[test]
+fn a_record_alone_deletes_nothing_of_other_hosts() {
+    let recorded = |grant| MappingSpec { recorded: Some(grant), remove: true, ..spec() };
+    for code in [501, 714] {
+        let mut bench = Bench::new(&[Upnp]);
+        bench.router.table.insert(443, foreign());
+        bench.router.scripted.push_back((READ, Err(code)));
+        bench.set(WEB, recorded(Grant::new(Upnp, 443)));
+        let requests = bench.run(60);
+        assert!(
+            outcome(&bench).removed && !requests.iter().any(|it| it.contains("Delete")),
+            "{requests:?}"
+        );
+    }
+    let mut bench = Bench::new(&[Upnp]);
+    bench.router.scripted.push_back(("DeletePinhole", Err(606)));
+    bench.set(WEB6, recorded(Grant { pinhole: Some(3), ..Grant::new(Upnp, 8443) }));
+    assert_eq!(bench.run(1), ["search", FIREWALL, "DeletePinhole 3"]);
+}
+
+#[test]
+fn the_removal_of_a_permanent_mapping_is_not_given_up() {
+    let mut bench = started(&[Upnp], |router| router.leases = Leases::OnlyPermanent);
+    bench.run(60);
+    bench.router.methods.clear();
+    bench.set(WEB, MappingSpec { remove: true, ..spec() });
+    bench.run(5_000);
+    bench.router.methods = vec![Upnp];
+    bench.run(200);
+    assert!(outcome(&bench).removed && bench.router.table.is_empty());
 }
