@@ -47,7 +47,8 @@ start_node() {
   prepare_node "$node"
   make_cgroups "$node"
   (
-    while read -r root; do echo 0 >"$root/$PREFIX/$node/cgroup.procs"; done < <(cgroup_roots)
+    # No process substitution: nobody would wait for it, and init_of would take it for pid 1.
+    while read -r root; do echo 0 >"$root/$PREFIX/$node/cgroup.procs"; done <<<"$(cgroup_roots)"
     exec env -i PATH="$NODE_PATH" HOME=/root \
       BED_STATE="$BED_STATE" BED_BIN="$BED_BIN" BED_IMG="$BED_IMG" BED_PREFIX="$PREFIX" \
       setsid nsenter --net="$(namespace "$node")" \
