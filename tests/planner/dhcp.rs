@@ -20,16 +20,16 @@ pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
             record.revision += 1;
             record.addresses.insert(
                 address.family(),
-                RecordedAddress {
+                Box::new(RecordedAddress {
                     address,
                     server_id: vec![1],
                     renew_at: 1,
                     rebind_at: 2,
                     expires_at: 3,
-                },
+                }),
             );
         }
-        (record.mac, LeaseStatus { addresses, record, is_writer: true, problem })
+        (record.mac, LeaseStatus { addresses, record: record.into(), is_writer: true, problem })
     });
     Event::DhcpLeasesChanged(statuses.collect())
 }

@@ -175,7 +175,7 @@ impl World {
             (
                 *mac,
                 WantedLease {
-                    spec: spec.clone(),
+                    spec: Arc::new(spec.clone()),
                     parent,
                     is_holder: *owner == Some(node),
                     announced,
@@ -306,7 +306,7 @@ impl World {
             Happening::Written(record) => {
                 let Some((spec, _)) = self.services.get_mut(&record.mac) else { return Ok(()) };
                 if spec.record.as_ref().map_or(0, |it| it.revision) < record.revision {
-                    spec.record = Some(record);
+                    spec.record = Some(Arc::new(record));
                     self.plan_everywhere();
                 }
             }

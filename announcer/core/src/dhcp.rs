@@ -8,6 +8,7 @@
 use crate::config::{ClassRule, Config, ControlPlaneAddress};
 use crate::state::Event;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 use types::address::{
     AddressRequest, AddressSource, Family, InvalidVipError, MacAddress, Vip, parse_address_list,
 };
@@ -96,13 +97,13 @@ struct Request {
     /// What is wrong with annotations that were replaced by those of its running lease.
     ignored: Option<String>,
     /// The client that it would have by itself, or what is wrong with its annotations; `None` if the Service is ignored.
-    spec: Option<Result<ClientSpec, String>>,
+    spec: Option<Result<Arc<ClientSpec>, String>>,
 }
 
 /// A lease and the Services that share it, the one that decides first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SharedLease {
-    pub(crate) spec: ClientSpec,
+    pub(crate) spec: Arc<ClientSpec>,
     pub(crate) services: Vec<ServiceKey>,
 }
 
@@ -121,7 +122,7 @@ pub(crate) struct DhcpServices {
     control_plane: Option<ClientSpec>,
     requests: BTreeMap<ServiceKey, Request>,
     /// Computed when it is needed, so that a burst of changes costs one pass.
-    assignment: std::sync::OnceLock<Assignment>,
+    assignment: OnceLock<Assignment>,
     statuses: LeaseStatuses,
 }
 
@@ -195,7 +196,7 @@ impl DhcpServices {
             uid: service.uid.clone(),
             created: annotations.created,
             has_macvlan_name: annotations.macvlan_name.is_some(),
-            spec: (!service.ignored).then_some(spec),
+            spec: (!service.ignored).then(|| spec.map(Arc::new)),
         })
     }
 
@@ -282,7 +283,7 @@ impl DhcpServices {
 
     pub(crate) fn lease_of(&self, service: &ServiceKey) -> Option<&ClientSpec> {
         let Assignment { leases, by_service } = self.assignment();
-        leases.get(by_service.get(service)?.as_ref().ok()?).map(|it| &it.spec)
+        leases.get(by_service.get(service)?.as_ref().ok()?).map(|it| &*it.spec)
     }
 
     /// Returns the leased address of a Service. Until the clients have seen a lease its record counts, so that a process that
@@ -413,7 +414,7 @@ fn parse_client(
             .filter(|it| *it <= 2)
             .ok_or_else(|| invalid(RP_FILTER, text, "0, 1 or 2"))?;
     }
-    spec.record = recorded_lease(service).filter(|it| it.mac == spec.mac);
+    spec.record = recorded_lease(service).filter(|it| it.mac == spec.mac).map(Arc::new);
     spec.client_name = spec
         .record
         .as_ref()
@@ -424,9 +425,9 @@ fn parse_client(
     let reported =
         spec.requested.iter().filter(|vip| service.ingress.iter().any(|it| it.ip == vip.ip()));
     let addresses: BTreeMap<_, _> =
-        reported.map(|vip| (vip.family(), RecordedAddress::ended(*vip))).collect();
+        reported.map(|vip| (vip.family(), Box::new(RecordedAddress::ended(*vip)))).collect();
     if spec.record.is_none() && !addresses.is_empty() {
-        spec.record = Some(LeaseRecord { addresses, ..LeaseRecord::empty(&spec) });
+        spec.record = Some(Arc::new(LeaseRecord { addresses, ..LeaseRecord::empty(&spec) }));
     }
     spec.service_uids = vec![uid.to_owned()];
     Ok(spec)
@@ -483,12 +484,10 @@ fn assign(
             None => assignment.check(spec, control_plane).map(|()| {
                 by_macvlan.insert(&spec.macvlan, spec.mac);
                 by_hostname.extend(spec.hostname.as_ref().map(|name| (name, spec.mac)));
-                let client_name =
-                    spec.client_name.clone().filter(|it| client_names.insert(it.clone()));
-                let lease = SharedLease {
-                    spec: ClientSpec { client_name, ..spec.clone() },
-                    services: vec![key.clone()],
-                };
+                let mut lease = SharedLease { spec: Arc::clone(spec), services: vec![key.clone()] };
+                if spec.client_name.clone().is_some_and(|it| !client_names.insert(it)) {
+                    Arc::make_mut(&mut lease.spec).client_name = None;
+                }
                 assignment.leases.insert(spec.mac, lease);
                 spec.mac
             }),
@@ -500,7 +499,7 @@ fn assign(
 
 impl SharedLease {
     fn join(&mut self, key: &ServiceKey, other: &ClientSpec) -> MacAddress {
-        let spec = &mut self.spec;
+        let spec = Arc::make_mut(&mut self.spec);
         self.services.push(key.clone());
         spec.service_uids.extend_from_slice(&other.service_uids);
         spec.families.extend(&other.families);

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// Longest identifier of a server: a DUID (RFC 8415 section 11.1).
 pub const MAX_SERVER_ID_LENGTH: usize = 130;
@@ -98,7 +99,7 @@ pub struct ClientSpec {
     /// Addresses to ask for where there is no record of a lease.
     pub requested: Vec<Vip>,
     /// The record on the first of its Services.
-    pub record: Option<LeaseRecord>,
+    pub record: Option<Arc<LeaseRecord>>,
     /// UIDs of its Services; none for the control plane.
     pub service_uids: Vec<String>,
 }
@@ -144,8 +145,8 @@ pub struct ParentInterface {
 /// A lease, and this node's part in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WantedLease {
-    /// The client.
-    pub spec: ClientSpec,
+    /// The client. Shared, like records: every plan has all leases.
+    pub spec: Arc<ClientSpec>,
     /// The interface, or why this node has none for it.
     pub parent: Result<ParentInterface, String>,
     /// This node talks to the server. The others only watch the time.
@@ -173,7 +174,7 @@ pub struct LeaseStatus {
     /// Addresses that may be used now.
     pub addresses: Vec<Vip>,
     /// The newest record.
-    pub record: LeaseRecord,
+    pub record: Arc<LeaseRecord>,
     /// This node has made the record or holds the lease, so it writes the record to Services that have an older one.
     pub is_writer: bool,
     /// What is wrong, and what to do.
@@ -233,8 +234,8 @@ pub struct LeaseRecord {
     pub client_name: Option<String>,
     /// Unix time before which no node asks again for an address that was lost; zero if none was.
     pub retry_at: u64,
-    /// The current or last address of each family.
-    pub addresses: BTreeMap<Family, RecordedAddress>,
+    /// The current or last address of each family; boxed, because a B-tree node has room for eleven.
+    pub addresses: BTreeMap<Family, Box<RecordedAddress>>,
 }
 
 impl LeaseRecord {
@@ -258,8 +259,8 @@ impl LeaseRecord {
         let values = |key: &'static str| {
             text.split_whitespace().filter_map(move |it| it.strip_prefix(key)?.strip_prefix('='))
         };
-        let addresses =
-            values("lease").map(|it| parse_address(it).map(|it| (it.address.family(), it)));
+        let addresses = values("lease")
+            .map(|it| parse_address(it).map(|it| (it.address.family(), Box::new(it))));
         Some(Self {
             revision: values("revision").next()?.parse().ok().filter(|it| *it < u32::MAX)?,
             mac: MacAddress::parse(values("mac").next()?)?,

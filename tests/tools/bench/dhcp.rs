@@ -197,7 +197,11 @@ async fn many() -> Result<Table> {
     let (leased, fixed) = (failover(true).await?, failover(false).await?);
     let lines = [
         ("all have a status after the last creation", Unit::Seconds, 20.0),
-        ("KiB of the owner's memory for each", Unit::Count, 10.0 + fixed[1].round()),
+        (
+            "KiB of the owner's memory for each",
+            Unit::Count,
+            10.0 + (fixed[1] * 10.0).floor() / 10.0,
+        ),
         ("wake-ups of the DHCP thread at rest", Unit::PerSecond, 1.0),
         ("the owner's cable pulled: longest time without answer", Unit::Milliseconds, 300.0),
     ];

@@ -56,7 +56,12 @@ pub(super) fn add(
         let interface = resolver.control_plane_interface(Some(&group.0));
         planned.leases.insert(
             spec.mac,
-            wanted_lease(ClientSpec { requested, ..spec.clone() }, interface, Some(group), state),
+            wanted_lease(
+                Arc::new(ClientSpec { requested, ..spec.clone() }),
+                interface,
+                Some(group),
+                state,
+            ),
         );
     }
     if planned.leases.values().any(|it| it.is_holder) {
@@ -70,7 +75,7 @@ pub(super) fn add(
 }
 
 fn wanted_lease(
-    spec: ClientSpec,
+    spec: Arc<ClientSpec>,
     interface: Result<&Interface, NodeError>,
     group: Option<&(InterfaceName, GroupId)>,
     state: &ClusterState,
@@ -126,7 +131,7 @@ fn add_reports(plan: &mut Plan, lease: &SharedLease, state: &ClusterState, confi
 /// Returns all leases for `kube-vip status`, one entry for each family.
 pub(super) fn report(state: &ClusterState) -> Vec<DhcpLeaseStatus> {
     let dhcp = state.dhcp();
-    let leases = dhcp.leases().map(|it| (&it.spec, it.services.as_slice()));
+    let leases = dhcp.leases().map(|it| (&*it.spec, it.services.as_slice()));
     let mut report = Vec::new();
     for (spec, services) in leases.chain(dhcp.control_plane().map(|it| (it, [].as_slice()))) {
         let Some(status) =

@@ -73,7 +73,7 @@ enum Phase {
 pub struct TrackedLease {
     wanted: WantedLease,
     phase: Phase,
-    record: LeaseRecord,
+    record: Arc<LeaseRecord>,
     is_own_record: bool,
     /// The addresses that may be used, with times of this process.
     running: Vec<Lease>,
@@ -122,7 +122,7 @@ impl UnixClock {
 
 impl TrackedLease {
     fn new(wanted: WantedLease) -> Self {
-        let record = LeaseRecord::empty(&wanted.spec);
+        let record = Arc::new(LeaseRecord::empty(&wanted.spec));
         Self {
             wanted,
             phase: Phase::Standby,
@@ -159,7 +159,7 @@ impl TrackedLease {
 
     /// Returns the hardware address in its frames.
     #[must_use]
-    pub const fn source_mac(&self) -> MacAddress {
+    pub fn source_mac(&self) -> MacAddress {
         match &self.wanted.parent {
             Ok(parent) if self.wanted.spec.uses_node_mac => parent.mac,
             _ => self.wanted.spec.mac,
@@ -222,9 +222,9 @@ impl TrackedLease {
 
     /// Takes over the record of another node. Clients that run know better; they do not answer with a record at once, or two
     /// holders on a split network would overwrite each other without a pause.
-    fn read_record(&mut self, record: &LeaseRecord, clock: UnixClock) {
+    fn read_record(&mut self, record: &Arc<LeaseRecord>, clock: UnixClock) {
         if self.phase == Phase::Running {
-            self.record.revision = record.revision;
+            Arc::make_mut(&mut self.record).revision = record.revision;
             return;
         }
         (self.record, self.is_own_record) = (record.clone(), false);
@@ -245,6 +245,7 @@ impl TrackedLease {
             (*family, Client::new(*family, start, at, attempts, seed))
         });
         (self.clients, self.phase) = (clients.collect(), Phase::Running);
+        self.clients.shrink_to_fit();
     }
 
     /// Passes an input, or else the time, to the client of `family`, and records what has become of its lease.
@@ -270,6 +271,7 @@ impl TrackedLease {
         if before != (client.lease().cloned(), is_refused(client)) {
             self.running.retain(|it| it.address.family() != family);
             self.running.extend(client.lease().cloned());
+            self.running.shrink_to_fit();
             // The next client may run on another node: without its address, a Service has another owner.
             let pause = if client.last_address().is_some() {
                 Duration::from_secs(1)
@@ -282,16 +284,16 @@ impl TrackedLease {
                 .lease()
                 .map(|it| clock.record(it))
                 .or_else(|| client.last_address().map(RecordedAddress::ended));
-            let mut addresses = std::mem::take(&mut self.record.addresses);
+            let mut addresses = self.record.addresses.clone();
             addresses.remove(&family);
-            addresses.extend(recorded.map(|it| (family, it)));
+            addresses.extend(recorded.map(|it| (family, Box::new(it))));
             let revision = self.record.revision.saturating_add(1).min(u32::MAX - 1);
-            self.record = LeaseRecord {
+            self.record = Arc::new(LeaseRecord {
                 revision,
                 retry_at,
                 addresses,
                 ..LeaseRecord::empty(&self.wanted.spec)
-            };
+            });
             self.is_own_record = true;
         }
         frames.into_iter().map(|frame| Output::Send(self.wanted.spec.mac, frame)).collect()
