@@ -13,6 +13,7 @@ use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use speaker::Speaker;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tests::audit::{AuditEntry, entries};
 use tests::cluster::wait;
@@ -163,8 +164,11 @@ fn timestamp() -> Result<Value> {
 async fn change_objects(segment: &BareSegment) -> Result<()> {
     let renew = repeat(LEASE_INTERVAL / NODES, |turn| renew_lease(segment, turn % NODES + 1));
     let update = repeat(STATUS_INTERVAL / NODES, |turn| update_status(segment, turn % NODES + 1));
-    let move_pod = repeat(Duration::from_secs(1) / SLICE_CHANGES, |turn| async move {
-        let node = node_name(turn % NODES + 1);
+    let move_pod = repeat(Duration::from_secs(1) / SLICE_CHANGES, |_| async move {
+        // Counted across all measurements: a write that changes nothing is sent to no watch.
+        static MOVES: AtomicU32 = AtomicU32::new(0);
+        let turn = MOVES.fetch_add(1, Ordering::Relaxed);
+        let node = node_name((turn + turn / SERVICES + 1) % NODES + 1);
         segment.set_endpoints(&service_name(turn % SERVICES), &[node]).await
     });
     tokio::try_join!(renew, update, move_pod).map(|_| ())
