@@ -137,14 +137,21 @@ impl EventRecorder {
         host: &str,
         metrics: EventMetrics,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
+        let recorder = Self::without_writer(metrics);
+        let writer = EventWriter::new(client, component, host, Arc::clone(&recorder.shared));
+        (recorder, writer.run())
+    }
+
+    /// Creates a recorder for a process outside a cluster. Its Events stay in the bounded queue.
+    #[must_use]
+    pub fn without_writer(metrics: EventMetrics) -> Self {
         let shared = Arc::new(SharedEventQueue {
             queue: Mutex::new(EventQueue::new()),
             enqueued: Notify::new(),
             metrics,
             last_drop_log: Mutex::new(None),
         });
-        let writer = EventWriter::new(client, component, host, Arc::clone(&shared));
-        (Self { shared }, writer.run())
+        Self { shared }
     }
 
     /// Queues an Event and replaces a queued one with the same subject. If the queue is full, the Event is

@@ -41,15 +41,15 @@ impl LogLevel {
         }
     }
 
-    // kube_client logs each failed connection as an error; callers report it with more context.
+    // kube_client and openraft log each failed connection as an error; callers report it with more context.
     const fn default_filter(self) -> &'static str {
         match self {
             Self::Debug => {
-                "debug,hyper=info,tower=info,kube=info,kube_client=off,hyper_util=info,netlink_proto=info,rustls=info"
+                "debug,hyper=info,tower=info,kube=info,kube_client=off,hyper_util=info,netlink_proto=info,rustls=info,openraft=info"
             }
-            Self::Info => "info,kube_client=off,kube_runtime=error,netlink_proto=warn",
-            Self::Warn => "warn,kube_client=off,kube_runtime=error",
-            Self::Error => "error",
+            Self::Info => "info,kube_client=off,kube_runtime=error,netlink_proto=warn,openraft=off",
+            Self::Warn => "warn,kube_client=off,kube_runtime=error,openraft=off",
+            Self::Error => "error,openraft=off",
         }
     }
 }
@@ -80,13 +80,18 @@ pub fn start(level: LogLevel, rate_limit: LogRateLimit) {
     }
 }
 
+/// Logs a warning about the configuration. There may be many at once, and none is suppressed.
+pub fn warn_unlimited(warning: &str) {
+    tracing::warn!(target: SUMMARY_TARGET, "{warning}");
+}
+
 // Rate limit for log lines: at most [`MAX_LINES_PER_CALL_SITE`] a second per call site, none of them twice. The number of
 // suppressed lines is logged a second later. Debug lines are not limited.
 
 /// Maximum number of lines per call site in [`RATE_LIMIT_WINDOW`].
 const MAX_LINES_PER_CALL_SITE: usize = 5;
 const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(1);
-/// Target of the lines about suppressed messages, which are not limited.
+/// Target of the lines that are not limited, such as those about suppressed messages.
 const SUMMARY_TARGET: &str = "left_out";
 
 /// Layer that suppresses log lines over the limit.

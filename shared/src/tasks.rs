@@ -23,6 +23,12 @@ impl<T: Send + 'static> AbortOnDrop<T> {
         drop((&mut self.handle).await);
     }
 
+    /// Returns whether the task has ended.
+    #[must_use]
+    pub fn is_finished(&self) -> bool {
+        self.handle.is_finished()
+    }
+
     /// Waits for the task to complete.
     ///
     /// # Errors

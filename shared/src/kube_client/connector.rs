@@ -8,6 +8,7 @@
 
 use crate::kube_client::explain_chain;
 use crate::kube_client::proxy::{Proxy, TcpConnector};
+use crate::tasks::send_if_changed;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 use hyper::body::Incoming;
@@ -21,7 +22,7 @@ use kube::config::Config;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -33,7 +34,7 @@ use tower::{BoxError, Layer, Service, ServiceExt};
 /// Addresses of the API servers as last seen, shared between clones.
 #[derive(Debug, Clone, Default)]
 pub struct ApiServers {
-    addresses: Arc<RwLock<Vec<SocketAddr>>>,
+    addresses_tx: watch::Sender<Vec<SocketAddr>>,
 }
 
 impl ApiServers {
@@ -41,13 +42,19 @@ impl ApiServers {
     /// expected back at its address.
     pub fn set(&self, servers: Vec<SocketAddr>) {
         if !servers.is_empty() {
-            *self.addresses.write().unwrap_or_else(PoisonError::into_inner) = servers;
+            send_if_changed(&self.addresses_tx, servers);
         }
+    }
+
+    /// Returns a receiver of the addresses.
+    #[must_use]
+    pub fn subscribe(&self) -> watch::Receiver<Vec<SocketAddr>> {
+        self.addresses_tx.subscribe()
     }
 
     /// All addresses to try: `first`, then the others.
     fn with_first(&self, first: SocketAddr) -> Vec<SocketAddr> {
-        let addresses = self.addresses.read().unwrap_or_else(PoisonError::into_inner);
+        let addresses = self.addresses_tx.borrow();
         std::iter::once(first).chain(addresses.iter().copied().filter(|it| *it != first)).collect()
     }
 }

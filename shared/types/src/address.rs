@@ -225,6 +225,62 @@ pub fn parse_dns_name(text: &str) -> Option<String> {
     (!is_numeric && is_dns_subdomain(&name)).then_some(name)
 }
 
+/// Another host, by address or DNS name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Host {
+    /// An IP address.
+    Address(IpAddr),
+    /// A DNS name in lower case.
+    Name(String),
+}
+
+impl Host {
+    /// Returns its DNS name, if it is given by one.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            Self::Address(_) => None,
+            Self::Name(name) => Some(name),
+        }
+    }
+
+    /// Returns `host:port`, with an IPv6 address in brackets.
+    #[must_use]
+    pub fn with_port(&self, port: u16) -> String {
+        match self {
+            Self::Address(IpAddr::V6(ip)) => format!("[{ip}]:{port}"),
+            host => format!("{host}:{port}"),
+        }
+    }
+}
+
+impl FromStr for Host {
+    type Err = String;
+
+    /// Parses a name or an address, which may stand in brackets.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
+        match bare.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+            Ok(ip) if ip.is_unspecified() || ip.is_multicast() => {
+                Err(format!("{text:?} is not the address of a host"))
+            }
+            Ok(ip) => Ok(Self::Address(ip)),
+            Err(_) => parse_dns_name(text)
+                .map(Self::Name)
+                .ok_or_else(|| format!("{text:?} is neither an IP address nor a DNS name")),
+        }
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address(ip) => ip.fmt(f),
+            Self::Name(name) => f.write_str(name),
+        }
+    }
+}
+
 /// Parses a comma-separated address list. Spaces, empty elements and duplicates are ignored.
 ///
 /// # Errors

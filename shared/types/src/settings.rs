@@ -476,6 +476,12 @@ impl ParsedSettings {
     }
 }
 
+/// Returns whether `key` in a configuration file names one of `settings`.
+#[must_use]
+pub fn is_known_key(settings: &[Setting], key: &str) -> bool {
+    settings.iter().any(|setting| is_key(setting, key) || is_deprecated_key(setting, key))
+}
+
 fn is_key(setting: &Setting, key: &str) -> bool {
     let names = [setting.flag, setting.variable].into_iter().chain(setting.keys.iter().copied());
     names.filter(|name| !name.is_empty()).any(|name| name.eq_ignore_ascii_case(key))
