@@ -1,6 +1,7 @@
 //! Health, readiness and status endpoints of the process.
 
 use crate::address_metrics::AddressMetrics;
+use crate::balancer::BalancerObserver;
 use crate::commands;
 use crate::election::{ElectionReports, ElectionRequest};
 use crate::heartbeat::Heartbeat;
@@ -8,6 +9,7 @@ use announcer_core::address_ownership::AddressOwnership;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::{InterfaceInput, InterfaceInputs};
+use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
 use announcer_core::vip_groups::OwnershipByInterface;
 use shared::cli::OutputFormat;
@@ -115,6 +117,17 @@ pub struct StatusCollector {
     pub address_metrics: AddressMetrics,
     /// Time of their last update.
     pub addresses_updated_at: Mutex<Option<Time>>,
+    /// Parts that not every process has.
+    pub optional: OptionalStatus,
+}
+
+/// Sources of those parts of the status that not every process has.
+#[derive(Debug, Default)]
+pub struct OptionalStatus {
+    pub(crate) balancers: Option<BalancerObserver>,
+    pub(crate) raft_rx: Option<watch::Receiver<Option<RaftStatus>>>,
+    /// What is wrong with the configuration file.
+    pub(crate) reload_note_rx: Option<watch::Receiver<Option<String>>>,
 }
 
 impl StatusCollector {
@@ -157,8 +170,14 @@ impl StatusCollector {
         let installed = installed
             .iter()
             .map(|(link, installed_here)| (link.clone(), installed_here.vips.clone()));
+        let OptionalStatus { balancers, raft_rx, reload_note_rx } = &self.optional;
+        notes.extend(reload_note_rx.as_ref().and_then(|it| it.borrow().clone()));
         let context = StatusContext { installed_vips: installed.collect(), services, notes };
-        Status::new(&self.sender, self.clock.now(), &reports, context)
+        Status {
+            load_balancers: balancers.as_ref().map(BalancerObserver::statuses).unwrap_or_default(),
+            raft: raft_rx.as_ref().and_then(|it| it.borrow().clone()),
+            ..Status::new(&self.sender, self.clock.now(), &reports, context)
+        }
     }
 
     async fn services(&self) -> Option<ServiceReport> {

@@ -1,7 +1,13 @@
 //! Wiring: creates all parts in their start order and hands them to the controller loop.
 
+mod cluster;
+mod standalone;
+
 use crate::address_metrics::AddressMetrics;
-use crate::admin::{STALL_TIMEOUT, StatusCollector, Watchdogs};
+use crate::admin::{OptionalStatus, STALL_TIMEOUT, StatusCollector, Watchdogs};
+use crate::app::cluster::Cluster;
+use crate::app::standalone::ConfigFollower;
+use crate::balancer::{BalancerHandle, BalancerInputs, BalancerSettings};
 use crate::bgp::{Advertisements, SpeakerHandle};
 use crate::config::{DaemonConfig, LoadedFiles};
 use crate::controller::{Controller, ControllerInputs, ControllerTasks, PlanSinks};
@@ -9,20 +15,21 @@ use crate::dhcp::DhcpHandle;
 use crate::election::HelloConfig;
 use crate::heartbeat::Heartbeat;
 use crate::instance_lock::InstanceLock;
-use crate::k8s::nodes::NodeScope;
-use crate::k8s::watch::watch_cluster;
-use crate::k8s::{node_addresses, node_labels, node_name};
+use crate::k8s::service_status::StatusPatch;
 use crate::metrics::AllMetrics;
 use crate::net::forwarding::ForwardingTables;
 use crate::net::link_monitor;
 use crate::net::route_table::RouteSyncHandle;
 use crate::net::self_fencing::vips_left_to_kernel;
 use crate::ownership_events::OwnershipReporter;
-use crate::ownership_source::{OwnershipChannels, OwnershipSource};
+use crate::ownership_source::{OwnerRecord, OwnershipChannels, OwnershipSource};
+use crate::raft::RaftOptions;
+use crate::reload::{ConfigSources, Reloader};
 use crate::vip::manager;
 use crate::vip::manager::LatestPortRules;
-use crate::{admin, bgp, dns, election, health_probes, ownership_source, port_mapping};
-use announcer_core::config::{Config, OwnershipMode, PeerSource};
+use crate::{admin, bgp, election, ownership_source, port_mapping};
+use announcer_core::config::{Config, OwnershipMode};
+use announcer_core::election::ElectionPolicy;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInputs;
 use announcer_core::forwarding::JOIN_TIME;
@@ -40,14 +47,11 @@ use protocols::hello::HelloKey;
 use shared::clock::Clock;
 use shared::events::{EventDeduplicator, EventRecorder};
 use shared::http_admin::Handlers;
-use shared::kube_client::KubeConnection;
-use shared::kube_client::local_api_server::{HealthClient, LocalApiServer};
-use shared::resolver::SystemResolver;
-use shared::service_writer::ServiceWriter;
 use shared::tasks::AbortOnDrop;
 use shared::work_queue::PatchQueue;
-use shared::{http_admin, kube_client, signals};
+use shared::{http_admin, signals};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
@@ -68,55 +72,105 @@ const GRACEFUL_RESTART_TIME: Duration = Duration::from_secs(120);
 /// Capacity of the queue of status requests.
 const STATUS_REQUEST_QUEUE: usize = 8;
 
-/// Runs until SIGTERM or SIGINT. `files` are the loaded files that `daemon_config` names.
+/// Runs until SIGTERM or SIGINT. `loaded_files` are the files that `daemon_config` names, `sources` what it was made of.
 ///
 /// # Errors
 /// No cluster configuration is found, or an essential task has ended.
-pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> anyhow::Result<()> {
+pub async fn run(
+    mut daemon_config: DaemonConfig,
+    loaded_files: LoadedFiles,
+    sources: ConfigSources,
+) -> anyhow::Result<()> {
     let mut shutdown_rx = signals::shutdown_signal().context("cannot install signal handlers")?;
+    let mut registry = Registry::default();
+    let all_metrics = AllMetrics::register(&mut registry, &daemon_config);
+    let mut background_tasks = Vec::new();
+    let mut optional = OptionalStatus::default();
+    let config_rx =
+        follow_config(&daemon_config, sources, &all_metrics, &mut optional, &mut background_tasks)?;
     let Some(_instance_lock) = lock_instance(&mut daemon_config, &mut shutdown_rx).await? else {
         return Ok(());
     };
     let clock = Clock::start();
-    let mut registry = Registry::default();
-    let all_metrics = AllMetrics::register(&mut registry, &daemon_config);
-    let KubeConnection { client, servers, local } =
-        connect_kube(&daemon_config, &all_metrics).await?;
-    node_name::correct_node_name(&client, &mut daemon_config).await;
-    let (interfaces_tx, interfaces_rx) = watch::channel(Arc::default());
-    let (traffic_tx, traffic_rx) = watch::channel(None);
-    let (placements_tx, placements_rx) = watch::channel(Arc::default());
-    let (dns_names_tx, dns_names_rx) = watch::channel(Vec::new());
-    let plan_receivers = PlanReceivers { interfaces_rx, placements_rx, traffic_rx };
-    let lease_client = lease_client(&daemon_config, &client, local.as_ref());
+    let (events_tx, events_rx) = mpsc::channel(EVENT_QUEUE);
+    let cluster = Cluster::connect(&mut daemon_config, &all_metrics).await?;
+    let record = match &cluster {
+        Some(cluster) => OwnerRecord::Leases(cluster.lease_client(&daemon_config)),
+        None => {
+            let (raft_tx, raft_rx) = watch::channel(None);
+            let (config_rx, events_tx) = (config_rx.clone(), events_tx.clone());
+            background_tasks.push(AbortOnDrop::spawn(
+                ConfigFollower { config_rx, raft_tx, events_tx, clock }.run(),
+            ));
+            let (status_tx, status_rx) = watch::channel(None);
+            optional.raft_rx = Some(status_rx);
+            let (key, metrics) = (loaded_files.hello_key.clone(), all_metrics.raft.clone());
+            OwnerRecord::Raft(RaftOptions { config_rx: raft_rx, key, status_tx, metrics })
+        }
+    };
+    let recorder = match &cluster {
+        Some(cluster) => {
+            cluster.start_recorder(&daemon_config, &all_metrics, &mut background_tasks)
+        }
+        None => EventRecorder::without_writer(all_metrics.events.clone()),
+    };
+    let (senders, plan_receivers) = plan_channels();
     let threads = Threads::start(
         &daemon_config,
         loaded_files.hello_key,
-        lease_client,
+        record,
         clock,
         &all_metrics,
         plan_receivers,
     )?;
-    let (recorder, event_writer) = EventRecorder::new(
-        client.clone(),
-        "kube-vip",
-        &daemon_config.config.node.0,
-        all_metrics.events,
-    );
-    let start_speaker =
-        |it| SpeakerHandle::start(it, clock, (all_metrics.bgp, all_metrics.bfd), recorder.clone());
+    let speaker_metrics = (all_metrics.bgp.clone(), all_metrics.bfd.clone());
+    let start_speaker = |it| SpeakerHandle::start(it, clock, speaker_metrics, recorder.clone());
     let speaker = speaker_options(&daemon_config.config).map(start_speaker).transpose()?;
+    let balancer = runs_balancer(&daemon_config).then(|| {
+        let (settings_rx, task) = follow_balancer_settings(config_rx);
+        background_tasks.push(task);
+        let inputs = BalancerInputs {
+            settings_rx,
+            vips_rx: senders.balancer_vips_tx.subscribe(),
+            api_servers_rx: cluster
+                .as_ref()
+                .map_or_else(|| watch::channel(Vec::new()).1, Cluster::api_servers),
+            network_rx: threads.network_rx.clone(),
+        };
+        BalancerHandle::start(
+            daemon_config.hello.sender.instance.clone(),
+            clock,
+            all_metrics.balancer.clone(),
+            inputs,
+        )
+    });
+    let balancer = balancer.transpose()?;
+    optional.balancers = balancer.as_ref().map(BalancerHandle::observer);
+    match (&cluster, &balancer) {
+        (Some(cluster), _) => background_tasks.extend(cluster.spawn_tasks(
+            &daemon_config,
+            &threads.ownership_source,
+            loaded_files.health_client,
+            clock,
+            (&events_tx, &senders),
+        )),
+        (None, Some(balancer)) => background_tasks.push(AbortOnDrop::spawn(
+            standalone::report_health(balancer.observer(), events_tx.clone()),
+        )),
+        (None, None) => {}
+    }
 
     let heartbeat = Heartbeat::new(clock, STALL_TIMEOUT);
     let (unready_tx, unready_rx) = watch::channel(Some("starting".to_owned()));
     let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
     let sender = daemon_config.hello.sender.clone();
+    let interfaces_rx = senders.interfaces_tx.subscribe();
     let collector = threads.status_collector(
         sender,
         clock,
         status_requests_tx,
-        interfaces_tx.subscribe(),
-        all_metrics.addresses,
+        interfaces_rx,
+        (all_metrics.addresses, optional),
     );
     let bgp_status = bgp::status_provider(speaker.as_ref());
     let handlers =
@@ -124,43 +178,33 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
     let dump = admin::dump_on_signal(handlers.status_handlers.clone())
         .context("cannot install signal handlers")?;
     let _http_servers = spawn_http_servers(&daemon_config, registry, handlers);
-    let (events_tx, events_rx) = mpsc::channel(EVENT_QUEUE);
-    let node_scope = NodeScope::for_config(&daemon_config.config);
-    let cluster_id = threads.ownership_source.cluster_id_task(&client, &daemon_config);
-    let mut background_tasks =
-        watch_cluster(&client, &daemon_config, node_scope, servers, cluster_id, &events_tx);
-    background_tasks.extend(spawn_host_probes(
-        &daemon_config,
-        loaded_files.health_client,
-        local,
-        clock,
-        (&events_tx, dns_names_rx),
-    ));
-    background_tasks.extend(spawn_peer_watch(&client, &daemon_config.config, &events_tx));
-    background_tasks.extend(spawn_node_address_watch(&client, &daemon_config.config, &events_tx));
     let (port_mappings_tx, mapper) = port_mapping::start(clock, &threads.network_rx, &events_tx);
-    let dhcp = threads.start_dhcp(&daemon_config, &events_tx)?;
-    let network_changes = link_monitor::forward_changes(threads.network_rx.clone(), events_tx);
-    let (labels_tx, labeler) = spawn_node_labeler(&client, &daemon_config.config);
-    background_tasks.extend([AbortOnDrop::spawn(network_changes), AbortOnDrop::spawn(dump)]);
-    background_tasks.extend([AbortOnDrop::spawn(event_writer), labeler, mapper]);
-    let advertisements_tx = speaker.as_ref().map(|it| it.advertisements_tx.clone());
-    let plan_senders = PlanSenders {
-        interfaces_tx,
-        placements_tx,
-        advertisements_tx: advertisements_tx.unwrap_or_default(),
-        traffic_tx,
-        labels_tx,
-        dns_names_tx,
+    let features = FeatureSinks {
+        advertisements_tx: speaker
+            .as_ref()
+            .map(|it| it.advertisements_tx.clone())
+            .unwrap_or_default(),
         port_mappings_tx,
+        dhcp: threads.start_dhcp(&daemon_config, &events_tx)?,
+        routes: RouteSyncHandle::start(daemon_config.config.routing_table),
+        status_patches: cluster.map(|it| it.status_patches(clock)),
     };
-    let node = daemon_config.config.node.clone();
-    let route_sync = RouteSyncHandle::start(daemon_config.config.routing_table);
+    let network_changes = link_monitor::forward_changes(threads.network_rx.clone(), events_tx);
+    background_tasks.extend([
+        AbortOnDrop::spawn(network_changes),
+        AbortOnDrop::spawn(dump),
+        mapper,
+    ]);
     let mut controller = Controller {
-        ownership_reporter: OwnershipReporter::new(node, clock, recorder.clone()),
+        ownership_reporter: OwnershipReporter::new(
+            daemon_config.config.node.clone(),
+            clock,
+            recorder.clone(),
+        ),
+        hands_over_at_shutdown: election_policy(&daemon_config).hand_over_at_shutdown,
         planner: planner(daemon_config),
         clock,
-        sinks: plan_sinks(client, clock, plan_senders, route_sync, dhcp, recorder),
+        sinks: plan_sinks(senders, features, recorder),
         not_ready_tx: unready_tx,
         heartbeat,
         metrics: all_metrics.controller,
@@ -168,9 +212,69 @@ pub async fn run(mut daemon_config: DaemonConfig, loaded_files: LoadedFiles) -> 
     let (inputs, tasks) = threads.into_inputs_and_tasks(
         (events_rx, shutdown_rx, status_requests_rx),
         background_tasks,
-        speaker,
+        (speaker, balancer),
     );
     controller.run(inputs, tasks).await
+}
+
+/// Returns whether the process has a load balancer, or may get one by a reload.
+const fn runs_balancer(daemon_config: &DaemonConfig) -> bool {
+    daemon_config.standalone.is_some() || !daemon_config.load_balancers.is_empty()
+}
+
+/// Returns the configuration in use. It follows the file where that has peers or load balancers.
+fn follow_config(
+    daemon_config: &DaemonConfig,
+    sources: ConfigSources,
+    all_metrics: &AllMetrics,
+    optional: &mut OptionalStatus,
+    background_tasks: &mut Vec<AbortOnDrop<()>>,
+) -> anyhow::Result<watch::Receiver<Arc<DaemonConfig>>> {
+    let (config_tx, config_rx) = watch::channel(Arc::new(daemon_config.clone()));
+    if runs_balancer(daemon_config) {
+        let (note_tx, note_rx) = watch::channel(None);
+        let reloader =
+            Reloader { sources, config_tx, note_tx, metrics: all_metrics.reload.clone() };
+        background_tasks.push(AbortOnDrop::spawn(
+            reloader.into_task().context("cannot install signal handlers")?,
+        ));
+        optional.reload_note_rx = Some(note_rx);
+    }
+    Ok(config_rx)
+}
+
+/// Returns the settings of the load balancer, and the task that keeps them up to date.
+fn follow_balancer_settings(
+    mut config_rx: watch::Receiver<Arc<DaemonConfig>>,
+) -> (watch::Receiver<BalancerSettings>, AbortOnDrop<()>) {
+    let (settings_tx, settings_rx) = watch::channel(BalancerSettings::default());
+    config_rx.mark_changed();
+    let task = AbortOnDrop::spawn(async move {
+        while config_rx.changed().await.is_ok() {
+            let config = Arc::clone(&config_rx.borrow_and_update());
+            let peers = config
+                .standalone
+                .iter()
+                .flat_map(|it| it.peers())
+                .map(|it| it.host.clone())
+                .collect();
+            settings_tx.send_replace(BalancerSettings {
+                load_balancers: config.load_balancers.clone(),
+                peers,
+            });
+        }
+    });
+    (settings_rx, task)
+}
+
+fn election_policy(daemon_config: &DaemonConfig) -> ElectionPolicy {
+    match &daemon_config.standalone {
+        Some(it) => ElectionPolicy::standalone(it.start_as_leader || it.remote_peers.is_empty()),
+        None => ElectionPolicy {
+            hand_over_at_shutdown: runs_balancer(daemon_config),
+            ..ElectionPolicy::default()
+        },
+    }
 }
 
 /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
@@ -205,15 +309,34 @@ struct PlanReceivers {
     traffic_rx: watch::Receiver<LatestPortRules>,
 }
 
-/// Senders for everything that applies the plan.
+/// Senders for everything that applies the plan and is started with a receiver.
+#[derive(Default)]
 struct PlanSenders {
     interfaces_tx: watch::Sender<Arc<InterfaceInputs>>,
     placements_tx: watch::Sender<Arc<BTreeSet<InterfaceVip>>>,
-    advertisements_tx: watch::Sender<Arc<Advertisements>>,
     traffic_tx: watch::Sender<LatestPortRules>,
     labels_tx: watch::Sender<LabelChanges>,
     dns_names_tx: watch::Sender<Vec<String>>,
+    balancer_vips_tx: watch::Sender<Option<BTreeSet<IpAddr>>>,
+}
+
+fn plan_channels() -> (PlanSenders, PlanReceivers) {
+    let senders = PlanSenders::default();
+    let receivers = PlanReceivers {
+        interfaces_rx: senders.interfaces_tx.subscribe(),
+        placements_rx: senders.placements_tx.subscribe(),
+        traffic_rx: senders.traffic_tx.subscribe(),
+    };
+    (senders, receivers)
+}
+
+/// What features return for their part of the plan.
+struct FeatureSinks {
+    advertisements_tx: watch::Sender<Arc<Advertisements>>,
     port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
+    dhcp: DhcpHandle,
+    routes: RouteSyncHandle,
+    status_patches: Option<PatchQueue<StatusPatch>>,
 }
 
 /// Returns the options of the BGP speaker, or `None` where BGP is off.
@@ -242,7 +365,7 @@ impl Threads {
     fn start(
         daemon_config: &DaemonConfig,
         key: Option<HelloKey>,
-        client: kube::Client,
+        record: OwnerRecord,
         clock: Clock,
         all_metrics: &AllMetrics,
         plan_receivers: PlanReceivers,
@@ -273,7 +396,8 @@ impl Threads {
             lease_duration: daemon_config.election.settings.duration,
             fence_timeout: hello.as_ref().map_or(MIN_FENCE_TIME, |hello| hello.fence_timeout),
             left_to_kernel: left_to_kernel.keys().cloned().collect(),
-            announce_interval: daemon_config.arp_interval.0,
+            announce_interval: Some(daemon_config.arp_interval.0)
+                .filter(|_| daemon_config.standalone.as_ref().is_none_or(|it| it.announces)),
             election_heartbeat: hello_heartbeat.clone(),
             heartbeat: vips_heartbeat.clone(),
         };
@@ -293,7 +417,6 @@ impl Threads {
         let vip_thread_ended =
             manager::start(vip_options, all_metrics.vips.clone(), inputs, outputs)?;
         let channels = OwnershipChannels {
-            client,
             clock,
             heartbeat: hello_heartbeat.clone(),
             interfaces_rx,
@@ -302,15 +425,19 @@ impl Threads {
             left_to_kernel,
             forwarding,
         };
-        let ownership_source = match hello {
-            Some(hello) => ownership_source::start_hello_election(
+        let ownership_source = match (hello, record) {
+            (Some(hello), record) => ownership_source::start_hello_election(
                 daemon_config,
                 hello,
                 boot_id,
+                record,
                 channels,
                 all_metrics,
             )?,
-            None => ownership_source::start_lease_election(daemon_config, channels, all_metrics),
+            (None, OwnerRecord::Leases(client)) => {
+                ownership_source::start_lease_election(daemon_config, client, channels, all_metrics)
+            }
+            (None, OwnerRecord::Raft(_)) => anyhow::bail!("hellos cannot be off outside a cluster"),
         };
         Ok(Self {
             ownership_source,
@@ -333,7 +460,7 @@ impl Threads {
             mpsc::Receiver<oneshot::Sender<ServiceReport>>,
         ),
         background_tasks: Vec<AbortOnDrop<()>>,
-        speaker: Option<SpeakerHandle>,
+        (speaker, balancer): (Option<SpeakerHandle>, Option<BalancerHandle>),
     ) -> (ControllerInputs, ControllerTasks) {
         let inputs = ControllerInputs {
             events_rx,
@@ -351,6 +478,7 @@ impl Threads {
             lease_sync: self.ownership_source.lease_sync,
             lease_shutdown_tx: self.ownership_source.lease_shutdown_tx,
             bgp_speaker: speaker,
+            balancer,
         };
         (inputs, tasks)
     }
@@ -381,7 +509,7 @@ impl Threads {
         clock: Clock,
         services: mpsc::Sender<oneshot::Sender<ServiceReport>>,
         interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
-        address_metrics: AddressMetrics,
+        (address_metrics, optional): (AddressMetrics, OptionalStatus),
     ) -> StatusCollector {
         StatusCollector {
             sender,
@@ -394,6 +522,7 @@ impl Threads {
             cache: Mutex::default(),
             address_metrics,
             addresses_updated_at: Mutex::default(),
+            optional,
         }
     }
 }
@@ -413,151 +542,19 @@ fn spawn_http_servers(
     admin.map(AbortOnDrop::spawn).into_iter().chain(probes.map(AbortOnDrop::spawn)).collect()
 }
 
-/// Connects to the API server. With a control-plane VIP it does not wait for one: the VIP is needed before any API
-/// server runs.
-async fn connect_kube(
-    daemon_config: &DaemonConfig,
-    all_metrics: &AllMetrics,
-) -> anyhow::Result<KubeConnection> {
-    let (kubeconfigs, requests) = (&daemon_config.kubeconfig_search, &all_metrics.requests);
-    if daemon_config.config.control_plane.is_some() {
-        return Ok(kube_client::connect_lazily(kubeconfigs, requests));
-    }
-    Ok(kube_client::connect(kubeconfigs, requests).await?)
-}
-
-/// Returns the client that writes Leases. Where the control-plane VIP depends on a Lease alone, it is a client of the
-/// API server on this host: an owner whose API server fails cannot renew, and the VIP moves to a node whose API server
-/// works.
-fn lease_client(
-    daemon_config: &DaemonConfig,
-    client: &kube::Client,
-    local: Option<&LocalApiServer>,
-) -> kube::Client {
-    let lease_decides = daemon_config.hello.interval.is_none() && !daemon_config.config.services;
-    local.filter(|_| lease_decides).map_or_else(|| client.clone(), LocalApiServer::client)
-}
-
-/// Starts the probes of this host: DNS names and kube-proxy for Services; DNS names and API server health for the control
-/// plane.
-fn spawn_host_probes(
-    daemon_config: &DaemonConfig,
-    health_client: Option<HealthClient>,
-    local: Option<LocalApiServer>,
-    clock: Clock,
-    (events_tx, dns_names_rx): (&mpsc::Sender<Event>, watch::Receiver<Vec<String>>),
-) -> Vec<AbortOnDrop<()>> {
-    let mut background_tasks = Vec::new();
-    let dns_mode = daemon_config.config.dns_mode;
-    if let Some(config) = &daemon_config.config.control_plane {
-        let names = dns::resolve_control_plane(
-            config.clone(),
-            dns_mode,
-            clock,
-            SystemResolver,
-            events_tx.clone(),
-        );
-        let health = local
-            .map(|server| health_probes::run_api_server_probe(server, clock, events_tx.clone()));
-        let health_probe = daemon_config.health_check.clone().zip(health_client);
-        let health_probe = health_probe.map(|(it, http_client)| {
-            health_probes::run_control_plane_check(it, http_client, events_tx.clone())
-        });
-        background_tasks.extend(
-            std::iter::once(AbortOnDrop::spawn(names)).chain(health.map(AbortOnDrop::spawn)),
-        );
-        background_tasks.extend(health_probe.map(AbortOnDrop::spawn));
-    }
-    if daemon_config.config.services {
-        background_tasks.push(AbortOnDrop::spawn(health_probes::run_kube_proxy_probe(
-            health_probes::KUBE_PROXY_HEALTHZ,
-            health_probes::KUBE_PROXY_PROBE_INTERVAL,
-            events_tx.clone(),
-        )));
-        background_tasks.push(AbortOnDrop::spawn(dns::resolve_service_names(
-            dns_mode,
-            dns_names_rx,
-            clock,
-            SystemResolver,
-            events_tx.clone(),
-        )));
-    }
-    background_tasks
-}
-
-/// Starts the watch for BGP peers in annotations of our Node, if they are configured there.
-fn spawn_peer_watch(
-    client: &kube::Client,
-    config: &Config,
-    events_tx: &mpsc::Sender<Event>,
-) -> Option<AbortOnDrop<()>> {
-    let PeerSource::Annotations(prefix) = &config.bgp.as_ref()?.peers else { return None };
-    let (client, events_tx) = (client.clone(), events_tx.clone());
-    Some(AbortOnDrop::spawn(crate::k8s::watch::watch_bgp_peers(
-        client,
-        config.node.clone(),
-        prefix.clone(),
-        events_tx,
-    )))
-}
-
-/// Starts the watch for addresses of Nodes, if other controllers write the status of Services.
-fn spawn_node_address_watch(
-    client: &kube::Client,
-    config: &Config,
-    events_tx: &mpsc::Sender<Event>,
-) -> Option<AbortOnDrop<()>> {
-    let needed = config.services && !config.update_status;
-    needed.then(|| {
-        AbortOnDrop::spawn(node_addresses::watch_node_addresses(client.clone(), events_tx.clone()))
-    })
-}
-
-/// Starts the task that writes the labels of our Node.
-fn spawn_node_labeler(
-    client: &kube::Client,
-    config: &Config,
-) -> (watch::Sender<LabelChanges>, AbortOnDrop<()>) {
-    let (labels_tx, labels_rx) = watch::channel(LabelChanges::default());
-    (
-        labels_tx,
-        AbortOnDrop::spawn(node_labels::run_node_labeler(
-            client.clone(),
-            config.node.clone(),
-            labels_rx,
-        )),
-    )
-}
-
-fn plan_sinks(
-    client: kube::Client,
-    clock: Clock,
-    plan_senders: PlanSenders,
-    routes: RouteSyncHandle,
-    dhcp: DhcpHandle,
-    recorder: EventRecorder,
-) -> PlanSinks {
-    let PlanSenders {
-        interfaces_tx,
-        placements_tx,
-        advertisements_tx,
-        traffic_tx,
-        labels_tx,
-        dns_names_tx,
-        port_mappings_tx,
-    } = plan_senders;
+fn plan_sinks(senders: PlanSenders, features: FeatureSinks, recorder: EventRecorder) -> PlanSinks {
     PlanSinks {
-        interfaces_tx,
-        routed_vips_tx: placements_tx,
-        advertisements_tx,
-        routes,
-        dhcp,
-        port_rules_tx: traffic_tx,
-        dns_names_tx,
-        port_mappings_tx,
-        // Ownership is settled by the election, and every write carries the resourceVersion that it was decided on.
-        status_patches: PatchQueue::new(ServiceWriter::without_leadership(client, clock)),
-        labels_tx,
+        interfaces_tx: senders.interfaces_tx,
+        routed_vips_tx: senders.placements_tx,
+        advertisements_tx: features.advertisements_tx,
+        routes: features.routes,
+        dhcp: features.dhcp,
+        port_rules_tx: senders.traffic_tx,
+        dns_names_tx: senders.dns_names_tx,
+        port_mappings_tx: features.port_mappings_tx,
+        status_patches: features.status_patches,
+        balancer_vips_tx: senders.balancer_vips_tx,
+        labels_tx: senders.labels_tx,
         service_warnings: EventDeduplicator::new(recorder),
         rejections: BTreeMap::new(),
         node_errors: LogOnce::new(),
@@ -573,5 +570,6 @@ fn hello_options(daemon_config: &DaemonConfig, key: Option<HelloKey>) -> Option<
         key: key.map(Arc::new),
         fence_timeout: MIN_FENCE_TIME.max(interval.saturating_mul(MIN_FENCE_HELLOS)),
         spread: daemon_config.config.ownership_mode == OwnershipMode::PerService,
+        policy: election_policy(daemon_config),
     })
 }

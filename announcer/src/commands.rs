@@ -4,10 +4,11 @@ pub mod completion;
 pub mod doctor;
 pub mod dry_run;
 pub mod manifest;
+pub mod sample;
 pub mod status;
 
 use crate::commands::status::QueryCommand;
-use crate::config::options::{DAEMON_FLAGS, MANIFEST_FLAGS, SETTINGS};
+use crate::config::options::{DAEMON_FLAGS, MANIFEST_FLAGS, SETTINGS, STANDALONE_SETTINGS};
 use types::settings::{Setting, help_table};
 
 /// A command.
@@ -38,6 +39,8 @@ pub enum Action {
     Diagnose,
     /// Prints a manifest.
     PrintManifest,
+    /// Prints a sample for hosts outside a cluster.
+    PrintSample,
     /// Prints a shell completion script.
     PrintCompletion,
     /// Prints the help or the version, as `--help` and `--version` do with any command.
@@ -48,9 +51,17 @@ pub enum Action {
 pub const COMMANDS: &[Command] = &[
     Command {
         name: "manager",
-        aliases: &["service", "start"],
+        aliases: &["service"],
         kinds: &[],
         about: "run kube-vip",
+        options: || with_settings(DAEMON_FLAGS),
+        action: Action::Announce,
+    },
+    Command {
+        name: "start",
+        aliases: &[],
+        kinds: &[],
+        about: "the same, and -c FILE names the configuration file",
         options: || with_settings(DAEMON_FLAGS),
         action: Action::Announce,
     },
@@ -95,6 +106,14 @@ pub const COMMANDS: &[Command] = &[
         action: Action::PrintManifest,
     },
     Command {
+        name: "sample",
+        aliases: &[],
+        kinds: &["config", "manifest"],
+        about: "print a configuration file for peers without a cluster, or its static pod",
+        options: sample::options,
+        action: Action::PrintSample,
+    },
+    Command {
         name: "completion",
         aliases: &[],
         kinds: completion::SHELLS,
@@ -122,7 +141,7 @@ pub const COMMANDS: &[Command] = &[
 
 /// Returns the general options, followed by `flags`.
 fn with_settings(flags: &[Setting]) -> Vec<Setting> {
-    SETTINGS.iter().chain(flags).copied().collect()
+    SETTINGS.iter().chain(STANDALONE_SETTINGS).chain(flags).copied().collect()
 }
 
 impl Command {
@@ -156,8 +175,10 @@ pub fn help() -> String {
         "kube-vip announces the addresses of LoadBalancer Services and of the control plane from this node.\n\n\
          {commands}\n\
          Options, as flag or environment variable (a flag wins); docs/reference/kube-vip.md has the keys of a configuration file:\n{}\n\
+         Options of peers without a cluster, and of load balancers:\n{}\n\
          Flags of manager only:\n{}\nFlags of manifest and kubeadm only:\n{}",
         help_table(SETTINGS),
+        help_table(STANDALONE_SETTINGS),
         help_table(DAEMON_FLAGS),
         help_table(MANIFEST_FLAGS)
     )

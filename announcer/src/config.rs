@@ -1,25 +1,31 @@
 //! Configuration: parses flags, environment variables and the configuration file, and reports all errors at once at
 //! start.
 
+mod balancer;
 pub mod bgp;
 pub mod control_plane;
 mod dhcp;
 pub mod election;
+mod fields;
 pub mod file;
 pub mod options;
 pub mod services;
+pub mod standalone;
 
 use crate::config::control_plane::ControlPlaneHealthCheck;
 use crate::config::election::LeaseNamespace;
 use crate::config::file::ConfigFile;
 use crate::config::options::{
-    ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, CONFIG_FILE, DAEMON_FLAGS, DETECT_CONTROL_PLANE,
-    DRY_RUN, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PORT, HEALTH_CHECK_URL, HELLO_KEY_FILE,
-    HTTP_ADDRESS, IGNORED, INTERFACE, KUBECONFIG, KUBERNETES_ADDRESS, LEADER_ELECTION,
-    LEADER_ELECTION_TYPE, LO_GLOBAL_SCOPE, LOG_LEVEL, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
-    NODE_NAME, ROUTE_PROTOCOL, ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES_LEASE_NAME, SETTINGS,
-    UNSUPPORTED, VIP_SUBNET, Without,
+    ADDRESS, ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, CONFIG_FILE, DAEMON_FLAGS,
+    DETECT_CONTROL_PLANE, DISABLE_VIP, DRY_RUN, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PORT,
+    HEALTH_CHECK_URL, HELLO_KEY_FILE, HTTP_ADDRESS, IGNORED, INTERFACE, KUBECONFIG,
+    KUBERNETES_ADDRESS, LEADER_ELECTION, LEADER_ELECTION_TYPE, LO_GLOBAL_SCOPE, LOG_LEVEL,
+    LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT, NODE_NAME, ROUTE_PROTOCOL, ROUTING_TABLE,
+    SERVICE_NAMESPACE, SERVICES_LEASE_NAME, SETTINGS, STANDALONE_SETTINGS, UNSUPPORTED, VIP_SUBNET,
+    Without,
 };
+use crate::config::standalone::StandaloneConfig;
+use announcer_core::balancer::LoadBalancerConfig;
 use announcer_core::config::{
     ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode,
 };
@@ -28,12 +34,15 @@ use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::kube_client::local_api_server::HealthClient;
 use shared::kube_client::{KubeClientOptions, ServerOverrides};
 use shared::log::LogLevel;
+use std::collections::BTreeSet;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::hello_message::hash64;
 use types::kubernetes::{NodeName, is_dns_label, is_dns_subdomain};
-use types::settings::{ParsedSettings, Setting, ValueKind, parse_as, unknown_variables};
+use types::settings::{
+    ParsedSettings, Setting, SettingSource, ValueKind, parse_as, unknown_variables,
+};
 
 /// kubeadm's kubeconfig, which is mounted into a static pod.
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
@@ -73,6 +82,10 @@ pub struct DaemonConfig {
     pub probes_address: Option<SocketAddr>,
     /// Search paths of the kubeconfig.
     pub kubeconfig_search: KubeClientOptions,
+    /// Peers and their settings, outside a cluster.
+    pub standalone: Option<StandaloneConfig>,
+    /// The load balancers.
+    pub load_balancers: Vec<LoadBalancerConfig>,
     /// Log level.
     pub log_level: LogLevel,
     /// Warnings to log at start.
@@ -122,6 +135,8 @@ pub struct Environment {
     pub variables: Vec<(String, String)>,
     /// The configuration file, if one is configured.
     pub config_file: Option<ConfigFile>,
+    /// Whether that file is named by `start -c`.
+    pub file_of_start: bool,
     /// Host name.
     pub host_name: String,
     /// Namespace of the pod, if the process runs in one.
@@ -143,6 +158,8 @@ pub struct ParsedConfig {
     pub dry_run: Option<OutputFormat>,
     /// The configuration, or all errors.
     pub daemon_config: Result<DaemonConfig, ConfigErrors>,
+    /// Warnings that are shown beside the errors. Outside a cluster they often explain them, such as a misspelt key.
+    pub warnings: Vec<String>,
     file_paths: FilePaths,
 }
 
@@ -150,25 +167,28 @@ impl ParsedConfig {
     /// Parses `arguments` (what follows the subcommand) and `env` against `all_options`.
     #[must_use]
     pub fn parse(all_options: &[Setting], arguments: &[String], env: &Environment) -> Self {
-        let mut options = parse_sources(all_options, arguments, env);
+        let (mut options, is_first_format) = parse_sources_and_format(all_options, arguments, env);
         if options.file_unreadable {
             let daemon_config = Err(ConfigErrors(options.errors.clone()));
             return Self {
                 options,
                 dry_run: None,
                 daemon_config,
+                warnings: Vec::new(),
                 file_paths: FilePaths::default(),
             };
         }
         check_unsupported(&mut options, all_options, env);
         let output = options.get(&OUTPUT_FLAG);
         let dry_run = options.get(&DRY_RUN).then_some(output);
-        let daemon_config = build_config(&mut options, env);
+        let daemon_config = build_config(&mut options, env, is_first_format);
+        let shows_warnings = is_first_format || daemon_config.standalone.is_some();
+        let warnings = if shows_warnings { daemon_config.warnings.clone() } else { Vec::new() };
         let file_paths = FilePaths::from_config(&daemon_config);
-        let errors = options.errors.clone();
+        let errors = without_repeats(options.errors.clone());
         let daemon_config =
             if errors.is_empty() { Ok(daemon_config) } else { Err(ConfigErrors(errors)) };
-        Self { options, dry_run, daemon_config, file_paths }
+        Self { options, dry_run, daemon_config, warnings, file_paths }
     }
 }
 
@@ -186,32 +206,70 @@ pub(crate) fn parse_sources(
     arguments: &[String],
     env: &Environment,
 ) -> ParsedSettings {
+    parse_sources_and_format(all_options, arguments, env).0
+}
+
+/// The same, and whether the file is in the format of kube-vip 0.1 to 0.3.
+fn parse_sources_and_format(
+    all_options: &[Setting],
+    arguments: &[String],
+    env: &Environment,
+) -> (ParsedSettings, bool) {
     let mut options = ParsedSettings::parse(all_options, arguments, &env.variables);
     for argument in std::mem::take(&mut options.positional) {
         options.errors.push(format!("unexpected argument {argument:?}"));
     }
-    if let Some(file) = env.config_file.as_ref().filter(|_| options.text(&CONFIG_FILE).is_some()) {
-        file::apply_config_file(&mut options, all_options, file);
-    }
-    options
+    let file = env.config_file.as_ref().filter(|_| options.text(&CONFIG_FILE).is_some());
+    let is_first_format =
+        file.is_some_and(|it| file::apply_config_file(&mut options, all_options, it, env));
+    (options, is_first_format)
+}
+
+/// Parses the comma-separated items of `setting`, whose flag may be repeated. Each invalid one is an error.
+fn list_items<T>(
+    options: &mut ParsedSettings,
+    setting: &Setting,
+    parse: fn(&str) -> Result<T, String>,
+) -> Vec<T> {
+    let Some((source, text)) = options.source_and_value(setting) else { return Vec::new() };
+    let texts = match source {
+        SettingSource::Flag(_) => options.all_values(setting).collect(),
+        _ => vec![text],
+    };
+    let items =
+        texts.iter().flat_map(|it| it.split(',')).map(str::trim).filter(|it| !it.is_empty());
+    let parsed: Vec<_> =
+        items.map(|it| parse(it).map_err(|error| format!("{source}: {error}"))).collect();
+    parsed
+        .into_iter()
+        .filter_map(|it| it.map_err(|error| options.errors.push(error)).ok())
+        .collect()
 }
 
 /// Returns every option that is accepted, including unsupported ones and those without effect.
 #[must_use]
 pub fn all_options() -> Vec<Setting> {
-    SETTINGS
-        .iter()
-        .chain(DAEMON_FLAGS)
-        .chain(UNSUPPORTED.iter().map(|(setting, ..)| setting))
-        .chain(IGNORED)
-        .copied()
-        .collect()
+    SETTINGS.iter().chain(DAEMON_FLAGS).chain(other_options()).copied().collect()
 }
 
-fn build_config(options: &mut ParsedSettings, env: &Environment) -> DaemonConfig {
-    let modes = AnnouncementModes::from_options(options, env);
-    let (services, control_plane) = control_plane::enabled_features(options);
-    let node_name = node_name(options, env);
+/// Returns the options beside [`SETTINGS`] that every command with the options of the daemon accepts.
+pub fn other_options() -> impl Iterator<Item = &'static Setting> {
+    STANDALONE_SETTINGS.iter().chain(UNSUPPORTED.iter().map(|(setting, ..)| setting)).chain(IGNORED)
+}
+
+fn build_config(
+    options: &mut ParsedSettings,
+    env: &Environment,
+    is_first_format: bool,
+) -> DaemonConfig {
+    let standalone = standalone::config(options, balancer::is_configured(options), is_first_format);
+    let modes = AnnouncementModes::from_options(options, env, standalone.is_some());
+    let (services, control_plane) = match standalone {
+        Some(_) => (false, !options.get(&DISABLE_VIP) && options.text(&ADDRESS).is_some()),
+        None => control_plane::enabled_features(options),
+    };
+    let local_peer = standalone.as_ref().and_then(|it| it.local_peer.as_ref());
+    let node_name = local_peer.map_or_else(|| node_name(options, env), |it| it.id.clone());
     let link = options.configured(&INTERFACE);
     let namespace = LeaseNamespace::from_options(options, env);
     let group = options.get(&SERVICES_LEASE_NAME).in_namespace(&namespace);
@@ -256,6 +314,8 @@ fn build_config(options: &mut ParsedSettings, env: &Environment) -> DaemonConfig
     let all_options = services::routing_table(options, &hello.sender.instance);
     let http_address = http_address(options);
     let lease_settings = election::lease_settings(options, node_name.0.clone());
+    let load_balancers =
+        balancer::config(options, control_plane.as_ref().filter(|_| standalone.is_none()));
     DaemonConfig {
         config: Config {
             arp: modes.arp,
@@ -283,9 +343,18 @@ fn build_config(options: &mut ParsedSettings, env: &Environment) -> DaemonConfig
         http_address,
         probes_address: probes_address(options, http_address),
         kubeconfig_search: kubeconfig_search(options, port),
+        standalone,
+        load_balancers,
         log_level,
-        warnings: std::mem::take(&mut options.warnings),
+        warnings: without_repeats(std::mem::take(&mut options.warnings)),
     }
+}
+
+/// Options that several parts read report the same fault several times.
+fn without_repeats(mut messages: Vec<String>) -> Vec<String> {
+    let mut seen = BTreeSet::new();
+    messages.retain(|message| seen.insert(message.clone()));
+    messages
 }
 
 /// Returns the name of this node in the Kubernetes API.
@@ -383,12 +452,20 @@ pub(crate) struct AnnouncementModes {
 }
 
 impl AnnouncementModes {
-    fn from_options(options: &mut ParsedSettings, env: &Environment) -> Self {
+    fn from_options(options: &mut ParsedSettings, env: &Environment, is_standalone: bool) -> Self {
         let bgp = bgp::config(options, env);
         let routing_table = options.get(&ROUTING_TABLE);
         let uses_routes = bgp.is_some() || routing_table;
         let unsupported = unsupported_mode(options);
         let arp = options.configured(&ARP).unwrap_or(!uses_routes && unsupported.is_none());
+        // There the option only ever turned the announcements off; the kernel answers ARP all the same.
+        let is_silent = is_standalone && !arp && !uses_routes && unsupported.is_none();
+        if is_silent {
+            let message = "gratuitousARP (vip_arp) is false: after a failover, clients reach the VIP only when their ARP entry \
+                           has expired; set it to true";
+            options.warnings.push(message.to_owned());
+        }
+        let arp = arp || is_silent;
         let unsupported = unsupported.filter(|_| !arp && !uses_routes);
         if !arp && !uses_routes && unsupported.is_none() {
             let message = "arp (vip_arp): no announcement mode is enabled; enable arp, bgp (bgp_enable) or table \
@@ -396,7 +473,7 @@ impl AnnouncementModes {
             options.errors.push(message.to_owned());
         }
         let leader_election = options.configured(&LEADER_ELECTION);
-        if arp && leader_election == Some(false) {
+        if arp && leader_election == Some(false) && !is_standalone {
             let message =
                 "vip_leaderelection=false has no effect: ARP always needs an elected owner";
             options.warnings.push(message.to_owned());
@@ -407,7 +484,7 @@ impl AnnouncementModes {
                 "leaderElectionType has no effect: leader election by etcd is not supported yet";
             options.warnings.push(message.to_owned());
         }
-        let leader_election = arp || leader_election == Some(true);
+        let leader_election = arp || is_standalone || leader_election == Some(true);
         Self { arp, bgp, routing_table, unsupported, leader_election }
     }
 
@@ -438,7 +515,12 @@ fn check_unsupported(options: &mut ParsedSettings, table: &[Setting], env: &Envi
     let unknown = unknown_variables(table, &env.variables, &known_variable_prefixes(table));
     let unknown = unknown.iter().map(|name| format!("unknown variable {name}"));
     options.warnings.extend(unknown);
-    let ignored = IGNORED.iter().filter(|setting| options.text(setting).is_some());
+    warn_without_effect(options, IGNORED);
+}
+
+/// Warns about those of `settings` that are set.
+fn warn_without_effect(options: &mut ParsedSettings, settings: &[Setting]) {
+    let ignored = settings.iter().filter(|setting| standalone::is_set(options, setting));
     let ignored: Vec<_> = ignored.map(Setting::name).collect();
     if !ignored.is_empty() {
         options.warnings.push(format!("options without effect: {}", ignored.join(", ")));
@@ -453,18 +535,10 @@ fn known_variable_prefixes(table: &[Setting]) -> Vec<&'static str> {
 }
 
 fn report_unsupported(options: &mut ParsedSettings) {
-    for (setting, feature, without) in UNSUPPORTED {
+    for (setting, feature, _) in UNSUPPORTED {
         if is_enabled(options, setting) {
             let name = setting.name();
-            match without {
-                Without::Fail => {
-                    let error = format!("{name}: {feature} is not supported yet; remove it");
-                    options.errors.push(error);
-                }
-                Without::Continue | Without::Mode => options
-                    .warnings
-                    .push(format!("{name} has no effect: {feature} is not supported yet")),
-            }
+            options.warnings.push(format!("{name} has no effect: {feature} is not supported yet"));
         }
     }
 }
@@ -527,7 +601,7 @@ impl ParsedConfig {
         };
         let health_client = file_paths.health_check.as_ref().and_then(load_files);
         if !options.errors.is_empty() {
-            self.daemon_config = Err(ConfigErrors(options.errors.clone()));
+            self.daemon_config = Err(ConfigErrors(without_repeats(options.errors.clone())));
         }
         LoadedFiles { hello_key, health_client }
     }

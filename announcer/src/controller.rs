@@ -1,5 +1,6 @@
 //! The controller: passes events to the planner, and each part of a plan to the feature that applies it.
 
+use crate::balancer::BalancerHandle;
 use crate::bgp::{Advertisements, SpeakerHandle};
 use crate::dhcp::DhcpHandle;
 use crate::election::OwnershipEvent;
@@ -26,6 +27,7 @@ use announcer_core::vip_groups::{
     InterfaceVip, Ownership, OwnershipByInterface, ShutdownProgress, VipGroup,
 };
 use anyhow::Context;
+use futures::future::OptionFuture;
 use shared::clock::Clock;
 use shared::clock::sleep_until;
 use shared::events::{EventDeduplicator, EventRequest, Severity, Subject};
@@ -82,6 +84,8 @@ pub(crate) struct ControllerTasks {
     pub(crate) lease_shutdown_tx: watch::Sender<bool>,
     /// The BGP speaker, if BGP is enabled.
     pub(crate) bgp_speaker: Option<SpeakerHandle>,
+    /// The load balancer, if there is one or a reload may add one.
+    pub(crate) balancer: Option<BalancerHandle>,
 }
 
 /// The driver of the planner.
@@ -94,6 +98,8 @@ pub(crate) struct Controller {
     pub(crate) not_ready_tx: watch::Sender<Option<String>>,
     pub(crate) heartbeat: Heartbeat,
     pub(crate) metrics: ControllerMetrics,
+    /// The control-plane address is never left to the kernel.
+    pub(crate) hands_over_at_shutdown: bool,
 }
 
 impl Controller {
@@ -127,7 +133,9 @@ impl Controller {
                 Some(event) = inputs.ownership_events_rx.recv() => {
                     self.report_ownership_event(&event);
                 }
-                outcome = self.sinks.status_patches.next() => self.record_status_result(outcome),
+                Some(outcome) = OptionFuture::from(self.sinks.status_patches.as_mut().map(PatchQueue::next)) => {
+                    self.record_status_result(outcome);
+                }
                 Some(reply) = inputs.status_requests_rx.recv() => {
                     // The client may have disconnected.
                     let _ = reply.send(self.planner.service_report());
@@ -148,6 +156,7 @@ impl Controller {
                 }
                 ended = self.sinks.routes.ended() => return ended,
                 ended = self.sinks.dhcp.ended() => return ended,
+                Some(ended) = OptionFuture::from(tasks.balancer.as_mut().map(BalancerHandle::ended)) => return ended,
                 ended = tasks.lease_sync.join() => return ended.context("Lease sync failed"),
                 () = bgp_speaker_stopped(&mut tasks.bgp_speaker) => anyhow::bail!("BGP speaker stopped"),
             }
@@ -162,7 +171,8 @@ impl Controller {
             it.groups.keys().filter_map(|id| self.sinks.vip_group(link, *id))
         });
         let has_address = owned.any(|group| group.role == Role::ControlPlane && !group.routed);
-        if has_address { CONTROL_PLANE_SHUTDOWN_DELAY } else { Duration::ZERO }
+        let may_stay = has_address && !self.hands_over_at_shutdown;
+        if may_stay { CONTROL_PLANE_SHUTDOWN_DELAY } else { Duration::ZERO }
     }
 
     /// Handles `first` and all events queued behind it: a burst of a thousand Services costs one plan.
@@ -244,6 +254,11 @@ impl Controller {
             );
         }
         self.heartbeat.beat();
+        if let Some(mut balancer) = tasks.balancer
+            && timeout(SHUTDOWN_STEP_TIMEOUT, balancer.shut_down()).await.is_err()
+        {
+            tracing::warn!("resetting the connections of the load balancer timed out");
+        }
         tasks.vip_shutdown_tx.send_replace(true);
         if timeout(SHUTDOWN_STEP_TIMEOUT, &mut tasks.vip_thread).await.is_err() {
             tracing::warn!("VIPs still configured, the kernel removes them within 60 s");
@@ -331,8 +346,10 @@ pub struct PlanSinks {
     pub port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
     /// DHCP leases.
     pub dhcp: DhcpHandle,
-    /// Status updates of Services.
-    pub status_patches: PatchQueue<StatusPatch>,
+    /// Status updates of Services; `None` outside a cluster.
+    pub status_patches: Option<PatchQueue<StatusPatch>>,
+    /// The control-plane addresses, for the load balancer; `None` until they are known.
+    pub balancer_vips_tx: watch::Sender<Option<BTreeSet<IpAddr>>>,
     /// Labels of this Node.
     pub labels_tx: watch::Sender<LabelChanges>,
     /// Events on Services.
@@ -382,7 +399,15 @@ impl PlanSinks {
         let patches = plan.status_updates.into_iter().map(|(key, it)| (key, StatusPatch(it)));
         let patches: BTreeMap<_, _> = patches.collect();
         self.rejections.retain(|service, _| patches.contains_key(service));
-        self.status_patches.replace_all(patches);
+        if let Some(status_patches) = &mut self.status_patches {
+            status_patches.replace_all(patches);
+        }
+        if let Some(vips) = cluster.control_plane_addresses() {
+            send_if_changed(
+                &self.balancer_vips_tx,
+                Some(vips.iter().map(|vip| vip.ip()).collect()),
+            );
+        }
         send_if_changed(&self.labels_tx, plan.label_changes);
         let mut warnings = self.rejections.clone();
         warnings.extend(service_warnings(plan.warnings));

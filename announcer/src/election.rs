@@ -25,7 +25,7 @@ use announcer_core::address_ownership::UnownedGroups;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::heard::HeardMembers;
 use announcer_core::election::report::ElectionReport;
-use announcer_core::election::{ElectionEvent, ElectionOptions, InterfaceInputs};
+use announcer_core::election::{ElectionEvent, ElectionOptions, ElectionPolicy, InterfaceInputs};
 use announcer_core::interface::InterfaceName;
 use announcer_core::owner_leases::RecordedOwners;
 use announcer_core::vip_groups::OwnershipByInterface;
@@ -79,6 +79,8 @@ pub struct HelloConfig {
     pub fence_timeout: Duration,
     /// Whether VIP groups are distributed evenly over the nodes.
     pub spread: bool,
+    /// Rules for a process with a load balancer, or outside a cluster.
+    pub policy: ElectionPolicy,
 }
 
 /// Configuration of the hello thread.
@@ -311,6 +313,7 @@ impl HelloThread {
             fence_time: config.hello.fence_timeout,
             rebalance: config.hello.spread,
             left_to_kernel,
+            policy: config.hello.policy,
         }
     }
 

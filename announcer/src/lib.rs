@@ -4,6 +4,7 @@
 pub mod address_metrics;
 pub mod admin;
 pub mod app;
+pub mod balancer;
 pub mod bfd;
 pub mod bgp;
 pub mod commands;
@@ -21,6 +22,8 @@ pub mod net;
 pub mod ownership_events;
 pub mod ownership_source;
 pub mod port_mapping;
+pub mod raft;
 pub mod receive_time;
+pub mod reload;
 pub mod timer;
 pub mod vip;

@@ -1,8 +1,10 @@
 //! `kube-vip`: makes addresses of Services and of the control plane reachable from this node.
 
-use announcer::commands::{Action, Command, completion, doctor, dry_run, manifest};
+use announcer::commands::manifest::GeneratedManifest;
+use announcer::commands::{Action, Command, completion, doctor, dry_run, manifest, sample};
 use announcer::config::file::ConfigFile;
-use announcer::config::{Environment, ParsedConfig, bgp, file};
+use announcer::config::{ConfigErrors, Environment, ParsedConfig, bgp, standalone};
+use announcer::reload::ConfigSources;
 use announcer::{app, commands, config};
 use shared::cli::{
     environment_variables, exit_with_usage_error, handle_help_and_version, host_name, print_stderr,
@@ -27,7 +29,11 @@ fn main() -> ExitCode {
 }
 
 async fn run_command() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mut arguments: Vec<String> = std::env::args().skip(1).collect();
+    // Old guides name the program, which is the entry point of the image now: `docker run IMAGE /kube-vip sample manifest`.
+    if arguments.first().is_some_and(|first| first == "/kube-vip") {
+        arguments.remove(0);
+    }
     let (name, rest) = match arguments.split_first() {
         Some((name, rest)) => (name.as_str(), rest),
         None => return exit_with_usage_error(&commands::help()),
@@ -44,11 +50,15 @@ async fn run_command() -> ExitCode {
         return answer;
     }
     match action {
-        Some(Action::Announce) => match file::reject_raft_config(name, rest) {
-            Some(error) => exit_with_usage_error(&error),
-            None => run(rest).await,
-        },
-        Some(Action::PrintManifest) => print(name, rest),
+        Some(Action::Announce) if name == "start" => {
+            let (arguments, file_of_start) = standalone::start_arguments(rest);
+            run(arguments, file_of_start).await
+        }
+        Some(Action::Announce) => run(rest.to_vec(), false).await,
+        Some(Action::PrintManifest) => {
+            print(manifest::generate(name, rest, &read_environment(rest)))
+        }
+        Some(Action::PrintSample) => print(sample::generate(rest, &read_environment(&[]))),
         Some(Action::PrintCompletion) => match completion::script(rest) {
             Ok(text) => print_stdout(&text),
             Err(error) => exit_with_usage_error(&error),
@@ -59,8 +69,8 @@ async fn run_command() -> ExitCode {
     }
 }
 
-fn print(command: &str, arguments: &[String]) -> ExitCode {
-    match manifest::generate(command, arguments, &read_environment(arguments)) {
+fn print(generated: Result<GeneratedManifest, ConfigErrors>) -> ExitCode {
+    match generated {
         Ok(printed) => {
             for warning in &printed.warnings {
                 print_stderr(warning);
@@ -75,6 +85,7 @@ fn read_environment(arguments: &[String]) -> Environment {
     let environment = environment_variables();
     Environment {
         config_file: ConfigFile::load(arguments, &environment),
+        file_of_start: false,
         variables: environment,
         host_name: host_name(),
         pod_namespace: shared::kube_client::pod_namespace(),
@@ -88,10 +99,13 @@ fn read_daemon_environment(arguments: &[String]) -> Environment {
     Environment { bgp_password: bgp::read_password_file(arguments, &env), ..env }
 }
 
-async fn run(arguments: &[String]) -> ExitCode {
-    let env = read_daemon_environment(arguments);
-    let mut parsed_config = ParsedConfig::parse(&config::all_options(), arguments, &env);
+async fn run(arguments: Vec<String>, file_of_start: bool) -> ExitCode {
+    let env = Environment { file_of_start, ..read_daemon_environment(&arguments) };
+    let mut parsed_config = ParsedConfig::parse(&config::all_options(), &arguments, &env);
     let loaded_files = parsed_config.load_files();
+    if parsed_config.daemon_config.is_err() {
+        parsed_config.warnings.iter().for_each(|warning| print_stderr(warning));
+    }
     if let Some(output) = parsed_config.dry_run {
         return dry_run::print(&parsed_config, output);
     }
@@ -100,10 +114,8 @@ async fn run(arguments: &[String]) -> ExitCode {
         Err(error) => return exit_with_usage_error(&error),
     };
     shared::log::start(daemon_config.log_level, shared::log::LogRateLimit::Limited);
-    for warning in &daemon_config.warnings {
-        tracing::warn!("{warning}");
-    }
-    match app::run(daemon_config, loaded_files).await {
+    daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
+    match app::run(daemon_config, loaded_files, ConfigSources { arguments, env }).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => exit_with_usage_error(&format!("{error:#}")),
     }

@@ -1,6 +1,7 @@
 //! Metrics of the announcer, with kube-vip's names where it has them; docs/reference/metrics.md has the list.
 
 use crate::address_metrics::AddressMetrics;
+use crate::balancer::metrics::BalancerMetrics;
 use crate::bfd::BfdMetrics;
 use crate::bgp::metrics::BgpMetrics;
 use crate::config::DaemonConfig;
@@ -8,6 +9,8 @@ use crate::election::metrics::HelloMetrics;
 use crate::k8s::leases::LeaseMetrics;
 use crate::net::forwarding::ForwardingMetrics;
 use crate::net::link_monitor::LinkMonitorMetrics;
+use crate::raft::RaftMetrics;
+use crate::reload::ReloadMetrics;
 use crate::vip::manager::VipMetrics;
 use announcer_core::state::ClusterState;
 use prometheus_client::metrics::counter::Counter;
@@ -40,6 +43,12 @@ pub struct AllMetrics {
     pub bgp: BgpMetrics,
     /// BFD sessions.
     pub bfd: BfdMetrics,
+    /// Load balancers.
+    pub balancer: BalancerMetrics,
+    /// The raft group.
+    pub raft: RaftMetrics,
+    /// Reloads of the configuration file.
+    pub reload: ReloadMetrics,
 }
 
 impl AllMetrics {
@@ -63,6 +72,9 @@ impl AllMetrics {
             lease_sync: LeaseMetrics::register(registry, node),
             bgp: BgpMetrics::register(registry),
             bfd: BfdMetrics::register(registry),
+            balancer: BalancerMetrics::register(registry),
+            raft: RaftMetrics::register(registry),
+            reload: ReloadMetrics::register(registry),
         }
     }
 }

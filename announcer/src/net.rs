@@ -11,3 +11,4 @@ pub mod route_table;
 pub mod rtnetlink;
 pub mod self_fencing;
 pub(crate) mod strict_arp;
+pub(crate) mod tls;

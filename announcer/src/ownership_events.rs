@@ -37,6 +37,7 @@ pub(crate) struct OwnershipReporter {
 enum LogKind {
     NameConflict(InterfaceName, MacAddress),
     AddressConflict(InterfaceName, MacAddress),
+    ControlPlaneConflict(InterfaceName, MacAddress),
     TakenOver(InterfaceName, TakeoverReason),
     Released(InterfaceName, ReleaseReason),
     SplitSegment(InterfaceName),
@@ -166,7 +167,11 @@ impl OwnershipReporter {
             return;
         }
         self.conflicts.insert(ip, now);
-        self.batch_item(LogKind::AddressConflict(link, mac), &ip);
+        let control_plane = cluster.control_plane_addresses().into_iter().flatten();
+        let is_control_plane = control_plane.into_iter().any(|vip| vip.ip() == ip);
+        let kind =
+            if is_control_plane { LogKind::ControlPlaneConflict } else { LogKind::AddressConflict };
+        self.batch_item(kind(link, mac), &ip);
         let has_address = |service: &&Service| {
             let vips = cluster.addresses_of(service).unwrap_or_default();
             vips.iter().any(|it| it.vip().is_some_and(|vip| vip.ip() == ip))
@@ -202,6 +207,12 @@ fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
             tracing::error!(
                 interface = %link, %mac, addresses = %names,
                 "address conflict: a host outside this cluster uses addresses of Services"
+            );
+        }
+        LogKind::ControlPlaneConflict(link, mac) => {
+            tracing::error!(
+                interface = %link, %mac, addresses = %names,
+                "address conflict: a host that sends no hellos answers for the VIP, such as one with kube-vip 0.x or keepalived"
             );
         }
         LogKind::TakenOver(link, reason) => {

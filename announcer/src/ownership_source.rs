@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   hellos     hello thread ---> ownership ---> Lease sync (Leases follow)
+//!   peers      hello thread ---> ownership ---> raft (the log follows)
 //!   no hellos  Lease election ---> ownership
 //! ```
 
@@ -14,6 +15,7 @@ use crate::k8s::cluster_id::{ClusterIdState, ClusterIdTask};
 use crate::k8s::leases;
 use crate::metrics::AllMetrics;
 use crate::net::forwarding::ForwarderChannels;
+use crate::raft::{RaftOptions, RaftTask, RecordChannels};
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInputs;
 use announcer_core::election::ReleaseReason;
@@ -48,7 +50,7 @@ pub(crate) struct OwnershipSource {
     pub(crate) status_requests: mpsc::Sender<ElectionRequest>,
     /// Takeovers, releases and conflicts, for the log and Events.
     pub(crate) events_rx: mpsc::Receiver<OwnershipEvent>,
-    /// The task that writes the Leases; `lease_shutdown_tx` asks it to release them.
+    /// The task that writes the Leases or the raft log; `lease_shutdown_tx` asks it to release them.
     pub(crate) lease_sync: AbortOnDrop<()>,
     pub(crate) lease_shutdown_tx: watch::Sender<bool>,
     /// What is heard of other members; nothing where the Lease alone decides.
@@ -72,9 +74,16 @@ impl OwnershipSource {
     }
 }
 
+/// Where owners are recorded.
+pub(crate) enum OwnerRecord {
+    /// In Leases, by this client.
+    Leases(kube::Client),
+    /// In the raft log of the peers.
+    Raft(RaftOptions),
+}
+
 /// Inputs and outputs of both kinds of election.
 pub(crate) struct OwnershipChannels {
-    pub(crate) client: kube::Client,
     pub(crate) clock: Clock,
     pub(crate) heartbeat: Heartbeat,
     pub(crate) interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
@@ -86,7 +95,7 @@ pub(crate) struct OwnershipChannels {
     pub(crate) forwarding: Option<ForwarderChannels>,
 }
 
-/// Starts the hello election; the Leases follow it.
+/// Starts the hello election; the record follows it.
 ///
 /// # Errors
 /// The thread cannot be started.
@@ -94,11 +103,11 @@ pub(crate) fn start_hello_election(
     options: &DaemonConfig,
     hello: HelloConfig,
     boot_id: BootId,
+    record: OwnerRecord,
     channels: OwnershipChannels,
     all_metrics: &AllMetrics,
 ) -> anyhow::Result<OwnershipSource> {
     let OwnershipChannels {
-        client,
         clock,
         heartbeat,
         interfaces_rx,
@@ -111,29 +120,40 @@ pub(crate) fn start_hello_election(
     let (lease_view_tx, lease_view_rx) = watch::channel(None);
     let (heard_tx, heard_rx) = watch::channel(Arc::default());
     let cluster_id_tx = watch::Sender::default();
-    let lease_sync_inputs = leases::LeaseSyncInputs {
-        interfaces_rx: interfaces_rx.clone(),
-        ownership_rx: ownership_tx.subscribe(),
-        heard_rx: heard_rx.clone(),
-        cluster_id_rx: cluster_id_tx.subscribe(),
-        shutdown_rx,
+    let ownership_rx = ownership_tx.subscribe();
+    let lease_sync = match record {
+        OwnerRecord::Leases(client) => {
+            let inputs = leases::LeaseSyncInputs {
+                interfaces_rx: interfaces_rx.clone(),
+                ownership_rx,
+                heard_rx: heard_rx.clone(),
+                cluster_id_rx: cluster_id_tx.subscribe(),
+                shutdown_rx,
+            };
+            let control_plane = options.config.control_plane.as_ref();
+            let settings = leases::LeaseSyncConfig {
+                election: options.election.clone(),
+                control_plane_annotations: control_plane
+                    .map(|it| it.lease_annotations.clone())
+                    .unwrap_or_default(),
+            };
+            let metrics = all_metrics.lease_sync.clone();
+            AbortOnDrop::spawn(leases::run_lease_sync(
+                client,
+                settings,
+                clock,
+                metrics,
+                inputs,
+                lease_view_tx,
+            ))
+        }
+        OwnerRecord::Raft(raft) => {
+            let channels = RecordChannels { ownership_rx, view_tx: lease_view_tx, shutdown_rx };
+            AbortOnDrop::spawn(
+                RaftTask::new(options.config.node.clone(), clock, raft, channels)?.run(),
+            )
+        }
     };
-    let control_plane = options.config.control_plane.as_ref();
-    let settings = leases::LeaseSyncConfig {
-        election: options.election.clone(),
-        control_plane_annotations: control_plane
-            .map(|it| it.lease_annotations.clone())
-            .unwrap_or_default(),
-    };
-    let metrics = all_metrics.lease_sync.clone();
-    let lease_sync = AbortOnDrop::spawn(leases::run_lease_sync(
-        client,
-        settings,
-        clock,
-        metrics,
-        lease_sync_inputs,
-        lease_view_tx,
-    ));
     let (events_tx, events_rx) = mpsc::channel(OWNERSHIP_EVENT_QUEUE);
     let sender = options.hello.sender.clone();
     let metrics = all_metrics.hellos.clone();
@@ -165,10 +185,11 @@ pub(crate) fn start_hello_election(
 /// Starts an election by Lease alone, as client-go does it.
 pub(crate) fn start_lease_election(
     options: &DaemonConfig,
+    client: kube::Client,
     channels: OwnershipChannels,
     all_metrics: &AllMetrics,
 ) -> OwnershipSource {
-    let OwnershipChannels { client, clock, heartbeat, interfaces_rx, ownership_tx, .. } = channels;
+    let OwnershipChannels { clock, heartbeat, interfaces_rx, ownership_tx, .. } = channels;
     let config = &options.election;
     let (election, leadership_rx) =
         LeaderElection::new(client, config.lease.clone(), config.settings.clone(), clock);

@@ -4,7 +4,7 @@
 
 use announcer::commands::status;
 use announcer::config::options::{
-    DAEMON_FLAGS, DOCTOR_FLAGS, IGNORED, MANIFEST_FLAGS, SETTINGS, UNSUPPORTED,
+    DAEMON_FLAGS, DOCTOR_FLAGS, IGNORED, MANIFEST_FLAGS, SETTINGS, STANDALONE_SETTINGS, UNSUPPORTED,
 };
 use types::settings::{full_settings_markdown, setting_names_markdown, settings_markdown};
 
@@ -38,6 +38,8 @@ fn documentation_has_every_option() {
         &setting_names_markdown(missing.chain(ignored)),
     );
     check_table("reference/kube-vip.md", "manifest flags", &settings_markdown(MANIFEST_FLAGS));
+    let standalone = full_settings_markdown(STANDALONE_SETTINGS);
+    check_table("reference/standalone.md", "standalone settings", &standalone);
     check_table("reference/cli.md", "doctor flags", &settings_markdown(DOCTOR_FLAGS));
     check_table("reference/cli.md", "status flags", &settings_markdown(&status::status_options()));
 }

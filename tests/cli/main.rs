@@ -82,10 +82,10 @@ async fn a_word_that_is_no_command_is_refused() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_old_configuration_for_raft_is_refused() -> Result<()> {
+async fn start_names_a_configuration_file_that_is_missing() -> Result<()> {
     let mut command = program("kube-vip")?;
-    command.args(["start", "-c", "/etc/kube-vip/config.yaml"]);
-    refuses(command, &["-c", "raft"]).await
+    command.args(["start", "-c", "/nowhere/config.yaml"]);
+    refuses(command, &["/nowhere/config.yaml", "No such file"]).await
 }
 
 #[tokio::test]

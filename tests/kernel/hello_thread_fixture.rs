@@ -101,6 +101,7 @@ impl Speaker {
             key,
             fence_timeout: FENCE,
             spread: false,
+            policy: announcer_core::election::ElectionPolicy::default(),
         };
         let boot = election::boot_id();
         let (counted, beats) = (metrics.clone(), pulse.clone());

@@ -69,7 +69,7 @@ impl Keeping {
             lease_duration: Duration::from_secs(600),
             fence_timeout,
             left_to_kernel,
-            announce_interval: Duration::from_secs(3),
+            announce_interval: Some(Duration::from_secs(3)),
             heartbeat: pulse.clone(),
             election_heartbeat: pulse,
         };

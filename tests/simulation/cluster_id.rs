@@ -15,7 +15,8 @@ use super::event_queue::Agenda;
 use super::rng::Chance;
 use announcer_core::cluster_id::{ClusterIdentity, Input, LeaseNote, Output, group_name_suffix};
 use announcer_core::election::{
-    self, DesiredState, ElectionOptions, HelloElection, InstalledGroups, InterfaceState,
+    self, DesiredState, ElectionOptions, ElectionPolicy, HelloElection, InstalledGroups,
+    InterfaceState,
 };
 use announcer_core::vip_groups::{EligibleNodes, VipGroup};
 use std::collections::{BTreeMap, BTreeSet};
@@ -236,6 +237,7 @@ impl Run {
             fence_time: Duration::from_millis(500),
             rebalance: false,
             left_to_kernel: BTreeSet::new(),
+            policy: ElectionPolicy::default(),
         };
         let identity = (!is_old).then(|| ClusterIdentity::new(name, lease()));
         let election = HelloElection::new(settings);

@@ -125,6 +125,29 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
 }
 
 #[test]
+fn a_vip_of_raft_peers_always_has_an_owner_and_never_two() -> Result<()> {
+    let standalone = segment::Circumstances::STANDALONE;
+    if let Some(seed) = number("SEED")? {
+        let (story, outcome) = segment::tell(seed, standalone);
+        if number("TRACE")?.is_some() {
+            println!("{}", story.join("\n"));
+        }
+        println!("seed {seed}: {:?}", outcome?);
+        return Ok(());
+    }
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
+    let mut all = segment::Outcome::default();
+    for seed in 0..runs {
+        all = all.and(segment::run(seed, standalone)?);
+    }
+    println!("seeds 0 to {runs}: {all:?}");
+    let (runs, moves) = (usize::try_from(runs)?, all.moves);
+    assert!(moves.silence * 4 > runs, "hardly anything happened: {moves:?}");
+    assert!(moves.given > 0 && moves.lapsed > 0 && moves.restarted == 0, "{moves:?}");
+    Ok(())
+}
+
+#[test]
 fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Result<()> {
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / FORWARDING_SHARE;
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {

@@ -32,6 +32,7 @@ mod host;
 mod network;
 mod ownership_checker;
 mod process;
+mod raft;
 mod scenario;
 mod time_limits;
 mod vips;
@@ -61,11 +62,25 @@ pub struct Circumstances {
     pub kernels_answer: bool,
     /// Whether what a process owns is put onto its link, and taken off.
     pub places: bool,
+    /// What records the owner.
+    pub records: Records,
+}
+
+/// What records the owner.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Records {
+    /// Leases in the API server.
+    Leases,
+    /// The raft group of peers outside a cluster.
+    Raft,
 }
 
 impl Circumstances {
     /// Everything does what it should.
-    pub const USUAL: Self = Self { fences: true, kernels_answer: true, places: true };
+    pub const USUAL: Self =
+        Self { fences: true, kernels_answer: true, places: true, records: Records::Leases };
+    /// The same outside a cluster.
+    pub const STANDALONE: Self = Self { records: Records::Raft, ..Self::USUAL };
 }
 
 /// How often claims were taken, by cause.
@@ -184,6 +199,7 @@ struct Run {
     present: Hosts,
     claims: Vec<Claim>,
     api: Api,
+    log: raft::Log,
     judge: OwnershipChecker,
     /// When the clone was there last.
     cloned_at: Option<Duration>,
@@ -215,7 +231,10 @@ pub fn tell(seed: u64, circumstances: Circumstances) -> (Vec<String>, Result<Out
 impl Run {
     fn new(seed: u64, circumstances: Circumstances, diary: Option<Vec<String>>) -> Self {
         let mut chance = Chance::new(seed);
-        let scene = Scenario::new(&mut chance);
+        let scene = match circumstances.records {
+            Records::Leases => Scenario::new(&mut chance),
+            Records::Raft => Scenario::new(&mut chance).without_cluster(),
+        };
         let name = |who: usize| NodeName(format!("n{who}"));
         let mut nodes: Vec<_> = scene
             .intervals
@@ -243,6 +262,7 @@ impl Run {
             present: 0,
             claims: claims.collect(),
             api: Api::default(),
+            log: raft::Log::default(),
             judge: OwnershipChecker::new(scene.claims),
             scene,
             cloned_at: None,
@@ -324,7 +344,10 @@ impl Run {
             SimEvent::Announces(who, life, ip, times) => self.announce(who, life, ip, times),
             SimEvent::Renews(who) => self.renew(who),
             SimEvent::Sync(who) => self.sync(who),
-            SimEvent::Records(who, life) => self.record(who, life),
+            SimEvent::Records(who, life) => match self.circumstances.records {
+                Records::Leases => self.record(who, life),
+                Records::Raft => self.replicate(who, life),
+            },
             SimEvent::OthersSpeak => self.others_speak(),
             SimEvent::Look => {
                 self.look();

@@ -349,6 +349,33 @@ pub struct ElectionOptions {
     pub rebalance: bool,
     /// Addresses on this interface that the kernel answers for since the process before this one ended.
     pub left_to_kernel: BTreeSet<Vip>,
+    /// Rules for a process with a load balancer, or outside a cluster.
+    pub policy: ElectionPolicy,
+}
+
+/// Rules of the election that differ for a process with a load balancer, or outside a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct ElectionPolicy {
+    /// The control-plane address is handed over at shutdown, never left to the kernel: what answers on it ends with this
+    /// process.
+    pub hand_over_at_shutdown: bool,
+    /// Time after the start in which a group without owner is left to other nodes, one of which is preferred.
+    pub first_claim_delay: Duration,
+    /// A valid record keeps a group with its holder if no hello of that node is known. All peers of a raft group are meant to
+    /// be on one segment, so hellos are filtered then.
+    pub respect_unheard_holder: bool,
+}
+
+impl ElectionPolicy {
+    /// Returns the rules outside a cluster. A peer that is not `preferred` (`startAsLeader`) waits a second for one that is.
+    #[must_use]
+    pub const fn standalone(preferred: bool) -> Self {
+        Self {
+            hand_over_at_shutdown: true,
+            first_claim_delay: if preferred { Duration::ZERO } else { Duration::from_secs(1) },
+            respect_unheard_holder: true,
+        }
+    }
 }
 
 /// Input of the election.

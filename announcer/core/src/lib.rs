@@ -4,6 +4,7 @@
 pub mod address_ownership;
 pub mod announce_schedule;
 pub mod api_server_health;
+pub mod balancer;
 pub mod cluster_id;
 pub mod config;
 pub mod dhcp;
@@ -22,6 +23,7 @@ pub mod owner_leases;
 pub mod planner;
 pub mod port_mapping;
 pub mod problems;
+pub mod raft;
 pub mod rate_limiter;
 pub mod readiness;
 pub mod service_names;

@@ -63,6 +63,8 @@ pub struct PodOptions {
     pub version: String,
     /// Object names.
     pub object_names: ObjectNames,
+    /// The command of the program.
+    pub command: &'static str,
     /// Command-line arguments for settings without an environment variable.
     pub arguments: Vec<String>,
     /// Environment variables.
@@ -79,6 +81,8 @@ pub struct PodOptions {
     pub secret_dirs: Vec<SecretDir>,
     /// The program listens on a port below 1024.
     pub binds_low_port: bool,
+    /// The program runs a load balancer. The kernel's socket buffers count as its memory, so that has no limit.
+    pub has_load_balancer: bool,
 }
 
 /// Name of the Secret with BGP passwords.
@@ -119,6 +123,8 @@ pub enum Credentials {
         /// Directory of the kubeconfig.
         dir: String,
     },
+    /// None: the program does not use the API server.
+    None,
 }
 
 /// Nodes that the DaemonSet runs on.
@@ -131,7 +137,8 @@ pub enum NodeSelection {
 }
 
 /// Returns `text` as a double-quoted YAML scalar; every JSON string is one (YAML 1.2, section 5.7 on escapes).
-fn yaml_string(text: &str) -> String {
+#[must_use]
+pub fn yaml_string(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for character in text.chars() {
@@ -172,7 +179,7 @@ pub fn pod(namespace: &str, options: &PodOptions) -> String {
     let credentials = service_account_spec(&options.credentials);
     let secret_source = match options.credentials {
         Credentials::ServiceAccount => SecretSource::KubernetesSecret,
-        Credentials::Kubeconfig { .. } => SecretSource::HostPath,
+        Credentials::Kubeconfig { .. } | Credentials::None => SecretSource::HostPath,
     };
     // No readiness probe: a static pod is ready when it runs, with or without an API server.
     let probes = options.probe_address.map_or_else(String::new, liveness_probe);
@@ -187,6 +194,34 @@ metadata:
 {labels}spec:
 {spec}"
     )
+}
+
+/// Directory of the configuration file of a host outside a cluster.
+pub const CONFIG_DIR: &str = "/etc/kube-vip";
+/// That file.
+pub const CONFIG_PATH: &str = "/etc/kube-vip/config.yaml";
+
+/// Returns the static pod that runs with [`CONFIG_PATH`] of its host. It needs no API server.
+#[must_use]
+pub fn standalone_pod(image: &str, version: &str) -> String {
+    // A pod for Services on the same node has the default port.
+    let port = 2113;
+    let options = PodOptions {
+        image: image.to_owned(),
+        version: version.to_owned(),
+        object_names: ObjectNames::ControlPlane,
+        command: "start",
+        arguments: vec!["-c".to_owned(), CONFIG_PATH.to_owned()],
+        variables: vec![("prometheus_server".to_owned(), format!(":{port}"))],
+        probe_address: Some(SocketAddr::from(([0, 0, 0, 0], port))),
+        metrics_port: Some(port),
+        credentials: Credentials::None,
+        secret_variables: Vec::new(),
+        secret_dirs: vec![SecretDir { name: "config", path: CONFIG_DIR.to_owned(), secret: "" }],
+        binds_low_port: true,
+        has_load_balancer: true,
+    };
+    pod("kube-system", &options)
 }
 
 /// Returns the manifest of a DaemonSet on `nodes`.
@@ -258,11 +293,11 @@ const CONTROL_PLANE_AFFINITY: &str = "affinity:
 /// announcements.
 fn resources_and_security(options: &PodOptions) -> Lines {
     let extra_capabilities = if options.binds_low_port { ", NET_BIND_SERVICE" } else { "" };
+    let limits = if options.has_load_balancer { "" } else { "    limits: {memory: 128Mi}\n" };
     format!(
         "  resources:
     requests: {{cpu: 100m, memory: 32Mi}}
-    limits: {{memory: 128Mi}}
-  securityContext:
+{limits}  securityContext:
     allowPrivilegeEscalation: false
     readOnlyRootFilesystem: true
     capabilities:
@@ -277,7 +312,9 @@ fn service_account_spec(credentials: &Credentials) -> Lines {
     match credentials {
         Credentials::ServiceAccount => format!("serviceAccountName: {SERVICE_ACCOUNT}\n"),
         // Otherwise the default ServiceAccount would take precedence over the kubeconfig.
-        Credentials::Kubeconfig { .. } => "automountServiceAccountToken: false\n".to_owned(),
+        Credentials::Kubeconfig { .. } | Credentials::None => {
+            "automountServiceAccountToken: false\n".to_owned()
+        }
     }
 }
 
@@ -294,7 +331,7 @@ fn containers(options: &PodOptions, probes: &str, secret_source: SecretSource) -
     let image = yaml_string(&options.image);
     let arguments: Vec<_> =
         options.arguments.iter().map(|argument| yaml_string(argument)).collect();
-    let arguments = [vec!["manager".to_owned()], arguments].concat().join(", ");
+    let arguments = [vec![options.command.to_owned()], arguments].concat().join(", ");
     let name = |name: &str| format!("  - name: {name}\n");
     let environment = options
         .variables
@@ -362,7 +399,7 @@ fn probe_target(address: SocketAddr) -> String {
 /// Returns the volume mounts and the volumes. All mounts are read-only.
 fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) {
     let kubeconfig = match &options.credentials {
-        Credentials::ServiceAccount => None,
+        Credentials::ServiceAccount | Credentials::None => None,
         Credentials::Kubeconfig { dir } => Some(dir.as_str()),
     };
     let (mut mounts, mut volumes) = (String::new(), String::new());

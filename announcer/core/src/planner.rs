@@ -131,6 +131,9 @@ impl StateMachine for Planner {
         } else if let Event::VipHostWritten(..) = event {
             self.service_plan.handle_event(&event, &self.state);
         }
+        if let Event::ControlPlaneConfigured(control_plane) = &event {
+            self.config.control_plane.clone_from(control_plane);
+        }
         self.state.apply(event);
         Vec::new()
     }

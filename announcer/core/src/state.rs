@@ -2,7 +2,7 @@
 //! subject.
 
 use crate::api_server_health::ApiServerHealth;
-use crate::config::{Config, DnsMode};
+use crate::config::{Config, ControlPlaneConfig, DnsMode};
 use crate::dhcp::DhcpServices;
 use crate::dns::ResolvedNames;
 use crate::host_network::HostNetwork;
@@ -232,6 +232,10 @@ impl ClusterState {
             Event::KubeProxyHealthChanged(healthy) => self.host_health.kube_proxy_failed = !healthy,
             Event::ControlPlaneAddressesResolved(vips) => {
                 self.resolved_control_plane_vips = Some(vips);
+                self.update_control_plane_vips();
+            }
+            Event::ControlPlaneConfigured(_) => {
+                self.resolved_control_plane_vips = None;
                 self.update_control_plane_vips();
             }
             Event::DhcpLeasesChanged(statuses) => {
@@ -807,6 +811,8 @@ pub enum Event {
     PeerAnnotationsRead(AnnotatedPeers),
     /// The annotations of this Node have no valid BGP peers, with the reason. Peers that were read before stay in use.
     PeerAnnotationsInvalid(String),
+    /// The configuration file has another control-plane address or interface. The addresses are unknown until they are resolved.
+    ControlPlaneConfigured(Option<ControlPlaneConfig>),
     /// This process shuts down. Nothing new is taken over or announced from now on.
     ShutdownRequested,
 }

@@ -1,9 +1,11 @@
 //! Status document for `kube-vip status` and, as JSON, for other programs. Fields may be added, but existing ones never
 //! change their meaning (docs/reference/cli.md).
 
+use crate::balancer::LoadBalancerStatus;
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
 use crate::interface::InterfaceName;
 use crate::port_mapping::PortMappingStatus;
+use crate::raft::RaftStatus;
 use crate::vip_groups::TakeoverReason;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +41,12 @@ pub struct Status {
     /// DHCP leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
+    /// Load balancers of this process.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub load_balancers: Vec<LoadBalancerStatus>,
+    /// The raft group, outside a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft: Option<RaftStatus>,
     /// Information that is missing and problems of this node, with the reason.
     pub notes: Vec<String>,
 }
@@ -287,6 +295,8 @@ impl Status {
             routed: context.services.routed,
             kept_connections: kept.collect(),
             dhcp_leases: context.services.dhcp_leases,
+            load_balancers: Vec::new(),
+            raft: None,
             notes: [context.notes, context.services.notes, failures.collect()].concat(),
         }
     }

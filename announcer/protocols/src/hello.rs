@@ -458,6 +458,12 @@ impl HelloKey {
         Hmac::new_from_slice(octets).map(Self).map_err(|_| ShortKeyError { length })
     }
 
+    /// Returns a secret for another `purpose`, which tells nothing about this key. No hello begins like the signed text.
+    #[must_use]
+    pub fn derive(&self, purpose: &str) -> [u8; SIGNATURE_LENGTH] {
+        self.sign(format!("derived key: {purpose}").as_bytes())
+    }
+
     /// Returns the signature of `octets`.
     fn sign(&self, octets: &[u8]) -> [u8; SIGNATURE_LENGTH] {
         let mut mac = self.0.clone();

@@ -13,6 +13,7 @@
 //! - [`netlink`]: messages and attributes that all these kernel interfaces share
 //! - [`nftables`]: the part of nftables that the fence and the port filter need
 //! - [`port_mapping`]: PCP, NAT-PMP and UPnP, which ask a router to forward ports
+//! - [`proxy_protocol`]: headers that tell the backend of a load balancer the address of the client
 
 pub mod arp;
 pub mod bfd;
@@ -26,3 +27,4 @@ pub mod ndp;
 pub mod netlink;
 pub mod nftables;
 pub mod port_mapping;
+pub mod proxy_protocol;

@@ -18,12 +18,14 @@
 //! - [`port_filter`]: table that drops traffic to ports that no Service has
 //! - [`forwarding`]: table that sends packets of established connections to former owners of a VIP
 //! - [`mac_translation`]: table that gives leased VIPs the hardware address of their lease
+//! - [`redirect`]: table that leads a port of a VIP to the load balancer
 //! - [`queries`]: queries, and responses of the kernel
 
 pub mod forwarding;
 pub mod mac_translation;
 pub mod port_filter;
 pub mod queries;
+pub mod redirect;
 pub mod self_fencing;
 
 use crate::netlink::{Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message};
@@ -178,6 +180,12 @@ impl Batch {
         self.push_request(NftMessageType::NewTable, 0, attributes)
     }
 
+    /// Adds a table that the kernel removes when the socket that sends this is closed (`NFT_TABLE_F_OWNER`).
+    fn add_owned_table(self, name: &str) -> Self {
+        let attributes = Attributes::default().string(table::NAME, name).be32(table::FLAGS, 2);
+        self.push_request(NftMessageType::NewTable, 0, attributes)
+    }
+
     /// Deletes the table with all its contents; the batch fails with ENOENT if there is no such table.
     #[must_use]
     pub fn delete_table(self, name: &str) -> Self {
@@ -298,9 +306,18 @@ impl Batch {
     /// Adds a chain that filters all received IP packets before they are routed; its policy is accept.
     fn add_prerouting_chain(self, table: &str, name: &str, priority: i32) -> Self {
         // Hook 0 is NF_INET_PRE_ROUTING.
-        let hook = Attributes::default().be32(1, 0).be32(2, priority.cast_unsigned());
+        self.add_ip_chain(table, name, "filter", 0, priority)
+    }
+
+    /// Adds a chain that translates addresses at `hook` (`enum nf_inet_hooks`).
+    fn add_nat_chain(self, table: &str, name: &str, hook: u32, priority: i32) -> Self {
+        self.add_ip_chain(table, name, "nat", hook, priority)
+    }
+
+    fn add_ip_chain(self, table: &str, name: &str, kind: &str, hook: u32, priority: i32) -> Self {
+        let hook = Attributes::default().be32(1, hook).be32(2, priority.cast_unsigned());
         let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
-        let typed = named.string(chain::TYPE, "filter").be32(chain::POLICY, 1);
+        let typed = named.string(chain::TYPE, kind).be32(chain::POLICY, 1);
         self.push_request(NftMessageType::NewChain, NLM_F_CREATE, typed.nested(chain::HOOK, hook))
     }
 
@@ -545,6 +562,10 @@ pub enum Expression {
     Count(String),
     /// Sends a copy of the packet to the loaded address, on the interface whose index was loaded at offset 16.
     Duplicate,
+    /// Loads the route type of the destination address (`RTN_*`), four bytes in host order.
+    DestinationType,
+    /// Translates the destination to the loaded address, and to the port that was loaded at offset 16.
+    Dnat(TableFamily),
     /// Continues in the chain of this name, and does not return.
     Goto(String),
     /// Drops the packet, and answers with a TCP reset.
@@ -628,6 +649,13 @@ impl Expression {
             }
             Self::Count(name) => ("objref", empty.be32(1, NFT_OBJECT_COUNTER).string(2, name)),
             Self::Duplicate => ("dup", empty.be32(1, NFT_REG_1).be32(2, register_at(16))),
+            // NFT_FIB_RESULT_ADDRTYPE and NFTA_FIB_F_DADDR.
+            Self::DestinationType => ("fib", empty.be32(1, register).be32(2, 3).be32(3, 2)),
+            Self::Dnat(family) => {
+                // NFT_NAT_DNAT and NF_NAT_RANGE_PROTO_SPECIFIED.
+                let address = empty.be32(1, 1).be32(2, *family as u32).be32(3, NFT_REG_1);
+                ("nat", address.be32(5, register_at(16)).be32(7, 2))
+            }
             // NFT_GOTO.
             Self::Goto(chain) => ("immediate", encode_verdict(-4, Some(chain))),
             // NFT_REJECT_TCP_RST.
@@ -834,6 +862,8 @@ pub enum TableKind {
     ForwardingB,
     /// [`mac_translation`].
     MacTranslation,
+    /// [`redirect`].
+    Redirect,
 }
 
 impl TableKind {
@@ -843,6 +873,7 @@ impl TableKind {
             Self::Fence => "kube-vip-",
             Self::PortFilter => "kube-vip.ports-",
             Self::MacTranslation => "kube-vip.macs-",
+            Self::Redirect => "kube-vip.redirect-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

@@ -236,6 +236,7 @@ fn collector(
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),
         addresses_updated_at: tokio::sync::Mutex::default(),
+        optional: OptionalStatus::default(),
     }
 }
 

@@ -4,8 +4,10 @@ mod host;
 mod kubernetes;
 
 use crate::commands::doctor::kubernetes::{api_facts, read_cluster};
-use crate::config::options::{DOCTOR_FLAGS, IGNORED, SETTINGS, STRICT, UNSUPPORTED};
-use crate::config::{ConfigErrors, DaemonConfig, Environment, LoadedFiles, ParsedConfig};
+use crate::config::options::{DOCTOR_FLAGS, SETTINGS, STRICT};
+use crate::config::{
+    ConfigErrors, DaemonConfig, Environment, LoadedFiles, ParsedConfig, other_options,
+};
 use crate::election::observer::observe_segment;
 use crate::instance_lock::running_instance;
 use crate::k8s::node_name::correct_node_name;
@@ -91,12 +93,16 @@ type ParsedArgs = ((DaemonConfig, LoadedFiles), OutputFormat, bool);
 
 /// Parses the options as `kube-vip manager` does.
 fn parse(arguments: &[String], env: &Environment) -> Result<ParsedArgs, ConfigErrors> {
-    let others = UNSUPPORTED.iter().map(|(setting, ..)| setting).chain(IGNORED).copied();
-    let all_options: Vec<Setting> = options().into_iter().chain(others).collect();
+    let all_options: Vec<Setting> = options().into_iter().chain(other_options().copied()).collect();
     let mut parsed = ParsedConfig::parse(&all_options, arguments, env);
     let (output, strict) = (parsed.options.get(&OUTPUT_FLAG), parsed.options.get(&STRICT));
     let files = parsed.load_files();
-    Ok(((parsed.daemon_config?, files), output, strict))
+    let daemon_config = parsed.daemon_config?;
+    if daemon_config.standalone.is_some() {
+        let message = "doctor is for clusters; with peers, use kube-vip start -c FILE --dry-run and kube-vip status";
+        return Err(ConfigErrors(vec![message.to_owned()]));
+    }
+    Ok(((daemon_config, files), output, strict))
 }
 
 /// Collects all facts. Every part has a timeout: four seconds for the cluster, three for each other.

@@ -1,8 +1,9 @@
 //! `kube-vip manager --dry-run`: prints the value of each option and its source.
 
 use crate::config::election::LeaseNamespace;
-use crate::config::options::{IGNORED, SETTINGS, UNSUPPORTED};
-use crate::config::{DaemonConfig, ParsedConfig};
+use crate::config::options::SETTINGS;
+use crate::config::{DaemonConfig, ParsedConfig, other_options};
+use announcer_core::balancer::{Backends, LoadBalancerConfig};
 use serde::Serialize;
 use shared::cli::{
     OutputFormat, exit_with_usage_error, format_table, print_stderr, print_stdout, to_json,
@@ -93,8 +94,19 @@ impl OptionRow {
 fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<String> {
     let (config, timings) = (&daemon_config.config, &daemon_config.election.settings);
     let link = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
+    let standalone = daemon_config.standalone.as_ref();
     Some(match variable {
-        "vip_arp" => config.arp.to_string(),
+        "vip_arp" => (config.arp && standalone.is_none_or(|it| it.announces)).to_string(),
+        "vip_localpeer" => standalone?.local_peer.as_ref()?.to_string(),
+        "vip_peers" => {
+            standalone?.remote_peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+        }
+        "loadBalancers" => daemon_config
+            .load_balancers
+            .iter()
+            .map(describe_balancer)
+            .collect::<Vec<_>>()
+            .join("; "),
         "vip_leaderelection" => daemon_config.leader_election.to_string(),
         "cp_enable" => config.control_plane.is_some().to_string(),
         "vip_nodename" => config.node.0.clone(),
@@ -112,10 +124,18 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
     })
 }
 
-/// Returns a row for each supported option, and for each unsupported one that is set.
+fn describe_balancer(config: &LoadBalancerConfig) -> String {
+    let backends: Vec<_> = match &config.backends {
+        Backends::Configured(all) => all.iter().map(|it| it.host.with_port(it.port)).collect(),
+        Backends::ApiServers { .. } => vec!["the API servers".to_owned()],
+    };
+    let addresses = if config.bind_to_vip { "the VIP" } else { "all addresses" };
+    format!("{}: {} on {addresses} to {}", config.name, config.frontend, backends.join(","))
+}
+
+/// Returns a row for each general option, and for each other one that is set.
 fn option_rows(options: &ParsedSettings, daemon_config: &DaemonConfig) -> Vec<OptionRow> {
-    let others = UNSUPPORTED.iter().map(|(setting, ..)| setting).chain(IGNORED);
-    let others = others.filter(|setting| options.text(setting).is_some());
+    let others = other_options().filter(|setting| options.text(setting).is_some());
     SETTINGS
         .iter()
         .chain(others)

@@ -3,15 +3,15 @@
 use crate::config::bgp::contains_password;
 use crate::config::election::{lease_timings, mountable_parent_dir};
 use crate::config::options::{
-    ADDRESS, ARP, BGP, BGP_PEERS, CONTROL_PLANE, HELLO_KEY_FILE, HTTP_ADDRESS, IGNORED, IMAGE,
+    ADDRESS, ARP, BGP, BGP_PEERS, CONTROL_PLANE, DISABLE_VIP, HELLO_KEY_FILE, HTTP_ADDRESS, IMAGE,
     IN_CLUSTER, INTERFACE, JOIN_KUBECONFIG, KUBECONFIG, LB_CLASS_NAME, LEADER_ELECTION,
-    LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, MANIFEST_FLAGS,
-    NAMESPACE, NODE_NAME, PEER_PASSWORD_FILE, PORT, REJECTED_FLAGS, ROUTING_TABLE, SERVICES,
-    SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
+    LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, LOAD_BALANCERS,
+    LOCAL_PEER, MANIFEST_FLAGS, NAMESPACE, NODE_NAME, PEER_PASSWORD_FILE, PORT, REJECTED_FLAGS,
+    REMOTE_PEERS, ROUTING_TABLE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
 };
 use crate::config::{
     ADMIN_CONF, ConfigErrors, DaemonConfig, Environment, ParsedConfig, http_address, is_enabled,
-    parse_sources,
+    other_options, parse_sources,
 };
 use announcer_core::config::{BgpConfig, PeerSource};
 use announcer_core::manifest::{
@@ -115,10 +115,13 @@ pub fn generate(
 /// Returns every option that the manifest generator accepts.
 #[must_use]
 pub fn accepted_options() -> Vec<Setting> {
-    let not_yet = UNSUPPORTED.iter().map(|(setting, ..)| setting);
-    let all =
-        SETTINGS.iter().chain(MANIFEST_FLAGS).chain(REJECTED_FLAGS).chain(not_yet).chain(IGNORED);
-    all.copied().collect()
+    SETTINGS
+        .iter()
+        .chain(MANIFEST_FLAGS)
+        .chain(REJECTED_FLAGS)
+        .chain(other_options())
+        .copied()
+        .collect()
 }
 
 fn unknown_kind(command: &str, name: &str) -> String {
@@ -163,6 +166,14 @@ fn check_combinations(
     for (setting, feature, _) in UNSUPPORTED {
         if is_enabled(options, setting) {
             errors.push(format!("{}: {feature} is not supported yet; remove it", setting.name()));
+        }
+    }
+    for setting in [LOCAL_PEER, REMOTE_PEERS, DISABLE_VIP.setting, LOAD_BALANCERS] {
+        if is_enabled(options, &setting) {
+            errors.push(format!(
+                "{}: it belongs in the file of kube-vip sample manifest; remove it",
+                setting.name()
+            ));
         }
     }
     let control_plane = options.configured(&CONTROL_PLANE) == Some(true);
@@ -305,6 +316,7 @@ fn render_manifest(
         image: target.image,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         object_names: ObjectNames::new(daemon_config.config.services),
+        command: "manager",
         arguments: extra_arguments(options),
         variables: pod_variables(accepted_options, options, defaults),
         probe_address: daemon_config.http_address.or(daemon_config.probes_address),
@@ -315,7 +327,9 @@ fn render_manifest(
         credentials: target.credentials,
         secret_variables: SecretOptions::from_options(accepted_options, options).variables(),
         secret_dirs: hello_key.into_iter().chain(password).collect(),
-        binds_low_port: daemon_config.config.bgp.as_ref().is_some_and(|bgp| bgp.listen),
+        binds_low_port: daemon_config.config.bgp.as_ref().is_some_and(|bgp| bgp.listen)
+            || daemon_config.load_balancers.iter().any(|it| it.frontend.port < 1024),
+        has_load_balancer: !daemon_config.load_balancers.is_empty(),
     };
     let nodes = if target.taint { NodeSelection::ControlPlanes } else { NodeSelection::All };
     match target.kind {

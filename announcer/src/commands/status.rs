@@ -5,8 +5,9 @@ use crate::config;
 use crate::config::file::ConfigFile;
 use crate::config::options::HTTP_ADDRESS;
 use crate::config::{Environment, http_address};
-use crate::{dhcp, port_mapping};
+use crate::{balancer, dhcp, port_mapping, raft};
 use announcer_core::drain::{DrainedAddress, SimulatedDrain};
+use announcer_core::manifest::CONFIG_PATH;
 use announcer_core::status::{
     AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
     VipGroupStatus,
@@ -187,7 +188,9 @@ fn parse_args(
     }
     // Nodes have lower-case names, as in vip_nodename.
     let simulated_drain = options.text(&SIMULATE_DRAIN).map(str::to_lowercase);
-    let address = match ConfigFile::load(&[], environment) {
+    // A host service reads the file at the usual place.
+    let usual = || Some(ConfigFile::read(CONFIG_PATH.to_owned())).filter(|it| it.text.is_ok());
+    let address = match ConfigFile::load(&[], environment).or_else(usual) {
         Some(file) if options.source_and_value(&HTTP_ADDRESS).is_none() => {
             address_from_file(file, environment)
         }
@@ -210,10 +213,10 @@ fn parse_args(
 /// Returns the metrics address that `file` configures. Errors in other options are ignored: the process itself reports
 /// them.
 fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Option<SocketAddr> {
-    let environment = environment.to_vec();
+    let (environment, arguments) = (environment.to_vec(), [format!("--config-file={}", file.path)]);
     let env =
         Environment { variables: environment, config_file: Some(file), ..Environment::default() };
-    http_address(&mut config::parse_sources(&config::all_options(), &[], &env))
+    http_address(&mut config::parse_sources(&config::all_options(), &arguments, &env))
 }
 
 // Text output of `kube-vip status`: one line per VIP, complete in itself so that `grep` finds everything about it,
@@ -242,6 +245,8 @@ pub(crate) fn render_status(status: &Status) -> String {
     }
     parts.extend(dhcp::status::render(&status.dhcp_leases));
     parts.extend(port_mapping::status::render(&status.services));
+    parts.extend(balancer::status::render(&status.load_balancers));
+    parts.extend(status.raft.as_ref().map(raft::status::render));
     let own_rows = status.links.iter().map(|link| own_row(status, link));
     let member_rows = status.members.iter().map(|member| member_row(status, member));
     let mut rows: Vec<_> = own_rows.chain(member_rows).collect();

@@ -4,7 +4,7 @@ use crate::config::election::LeaseNamespace;
 use crate::config::options::{
     ADDRESS, CONTROL_PLANE, DNS_MODE, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PERIOD,
     HEALTH_CHECK_THRESHOLD, HEALTH_CHECK_TIMEOUT, HEALTH_CHECK_URL, LEASE_ANNOTATIONS, LEASE_NAME,
-    LOAD_BALANCER, PORT, SERVICES,
+    PORT, SERVICES,
 };
 use announcer_core::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
 use announcer_core::interface::InterfaceName;
@@ -28,12 +28,6 @@ pub(super) fn enabled_features(options: &mut ParsedSettings) -> (bool, bool) {
     }
     if has_address && !control_plane {
         let message = "address has no effect because cp_enable is not true";
-        options.warnings.push(message.to_owned());
-    }
-    // An invalid value is an error in any case.
-    if options.bool_value(&LOAD_BALANCER) == Some(true) && control_plane {
-        let message = "enableLoadBalancer (lb_enable): balancing between API servers is not supported yet; the \
-                        control-plane address leads to the API server of the node that owns it";
         options.warnings.push(message.to_owned());
     }
     (services, control_plane)

@@ -1,14 +1,14 @@
 //! Reads the configuration file.
 
-use crate::config::ConfigErrors;
-use crate::config::options::CONFIG_FILE;
+use crate::config::options::{ARP, CONFIG_FILE};
+use crate::config::{Environment, standalone};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_saphyr::UserMessageFormatter;
 use std::fs::File;
 use std::io::Read;
 use std::{fmt, io};
-use types::settings::{FileValue, ParsedSettings, Setting};
+use types::settings::{FileValue, ParsedSettings, Setting, is_known_key};
 
 /// Maximum size of a configuration file in bytes.
 const MAX_FILE_SIZE: u64 = 1 << 20;
@@ -27,24 +27,15 @@ impl ConfigFile {
     #[must_use]
     pub fn load(arguments: &[String], environment: &[(String, String)]) -> Option<Self> {
         let options = ParsedSettings::parse(&super::all_options(), arguments, environment);
-        let path = options.text(&CONFIG_FILE)?.to_owned();
-        let text = read_file(&path).map_err(|error| error.to_string());
-        Some(Self { path, text })
+        Some(Self::read(options.text(&CONFIG_FILE)?.to_owned()))
     }
-}
 
-/// Returns an error if `command` is `start` and `arguments` name a raft configuration (`-c`, up to kube-vip 0.3).
-/// Without one, `start` is an alias of `manager`.
-#[must_use]
-pub fn reject_raft_config(command: &str, arguments: &[String]) -> Option<ConfigErrors> {
-    if command != "start" {
-        return None;
+    /// Reads the file at `path`.
+    #[must_use]
+    pub fn read(path: String) -> Self {
+        let text = read_file(&path).map_err(|error| error.to_string());
+        Self { path, text }
     }
-    let mut flags = arguments.iter().filter_map(|argument| argument.split('=').next());
-    let flag = flags.find(|flag| matches!(*flag, "-c" | "--config"))?;
-    Some(ConfigErrors(vec![format!(
-        "{flag}: the raft configuration of kube-vip 0.3 is not supported yet; use flags, variables or --config-file"
-    )]))
 }
 
 fn read_file(path: &str) -> io::Result<String> {
@@ -58,25 +49,70 @@ fn read_file(path: &str) -> io::Result<String> {
     Ok(text)
 }
 
-/// Adds the options in `file` that neither a flag nor a variable sets.
+/// Adds the options in `file` that neither a flag nor a variable sets. Returns whether it is in the format of kube-vip 0.1 to 0.3.
 pub(super) fn apply_config_file(
     options: &mut ParsedSettings,
     table: &[Setting],
     file: &ConfigFile,
-) {
+    env: &Environment,
+) -> bool {
     let path = &file.path;
-    let parsed = file.text.clone().and_then(|text| parse_entries(path, &text));
-    match parsed {
-        Ok(parsed) => {
-            let flattened =
-                parsed.into_iter().flat_map(|(key, value)| flatten_object(table, key, value));
-            options.merge_file(table, path, flattened);
-        }
+    let entries = match file.text.clone().and_then(|text| parse_entries(path, &text, env)) {
+        Ok(entries) => entries,
         Err(error) => {
             options.file_unreadable = true;
             options.errors.push(format!("cannot read configuration file {path}: {error}"));
+            return false;
+        }
+    };
+    let is_first_format = standalone::is_first_format(&entries, env);
+    let flattened = entries.into_iter().flat_map(|(key, value)| flatten_object(table, key, value));
+    if is_first_format {
+        merge_first_format(options, table, path, flattened);
+    } else {
+        options.merge_file(table, path, flattened);
+    }
+    is_first_format
+}
+
+/// Keys that kube-vip 0.1 to 0.3 printed and never used outside a cluster.
+const ALWAYS_IGNORED: [&str; 2] = ["addPeersAsBackends", "enableLoadBalancer"];
+/// Keys of those versions that later ones do not have.
+const FORMER_KEYS: [&str; 2] = ["BGPConfig.IPv6", "BGPConfig.NextHop"];
+
+/// Adds a file of kube-vip 0.1 to 0.3. Those versions passed over unknown keys, and printed all others, with zero for "not set".
+fn merge_first_format(
+    options: &mut ParsedSettings,
+    table: &[Setting],
+    path: &str,
+    entries: impl Iterator<Item = (String, FileValue)>,
+) {
+    let mut used = Vec::new();
+    for (key, value) in entries {
+        let is_one_of = |keys: &[&str]| keys.iter().any(|it| it.eq_ignore_ascii_case(&key));
+        let is_zero = match &value {
+            FileValue::Plain(text) => ["", "0", "false"].contains(&text.as_str()),
+            other => *other == FileValue::Unset,
+        };
+        let zero_counts =
+            is_known_key(&[ARP.setting], &key) || key.to_lowercase().starts_with("hello");
+        let shown = key.escape_debug();
+        if is_one_of(&ALWAYS_IGNORED) {
+            options
+                .warnings
+                .push(format!("{shown} in {path}: it has no effect, and never had one"));
+        } else if is_known_key(table, &key) {
+            used.extend((!is_zero || zero_counts).then_some((key, value)));
+        } else if !(is_zero && is_one_of(&FORMER_KEYS)) {
+            options
+                .warnings
+                .push(format!("{shown} in {path}: there is no such key, it has no effect"));
         }
     }
+    // The old names are the right ones here, so nothing is said about them.
+    let warnings = options.warnings.len();
+    options.merge_file(table, path, used);
+    options.warnings.truncate(warnings);
 }
 
 /// Returns `key` with its value. An object whose fields are options is flattened into `KEY.FIELD` entries.
@@ -94,15 +130,24 @@ fn flatten_object(table: &[Setting], key: String, value: Value) -> Vec<(String, 
     }
 }
 
-fn parse_entries(path: &str, text: &str) -> Result<Vec<(String, Value)>, String> {
-    let path = path.to_lowercase();
-    let entries = if path.ends_with(".json") {
-        serde_json::from_str(text).map_err(|error| error.to_string())
-    } else if path.ends_with(".yaml") || path.ends_with(".yml") {
+fn parse_entries(
+    path: &str,
+    text: &str,
+    env: &Environment,
+) -> Result<Vec<(String, Value)>, String> {
+    let (path, text) = (path.to_lowercase(), text.trim_start_matches('\u{feff}'));
+    let yaml = || {
         serde_saphyr::from_str(text)
             .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter))
+    };
+    let entries = if path.ends_with(".json") {
+        serde_json::from_str(text).map_err(|error| error.to_string())
+    } else if path.ends_with(".yaml") || path.ends_with(".yml") || env.file_of_start {
+        yaml()
     } else {
-        Err("the file name must end in .yaml, .yml or .json".to_owned())
+        let first_format =
+            yaml().ok().filter(|OrderedMap(it)| standalone::is_first_format(it, env));
+        first_format.ok_or_else(|| "the file name must end in .yaml, .yml or .json".to_owned())
     };
     entries.map(|OrderedMap(entries)| entries)
 }

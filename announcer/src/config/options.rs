@@ -3,10 +3,11 @@
 //! Each option is one constant with names, default, description and parser. Its value is read with
 //! [`ParsedSettings::get`](types::settings::ParsedSettings::get).
 
+use crate::config::balancer::BalancerType;
 use crate::config::election::LeaseName;
 use crate::config::{
-    ADMIN_CONF, PrefixLengths, bgp, control_plane, election, parse_http_address, parse_log_level,
-    parse_namespace, parse_prefix_lengths, parse_probes_port, services,
+    ADMIN_CONF, PrefixLengths, balancer, bgp, control_plane, election, parse_http_address,
+    parse_log_level, parse_namespace, parse_prefix_lengths, parse_probes_port, services,
 };
 use ValueKind::{Bool, Object, Secret, Text};
 use announcer_core::config::{ControlPlaneAddress, DnsMode, RouteType};
@@ -388,7 +389,7 @@ pub(crate) const HELLO_KEY_FILE: TypedSetting<PathBuf> = Setting::new(
     "vip_hello_key",
     Text,
     "",
-    "File with the key that signs hellos, at least 16 bytes; must be the same on all nodes.",
+    "File with the key that signs hellos and encrypts raft, at least 16 bytes; must be the same on all nodes.",
 )
 .parsed_by(election::parse_secret_path);
 pub(crate) const INSTANCE_NAME: TypedSetting<String> = Setting::new(
@@ -493,6 +494,7 @@ pub(crate) const KUBECONFIG: TypedSetting<String> = Setting::new(
     "Kubeconfig; if the file exists, it takes precedence over the pod's ServiceAccount.",
 )
 .with_file_keys(&["k8sConfigFile"])
+.with_aliases(&["kubeConfig"])
 .parsed_by(parse_text);
 pub(crate) const KUBERNETES_ADDRESS: TypedSetting<ServerAddress> =
     Setting::new("", "kubernetes_addr", Text, "from the kubeconfig", "URL of the API server.")
@@ -767,6 +769,122 @@ pub(crate) const CLEAN_ROUTING_TABLE: TypedSetting<bool> = Setting::new(
 )
 .parsed_by(parse_go_bool);
 
+// Options of hosts outside a cluster, and of load balancers.
+
+/// These options. Other than [`SETTINGS`], they have an effect in some combinations only, and a warning says so in the others.
+pub const STANDALONE_SETTINGS: &[Setting] = &[
+    LOCAL_PEER,
+    REMOTE_PEERS,
+    SINGLE_NODE.setting,
+    START_AS_LEADER.setting,
+    DISABLE_VIP.setting,
+    LOAD_BALANCERS,
+    LB_ENABLE.setting,
+    LB_PORT,
+    LB_FORWARDING_METHOD,
+    LB_CHECK_INTERVAL,
+    LB_DRAIN_TIME.setting,
+    LB_BACKENDS,
+    LB_NAME.setting,
+    LB_TYPE.setting,
+    LB_BIND_TO_VIP.setting,
+];
+
+pub(crate) const LOCAL_PEER: Setting = Setting::new("localPeer", "vip_localpeer", Object, "",
+    "This host as a raft peer, id:address:port; in a file also with the keys id, address and port. With peers no cluster is used.").since("0.2.0");
+pub(crate) const REMOTE_PEERS: Setting = Setting::new(
+    "remotePeers",
+    "vip_peers",
+    Object,
+    "",
+    "The other peers, in the same form and comma-separated; in a file also as a list.",
+)
+.with_aliases(&["vip_remotepeers"])
+.since("0.2.0");
+pub(crate) const SINGLE_NODE: TypedSetting<bool> = Setting::new("singleNode", "vip_singlenode", Bool, "false",
+    "Own the VIP without peers and without a cluster. The variable counts only beside a peer or a load balancer.").with_aliases(&["s"]).since("0.2.0").parsed_by(parse_go_bool);
+pub(crate) const START_AS_LEADER: TypedSetting<bool> = Setting::new(
+    "startAsLeader",
+    "vip_startleader",
+    Bool,
+    "false",
+    "Prefer this peer when all start together; the others wait a second for it.",
+)
+.with_aliases(&["l"])
+.since("0.2.0")
+.parsed_by(parse_go_bool);
+pub(crate) const DISABLE_VIP: TypedSetting<bool> = Setting::new(
+    "disableVIP",
+    "",
+    Bool,
+    "false",
+    "Never own the VIP: only run the load balancers, and vote as a raft peer.",
+)
+.with_aliases(&["d"])
+.since("0.2.0")
+.parsed_by(parse_go_bool);
+pub(crate) const LOAD_BALANCERS: Setting = Setting::new(
+    "",
+    "",
+    Object,
+    "",
+    "List of load balancers, in a file only; docs/reference/load-balancers.md has their keys.",
+)
+.with_file_keys(&["loadBalancers"])
+.since("0.2.0");
+pub(crate) const LB_ENABLE: TypedSetting<bool> = Setting::new(
+    "enableLoadBalancer",
+    "lb_enable",
+    Bool,
+    "false",
+    "In a cluster: balance connections to the control-plane VIP over all ready API servers.",
+)
+.since("0.2.0")
+.parsed_by(parse_go_bool);
+pub(crate) const LB_PORT: Setting =
+    Setting::new("lbPort", "lb_port", Text, "6443 with lb_enable", "Port of the load balancer.")
+        .with_file_keys(&["lbPort", "loadBalancerPort"])
+        .since("0.2.0");
+pub(crate) const LB_FORWARDING_METHOD: Setting = Setting::new("lbForwardingMethod", "lb_fwdmethod", Text, "local",
+    "With lb_enable: local or masquerade, which both proxy connections; the other methods of IPVS do the same, with a warning.")
+    .with_file_keys(&["lbForwardingMethod", "loadBalancerForwardingMethod"]).since("0.2.0");
+pub(crate) const LB_CHECK_INTERVAL: Setting = Setting::new(
+    "",
+    "backend_health_check_interval",
+    Text,
+    "half a second",
+    "With lb_enable: seconds between two health checks of an API server.",
+)
+.with_file_keys(&["backendHealthCheckInterval"])
+.since("0.2.0");
+pub(crate) const LB_DRAIN_TIME: TypedSetting<Option<Duration>> = Setting::new("lbDrainTime", "lb_drain_time", Text, "60s with lb_enable, else 0",
+    "Time over which long connections are closed to move them, when a backend goes or comes back; 0 for never.").since("0.2.0").parsed_by(balancer::parse_optional_duration);
+pub(crate) const LB_BACKENDS: Setting = Setting::new(
+    "lbBackends",
+    "lb_backends",
+    Text,
+    "",
+    "Backends of the first load balancer, address:port, comma-separated.",
+)
+.since("0.2.0");
+pub(crate) const LB_NAME: TypedSetting<String> =
+    Setting::new("lbName", "lb_name", Text, "its port", "Name of the first load balancer.")
+        .since("0.2.0")
+        .parsed_by(balancer::parse_name);
+pub(crate) const LB_TYPE: TypedSetting<BalancerType> = Setting::new(
+    "lbType",
+    "lb_type",
+    Text,
+    "tcp",
+    "Its type: tcp, udp, or http, which is served as tcp.",
+)
+.since("0.2.0")
+.parsed_by(balancer::parse_type);
+pub(crate) const LB_BIND_TO_VIP: TypedSetting<bool> =
+    Setting::new("lbBindToVip", "lb_bindtovip", Bool, "false", "It listens on the VIP only.")
+        .since("0.2.0")
+        .parsed_by(parse_go_bool);
+
 // Options of `kube-vip manager` that exist only as flags.
 
 pub(crate) const DRY_RUN: TypedSetting<bool> = Setting::new(
@@ -778,8 +896,17 @@ pub(crate) const DRY_RUN: TypedSetting<bool> = Setting::new(
 )
 .parsed_by(parse_go_bool);
 
+/// Accepted from kube-vip 0.x, where `start` had it; the ServiceAccount is found without it.
+const START_IN_CLUSTER: Setting = Setting::new(
+    "inCluster",
+    "",
+    Bool,
+    "false",
+    "No effect: the ServiceAccount of a pod is used where there is no kubeconfig.",
+);
+
 /// These options.
-pub const DAEMON_FLAGS: &[Setting] = &[DRY_RUN.setting, OUTPUT_FLAG.setting];
+pub const DAEMON_FLAGS: &[Setting] = &[DRY_RUN.setting, OUTPUT_FLAG.setting, START_IN_CLUSTER];
 
 pub(crate) const STRICT: TypedSetting<bool> =
     Setting::new("strict", "", Bool, "false", "Exit with status 1 on warnings, too.")
@@ -840,8 +967,6 @@ pub enum Without {
     Continue,
     /// It announces nothing by other means, unless they are enabled as well: the feature is an announcement mode.
     Mode,
-    /// It does not start.
-    Fail,
 }
 
 /// Options of kube-vip that enable an unsupported feature, with its name.
@@ -876,30 +1001,11 @@ pub const UNSUPPORTED: &[(Setting, &str, Without)] = &[
         "leader election by etcd",
         Without::Continue,
     ),
-    (
-        Setting::new("", "", Object, "", "").with_file_keys(&["loadBalancers"]),
-        "the TCP load balancer",
-        Without::Fail,
-    ),
-    (
-        Setting::new("", "vip_localpeer", Object, "", "").with_file_keys(&["localPeer"]),
-        "leader election by raft",
-        Without::Fail,
-    ),
-    (
-        Setting::new("", "vip_remotepeers", Object, "", "").with_file_keys(&["remotePeers"]),
-        "leader election by raft",
-        Without::Fail,
-    ),
 ];
 
 /// Accepted with the value `kubernetes`, the only supported one.
 pub(crate) const LEADER_ELECTION_TYPE: Setting =
     Setting::new("leaderElectionType", "", Text, "", "");
-
-/// Accepted, because the official Helm chart and installers enable it in every manifest.
-pub(crate) const LOAD_BALANCER: Setting =
-    Setting::new("enableLoadBalancer", "lb_enable", Bool, "", "");
 
 /// Options of kube-vip without effect, because their feature is off or unsupported: accepted with a warning.
 pub const IGNORED: &[Setting] = &[
@@ -907,10 +1013,6 @@ pub const IGNORED: &[Setting] = &[
     LEADER_ELECTION_TYPE,
     Setting::new("enableEndpoints", "enable_endpoints", Bool, "", ""),
     Setting::new("enableEndpointSlices", "enable_endpointslices", Bool, "", ""),
-    LOAD_BALANCER,
-    Setting::new("lbPort", "lb_port", Text, "", "").with_file_keys(&["lbPort", "loadBalancerPort"]),
-    Setting::new("lbForwardingMethod", "lb_fwdmethod", Text, "", "")
-        .with_file_keys(&["lbForwardingMethod", "loadBalancerForwardingMethod"]),
     Setting::new("metalKey", "PACKET_AUTH_TOKEN", Secret, "", "")
         .with_file_keys(&["metalAPIKey", "packetAPIKey"]),
     Setting::new("metalProject", "vip_metalproject", Text, "", "")
@@ -920,12 +1022,8 @@ pub const IGNORED: &[Setting] = &[
     Setting::new("provider-config", "provider_config", Text, "", "")
         .with_file_keys(&["providerConfig"]),
     Setting::new("", "vip_skipdad", Bool, "", "").with_file_keys(&["skipDAD"]),
-    Setting::new("", "vip_singlenode", Bool, "", "").with_file_keys(&["singleNode"]),
-    Setting::new("", "vip_startleader", Bool, "", "").with_file_keys(&["startAsLeader"]),
     Setting::new("configMap", "vip_configmap", Text, "", "").with_aliases(&["c"]),
     Setting::new("", "iptables_backend", Text, "", "").with_file_keys(&["iptablesBackend"]),
-    Setting::new("", "backend_health_check_interval", Text, "", "")
-        .with_file_keys(&["backendHealthCheckInterval"]),
     Setting::new("etcdCACert", "", Text, "", ""),
     Setting::new("etcdCert", "", Text, "", ""),
     Setting::new("etcdKey", "", Text, "", ""),
@@ -943,6 +1041,7 @@ pub const IGNORED: &[Setting] = &[
         .with_file_keys(&["egressClean"])
         .with_aliases(&["EGRESS_CLEAN"]),
     Setting::new("", "vip_addpeerstolb", Bool, "", "").with_file_keys(&["addPeersAsBackends"]),
+    Setting::new("lbBackEndPort", "lb_backendport", Text, "", ""),
     // kube-vip overwrites these itself.
     Setting::new("", "", Bool, "", "").with_file_keys(&["isDualStack"]),
     Setting::new("", "", Bool, "", "").with_file_keys(&["requireDualStack"]),

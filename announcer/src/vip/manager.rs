@@ -85,8 +85,8 @@ pub struct VipManagerConfig {
     pub fence_timeout: Duration,
     /// Interfaces on which the kernel still answers for the process before this one.
     pub left_to_kernel: BTreeSet<InterfaceName>,
-    /// Interval of the periodic announcements.
-    pub announce_interval: Duration,
+    /// Interval of the periodic announcements; `None`: VIPs are never announced.
+    pub announce_interval: Option<Duration>,
     /// Heartbeat of the thread that decides on ownership.
     pub election_heartbeat: Heartbeat,
     /// Heartbeat of this thread.
@@ -182,14 +182,17 @@ async fn run_vip_manager(
     let pending_takeovers = takeover_timer.clone();
     let on_sent = move |claim: &_| pending_takeovers.observe_first_frame(claim, clock.now());
     let gateway_of = move |link: &_| first_ipv4(network_rx.borrow().gateways(link)?);
-    let _announcer = AbortOnDrop::spawn(run_announcer(
-        announced_rx,
-        config.announce_interval,
-        may_announce,
-        on_sent,
-        gateway_of,
-        metrics.frames,
-    ));
+    let _announcer = config.announce_interval.map(|interval| {
+        let frames = metrics.frames;
+        AbortOnDrop::spawn(run_announcer(
+            announced_rx,
+            interval,
+            may_announce,
+            on_sent,
+            gateway_of,
+            frames,
+        ))
+    });
     let own_hello = config.own_hello.filter(|_| config.arp);
     let unfenced_lifetime = match own_hello {
         _ if !config.arp => Lifetime::FENCED,

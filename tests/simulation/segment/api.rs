@@ -4,7 +4,7 @@ use super::process::ms_between;
 use super::scenario::ms;
 use super::{Run, SimEvent};
 use announcer_core::election::{DesiredState, Input};
-use announcer_core::owner_leases::{GroupHolder, RecordedOwner};
+use announcer_core::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
 use announcer_core::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -138,6 +138,15 @@ impl Api {
             .is_some_and(|it| matches!(it.holder, GroupHolder::LegacyKubeVip(_)))
         {
             self.leases.remove(&claim);
+        }
+    }
+
+    /// Takes over what the raft group has recorded, so that the same invariants are checked.
+    pub(super) fn mirror(&mut self, claims: &[Claim], records: &RecordedOwners, now: Duration) {
+        for (number, claim) in claims.iter().enumerate() {
+            if let Some(record) = records.get(&claim.id) {
+                self.write(number, record.holder.clone(), now);
+            }
         }
     }
 

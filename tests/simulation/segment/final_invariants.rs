@@ -7,7 +7,7 @@ use super::ownership_checker::Cut;
 use super::process::ms_between;
 use super::scenario::{FaultPlan, ms};
 use super::time_limits::{CONVERGED, IMPOSTOR, PLANNED_MOVES, STRANGER};
-use super::{Run, SimEvent, Violation};
+use super::{Records, Run, SimEvent, Violation};
 use announcer_core::election::restart::RESTART_TIME;
 use std::time::Duration;
 use types::kubernetes::{NodeHealth, Role};
@@ -174,6 +174,9 @@ impl Run {
 
     /// Invariant 5, as far as a machine can break it: the record names the owner, so its epoch was never below.
     fn check_records(&self) -> Result<(), Violation> {
+        if self.circumstances.records == Records::Raft && !self.has_majority() {
+            return Ok(());
+        }
         for number in 0..self.claims.len() {
             let Some(owner) = each(self.judge.owners(number)).next() else { continue };
             let name = self.nodes.get(owner).map(|node| node.name.0.as_str());

@@ -5,10 +5,13 @@
 //! come.
 
 use super::network::{Frame, Said, node_ip};
-use super::{Run, SimEvent};
+use super::raft::Member;
+use super::{Records, Run, SimEvent};
 use announcer_core::election::{
-    DesiredState, ElectionOptions, HelloElection, Input, InstalledGroups, InterfaceState, Output,
+    DesiredState, ElectionOptions, ElectionPolicy, HelloElection, Input, InstalledGroups,
+    InterfaceState, Output,
 };
+use announcer_core::raft::RecordSync;
 use announcer_core::vip_groups::{Ownership, ShutdownProgress, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::discriminant;
@@ -51,6 +54,8 @@ pub(super) struct Process {
     pub(super) announced: BTreeMap<usize, u32>,
     /// Records as they were seen, and when they were last seen to change.
     pub(super) records: BTreeMap<usize, (u64, Time)>,
+    /// Its part in the raft group, outside a cluster.
+    pub(super) raft: Member,
     /// Time between its hellos, as its last one says.
     pub(super) spoken: Duration,
     /// Whether it is about to end.
@@ -110,6 +115,10 @@ impl Run {
             fence_time: FENCE,
             rebalance: spread,
             left_to_kernel: node.kernel.left_to_it(node.clock(now)),
+            policy: match self.circumstances.records {
+                Records::Leases => ElectionPolicy::default(),
+                Records::Raft => ElectionPolicy::standalone(who == 0),
+            },
         };
         let mut process = Process {
             machine: HelloElection::new(settings),
@@ -126,6 +135,7 @@ impl Run {
             placing: false,
             announced: BTreeMap::new(),
             records: BTreeMap::new(),
+            raft: Member::new(RecordSync::new(node.name.clone())),
             spoken: node.interval,
             leaving: false,
         };

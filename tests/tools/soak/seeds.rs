@@ -46,6 +46,7 @@ pub(crate) async fn play(count: u64) -> Result<Progress> {
 fn play_one(seed: u64) -> Result<usize, Violation> {
     let terms = election::run(seed)?.terms;
     segment::run(seed, segment::Circumstances::USUAL)?;
+    segment::run(seed, segment::Circumstances::STANDALONE)?;
     Ok(terms.saturating_add(allocation::run(seed, Circumstances::USUAL)?.terms))
 }
 

@@ -152,8 +152,10 @@ impl HelloElection {
                 let has_yielded =
                     self.groups.get(&group_id).is_some_and(|state| state.yielded_to_lease);
                 let is_unheard = has_yielded && !self.has_live_members(now);
+                let is_filtered =
+                    self.settings.policy.respect_unheard_holder && self.is_on_other_segment(node);
                 *node != self.settings.sender.node
-                    && (is_unheard || self.is_decided_by_lease(group_id, node))
+                    && (is_unheard || is_filtered || self.is_decided_by_lease(group_id, node))
             }
         };
         (is_blocked && now < record.expires_at).then_some(record.expires_at)

@@ -80,8 +80,11 @@ impl HelloElection {
             .get(&group_id)
             .and_then(|state| state.held())
             .is_some_and(|held| held.all_installed && held.handover.is_none());
+        let ends_with_process =
+            self.settings.policy.hand_over_at_shutdown && group.role == Role::ControlPlane;
         self.desired.shutting_down
             && is_serving
+            && !ends_with_process
             && !self.installed.unfenced
             && self.is_settled(now)
             && self.our_rank_key(group_id, group).is_some_and(|it| it.health.is_healthy())

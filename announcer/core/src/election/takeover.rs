@@ -173,7 +173,8 @@ impl HelloElection {
         };
         let (since, reason) = state.unowned_since.get_or_insert((now + wait, reason)).clone();
         let rank = self.rank(now, group_id, group, rank_key, None);
-        let first_turn = since.max(settled_at) + self.delay_per_rank() * rank;
+        let earliest = since.max(settled_at).max(Time::at(self.settings.policy.first_claim_delay));
+        let first_turn = earliest + self.delay_per_rank() * rank;
         let our_turn = self.next_turn(now, first_turn, (group_id, group), None);
         if now < our_turn {
             return TakeoverDecision::WaitUntil(our_turn);

@@ -147,7 +147,9 @@ struct RbacRule {
 /// Returns the rights in the rules that `kube-vip manifest rbac` prints with the same settings.
 pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permission> {
     let manifest = rbac(daemon_config.lease_namespace.name(), &rbac_options(daemon_config));
-    let objects: Vec<RbacObject> = serde_saphyr::from_multiple(&manifest).unwrap_or_default();
+    // By way of JSON values: each type that is read from YAML adds tens of kilobytes to the program.
+    let values: Vec<serde_json::Value> = serde_saphyr::from_multiple(&manifest).unwrap_or_default();
+    let objects = values.into_iter().filter_map(|it| serde_json::from_value(it).ok());
     let mut permissions = BTreeSet::new();
     for RbacObject { metadata, rules } in objects {
         for RbacRule { api_groups, resources, verbs } in rules {

@@ -65,9 +65,9 @@ fn flags_override_variables_and_both_override_the_file() {
 #[test]
 fn an_invalid_configuration_file_is_an_error() {
     let errors = |name: &str, text: &str| with_file(name, text, &["--services"]).unwrap_err().0;
-    let yaml = "svcenable: true\nport: {a: b}\nloadBalancers: [{name: x}]\n";
+    let yaml = "svcenable: true\nport: {a: b}\n";
     let found = errors("f.yaml", yaml);
-    for part in ["svcenable in f.yaml", "port in f.yaml", "load balancer"] {
+    for part in ["svcenable in f.yaml", "port in f.yaml"] {
         assert!(found.iter().any(|fault| fault.contains(part)), "{part}: {found:?}");
     }
     for (name, text) in [
@@ -138,16 +138,4 @@ fn an_address_has_an_old_and_a_new_name() {
         [ControlPlaneAddress::Vip(vip)]
     );
     assert_eq!(daemon_config.warnings, ["vip in f.yaml is deprecated, use address"]);
-}
-
-#[test]
-fn the_configuration_for_raft_is_no_configuration_file() {
-    let refused = |words: &str| {
-        let words: Vec<_> = words.split(' ').map(str::to_owned).collect();
-        reject_raft_config("start", &words).map(|error| error.to_string())
-    };
-    for words in ["-c /etc/kube-vip/config.yaml", "--arp --config=f.yaml"] {
-        assert!(refused(words).is_some_and(|it| it.contains("raft")), "{words}");
-    }
-    assert_eq!(refused("--config-file f.yaml --arp"), None);
 }

@@ -79,14 +79,10 @@ fn kube_vips_own_manifest_starts_it() {
 
 #[test]
 fn all_errors_are_reported_at_once() {
-    let environment = [
-        ("vip_arp", "maybe"),
-        ("vip_localpeer", "{\"id\": \"server1\"}"),
-        ("vip_leaseduration", "2"),
-        ("prometheus_server", "x"),
-    ];
+    let environment =
+        [("vip_arp", "maybe"), ("vip_leaseduration", "2"), ("prometheus_server", "x")];
     let error = read(&["--nope"], &environment).unwrap_err();
-    for part in ["--nope", "maybe", "raft", "lease duration 2s", "nothing to do", "\"x\""] {
+    for part in ["--nope", "maybe", "lease duration 2s", "nothing to do", "\"x\""] {
         assert!(error.to_string().contains(part), "{part} is missing in: {error}");
     }
 }

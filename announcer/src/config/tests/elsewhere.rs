@@ -27,9 +27,9 @@ fn manifests_of_the_official_helm_chart_and_of_installers_start() {
     let without_effect = "options without effect: enableLoadBalancer, lbPort";
     assert_eq!(read_with(&services), [without_effect]);
     let control_plane = [("cp_enable", "true"), ("address", "192.0.2.60")];
-    let warnings = read_with(&control_plane);
-    assert_eq!(warnings.len(), 2, "{warnings:?}");
-    assert!(warnings.iter().any(|it| it.contains("leads to the API server of the node")));
+    assert_eq!(read_with(&control_plane), [""; 0]);
+    let balancers = read(&[], &[&chart[..], &control_plane].concat()).unwrap().load_balancers;
+    assert_eq!(balancers.iter().map(|it| it.frontend.port).collect::<Vec<_>>(), [6443]);
 }
 
 /// Variables that installers write for the control-plane address.

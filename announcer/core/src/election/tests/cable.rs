@@ -2,8 +2,8 @@
 //! simulation.
 
 use crate::election::{
-    DesiredState, ElectionEvent, ElectionOptions, HelloElection, Input, InstalledGroups,
-    InterfaceState, Output,
+    DesiredState, ElectionEvent, ElectionOptions, ElectionPolicy, HelloElection, Input,
+    InstalledGroups, InterfaceState, Output,
 };
 use crate::owner_leases::RecordedOwners;
 use crate::vip_groups::{EligibleNodes, ShutdownProgress, VipGroup, VipGroups};
@@ -321,6 +321,7 @@ fn settings(number: u8, sender: Sender) -> ElectionOptions {
         fence_time: Duration::from_millis(500),
         rebalance: false,
         left_to_kernel: BTreeSet::new(),
+        policy: ElectionPolicy::default(),
     }
 }
 

@@ -54,6 +54,7 @@ pub(crate) enum Subject {
     ApiServer,
     HealthCheck,
     ControlPlane,
+    ControlPlaneConfig,
     NodeAddresses,
     Peers,
     Proxy,
@@ -88,6 +89,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
         Event::PortMappingsChanged(_) => Subject::PortMappings,
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
+        Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
         Event::PeerAnnotationsRead(_) | Event::PeerAnnotationsInvalid(_) => Subject::Peers,
         Event::ServicesSynced
         | Event::EndpointSlicesSynced

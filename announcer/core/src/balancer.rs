@@ -1,0 +1,312 @@
+//! Rules of the TCP and UDP load balancer: its settings, where it listens ([`listeners`]), and which backend gets a
+//! connection ([`pool`]).
+
+pub mod listeners;
+pub mod pool;
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use types::address::Host;
+
+/// Settings of one load balancer: a port and its backends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoadBalancerConfig {
+    /// Name in the log, the status and metrics.
+    pub name: String,
+    /// Protocol and port that clients connect to; no two load balancers have the same.
+    pub frontend: Frontend,
+    /// Listens on the VIPs only, instead of all addresses.
+    pub bind_to_vip: bool,
+    /// The backends.
+    pub backends: Backends,
+    /// How a backend is chosen.
+    pub algorithm: Algorithm,
+    /// Active health check of each backend.
+    pub health_check: HealthCheck,
+    /// Timeout of one attempt to connect to a backend.
+    pub connect_timeout: Duration,
+    /// Number of other backends that are tried after a failed attempt.
+    pub retries: u8,
+    /// Time without data in either direction after which a connection is closed.
+    pub idle_timeout: Option<Duration>,
+    /// Time in which the weight of a backend that comes back grows to its full value.
+    pub slow_start: Duration,
+    /// Time over which connections are closed to move them off a backend that goes, or to one that comes back; `None`:
+    /// they stay where they are.
+    pub drain_time: Option<Duration>,
+    /// Header that tells the backend the address of the client.
+    pub proxy_protocol: Option<ProxyProtocol>,
+    /// Limit of connections.
+    pub max_connections: u32,
+    /// Limit of connections of one client address; `None`: no more than are still free.
+    pub max_connections_per_client: Option<u32>,
+    /// Moves bulk data with splice(2) instead of copying it.
+    pub splice: bool,
+}
+
+impl LoadBalancerConfig {
+    /// Returns the default settings.
+    #[must_use]
+    pub fn new(name: String, frontend: Frontend, backends: Backends) -> Self {
+        let is_udp = frontend.protocol == Protocol::Udp;
+        Self {
+            name,
+            frontend,
+            bind_to_vip: false,
+            backends,
+            algorithm: Algorithm::LeastConnections,
+            health_check: HealthCheck::new(if is_udp { CheckKind::None } else { CheckKind::Tcp }),
+            connect_timeout: Duration::from_secs(2),
+            retries: 2,
+            // Nothing else ends a UDP flow.
+            idle_timeout: is_udp.then_some(Duration::from_secs(30)),
+            slow_start: Duration::ZERO,
+            drain_time: None,
+            proxy_protocol: None,
+            // Each UDP flow takes one of the 28,000 local ports, which other programs need, too.
+            max_connections: if is_udp { 10_000 } else { 50_000 },
+            max_connections_per_client: None,
+            splice: true,
+        }
+    }
+
+    /// Returns the load balancer of `lb_enable`, which listens on `port` of the control-plane address.
+    #[must_use]
+    pub fn for_api_servers(port: u16, local_port: u16) -> Self {
+        let frontend = Frontend { protocol: Protocol::Tcp, port };
+        // Where anonymous requests are off, a server refuses them whether it is ready or not.
+        let expect_status = vec![200..=299, 401..=401, 403..=403];
+        Self {
+            bind_to_vip: true,
+            health_check: HealthCheck { expect_status, ..HealthCheck::new(CheckKind::Https) },
+            ..Self::new("kube-apiserver".to_owned(), frontend, Backends::ApiServers { local_port })
+        }
+    }
+}
+
+/// Transport protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    /// TCP, balanced by connection.
+    Tcp,
+    /// UDP, balanced by flow.
+    Udp,
+}
+
+impl fmt::Display for Protocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Tcp => "tcp",
+            Self::Udp => "udp",
+        })
+    }
+}
+
+/// Protocol and port of a load balancer. They identify it across reloads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Frontend {
+    /// The protocol.
+    pub protocol: Protocol,
+    /// The port.
+    pub port: u16,
+}
+
+impl fmt::Display for Frontend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.port, self.protocol)
+    }
+}
+
+/// Source of the backends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Backends {
+    /// A list.
+    Configured(Vec<BackendConfig>),
+    /// The API servers of the cluster; until they are known, the one on this host.
+    ApiServers {
+        /// Port of the API server on this host.
+        local_port: u16,
+    },
+}
+
+impl Backends {
+    /// Returns the DNS names that have to be resolved.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let configured = match self {
+            Self::Configured(backends) => backends.as_slice(),
+            Self::ApiServers { .. } => &[],
+        };
+        configured.iter().filter_map(|backend| backend.host.name())
+    }
+}
+
+/// Backend as configured. A name stands for all of its addresses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackendConfig {
+    /// Address or DNS name.
+    pub host: Host,
+    /// The port.
+    pub port: u16,
+    /// Share of the connections; with 0 it gets no new ones.
+    pub weight: u16,
+}
+
+impl BackendConfig {
+    /// Returns the backend at `address`, with weight 1.
+    #[must_use]
+    pub const fn at(address: SocketAddr) -> Self {
+        Self { host: Host::Address(address.ip()), port: address.port(), weight: 1 }
+    }
+
+    /// Returns the backend on `port` of this host.
+    #[must_use]
+    pub const fn local(port: u16) -> Self {
+        Self::at(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port))
+    }
+}
+
+/// How a backend is chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Algorithm {
+    /// The one with the fewest connections for its weight; equal ones take turns.
+    LeastConnections,
+    /// All in turns, each as often as its weight says.
+    RoundRobin,
+}
+
+/// Version of the PROXY protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProxyProtocol {
+    /// The text header.
+    V1,
+    /// The binary header.
+    V2,
+}
+
+/// Settings of the active health check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HealthCheck {
+    /// What is tested.
+    pub kind: CheckKind,
+    /// TCP port to test, if it is not that of the backend.
+    pub port: Option<u16>,
+    /// Path of an HTTP request.
+    pub path: String,
+    /// HTTP statuses that count as healthy.
+    pub expect_status: Vec<RangeInclusive<u16>>,
+    /// Time from the start of one check to the start of the next.
+    pub interval: Duration,
+    /// Timeout of one check.
+    pub timeout: Duration,
+    /// Successes in a row that make a backend healthy.
+    pub rise: u8,
+    /// Failures in a row that make it unhealthy.
+    pub fall: u8,
+}
+
+impl HealthCheck {
+    /// Returns the default settings. A backend that hangs is out after at most an interval and two timeouts, 1.7 s.
+    #[must_use]
+    pub fn new(kind: CheckKind) -> Self {
+        Self {
+            kind,
+            port: None,
+            path: "/readyz".to_owned(),
+            expect_status: vec![200..=399],
+            interval: Duration::from_millis(500),
+            timeout: Duration::from_millis(600),
+            rise: 2,
+            fall: 2,
+        }
+    }
+}
+
+/// What a health check tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CheckKind {
+    /// Nothing: the backend counts as healthy.
+    None,
+    /// The backend accepts a connection. The kernel does that for a process that hangs, too.
+    Connect,
+    /// It accepts a connection, and reacts when that is closed, if it has done so before.
+    Tcp,
+    /// It completes a TLS handshake.
+    Tls,
+    /// It answers an HTTP request with an expected status.
+    Http,
+    /// The same over TLS.
+    Https,
+}
+
+/// State of a load balancer, in `kube-vip status`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LoadBalancerStatus {
+    /// Its name.
+    pub name: String,
+    /// Its protocol.
+    pub protocol: Protocol,
+    /// The port that clients connect to.
+    pub port: u16,
+    /// Addresses of its sockets.
+    pub listeners: Vec<SocketAddr>,
+    /// nftables leads the port of the VIPs to these sockets.
+    pub redirected: bool,
+    /// It takes new connections.
+    pub accepting: bool,
+    /// Number of open connections or UDP flows.
+    pub connections: u32,
+    /// Their limit.
+    pub max_connections: u32,
+    /// Its backends.
+    pub backends: Vec<BackendStatus>,
+    /// What is wrong with sockets and backends.
+    pub problems: Vec<String>,
+}
+
+/// State of a backend.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackendStatus {
+    /// Its address.
+    pub address: SocketAddr,
+    /// Its weight.
+    pub weight: u16,
+    /// Its state.
+    pub state: BackendState,
+    /// Error of the check that made it unhealthy.
+    pub why: Option<String>,
+    /// Number of open connections or UDP flows.
+    pub connections: u32,
+    /// Connections are being closed to move them to other backends.
+    pub draining: bool,
+}
+
+/// Whether a backend gets new connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BackendState {
+    /// Its first check has not ended; it gets connections unless another backend is up.
+    Unchecked,
+    /// Healthy.
+    Up,
+    /// Not healthy.
+    Down,
+    /// Not configured any more, and it still has connections.
+    Removed,
+}
+
+impl fmt::Display for BackendState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unchecked => "unchecked",
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::Removed => "removed",
+        })
+    }
+}

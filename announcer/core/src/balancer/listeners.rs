@@ -1,0 +1,157 @@
+//! Decides where each load balancer listens, and which of its backends it uses.
+//!
+//! A port that a backend on this host uses is never bound, even while it is free: an API server starts after its load
+//! balancer. The load balancer then listens on a port of its own, and nftables leads the port of the VIPs there.
+
+use crate::balancer::{BackendConfig, Backends, Frontend, LoadBalancerConfig};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use types::address::Host;
+
+/// What is known of this host and the network.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Surroundings {
+    /// The VIPs, wherever they are now.
+    pub vips: BTreeSet<IpAddr>,
+    /// Addresses of this host.
+    pub local_addresses: BTreeSet<IpAddr>,
+    /// All peers, this one included. They have the same load balancers, so what is a backend there is one here, too.
+    pub peers: Vec<Host>,
+    /// Addresses of DNS names; a name that has never had one is missing.
+    pub resolved: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The API servers of the cluster.
+    pub api_servers: Vec<SocketAddr>,
+    /// Ports that another program has bound.
+    pub ports_in_use: BTreeSet<Frontend>,
+}
+
+/// Where a load balancer listens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Binding {
+    /// Its port on all addresses.
+    AllAddresses,
+    /// Its port on this VIP.
+    Vip(IpAddr),
+    /// A port of its own on this VIP, to which nftables leads its port.
+    Redirected(IpAddr),
+}
+
+/// Listeners and backends of one load balancer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ListenerPlan {
+    /// Its sockets.
+    pub bindings: BTreeSet<Binding>,
+    /// Its backends, with their weights.
+    pub backends: BTreeMap<SocketAddr, u16>,
+    /// While no backend is healthy, the port is left to the server on this host instead of being refused. That server is
+    /// not known to be unhealthy, or it is the API server that the address leads to without a load balancer.
+    pub falls_back_to_local_server: bool,
+    /// What is left out, and why.
+    pub problems: BTreeSet<ListenerProblem>,
+}
+
+/// Reason why a backend or a whole load balancer is left out.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum ListenerProblem {
+    /// Connections to the backend would arrive at a load balancer of this process again.
+    #[error("backend {0} is left out: it leads back to the load balancer")]
+    Loop(SocketAddr),
+    /// The name of a backend has no address.
+    #[error("backend {0} is left out: its name does not resolve")]
+    Unresolved(String),
+    /// It can listen on VIPs only, and there is none.
+    #[error("it needs a VIP, because bindToVip is set or a server on this host uses its port")]
+    NoVip,
+}
+
+/// Returns the plan of each load balancer, in their order.
+#[must_use]
+pub fn plan_listeners(configs: &[LoadBalancerConfig], around: &Surroundings) -> Vec<ListenerPlan> {
+    let backends: Vec<_> = configs.iter().map(|it| around.backends_of(it)).collect();
+    let mut reserved = around.ports_in_use.clone();
+    for (config, backends) in configs.iter().zip(&backends) {
+        let here = backends.iter().filter(|it| around.may_run_on_this_host(&it.host));
+        let local_port = match config.backends {
+            Backends::ApiServers { local_port } => Some(local_port),
+            Backends::Configured(_) => None,
+        };
+        let ports = here.map(|it| it.port).chain(local_port);
+        reserved.extend(ports.map(|port| Frontend { port, ..config.frontend }));
+    }
+    let leads_back = |config: &LoadBalancerConfig, address: SocketAddr| {
+        let frontend = Frontend { port: address.port(), ..config.frontend };
+        around.vips.contains(&address.ip()) && configs.iter().any(|it| it.frontend == frontend)
+    };
+    let plan = |(config, backends): (&LoadBalancerConfig, Vec<BackendConfig>)| {
+        let bindings = bindings(config, reserved.contains(&config.frontend), &around.vips);
+        let mut plan = ListenerPlan { bindings, ..ListenerPlan::default() };
+        plan.problems.extend(plan.bindings.is_empty().then_some(ListenerProblem::NoVip));
+        for backend in backends {
+            let ips = around.addresses_of(&backend.host);
+            if ips.is_empty() {
+                plan.problems.insert(ListenerProblem::Unresolved(backend.host.to_string()));
+            }
+            for address in ips.into_iter().map(|ip| SocketAddr::new(ip, backend.port)) {
+                if leads_back(config, address) {
+                    plan.problems.insert(ListenerProblem::Loop(address));
+                } else {
+                    plan.backends.entry(address).or_insert(backend.weight);
+                }
+            }
+        }
+        let is_local_server =
+            |it: &SocketAddr| it.port() == config.frontend.port && around.is_local(it.ip());
+        plan.falls_back_to_local_server = matches!(config.backends, Backends::ApiServers { .. })
+            || !plan.backends.keys().any(is_local_server);
+        plan
+    };
+    configs.iter().zip(backends).map(plan).collect()
+}
+
+fn bindings(
+    config: &LoadBalancerConfig,
+    is_reserved: bool,
+    vips: &BTreeSet<IpAddr>,
+) -> BTreeSet<Binding> {
+    match (is_reserved, config.bind_to_vip) {
+        (true, _) => vips.iter().copied().map(Binding::Redirected).collect(),
+        (false, true) => vips.iter().copied().map(Binding::Vip).collect(),
+        (false, false) => [Binding::AllAddresses].into(),
+    }
+}
+
+impl Surroundings {
+    fn backends_of(&self, config: &LoadBalancerConfig) -> Vec<BackendConfig> {
+        match &config.backends {
+            Backends::Configured(backends) => backends.clone(),
+            Backends::ApiServers { local_port } => {
+                // Servers that advertise the VIP as their address cannot be told apart.
+                let servers = self.api_servers.iter().filter(|it| !self.vips.contains(&it.ip()));
+                let servers: Vec<_> = servers.copied().map(BackendConfig::at).collect();
+                if servers.is_empty() { vec![BackendConfig::local(*local_port)] } else { servers }
+            }
+        }
+    }
+
+    fn addresses_of(&self, host: &Host) -> BTreeSet<IpAddr> {
+        match host {
+            Host::Address(ip) => [*ip].into(),
+            Host::Name(name) => self.resolved.get(name).cloned().unwrap_or_default(),
+        }
+    }
+
+    fn is_local(&self, ip: IpAddr) -> bool {
+        ip.is_loopback() || self.local_addresses.contains(&ip)
+    }
+
+    /// Returns whether the server of a backend at `host` runs here, too, or nobody can tell.
+    fn may_run_on_this_host(&self, host: &Host) -> bool {
+        let ips = self.addresses_of(host);
+        let is_peer = |ip| self.peers.iter().any(|peer| self.addresses_of(peer).contains(ip));
+        ips.is_empty()
+            || ips.iter().any(|ip| self.is_local(*ip) || self.vips.contains(ip) || is_peer(ip))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,359 @@
+//! The backends of one load balancer: their health, which of them gets the next connection, the limits of connections,
+//! and which connections are closed to move them (draining).
+
+use crate::balancer::{Algorithm, BackendState, BackendStatus, CheckKind, LoadBalancerConfig};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+use types::state_machine::Time;
+
+/// Time after a failed connection in which a backend is only used if there is no other. Without it a dead backend, which
+/// has the fewest connections, would get all new ones until its check fails.
+const AVOID_TIME: Duration = Duration::from_secs(1);
+/// Steps in which a weight grows during a slow start.
+const WEIGHT_STEPS: u64 = 64;
+
+/// Why a client gets no connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Refusal {
+    /// The load balancer has as many connections as it may have.
+    Limit,
+    /// The client has as many connections as it may have.
+    ClientLimit,
+    /// No backend is healthy, or none could be connected to.
+    NoBackend,
+}
+
+impl Refusal {
+    /// All values.
+    pub const ALL: [Self; 3] = [Self::Limit, Self::ClientLimit, Self::NoBackend];
+
+    /// Label value for metrics.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Limit => "limit",
+            Self::ClientLimit => "client_limit",
+            Self::NoBackend => "no_backend",
+        }
+    }
+}
+
+/// Backends and connection counts of one load balancer.
+#[derive(Debug, Clone)]
+pub struct BackendPool {
+    config: LoadBalancerConfig,
+    backends: BTreeMap<SocketAddr, Backend>,
+    clients: BTreeMap<IpAddr, u32>,
+    connections: u32,
+}
+
+#[derive(Debug, Clone)]
+struct Backend {
+    weight: u16,
+    state: BackendState,
+    /// Results in a row that contradict `state`.
+    contrary_results: u8,
+    why_down: Option<String>,
+    /// Start of the slow start.
+    came_back_at: Option<Time>,
+    avoid_until: Time,
+    connections: u32,
+    /// Credit of the smooth weighted round robin: grows by the weight in each round, and is spent when it is chosen.
+    credit: i64,
+    drain: Option<Drain>,
+}
+
+/// Plan to bring the connections of a backend down to its share, evenly from `since` on.
+#[derive(Debug, Clone, Copy)]
+struct Drain {
+    since: Time,
+    /// Connections over its share at that time.
+    excess: u32,
+    /// Connections of all backends at that time. Clients that do not come back must not make the share smaller.
+    total: u32,
+}
+
+impl Backend {
+    const fn is_usable(&self) -> bool {
+        self.weight > 0 && matches!(self.state, BackendState::Up | BackendState::Unchecked)
+    }
+
+    /// Returns its weight in steps, of which it has only some during a slow start.
+    fn effective_weight(&self, now: Time, slow_start: Duration) -> u64 {
+        let elapsed = self.came_back_at.map_or(slow_start, |at| now.since(at));
+        u64::from(self.weight) * part_of(WEIGHT_STEPS, elapsed, slow_start).max(1)
+    }
+}
+
+/// Returns the part of `whole` that `elapsed` is of `time`, rounded down; all of it after that time.
+fn part_of(whole: u64, elapsed: Duration, time: Duration) -> u64 {
+    if elapsed >= time {
+        return whole;
+    }
+    u64::try_from(u128::from(whole) * elapsed.as_nanos() / time.as_nanos()).unwrap_or(whole)
+}
+
+impl BackendPool {
+    /// Creates a pool without backends.
+    #[must_use]
+    pub const fn new(config: LoadBalancerConfig) -> Self {
+        Self { config, backends: BTreeMap::new(), clients: BTreeMap::new(), connections: 0 }
+    }
+
+    /// The settings.
+    #[must_use]
+    pub const fn config(&self) -> &LoadBalancerConfig {
+        &self.config
+    }
+
+    /// Number of connections.
+    #[must_use]
+    pub const fn connections(&self) -> u32 {
+        self.connections
+    }
+
+    /// Replaces the settings, and the backends with their weights. Those that stay keep their health and connections.
+    pub fn update(
+        &mut self,
+        now: Time,
+        config: LoadBalancerConfig,
+        weights: &BTreeMap<SocketAddr, u16>,
+    ) {
+        let before = self.usable_weights();
+        let is_checked = config.health_check.kind != CheckKind::None;
+        let first_state = if is_checked { BackendState::Unchecked } else { BackendState::Up };
+        let came_back_at = (!before.is_empty()).then_some(now);
+        self.config = config;
+        for (address, weight) in weights {
+            let backend = self.backends.entry(*address).or_insert(Backend {
+                weight: *weight,
+                state: BackendState::Removed,
+                contrary_results: 0,
+                why_down: None,
+                came_back_at,
+                avoid_until: Time::START,
+                connections: 0,
+                credit: 0,
+                drain: None,
+            });
+            backend.weight = *weight;
+            if backend.state == BackendState::Removed || !is_checked {
+                (backend.state, backend.why_down) = (first_state, None);
+            }
+        }
+        self.backends.retain(|address, backend| {
+            if !weights.contains_key(address) {
+                backend.state = BackendState::Removed;
+            }
+            backend.state != BackendState::Removed || backend.connections > 0
+        });
+        if self.usable_weights() != before {
+            self.plan_drains(now);
+        }
+    }
+
+    /// Records the result of a health check. Returns the new state of the backend if it has changed.
+    pub fn record_check(
+        &mut self,
+        now: Time,
+        address: SocketAddr,
+        result: Result<(), String>,
+    ) -> Option<BackendState> {
+        let check = &self.config.health_check;
+        let backend = self.backends.get_mut(&address)?;
+        let (state, needed) = match result {
+            Ok(()) => (BackendState::Up, check.rise),
+            Err(_) => (BackendState::Down, check.fall),
+        };
+        if backend.state == state || backend.state == BackendState::Removed {
+            backend.contrary_results = 0;
+            return None;
+        }
+        backend.contrary_results = backend.contrary_results.saturating_add(1);
+        if backend.contrary_results < needed && backend.state != BackendState::Unchecked {
+            return None;
+        }
+        if backend.state == BackendState::Down {
+            backend.came_back_at = Some(now);
+        }
+        (backend.state, backend.contrary_results, backend.why_down) = (state, 0, result.err());
+        self.plan_drains(now);
+        Some(state)
+    }
+
+    /// Returns whether any backend takes connections.
+    #[must_use]
+    pub fn has_usable_backend(&self) -> bool {
+        self.backends.values().any(Backend::is_usable)
+    }
+
+    /// Counts a connection of `client`, unless that exceeds a limit.
+    ///
+    /// # Errors
+    /// The limit that is reached.
+    pub fn admit(&mut self, client: IpAddr) -> Result<(), Refusal> {
+        let free = self.config.max_connections.saturating_sub(self.connections);
+        if free == 0 {
+            return Err(Refusal::Limit);
+        }
+        // One client gets half of all, the next one half of the rest, and so on.
+        let limit = self.config.max_connections_per_client.unwrap_or(free).max(1);
+        let count = self.clients.entry(client).or_default();
+        if *count >= limit {
+            return Err(Refusal::ClientLimit);
+        }
+        *count += 1;
+        self.connections += 1;
+        Ok(())
+    }
+
+    /// Forgets a connection of `client` that [`Self::admit`] has counted.
+    pub fn release_client(&mut self, client: IpAddr) {
+        self.connections = self.connections.saturating_sub(1);
+        if let Entry::Occupied(mut count) = self.clients.entry(client) {
+            *count.get_mut() = count.get().saturating_sub(1);
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+
+    /// Chooses a backend other than those `tried`, and counts a connection to it.
+    pub fn choose(&mut self, now: Time, tried: &[SocketAddr]) -> Option<SocketAddr> {
+        let slow_start = self.config.slow_start;
+        let by_connections = self.config.algorithm == Algorithm::LeastConnections;
+        // The backends with the lowest rank take turns.
+        let rank = |address: &SocketAddr, backend: &Backend| {
+            (backend.is_usable() && !tried.contains(address)).then(|| {
+                let connections = if by_connections { backend.connections } else { 0 };
+                let load =
+                    (u64::from(connections) << 24) / backend.effective_weight(now, slow_start);
+                (now < backend.avoid_until, backend.state == BackendState::Unchecked, load)
+            })
+        };
+        let best = self.backends.iter().filter_map(|(address, it)| rank(address, it)).min()?;
+        let mut total = 0;
+        let mut chosen: Option<(SocketAddr, &mut Backend)> = None;
+        for (address, backend) in &mut self.backends {
+            if rank(address, backend) == Some(best) {
+                let weight = backend.effective_weight(now, slow_start).cast_signed();
+                backend.credit = backend.credit.saturating_add(weight);
+                total += weight;
+                if chosen.as_ref().is_none_or(|(_, it)| it.credit < backend.credit) {
+                    chosen = Some((*address, backend));
+                }
+            }
+        }
+        let (address, backend) = chosen?;
+        backend.credit = backend.credit.saturating_sub(total);
+        backend.connections = backend.connections.saturating_add(1);
+        Some(address)
+    }
+
+    /// Records that a connection to `address` could not be made.
+    pub fn record_connect_failure(&mut self, now: Time, address: SocketAddr) {
+        if let Some(backend) = self.backends.get_mut(&address) {
+            backend.avoid_until = now + AVOID_TIME;
+        }
+    }
+
+    /// Forgets a connection to `address` that [`Self::choose`] has counted.
+    pub fn release_backend(&mut self, address: SocketAddr) {
+        if let Entry::Occupied(mut entry) = self.backends.entry(address) {
+            let backend = entry.get_mut();
+            backend.connections = backend.connections.saturating_sub(1);
+            if backend.connections == 0 && backend.state == BackendState::Removed {
+                entry.remove();
+            }
+        }
+    }
+
+    /// Returns whether the checks of the backend at `address` fail.
+    #[must_use]
+    pub fn is_down(&self, address: SocketAddr) -> bool {
+        self.backends.get(&address).is_some_and(|it| it.state == BackendState::Down)
+    }
+
+    /// Returns the state of all backends.
+    #[must_use]
+    pub fn backend_statuses(&self) -> Vec<BackendStatus> {
+        let status = |(address, backend): (&SocketAddr, &Backend)| BackendStatus {
+            address: *address,
+            weight: backend.weight,
+            state: backend.state,
+            why: backend.why_down.clone(),
+            connections: backend.connections,
+            draining: backend.drain.is_some(),
+        };
+        self.backends.iter().map(status).collect()
+    }
+
+    // Draining. A client with a long connection, such as one of HTTP/2, only moves when that is closed.
+
+    fn usable_weights(&self) -> Vec<(SocketAddr, u16, BackendState)> {
+        let usable = self.backends.iter().filter(|(_, it)| it.is_usable());
+        usable.map(|(address, it)| (*address, it.weight, it.state)).collect()
+    }
+
+    /// Returns the number of `total` connections that `backend` should have; `None` while no backend is known to be healthy:
+    /// a closed connection would find no better one.
+    fn share(&self, backend: &Backend, total: u32) -> Option<u32> {
+        let is_up = |it: &&Backend| it.is_usable() && it.state == BackendState::Up;
+        let weights: u64 =
+            self.backends.values().filter(is_up).map(|it| u64::from(it.weight)).sum();
+        let weight = if backend.is_usable() { u64::from(backend.weight) } else { 0 };
+        let share = (weights > 0).then(|| (u64::from(total) * weight).div_ceil(weights))?;
+        Some(u32::try_from(share).unwrap_or(total))
+    }
+
+    /// Plans the drains anew after the usable backends have changed.
+    fn plan_drains(&mut self, now: Time) {
+        let total = self.connections;
+        let drain = |backend: &Backend| {
+            let share = self.config.drain_time.and(self.share(backend, total))?;
+            let excess = backend.connections.checked_sub(share).filter(|excess| *excess > 0)?;
+            // A backend that has gone keeps its deadline, however often others come and go.
+            let running = backend.drain.filter(|_| share == 0);
+            Some(running.unwrap_or(Drain { since: now, excess, total }))
+        };
+        let drains: Vec<_> = self.backends.values().map(drain).collect();
+        self.backends.values_mut().zip(drains).for_each(|(backend, drain)| backend.drain = drain);
+    }
+
+    /// Returns the number of connections that `backend` may have now, if it is being drained.
+    fn drain_limit(&self, now: Time, backend: &Backend) -> Option<u32> {
+        let (drain, time) = backend.drain.zip(self.config.drain_time)?;
+        let due = part_of(drain.excess.into(), now.since(drain.since), time);
+        let remaining = drain.excess.saturating_sub(u32::try_from(due).unwrap_or(u32::MAX));
+        let share = self.share(backend, drain.total.max(self.connections))?;
+        Some(share.saturating_add(remaining))
+    }
+
+    /// Returns whether a connection to `address` that was opened at `opened_at` has to be closed now. Release it before
+    /// asking for the next one.
+    #[must_use]
+    pub fn should_close(&self, now: Time, address: SocketAddr, opened_at: Time) -> bool {
+        self.backends.get(&address).is_some_and(|backend| {
+            backend.drain.is_some_and(|drain| opened_at <= drain.since || !backend.is_usable())
+                && self.drain_limit(now, backend).is_some_and(|limit| backend.connections > limit)
+        })
+    }
+
+    /// Ends the drains that are over. Returns whether any goes on.
+    pub fn continue_drains(&mut self, now: Time) -> bool {
+        /// Time after a drain in which its last connections are closed.
+        const GRACE: Duration = Duration::from_secs(2);
+        let time = self.config.drain_time;
+        let mut is_draining = false;
+        for backend in self.backends.values_mut() {
+            backend.drain.take_if(|it| time.is_none_or(|time| now > it.since + time + GRACE));
+            is_draining |= backend.drain.is_some();
+        }
+        is_draining
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,123 @@
+//! Outside a cluster: gives the planner and raft what the API server gives them in one.
+
+use crate::balancer::BalancerObserver;
+use crate::config::DaemonConfig;
+use crate::config::standalone::StandaloneConfig;
+use crate::dns;
+use announcer_core::api_server_health::ApiServerHealth;
+use announcer_core::config::ControlPlaneConfig;
+use announcer_core::raft::RaftConfig;
+use announcer_core::state::Event;
+use shared::clock::Clock;
+use shared::resolver::SystemResolver;
+use shared::tasks::{AbortOnDrop, send_if_changed};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use tokio::sync::mpsc::error::SendError;
+use tokio::sync::{mpsc, watch};
+use types::address::Host;
+use types::kubernetes::{Node, NodeHealth, NodeName};
+
+/// Follows the configuration: its VIPs and its peers.
+pub(super) struct ConfigFollower {
+    pub(super) config_rx: watch::Receiver<Arc<DaemonConfig>>,
+    pub(super) raft_tx: watch::Sender<Option<RaftConfig>>,
+    pub(super) events_tx: mpsc::Sender<Event>,
+    pub(super) clock: Clock,
+}
+
+impl ConfigFollower {
+    /// Runs until the controller ends.
+    pub(super) async fn run(self) {
+        let _ = self.follow().await;
+    }
+
+    async fn follow(mut self) -> Result<(), SendError<Event>> {
+        let (mut nodes, mut vips, mut _resolver) = (BTreeSet::new(), None, None);
+        loop {
+            let config = Arc::clone(&self.config_rx.borrow_and_update());
+            let Some(standalone) = &config.standalone else { return Ok(()) };
+            send_if_changed(&self.raft_tx, standalone.raft());
+            nodes = self.send_peers(&config.config.node, standalone, nodes).await?;
+            let latest = Some((config.config.control_plane.clone(), standalone.addresses.clone()));
+            if latest != vips {
+                vips = latest;
+                _resolver = None;
+                self.events_tx
+                    .send(Event::ControlPlaneConfigured(config.config.control_plane.clone()))
+                    .await?;
+                _resolver = Some(self.resolve_vips(&config, standalone));
+            }
+            if self.config_rx.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Reports the peers as Nodes: they are asked as witnesses, and a single one waits for none. Returns their names.
+    async fn send_peers(
+        &self,
+        own: &NodeName,
+        standalone: &StandaloneConfig,
+        before: BTreeSet<NodeName>,
+    ) -> Result<BTreeSet<NodeName>, SendError<Event>> {
+        let mut peers = BTreeMap::from([(own.clone(), Vec::new())]);
+        peers.extend(standalone.remote_peers.iter().map(|peer| match peer.host {
+            Host::Address(ip) => (peer.id.clone(), vec![ip]),
+            Host::Name(_) => (peer.id.clone(), Vec::new()),
+        }));
+        let names: BTreeSet<_> = peers.keys().cloned().collect();
+        let updated = peers.into_iter().map(|(name, addresses)| {
+            Event::NodeUpdated(Node {
+                name,
+                health: NodeHealth::HEALTHY,
+                service_labels: BTreeMap::new(),
+                addresses,
+            })
+        });
+        let deleted = before.difference(&names).cloned().map(Event::NodeDeleted);
+        for event in updated.chain(deleted).chain([Event::NodesSynced]).collect::<Vec<_>>() {
+            self.events_tx.send(event).await?;
+        }
+        Ok(names)
+    }
+
+    /// Starts to resolve the VIPs. Load balancers need them also where this process never owns them.
+    fn resolve_vips(
+        &self,
+        config: &DaemonConfig,
+        standalone: &StandaloneConfig,
+    ) -> AbortOnDrop<()> {
+        let vips = ControlPlaneConfig {
+            interface: None,
+            addresses: standalone.addresses.clone(),
+            port: 0,
+            lease: config.election.lease.clone(),
+            lease_annotations: BTreeMap::new(),
+            leader_election: true,
+        };
+        let (mode, events_tx) = (config.config.dns_mode, self.events_tx.clone());
+        AbortOnDrop::spawn(dns::resolve_control_plane(
+            vips,
+            mode,
+            self.clock,
+            SystemResolver,
+            events_tx,
+        ))
+    }
+}
+
+/// Reports this peer as failing while none of its load balancers takes connections, so that a peer where one does gets the VIP.
+pub(super) async fn report_health(mut balancers: BalancerObserver, events_tx: mpsc::Sender<Event>) {
+    let mut reported = None;
+    loop {
+        let health =
+            if balancers.can_serve() { ApiServerHealth::Healthy } else { ApiServerHealth::Down };
+        if reported.replace(health) != Some(health)
+            && events_tx.send(Event::ApiServerHealthChanged(health)).await.is_err()
+        {
+            return;
+        }
+        balancers.changed().await;
+    }
+}

@@ -1,0 +1,235 @@
+//! A client's TCP connection and the one to its backend.
+
+use crate::balancer::listener::{KEEPALIVE, local_address};
+use crate::balancer::pool::Assignment;
+use crate::balancer::relay::{Buffers, Endpoint, Progress, Relay};
+use announcer_core::balancer::ProxyProtocol;
+use nix::sys::epoll::EpollFlags;
+use protocols::proxy_protocol::{ProxiedAddresses, header_v1, header_v2};
+use socket2::{Domain, Socket, Type};
+use std::io;
+use std::net::{IpAddr, Shutdown, SocketAddr};
+use std::time::Duration;
+use types::state_machine::Time;
+
+/// Time without progress after which a connection is reset whose backend has closed it, or of which one side has failed.
+const CLOSING_TIMEOUT: Duration = Duration::from_secs(30);
+/// Age at which the socket to the backend gets keepalives. Most connections are gone by then, and save the system calls.
+const KEEPALIVE_AFTER: Duration = Duration::from_secs(1);
+
+/// One of the two sockets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    Client,
+    Backend,
+}
+
+/// What the worker has to do with a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    /// Wait for its next event.
+    Wait,
+    /// Run it again after the others.
+    RunAgain,
+    /// Connect to another backend.
+    Retry,
+    /// Close both sockets.
+    Close,
+    /// Reset both, so that nobody takes a broken stream for a complete one.
+    Reset,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// Nothing was passed on yet, so another backend can still be tried.
+    Connecting {
+        deadline: Time,
+    },
+    Established {
+        has_keepalive: bool,
+    },
+}
+
+/// A connection through the load balancer.
+#[derive(Debug)]
+pub(super) struct Connection {
+    client: Endpoint,
+    backend: Endpoint,
+    to_backend: Relay,
+    to_client: Relay,
+    pub(super) assignment: Assignment,
+    phase: Phase,
+    active_at: Time,
+    /// It waits in the worker's queue of connections to run again.
+    pub(super) is_queued: bool,
+}
+
+/// Begins to connect to the backend of `assignment`, or to another one where that fails at once.
+pub(super) fn connect(assignment: &mut Assignment, now: Time) -> Option<Socket> {
+    loop {
+        match start_connecting(assignment.backend) {
+            Ok(socket) => return Some(socket),
+            Err(error) => tracing::debug!(backend = %assignment.backend, %error, "cannot connect"),
+        }
+        if !assignment.retry(now) {
+            return None;
+        }
+    }
+}
+
+fn start_connecting(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
+    socket.set_tcp_nodelay(true)?;
+    match socket.connect(&address.into()) {
+        Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
+        _ => Ok(socket),
+    }
+}
+
+/// Makes closing `socket` send a reset.
+pub(super) fn reset_on_close(socket: &Socket) {
+    // It fails for a socket that is closed already.
+    let _ = socket.set_linger(Some(Duration::ZERO));
+}
+
+/// Returns the header of the PROXY protocol.
+pub(super) fn proxy_header(version: ProxyProtocol, addresses: ProxiedAddresses) -> Vec<u8> {
+    match version {
+        ProxyProtocol::V1 => header_v1(addresses),
+        ProxyProtocol::V2 => header_v2(addresses),
+    }
+}
+
+impl Connection {
+    pub(super) fn new(client: Endpoint, backend: Endpoint, assignment: Assignment) -> Self {
+        let to_backend =
+            assignment.settings.proxy_protocol.map_or_else(Relay::default, |version| {
+                // Behind a redirect the socket has another port than the client has asked for.
+                let port = assignment.pool.frontend.port;
+                let asked = local_address(&client.socket).map(|it| SocketAddr::new(it.ip(), port));
+                Relay::with_header(proxy_header(
+                    version,
+                    asked.ok().map(|it| (assignment.client, it)),
+                ))
+            });
+        let now = assignment.opened_at;
+        Self {
+            client,
+            backend,
+            to_backend,
+            to_client: Relay::default(),
+            phase: Phase::Connecting { deadline: now + assignment.settings.connect_timeout },
+            assignment,
+            active_at: now,
+            is_queued: false,
+        }
+    }
+
+    pub(super) const fn endpoint(&mut self, side: Side) -> &mut Endpoint {
+        match side {
+            Side::Client => &mut self.client,
+            Side::Backend => &mut self.backend,
+        }
+    }
+
+    /// Goes on with the socket of the next attempt.
+    pub(super) fn replace_backend(&mut self, now: Time, backend: Endpoint) {
+        self.backend = backend;
+        self.phase = Phase::Connecting { deadline: now + self.assignment.settings.connect_timeout };
+    }
+
+    /// Returns when the attempt to connect times out; `None` once it has succeeded.
+    pub(super) const fn connect_deadline(&self) -> Option<Time> {
+        match self.phase {
+            Phase::Connecting { deadline } => Some(deadline),
+            Phase::Established { .. } => None,
+        }
+    }
+
+    /// Does what the readiness of both sockets allows.
+    pub(super) fn run(&mut self, now: Time, buffers: &mut Buffers) -> Next {
+        if let Phase::Connecting { .. } = self.phase {
+            if self.client.has_failed() {
+                return Next::Reset;
+            }
+            if self.backend.has_failed() {
+                return Next::Retry;
+            }
+            if !self.backend.ready.contains(EpollFlags::EPOLLOUT) {
+                return Next::Wait;
+            }
+            self.phase = Phase::Established { has_keepalive: false };
+        }
+        self.active_at = now;
+        let Self { client, backend, to_backend, to_client, assignment, .. } = self;
+        let (splice, metrics) = (assignment.settings.splice, &assignment.metrics);
+        let before = [to_backend.progress, to_client.progress];
+        to_backend.run((client, backend), buffers, splice, &metrics.sent);
+        to_client.run((backend, client), buffers, splice, &metrics.received);
+        let after = [to_backend.progress, to_client.progress];
+        // What a side has sent before it failed, such as an error page, is passed on first.
+        let is_over = |sender: &Endpoint, its_data: Progress, data_for_it: Progress| {
+            its_data.has_ended() && (sender.has_failed() || data_for_it == Progress::Failed)
+        };
+        if after == [Progress::Finished; 2] {
+            return Next::Close;
+        }
+        if is_over(client, after[0], after[1]) || is_over(backend, after[1], after[0]) {
+            return Next::Reset;
+        }
+        for ((before, after), receiver) in before.into_iter().zip(after).zip([backend, client]) {
+            if after == Progress::Finished && before != after {
+                // A failure is reported by epoll, too.
+                let _ = receiver.socket.shutdown(Shutdown::Write);
+            }
+        }
+        if after.contains(&Progress::Yielded) { Next::RunAgain } else { Next::Wait }
+    }
+
+    /// Applies timeouts and drains.
+    pub(super) fn check(&mut self, now: Time) -> Next {
+        let Phase::Established { has_keepalive } = &mut self.phase else { return Next::Wait };
+        if !*has_keepalive && now.since(self.assignment.opened_at) >= KEEPALIVE_AFTER {
+            *has_keepalive = true;
+            let _ = self.backend.socket.set_tcp_keepalive(&KEEPALIVE);
+        }
+        let is_closing = self.to_client.progress.has_ended()
+            || self.client.has_failed()
+            || self.backend.has_failed();
+        if is_closing && now.since(self.active_at) >= CLOSING_TIMEOUT {
+            // A client that reads the last data slowly still gets it from the kernel.
+            return if self.to_client.progress == Progress::Finished {
+                Next::Close
+            } else {
+                Next::Reset
+            };
+        }
+        if self.assignment.is_idle(now, self.active_at) || self.assignment.is_drained(now) {
+            let is_at_rest = self.to_backend.is_empty() && self.to_client.is_empty();
+            return if is_at_rest { Next::Close } else { Next::Reset };
+        }
+        Next::Wait
+    }
+
+    /// Returns the address of this host that the client has connected to.
+    pub(super) fn local_ip(&self) -> Option<IpAddr> {
+        local_address(&self.client.socket).ok().map(|it| it.ip())
+    }
+
+    /// Lets the reset leave although this host has lost the address. Without it, a client that only waits would never learn
+    /// that it has to connect again.
+    pub(super) fn allow_foreign_source(&self) {
+        // It needs CAP_NET_ADMIN, as a VIP does.
+        let _ = self.client.socket.set_ip_transparent_v4(true);
+    }
+
+    /// Closes both sockets.
+    pub(super) fn close(mut self, reset: bool, buffers: &mut Buffers) {
+        self.to_backend.discard(buffers);
+        self.to_client.discard(buffers);
+        if reset {
+            reset_on_close(&self.client.socket);
+            reset_on_close(&self.backend.socket);
+        }
+    }
+}

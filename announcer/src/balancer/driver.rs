@@ -1,0 +1,465 @@
+//! Makes listeners, redirects, pools and health checks match the settings, and tells the workers where to accept.
+
+use crate::balancer::health_check::{CheckTarget, Checker};
+use crate::balancer::listener::Listener;
+use crate::balancer::metrics::BalancerMetrics;
+use crate::balancer::names::{ResolvedNames, resolve_names};
+use crate::balancer::pool::SharedPool;
+use crate::balancer::redirect::RedirectTables;
+use crate::balancer::relay::MAX_PIPES;
+use crate::balancer::status::PublishedBalancer;
+use crate::balancer::worker::{Command, Workers};
+use crate::balancer::{BalancerInputs, BalancerSettings};
+use announcer_core::balancer::listeners::{Binding, ListenerPlan, Surroundings, plan_listeners};
+use announcer_core::balancer::{BackendState, Frontend, LoadBalancerConfig, Protocol};
+use anyhow::Context;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use protocols::nftables::redirect::Redirect;
+use shared::clock::Clock;
+use shared::tasks::{AbortOnDrop, send_if_changed};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::MissedTickBehavior;
+use types::address::Host;
+use types::log_once::LogOnce;
+
+/// Time after which failed sockets and tables are tried again, and finished drains are noticed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Limit of worker threads.
+const MAX_WORKERS: usize = 8;
+/// Limit of open files that is asked for; the default of `fs.nr_open`.
+const WANTED_FILES: u64 = 1 << 20;
+/// Open files that are kept for everything but connections and pipes.
+const RESERVED_FILES: u64 = 256;
+
+/// The driver of all load balancers.
+pub(super) struct Driver {
+    clock: Clock,
+    metrics: BalancerMetrics,
+    inputs: BalancerInputs,
+    /// The settings in effect. New ones wait for the first lookup of their names.
+    settings: BalancerSettings,
+    names_tx: watch::Sender<BTreeSet<String>>,
+    resolved_rx: watch::Receiver<ResolvedNames>,
+    _resolver: AbortOnDrop<()>,
+    local_addresses: BTreeSet<IpAddr>,
+    /// The VIPs that this host has.
+    local_vips: BTreeSet<IpAddr>,
+    ports_in_use: BTreeSet<Frontend>,
+    balancers: BTreeMap<Frontend, Balancer>,
+    redirects: RedirectTables,
+    /// Started with the first load balancer.
+    workers: Option<Workers>,
+    /// Number of connections that the limit of open files allows.
+    connection_budget: u32,
+    /// The listeners that the workers wait on.
+    served: Vec<u32>,
+    last_listener_id: u32,
+    health_changed: Arc<Notify>,
+    published_tx: watch::Sender<Vec<PublishedBalancer>>,
+    /// Listener, name, state and problems of what was published last.
+    published: Vec<(Vec<SocketAddr>, String, bool, Vec<String>)>,
+    logged_problems: LogOnce<(Frontend, String)>,
+}
+
+/// One load balancer.
+struct Balancer {
+    pool: Arc<SharedPool>,
+    plan: ListenerPlan,
+    listeners: BTreeMap<Binding, BoundListener>,
+    checks: BTreeMap<SocketAddr, (CheckTarget, AbortOnDrop<()>)>,
+    has_backend: bool,
+    problems: Vec<String>,
+}
+
+struct BoundListener {
+    listener: Arc<Listener>,
+    is_listening: bool,
+}
+
+impl Driver {
+    pub(super) fn new(
+        instance: &str,
+        clock: Clock,
+        metrics: BalancerMetrics,
+        inputs: BalancerInputs,
+        published_tx: watch::Sender<Vec<PublishedBalancer>>,
+    ) -> anyhow::Result<Self> {
+        let (names_tx, names_rx) = watch::channel(BTreeSet::new());
+        let (resolved_tx, resolved_rx) = watch::channel(ResolvedNames::new());
+        Ok(Self {
+            clock,
+            metrics,
+            inputs,
+            settings: BalancerSettings::default(),
+            names_tx,
+            resolved_rx,
+            _resolver: AbortOnDrop::spawn(resolve_names(names_rx, resolved_tx)),
+            local_addresses: BTreeSet::new(),
+            local_vips: BTreeSet::new(),
+            ports_in_use: BTreeSet::new(),
+            balancers: BTreeMap::new(),
+            redirects: RedirectTables::new(instance)?,
+            workers: None,
+            connection_budget: 0,
+            served: Vec::new(),
+            last_listener_id: 0,
+            health_changed: Arc::default(),
+            published_tx,
+            published: Vec::new(),
+            logged_problems: LogOnce::new(),
+        })
+    }
+
+    /// Runs until `shutdown_rx` resolves.
+    pub(super) async fn run(
+        mut self,
+        mut shutdown_rx: oneshot::Receiver<()>,
+    ) -> anyhow::Result<()> {
+        let mut retries = tokio::time::interval(RETRY_INTERVAL);
+        retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        self.inputs.network_rx.mark_changed();
+        loop {
+            tokio::select! {
+                Ok(()) = self.inputs.network_rx.changed() => {
+                    let network = Arc::clone(&self.inputs.network_rx.borrow_and_update());
+                    self.local_addresses = network.addresses().iter().map(|it| it.ip).collect();
+                    self.reset_connections_of_lost_vips().await?;
+                }
+                Ok(()) = self.inputs.settings_rx.changed() => {}
+                Ok(()) = self.inputs.vips_rx.changed() => {}
+                Ok(()) = self.inputs.api_servers_rx.changed() => {}
+                Ok(()) = self.resolved_rx.changed() => {}
+                () = self.health_changed.notified() => {}
+                _ = retries.tick() => {}
+                _ = &mut shutdown_rx => return self.execute(Command::ResetAll).await,
+            }
+            anyhow::ensure!(
+                !self.workers.as_ref().is_some_and(Workers::has_failed),
+                "a worker of the load balancer failed"
+            );
+            self.adopt_settings();
+            self.sync().await?;
+        }
+    }
+
+    async fn execute(&self, command: Command) -> anyhow::Result<()> {
+        match &self.workers {
+            Some(workers) => workers.execute(command).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn reset_connections_of_lost_vips(&mut self) -> anyhow::Result<()> {
+        let lost: BTreeSet<_> =
+            self.local_vips.difference(&self.local_addresses).copied().collect();
+        self.local_vips.retain(|vip| !lost.contains(vip));
+        if lost.is_empty() { Ok(()) } else { self.execute(Command::ResetConnectionsTo(lost)).await }
+    }
+
+    /// Takes the latest settings once all their names were looked up: which ports may be bound depends on the answers.
+    fn adopt_settings(&mut self) {
+        let names_of = |settings: &BalancerSettings| -> BTreeSet<String> {
+            let backends = settings.load_balancers.iter().flat_map(|it| it.backends.names());
+            let peers = settings.peers.iter().filter(|_| !settings.load_balancers.is_empty());
+            backends.chain(peers.filter_map(Host::name)).map(str::to_owned).collect()
+        };
+        let latest = self.inputs.settings_rx.borrow_and_update().clone();
+        let mut names = names_of(&latest);
+        if names.iter().all(|name| self.resolved_rx.borrow().contains_key(name)) {
+            if latest != self.settings {
+                self.ports_in_use
+                    .retain(|it| latest.load_balancers.iter().any(|lb| lb.frontend == *it));
+            }
+            self.settings = latest;
+        }
+        names.extend(names_of(&self.settings));
+        send_if_changed(&self.names_tx, names);
+    }
+
+    async fn sync(&mut self) -> anyhow::Result<()> {
+        let vips = self.inputs.vips_rx.borrow().clone();
+        let is_known =
+            self.inputs.network_rx.borrow().is_synced() && !self.local_addresses.is_empty();
+        let Some(vips) = vips.filter(|_| is_known) else { return Ok(()) };
+        self.local_vips.extend(vips.intersection(&self.local_addresses));
+        if self.workers.is_none() && !self.settings.load_balancers.is_empty() {
+            self.start_workers()?;
+        }
+        let around = Surroundings {
+            vips,
+            local_addresses: self.local_addresses.clone(),
+            peers: self.settings.peers.clone(),
+            resolved: self.resolved_rx.borrow().clone(),
+            api_servers: self.inputs.api_servers_rx.borrow().clone(),
+            ports_in_use: self.ports_in_use.clone(),
+        };
+        let mut gone = std::mem::take(&mut self.balancers);
+        let configs = self.settings.load_balancers.clone();
+        for (config, plan) in configs.iter().zip(plan_listeners(&configs, &around)) {
+            let new = || Balancer::new(SharedPool::new(config.clone(), self.metrics.clone()));
+            let mut balancer = gone.remove(&config.frontend).unwrap_or_else(new);
+            self.update_pool(&mut balancer, config, plan, &around.resolved);
+            self.balancers.insert(config.frontend, balancer);
+        }
+        for (frontend, balancer) in gone {
+            tracing::info!(listener = %frontend, "load balancer removed, its connections stay open");
+            balancer.pool.remove_metrics();
+        }
+        // A socket has to be closed before another one takes its port.
+        self.balancers.values_mut().for_each(Balancer::drop_unwanted_listeners);
+        self.update_workers().await?;
+        self.open_listeners(!around.vips.is_empty());
+        self.update_workers().await?;
+        self.sync_redirects();
+        self.publish();
+        Ok(())
+    }
+
+    fn start_workers(&mut self) -> anyhow::Result<()> {
+        let count = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
+        let files = raise_file_limit();
+        let for_pipes = (count * MAX_PIPES * 2) as u64;
+        let for_connections = files.saturating_sub(RESERVED_FILES + for_pipes).max(files / 4);
+        self.connection_budget = u32::try_from(for_connections / 2).unwrap_or(u32::MAX);
+        let workers = Workers::start(count, self.clock);
+        self.workers = Some(workers.context("cannot start the workers of the load balancer")?);
+        let wanted = self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections));
+        if u64::from(self.connection_budget) < wanted.sum::<u64>() {
+            tracing::warn!(
+                open_files = files,
+                connections = self.connection_budget,
+                "the limit of open files allows fewer connections than maxConnections; raise it with ulimit -n or LimitNOFILE"
+            );
+        }
+        Ok(())
+    }
+
+    fn update_pool(
+        &self,
+        balancer: &mut Balancer,
+        config: &LoadBalancerConfig,
+        plan: ListenerPlan,
+        resolved: &ResolvedNames,
+    ) {
+        let (now, listener) = (self.clock.now(), config.frontend);
+        // Each has its own part of the open files, so that a flood on one port leaves the others alone.
+        let wanted: u64 =
+            self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections)).sum();
+        let part =
+            u64::from(self.connection_budget) * u64::from(config.max_connections) / wanted.max(1);
+        let max_connections =
+            config.max_connections.min(u32::try_from(part).unwrap_or(u32::MAX).max(1));
+        let limited = LoadBalancerConfig { max_connections, ..config.clone() };
+        let has_backend = balancer.pool.change(now, |pool| {
+            pool.update(now, limited, &plan.backends);
+            pool.has_usable_backend()
+        });
+        for backend in plan.backends.keys().filter(|it| !balancer.plan.backends.contains_key(it)) {
+            tracing::info!(%listener, %backend, "backend added");
+        }
+        for backend in balancer.plan.backends.keys().filter(|it| !plan.backends.contains_key(it)) {
+            tracing::info!(%listener, %backend, "backend removed");
+        }
+        match (std::mem::replace(&mut balancer.has_backend, has_backend), has_backend) {
+            (true, false) => {
+                tracing::warn!(%listener, "no backend is healthy, not accepting connections")
+            }
+            (false, true) => tracing::info!(%listener, "accepting connections again"),
+            _ => {}
+        }
+        let mut running = std::mem::take(&mut balancer.checks);
+        for backend in plan.backends.keys() {
+            let has_address =
+                |name: &&str| resolved.get(*name).is_some_and(|it| it.contains(&backend.ip()));
+            let name = config.backends.names().find(has_address);
+            let Some(target) = CheckTarget::new(config, *backend, name) else { continue };
+            let check = running.remove(backend).filter(|(known, _)| *known == target);
+            let start = || (target.clone(), self.spawn_check(&balancer.pool, *backend, target));
+            balancer.checks.insert(*backend, check.unwrap_or_else(start));
+        }
+        balancer.problems = plan.problems.iter().map(ToString::to_string).collect();
+        balancer.plan = plan;
+    }
+
+    fn spawn_check(
+        &self,
+        pool: &Arc<SharedPool>,
+        backend: SocketAddr,
+        target: CheckTarget,
+    ) -> AbortOnDrop<()> {
+        let (pool, clock, changed) =
+            (Arc::clone(pool), self.clock, Arc::clone(&self.health_changed));
+        AbortOnDrop::spawn(async move {
+            let (mut checker, listener) = (Checker::new(target), pool.frontend);
+            loop {
+                let result = checker.next_result().await;
+                let error = result.clone().err();
+                let state = pool.lock().rules.record_check(clock.now(), backend, result);
+                match state {
+                    Some(BackendState::Up) => tracing::info!(%listener, %backend, "backend is up"),
+                    Some(_) => tracing::warn!(%listener, %backend, error, "backend is down"),
+                    None => continue,
+                }
+                changed.notify_one();
+            }
+        })
+    }
+
+    fn open_listeners(&mut self, has_vip: bool) {
+        for (frontend, balancer) in &mut self.balancers {
+            for binding in balancer.plan.bindings.clone() {
+                let Err(error) = balancer.open_listener(binding, &mut self.last_listener_id) else {
+                    continue;
+                };
+                let is_redirected = matches!(binding, Binding::Redirected(_));
+                if error.kind() == io::ErrorKind::AddrInUse && has_vip && !is_redirected {
+                    // It is never tried again: the other program would lose its port when it restarts.
+                    tracing::warn!(
+                        listener = %frontend,
+                        "another program has this port, the load balancer serves it on the VIP only"
+                    );
+                    self.ports_in_use.insert(*frontend);
+                    self.health_changed.notify_one();
+                } else {
+                    balancer.problems.push(format!("cannot listen: {error}"));
+                }
+            }
+        }
+    }
+
+    /// Tells the workers the listeners that accept, and then lets the kernel refuse connections to the others.
+    async fn update_workers(&mut self) -> anyhow::Result<()> {
+        let served = self.balancers.values().flat_map(|balancer| {
+            let is_served =
+                balancer.has_backend || balancer.pool.frontend.protocol == Protocol::Udp;
+            balancer.listeners.values().filter(move |it| it.is_listening && is_served)
+        });
+        let served: Vec<_> = served.map(|it| Arc::clone(&it.listener)).collect();
+        if !served.iter().map(|it| &it.id).eq(&self.served) {
+            self.served = served.iter().map(|it| it.id).collect();
+            self.execute(Command::Listen(served)).await?;
+        }
+        for bound in self.balancers.values_mut().flat_map(|it| it.listeners.values_mut()) {
+            if bound.is_listening && !self.served.contains(&bound.listener.id) {
+                bound.is_listening = bound.listener.set_listening(false).is_err();
+            }
+        }
+        Ok(())
+    }
+
+    fn sync_redirects(&mut self) {
+        let wanted = self.balancers.values().flat_map(Balancer::redirects).collect();
+        if let Err(error) = self.redirects.sync(wanted) {
+            for balancer in self.balancers.values_mut().filter(|it| it.is_redirected()) {
+                balancer
+                    .problems
+                    .push(format!("cannot install the nftables rule for its port: {error}"));
+            }
+        }
+    }
+
+    fn publish(&mut self) {
+        let problems = self.balancers.iter().flat_map(|(frontend, balancer)| {
+            balancer.problems.iter().map(|problem| (*frontend, problem.clone()))
+        });
+        for (listener, problem) in self.logged_problems.update(problems) {
+            tracing::warn!(%listener, problem, "problem of a load balancer");
+        }
+        let all: Vec<_> = self.balancers.values().map(Balancer::published).collect();
+        let summary = |it: &PublishedBalancer| {
+            let name = it.pool.lock().rules.config().name.clone();
+            (it.listeners.clone(), name, it.accepting, it.problems.clone())
+        };
+        let summaries: Vec<_> = all.iter().map(summary).collect();
+        if summaries != self.published {
+            let shown = all.iter().zip(&summaries);
+            self.metrics.set_accepting(
+                shown.map(|(it, (_, name, ..))| (it.pool.frontend, name.as_str(), it.accepting)),
+            );
+            self.published = summaries;
+        }
+        self.published_tx.send_replace(all);
+    }
+}
+
+impl Balancer {
+    fn new(pool: SharedPool) -> Self {
+        Self {
+            pool: Arc::new(pool),
+            plan: ListenerPlan::default(),
+            listeners: BTreeMap::new(),
+            checks: BTreeMap::new(),
+            has_backend: true,
+            problems: Vec::new(),
+        }
+    }
+
+    fn drop_unwanted_listeners(&mut self) {
+        self.listeners.retain(|binding, _| self.plan.bindings.contains(binding));
+    }
+
+    /// Binds the socket if it is missing, and lets it listen if there is a backend.
+    fn open_listener(&mut self, binding: Binding, last_id: &mut u32) -> io::Result<()> {
+        let mut bound = match self.listeners.remove(&binding) {
+            Some(bound) => bound,
+            None => {
+                *last_id = last_id.wrapping_add(1);
+                let listener = Listener::bind(*last_id, binding, Arc::clone(&self.pool))?;
+                let name = self.pool.lock().rules.config().name.clone();
+                tracing::info!(listener = %self.pool.frontend, name, address = %listener.address, "load balancer listens");
+                BoundListener { listener: Arc::new(listener), is_listening: false }
+            }
+        };
+        if !bound.is_listening && (self.has_backend || self.pool.frontend.protocol == Protocol::Udp)
+        {
+            bound.listener.set_listening(true)?;
+            bound.is_listening = true;
+        }
+        self.listeners.insert(binding, bound);
+        Ok(())
+    }
+
+    fn is_redirected(&self) -> bool {
+        self.plan.bindings.iter().any(|it| matches!(it, Binding::Redirected(_)))
+    }
+
+    fn redirects(&self) -> impl Iterator<Item = Redirect> {
+        let Frontend { protocol, port } = self.pool.frontend;
+        let is_wanted = self.has_backend || !self.plan.falls_back_to_local_server;
+        self.listeners.iter().filter(move |_| is_wanted).filter_map(move |(binding, bound)| {
+            let Binding::Redirected(vip) = binding else { return None };
+            Some(Redirect {
+                protocol: if protocol == Protocol::Tcp { 6 } else { 17 },
+                from: SocketAddr::new(*vip, port),
+                to_port: bound.listener.address.port(),
+            })
+        })
+    }
+
+    fn published(&self) -> PublishedBalancer {
+        PublishedBalancer {
+            pool: Arc::clone(&self.pool),
+            listeners: self.listeners.values().map(|it| it.listener.address).collect(),
+            redirected: self.is_redirected(),
+            accepting: self.has_backend && self.listeners.values().any(|it| it.is_listening),
+            problems: self.problems.clone(),
+        }
+    }
+}
+
+/// Raises the limit of open files as far as this process may, and returns it.
+fn raise_file_limit() -> u64 {
+    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 1_024 };
+    // Raising the hard limit needs CAP_SYS_RESOURCE.
+    let limits = [WANTED_FILES, hard.min(WANTED_FILES as _).into()];
+    let is_set = |limit: &u64| {
+        let limit = *limit as libc::rlim_t;
+        limit > soft && setrlimit(Resource::RLIMIT_NOFILE, limit, hard.max(limit)).is_ok()
+    };
+    limits.into_iter().find(is_set).unwrap_or(soft.into())
+}

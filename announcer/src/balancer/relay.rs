@@ -1,0 +1,300 @@
+//! Moves the bytes of one direction of a TCP connection from one socket to the other.
+//!
+//! ```text
+//!   small messages   recv --> buffer of the worker --> send       no system call to learn that nothing is left
+//!   bulk data        splice --> pipe --> splice                   never copied into this process
+//! ```
+//!
+//! A direction holds a buffer or pipe only while its receiver is not ready, and reads nothing more until then.
+
+use nix::fcntl::{FcntlArg, OFlag, SpliceFFlags, fcntl, splice};
+use nix::sys::epoll::EpollFlags;
+use prometheus_client::metrics::counter::Counter;
+use socket2::Socket;
+use std::io::{self, Read};
+use std::os::fd::OwnedFd;
+
+/// A read that brings this much is taken for bulk data, and what follows is spliced.
+const BULK_THRESHOLD: usize = 16 << 10;
+/// Size of a read where splice is off.
+const COPY_SIZE: usize = 64 << 10;
+/// Capacity of a pipe.
+const PIPE_SIZE: i32 = 512 << 10;
+/// Limit of pipes of one worker. Clients that do not read keep theirs; when none is left, data is copied.
+pub(super) const MAX_PIPES: usize = 64;
+/// Reads of one direction before other connections have their turn.
+const READS_PER_TURN: usize = 2;
+
+/// A socket, with what epoll has reported of it and has not been used up.
+#[derive(Debug)]
+pub(super) struct Endpoint {
+    pub(super) socket: Socket,
+    /// Tells its events from those of a closed socket that had the same place.
+    pub(super) serial: u32,
+    pub(super) ready: EpollFlags,
+}
+
+impl Endpoint {
+    pub(super) const fn new(socket: Socket, serial: u32) -> Self {
+        Self { socket, serial, ready: EpollFlags::empty() }
+    }
+
+    /// Returns whether the connection was reset or has timed out.
+    pub(super) const fn has_failed(&self) -> bool {
+        self.ready.contains(EpollFlags::EPOLLERR)
+    }
+}
+
+/// A pipe with the number of bytes in it.
+#[derive(Debug)]
+struct Pipe {
+    read_end: OwnedFd,
+    write_end: OwnedFd,
+    length: usize,
+}
+
+/// Buffer and pipes that all connections of a worker share.
+#[derive(Debug)]
+pub(super) struct Buffers {
+    pub(super) bytes: Box<[u8]>,
+    free_pipes: Vec<Pipe>,
+    pipes_in_use: usize,
+}
+
+impl Buffers {
+    pub(super) fn new() -> Self {
+        Self { bytes: vec![0; COPY_SIZE].into(), free_pipes: Vec::new(), pipes_in_use: 0 }
+    }
+
+    fn take_pipe(&mut self) -> Option<Pipe> {
+        let pipe = self.free_pipes.pop().or_else(|| {
+            let flags = OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
+            let ends = (self.pipes_in_use < MAX_PIPES).then(|| nix::unistd::pipe2(flags));
+            let (read_end, write_end) = ends?.ok()?;
+            // Beyond `fs.pipe-user-pages-soft` this is refused, and the pipe works with the size it has.
+            let _ = fcntl(&write_end, FcntlArg::F_SETPIPE_SZ(PIPE_SIZE));
+            Some(Pipe { read_end, write_end, length: 0 })
+        })?;
+        self.pipes_in_use += 1;
+        Some(pipe)
+    }
+
+    /// Takes a pipe back; one with data of a broken connection is closed.
+    fn return_pipe(&mut self, pipe: Pipe) {
+        self.pipes_in_use = self.pipes_in_use.saturating_sub(1);
+        if pipe.length == 0 {
+            self.free_pipes.push(pipe);
+        }
+    }
+}
+
+/// Data that was read and could not be written yet.
+#[derive(Debug, Default)]
+enum Backlog {
+    #[default]
+    Empty,
+    Bytes(Vec<u8>),
+    Pipe(Pipe),
+}
+
+/// How far a direction has got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Progress {
+    /// It waits for one of its sockets.
+    #[default]
+    Waiting,
+    /// It could go on, but other connections have their turn first.
+    Yielded,
+    /// The sender has closed it, and everything is written.
+    Finished,
+    /// One of its sockets has failed.
+    Failed,
+}
+
+impl Progress {
+    pub(super) const fn has_ended(self) -> bool {
+        matches!(self, Self::Finished | Self::Failed)
+    }
+}
+
+/// One direction of a connection.
+#[derive(Debug, Default)]
+pub(super) struct Relay {
+    backlog: Backlog,
+    is_bulk: bool,
+    /// The end of the stream was read.
+    is_at_end: bool,
+    pub(super) progress: Progress,
+}
+
+impl Relay {
+    /// Returns a direction that writes `header` first.
+    pub(super) fn with_header(header: Vec<u8>) -> Self {
+        Self { backlog: Backlog::Bytes(header), ..Self::default() }
+    }
+
+    /// Moves what can be moved now, and counts it in `moved`.
+    pub(super) fn run(
+        &mut self,
+        (from, to): (&mut Endpoint, &mut Endpoint),
+        buffers: &mut Buffers,
+        may_splice: bool,
+        moved: &Counter,
+    ) {
+        if self.progress.has_ended() {
+            return;
+        }
+        let mut count = 0;
+        let progress = self.transfer((from, to), buffers, may_splice, &mut count);
+        self.progress = progress.unwrap_or_else(|_| {
+            self.discard(buffers);
+            Progress::Failed
+        });
+        if count > 0 {
+            moved.inc_by(count as u64);
+        }
+    }
+
+    /// Returns whether everything that was read is written.
+    pub(super) const fn is_empty(&self) -> bool {
+        matches!(self.backlog, Backlog::Empty)
+    }
+
+    /// Drops what is not written yet.
+    pub(super) fn discard(&mut self, buffers: &mut Buffers) {
+        if let Backlog::Pipe(pipe) = std::mem::take(&mut self.backlog) {
+            buffers.return_pipe(pipe);
+        }
+    }
+
+    fn transfer(
+        &mut self,
+        (from, to): (&mut Endpoint, &mut Endpoint),
+        buffers: &mut Buffers,
+        may_splice: bool,
+        count: &mut usize,
+    ) -> io::Result<Progress> {
+        let mut reads = 0;
+        loop {
+            if !self.flush(to, buffers)? {
+                return Ok(Progress::Waiting);
+            }
+            if self.is_at_end {
+                return Ok(Progress::Finished);
+            }
+            if !from.ready.contains(EpollFlags::EPOLLIN) {
+                return Ok(Progress::Waiting);
+            }
+            if reads == READS_PER_TURN {
+                return Ok(Progress::Yielded);
+            }
+            reads += 1;
+            // splice(2) does not pass urgent data.
+            let splices = may_splice && self.is_bulk && !from.ready.contains(EpollFlags::EPOLLPRI);
+            let read = match splices.then(|| buffers.take_pipe()).flatten() {
+                Some(pipe) => self.splice_in(from, pipe),
+                None => {
+                    let size = if may_splice { BULK_THRESHOLD } else { COPY_SIZE };
+                    self.copy(from, to, buffers.bytes.get_mut(..size).unwrap_or_default())
+                }
+            };
+            *count += unless_blocked(read, from, EpollFlags::EPOLLIN)?.unwrap_or(0);
+        }
+    }
+
+    /// Fills `pipe`. The end of the stream is left for [`Self::copy`] to find.
+    fn splice_in(&mut self, from: &Endpoint, mut pipe: Pipe) -> io::Result<usize> {
+        let result = splice_without_blocking(&from.socket, &pipe.write_end, PIPE_SIZE as usize);
+        if let Ok(length) = result {
+            pipe.length = length;
+            self.is_bulk = length >= BULK_THRESHOLD;
+        }
+        self.backlog = Backlog::Pipe(pipe);
+        result
+    }
+
+    fn copy(
+        &mut self,
+        from: &mut Endpoint,
+        to: &mut Endpoint,
+        buffer: &mut [u8],
+    ) -> io::Result<usize> {
+        let length = (&from.socket).read(buffer)?;
+        self.is_bulk = length == buffer.len();
+        self.is_at_end = length == 0;
+        // A short read has emptied the socket, unless it has stopped at urgent data or before an error.
+        if !self.is_bulk && !from.ready.intersects(EpollFlags::EPOLLPRI | EpollFlags::EPOLLERR) {
+            from.ready.remove(EpollFlags::EPOLLIN);
+            self.is_at_end |= from.ready.contains(EpollFlags::EPOLLRDHUP);
+        }
+        let unsent = self.send(to, buffer.get(..length).unwrap_or_default())?;
+        if !unsent.is_empty() {
+            self.backlog = Backlog::Bytes(unsent.to_vec());
+        }
+        Ok(length)
+    }
+
+    /// Writes `data` as far as `to` takes it, and returns the rest.
+    fn send<'a>(&self, to: &mut Endpoint, mut data: &'a [u8]) -> io::Result<&'a [u8]> {
+        // The last data waits for the FIN that follows at once, and they leave in one segment.
+        let flags = libc::MSG_NOSIGNAL | if self.is_at_end { libc::MSG_MORE } else { 0 };
+        while !data.is_empty() && to.ready.contains(EpollFlags::EPOLLOUT) {
+            let sent = to.socket.send_with_flags(data, flags);
+            let sent = unless_blocked(sent, to, EpollFlags::EPOLLOUT)?.unwrap_or(0);
+            data = data.get(sent..).unwrap_or_default();
+        }
+        Ok(data)
+    }
+
+    /// Writes the backlog. Returns whether it is empty now.
+    fn flush(&mut self, to: &mut Endpoint, buffers: &mut Buffers) -> io::Result<bool> {
+        match &mut self.backlog {
+            Backlog::Empty => return Ok(true),
+            Backlog::Bytes(bytes) => {
+                let mut bytes = std::mem::take(bytes);
+                let sent = bytes.len() - self.send(to, &bytes)?.len();
+                bytes.drain(..sent);
+                if !bytes.is_empty() {
+                    self.backlog = Backlog::Bytes(bytes);
+                    return Ok(false);
+                }
+            }
+            Backlog::Pipe(pipe) => {
+                while pipe.length > 0 {
+                    if !to.ready.contains(EpollFlags::EPOLLOUT) {
+                        return Ok(false);
+                    }
+                    let sent = splice_without_blocking(&pipe.read_end, &to.socket, pipe.length);
+                    let sent = unless_blocked(sent, to, EpollFlags::EPOLLOUT)?.unwrap_or(0);
+                    pipe.length = pipe.length.saturating_sub(sent);
+                }
+            }
+        }
+        self.discard(buffers);
+        Ok(true)
+    }
+}
+
+fn splice_without_blocking(
+    from: impl std::os::fd::AsFd,
+    to: impl std::os::fd::AsFd,
+    length: usize,
+) -> io::Result<usize> {
+    Ok(splice(from, None, to, None, length, SpliceFFlags::SPLICE_F_NONBLOCK)?)
+}
+
+/// Returns `None` if a call on `endpoint` would have blocked, and forgets that it was `ready`: epoll reports when it is again.
+fn unless_blocked(
+    result: io::Result<usize>,
+    endpoint: &mut Endpoint,
+    ready: EpollFlags,
+) -> io::Result<Option<usize>> {
+    match result {
+        Ok(length) => Ok(Some(length)),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+            endpoint.ready.remove(ready);
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}

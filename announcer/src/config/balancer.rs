@@ -1,0 +1,401 @@
+//! Options of load balancers: the list in a configuration file, the one that flags and variables describe, and `lb_enable`.
+
+use crate::config::control_plane::{parse_port, parse_positive};
+use crate::config::fields::{Fields, nested_value};
+use crate::config::options::{
+    LB_BACKENDS, LB_BIND_TO_VIP, LB_CHECK_INTERVAL, LB_DRAIN_TIME, LB_ENABLE, LB_FORWARDING_METHOD,
+    LB_NAME, LB_PORT, LB_TYPE, LOAD_BALANCERS,
+};
+use crate::config::standalone::is_set;
+use crate::config::{list_items, warn_without_effect};
+use announcer_core::balancer::{
+    Algorithm, BackendConfig, Backends, CheckKind, Frontend, HealthCheck, LoadBalancerConfig,
+    Protocol, ProxyProtocol,
+};
+use announcer_core::config::ControlPlaneConfig;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use types::address::Host;
+use types::settings::{ParsedSettings, SettingSource, parse_as, parse_go_bool, parse_go_duration};
+
+/// Limit of load balancers.
+const MAX_LOAD_BALANCERS: usize = 64;
+/// Limit of backends of one.
+const MAX_BACKENDS: usize = 256;
+/// Range of timeouts and intervals.
+const DURATION_RANGE: RangeInclusive<Duration> =
+    Duration::from_millis(10)..=Duration::from_secs(30 * 24 * 3600);
+/// Time over which `lb_enable` moves connections.
+const API_SERVER_DRAIN_TIME: Duration = Duration::from_secs(60);
+
+/// The type of a load balancer as it is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BalancerType {
+    Tcp,
+    Udp,
+    Http,
+}
+
+/// What flags and variables say of the first load balancer; it takes precedence over the file.
+#[derive(Debug, Default)]
+struct Overrides {
+    name: Option<String>,
+    kind: Option<BalancerType>,
+    port: Option<u16>,
+    bind_to_vip: Option<bool>,
+    backends: Option<Vec<BackendConfig>>,
+    drain_time: Option<Option<Duration>>,
+}
+
+/// Returns whether any load balancer is described, be it valid or not.
+pub(super) fn is_configured(options: &ParsedSettings) -> bool {
+    is_set(options, &LOAD_BALANCERS) || is_set(options, &LB_BACKENDS)
+}
+
+/// Returns all load balancers. `control_plane` is that of a process in a cluster.
+pub(super) fn config(
+    options: &mut ParsedSettings,
+    control_plane: Option<&ControlPlaneConfig>,
+) -> Vec<LoadBalancerConfig> {
+    let for_api_servers = options.get(&LB_ENABLE) && !is_configured(options);
+    let own_options = [LB_NAME.setting, LB_TYPE.setting, LB_BIND_TO_VIP.setting];
+    let api_options = [LB_FORWARDING_METHOD, LB_CHECK_INTERVAL];
+    if let Some(control_plane) = control_plane.filter(|_| for_api_servers) {
+        warn_without_effect(options, &own_options);
+        return vec![api_server_balancer(options, control_plane.port)];
+    }
+    if !is_configured(options) {
+        let all =
+            [&[LB_ENABLE.setting, LB_PORT, LB_DRAIN_TIME.setting][..], &api_options, &own_options]
+                .concat();
+        warn_without_effect(options, &all);
+        return Vec::new();
+    }
+    warn_without_effect(options, &[&[LB_ENABLE.setting][..], &api_options].concat());
+    let mut overrides = overrides(options);
+    let balancers =
+        match nested_value(options, &LOAD_BALANCERS).filter(|_| is_set(options, &LOAD_BALANCERS)) {
+            Some((value, place)) => place
+                .read_list(options, value, |it| read_balancer(it, std::mem::take(&mut overrides))),
+            None => {
+                options.parse_value(&LOAD_BALANCERS, |_| {
+                    Err::<(), _>("expected a list of keys with values")
+                });
+                balancer_of_variables(options, overrides).into_iter().collect()
+            }
+        };
+    let mut frontends = BTreeSet::new();
+    for balancer in balancers.iter().filter(|it| !frontends.insert(it.frontend)) {
+        options
+            .errors
+            .push(format!("loadBalancers: two of them have the port {}", balancer.frontend));
+    }
+    if balancers.len() > MAX_LOAD_BALANCERS {
+        options.errors.push(format!("loadBalancers: there are more than {MAX_LOAD_BALANCERS}"));
+    }
+    balancers
+}
+
+/// Returns the load balancer of `lb_enable`. Invalid values of its options are warnings, as they were while it did nothing.
+fn api_server_balancer(options: &mut ParsedSettings, local_port: u16) -> LoadBalancerConfig {
+    let errors_before = options.errors.len();
+    let port = options.parse_value(&LB_PORT, parse_port).unwrap_or(6443);
+    let mut config = LoadBalancerConfig::for_api_servers(port, local_port);
+    if let Some(seconds) = options.parse_value(&LB_CHECK_INTERVAL, parse_positive) {
+        config.health_check.interval = Duration::from_secs(seconds.into());
+    }
+    options.parse_value(&LB_FORWARDING_METHOD, |text| match text.to_lowercase().as_str() {
+        "local" | "masquerade" => Ok(()),
+        "tunnel" | "directroute" | "bypass" => {
+            Err(format!("{text} is a method of IPVS; connections are proxied, so API servers see the address of this node"))
+        }
+        _ => Err(format!("{text:?} is not one of local, masquerade, tunnel, directroute and bypass")),
+    });
+    let ignored = options.errors.split_off(errors_before);
+    options.warnings.extend(ignored.into_iter().map(|it| it + "; using the default"));
+    config.drain_time = options.configured(&LB_DRAIN_TIME).unwrap_or(Some(API_SERVER_DRAIN_TIME));
+    config
+}
+
+fn overrides(options: &mut ParsedSettings) -> Overrides {
+    let port = options.parse_value(&LB_PORT, parse_port);
+    if let (Some(port), Some((SettingSource::Variable(name), _))) =
+        (port, options.source_and_value(&LB_PORT))
+    {
+        let message = format!(
+            "{name}: using port {port}; kube-vip 0.1.5 to 0.2.0 read this variable as an octal number"
+        );
+        options.warnings.push(message);
+    }
+    Overrides {
+        name: options.configured(&LB_NAME),
+        kind: options.configured(&LB_TYPE),
+        port,
+        bind_to_vip: options.configured(&LB_BIND_TO_VIP),
+        backends: is_set(options, &LB_BACKENDS)
+            .then(|| list_items(options, &LB_BACKENDS, parse_backend)),
+        drain_time: options.configured(&LB_DRAIN_TIME),
+    }
+}
+
+fn balancer_of_variables(
+    options: &mut ParsedSettings,
+    overrides: Overrides,
+) -> Option<LoadBalancerConfig> {
+    let backends = overrides.backends?;
+    if options.text(&LB_PORT).is_none() {
+        options.errors.push(
+            "lbPort (lb_port): the port of the load balancer is required beside lb_backends"
+                .to_owned(),
+        );
+    }
+    if overrides.kind == Some(BalancerType::Http) {
+        options.warnings.push(format!("lbType (lb_type): {HTTP_WARNING}"));
+    }
+    let mut config = new_balancer(overrides.name, overrides.kind, overrides.port?, backends);
+    config.bind_to_vip = overrides.bind_to_vip.unwrap_or(false);
+    config.drain_time = overrides.drain_time.flatten();
+    Some(config)
+}
+
+const HTTP_WARNING: &str =
+    "http is served as tcp: connections are balanced, not requests, and no header is added";
+
+fn new_balancer(
+    name: Option<String>,
+    kind: Option<BalancerType>,
+    port: u16,
+    backends: Vec<BackendConfig>,
+) -> LoadBalancerConfig {
+    let protocol = if kind == Some(BalancerType::Udp) { Protocol::Udp } else { Protocol::Tcp };
+    let frontend = Frontend { protocol, port };
+    LoadBalancerConfig::new(
+        name.unwrap_or_else(|| frontend.to_string()),
+        frontend,
+        Backends::Configured(backends),
+    )
+}
+
+fn read_balancer(fields: &mut Fields<'_>, overrides: Overrides) -> Option<LoadBalancerConfig> {
+    let errors_before = fields.options.errors.len();
+    let listed = fields
+        .nested("backends")
+        .map(|(value, place)| place.read_list(fields.options, value, read_backend));
+    let backends = overrides.backends.or(listed).unwrap_or_default();
+    // Older versions printed such an entry where no load balancer was wanted.
+    let is_unused = backends.is_empty() && fields.options.errors.len() == errors_before;
+    let port = match overrides.port {
+        _ if is_unused => fields.get("port", |_| Ok(0)),
+        Some(port) => fields.get("port", parse_port).and(Some(port)).or(Some(port)),
+        None => fields.require("port", parse_port),
+    };
+    if backends.len() > MAX_BACKENDS {
+        fields.error("backends", &format!("there are more than {MAX_BACKENDS}"));
+    }
+    let (name, kind) = (fields.get("name", parse_name), fields.get("type", parse_type));
+    let kind = overrides.kind.or(kind);
+    if kind == Some(BalancerType::Http) {
+        fields.warn("type", HTTP_WARNING);
+    }
+    let mut config = new_balancer(overrides.name.or(name), kind, port.unwrap_or(0), backends);
+    read_settings(fields, &mut config);
+    config.bind_to_vip = overrides.bind_to_vip.unwrap_or(config.bind_to_vip);
+    config.drain_time = overrides.drain_time.unwrap_or(config.drain_time);
+    if is_unused {
+        fields.warn("", "it has no backends, and is left out");
+    }
+    port.filter(|_| !is_unused).map(|_| config)
+}
+
+fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
+    fields.ignore("backendPort");
+    fields.update(&mut config.bind_to_vip, "bindToVip", parse_go_bool);
+    fields.update(&mut config.algorithm, "algorithm", parse_algorithm);
+    fields.update(&mut config.connect_timeout, "connectTimeout", parse_duration);
+    fields.update(&mut config.retries, "retries", |it| parse_as(it, "a number from 0 to 255"));
+    fields.update(&mut config.idle_timeout, "idleTimeout", parse_optional_duration);
+    fields.update(&mut config.slow_start, "slowStart", |it| {
+        Ok(parse_optional_duration(it)?.unwrap_or_default())
+    });
+    fields.update(&mut config.drain_time, "drainTime", parse_optional_duration);
+    fields.update(&mut config.proxy_protocol, "proxyProtocol", parse_proxy_protocol);
+    fields.update(&mut config.max_connections, "maxConnections", parse_positive);
+    config.max_connections_per_client = fields.get("maxConnectionsPerClient", parse_positive);
+    fields.update(&mut config.splice, "splice", parse_go_bool);
+    let is_udp = config.frontend.protocol == Protocol::Udp;
+    if let Some((value, place)) = fields.nested("healthCheck") {
+        let check = place.read(fields.options, value, |it| Some(read_health_check(it, is_udp)));
+        config.health_check = check.unwrap_or_else(|| config.health_check.clone());
+    }
+    if is_udp && config.proxy_protocol.is_some() {
+        fields.error("proxyProtocol", "only for the type tcp");
+    }
+    if is_udp && config.idle_timeout.is_none() {
+        fields.error("idleTimeout", "it cannot be off for udp, where nothing else ends a flow");
+    }
+}
+
+fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
+    let is_for_http = ["path", "expectStatus"].into_iter().find(|key| fields.has(key));
+    if is_udp && !fields.has("type") {
+        fields.error("type", "a value is required for udp: checks use TCP");
+    }
+    let mut check = HealthCheck::new(CheckKind::Tcp);
+    let errors_before = fields.options.errors.len();
+    fields.update(&mut check.kind, "type", parse_check_kind);
+    let is_http = matches!(check.kind, CheckKind::Http | CheckKind::Https);
+    if let Some(key) =
+        is_for_http.filter(|_| !is_http && fields.options.errors.len() == errors_before)
+    {
+        fields.error(key, "it needs the type http or https");
+    }
+    check.port = fields.get("port", parse_port);
+    fields.update(&mut check.path, "path", parse_path);
+    fields.update(&mut check.expect_status, "expectStatus", parse_statuses);
+    fields.update(&mut check.interval, "interval", parse_duration);
+    fields.update(&mut check.timeout, "timeout", parse_duration);
+    for (count, key) in [(&mut check.rise, "rise"), (&mut check.fall, "fall")] {
+        fields.update(count, key, |it| {
+            parse_as(it, "a number from 1 to 255").map(std::num::NonZeroU8::get)
+        });
+    }
+    check
+}
+
+fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
+    fields.ignore("parsedURL");
+    let weight = fields.get("weight", |it| parse_as(it, "a weight from 0 to 65535")).unwrap_or(1);
+    let url_key = ["url", "rawURL"].into_iter().find(|key| fields.has(key));
+    let address = match url_key.filter(|_| !fields.has("address")) {
+        Some(key) => {
+            let _ = (fields.get("address", |_| Ok(())), fields.ignore("port"));
+            fields.get(key, parse_url)
+        }
+        None => {
+            let host = fields.require("address", parse_host);
+            host.zip(fields.require("port", parse_port))
+        }
+    };
+    for key in ["url", "rawURL"] {
+        if fields.get(key, |_| Ok(())).is_some() {
+            fields.warn(key, "it has no effect beside address and port");
+        }
+    }
+    address.map(|(host, port)| BackendConfig { host, port, weight })
+}
+
+fn parse_host(text: &str) -> Result<Host, String> {
+    let has_port = parse_backend(text).is_ok();
+    text.parse().map_err(|error| {
+        if has_port { format!("{text:?} has a port, which belongs in the key port") } else { error }
+    })
+}
+
+/// Parses `address:port`.
+pub(crate) fn parse_backend(text: &str) -> Result<BackendConfig, String> {
+    let wrong = || format!("{text:?} is not address:port, or [address]:port for IPv6");
+    let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
+    if host.contains(':') && !host.starts_with('[') {
+        return Err(wrong());
+    }
+    Ok(BackendConfig { host: host.parse()?, port: parse_port(port)?, weight: 1 })
+}
+
+/// Parses the URL of a backend of the type `http`, of which host and port count.
+fn parse_url(text: &str) -> Result<(Host, u16), String> {
+    let url = text.parse::<hyper::Uri>().ok();
+    let parts = url.as_ref().and_then(|url| match url.scheme_str()? {
+        "http" => Some((url.host()?, url.port_u16().unwrap_or(80))),
+        "https" => Some((url.host()?, url.port_u16().unwrap_or(443))),
+        _ => None,
+    });
+    let (host, port) = parts.ok_or("it is not a URL that begins with http:// or https://")?;
+    Ok((host.parse()?, port))
+}
+
+pub(super) fn parse_name(text: &str) -> Result<String, String> {
+    let is_valid = text.len() <= 253 && !text.contains(char::is_control);
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or_else(|| format!("{text:?} is not one line of at most 253 bytes"))
+}
+
+/// Returns the value that `text` names, in any case and with or without hyphens.
+fn parse_word<T: Copy>(text: &str, words: &[(&str, T)], wanted: &str) -> Result<T, String> {
+    let word = text.replace(['-', '_', ' '], "");
+    let found = words.iter().find(|(name, _)| name.eq_ignore_ascii_case(&word));
+    found.map(|(_, value)| *value).ok_or_else(|| format!("{text:?} is not {wanted}"))
+}
+
+pub(super) fn parse_type(text: &str) -> Result<BalancerType, String> {
+    use BalancerType::{Http, Tcp, Udp};
+    parse_word(text, &[("tcp", Tcp), ("udp", Udp), ("http", Http)], "tcp, udp or http")
+}
+
+fn parse_algorithm(text: &str) -> Result<Algorithm, String> {
+    use Algorithm::{LeastConnections, RoundRobin};
+    let words = [
+        ("leastConnections", LeastConnections),
+        ("leastconn", LeastConnections),
+        ("roundRobin", RoundRobin),
+    ];
+    parse_word(text, &words, "leastConnections or roundRobin")
+}
+
+fn parse_proxy_protocol(text: &str) -> Result<Option<ProxyProtocol>, String> {
+    let (v1, v2) = (Some(ProxyProtocol::V1), Some(ProxyProtocol::V2));
+    parse_word(
+        text,
+        &[("v1", v1), ("1", v1), ("v2", v2), ("2", v2), ("none", None), ("false", None)],
+        "v1, v2 or none",
+    )
+}
+
+fn parse_check_kind(text: &str) -> Result<CheckKind, String> {
+    use CheckKind::{Connect, Http, Https, None, Tcp, Tls};
+    let words = [
+        ("tcp", Tcp),
+        ("connect", Connect),
+        ("tls", Tls),
+        ("http", Http),
+        ("https", Https),
+        ("none", None),
+    ];
+    parse_word(text, &words, "tcp, connect, tls, http, https or none")
+}
+
+fn parse_path(text: &str) -> Result<String, String> {
+    let is_valid = text.starts_with('/') && text.bytes().all(|it| it.is_ascii_graphic());
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or_else(|| format!("{text:?} is not a path without spaces, such as /readyz"))
+}
+
+/// Parses `any`, or statuses and ranges such as `200-299,403`.
+fn parse_statuses(text: &str) -> Result<Vec<RangeInclusive<u16>>, String> {
+    if text.eq_ignore_ascii_case("any") {
+        return Ok(vec![0..=999]);
+    }
+    let status = |text: &str| text.trim().parse().ok().filter(|it| (100..=599).contains(it));
+    let range = |part: &str| {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        Some(status(first)?..=status(last)?).filter(|it| !it.is_empty())
+    };
+    let ranges: Option<_> = text.split(',').map(range).collect();
+    ranges.ok_or_else(|| format!("{text:?} is not any, or HTTP statuses such as 200-299,403"))
+}
+
+fn parse_duration(text: &str) -> Result<Duration, String> {
+    let duration = parse_go_duration(text).map_err(|error| error.to_string())?;
+    let is_in_range = DURATION_RANGE.contains(&duration);
+    is_in_range.then_some(duration).ok_or_else(|| format!("{text:?} is not between 10ms and 720h"))
+}
+
+/// Parses a duration of which zero means "off".
+pub(super) fn parse_optional_duration(text: &str) -> Result<Option<Duration>, String> {
+    match parse_go_duration(text) {
+        Ok(Duration::ZERO) => Ok(None),
+        _ => parse_duration(text).map(Some),
+    }
+}

@@ -1,0 +1,173 @@
+//! Reads nested objects of a configuration file: keys in any case, and every fault with its path.
+
+use serde_json::Value;
+use types::settings::{ParsedSettings, Setting, SettingSource};
+
+/// The fields of one object that were not read yet.
+pub(super) struct Fields<'a> {
+    /// Where the object stands, such as `loadBalancers[0]`.
+    path: String,
+    /// ` in FILE`, or nothing.
+    file: String,
+    entries: Vec<(String, Value)>,
+    /// Takes errors and warnings.
+    pub(super) options: &'a mut ParsedSettings,
+}
+
+/// Returns the value of a `setting` that is written as an object or a list of them, with its name and file for messages.
+pub(super) fn nested_value(
+    options: &mut ParsedSettings,
+    setting: &Setting,
+) -> Option<(Value, Place)> {
+    let (source, text) = options.source_and_value(setting)?;
+    let value =
+        serde_json::from_str(text).ok().filter(|it: &Value| it.is_object() || it.is_array())?;
+    let place = match source {
+        SettingSource::File { path, key } => {
+            Place { path: key.clone(), file: format!(" in {path}") }
+        }
+        other => Place { path: other.to_string(), file: String::new() },
+    };
+    Some((value, place))
+}
+
+/// Where a value stands.
+#[derive(Debug, Clone)]
+pub(super) struct Place {
+    path: String,
+    file: String,
+}
+
+impl Place {
+    /// Reads `value` as an object; `None` if it is none. Keys that `read` leaves are warnings, as they always were without effect.
+    pub(super) fn read<T>(
+        self,
+        options: &mut ParsedSettings,
+        value: Value,
+        read: impl FnOnce(&mut Fields<'_>) -> Option<T>,
+    ) -> Option<T> {
+        let Self { path, file } = self;
+        let Value::Object(entries) = value else {
+            options.errors.push(format!("{path}{file}: expected keys with values"));
+            return None;
+        };
+        let mut fields = Fields { path, file, entries: entries.into_iter().collect(), options };
+        let result = read(&mut fields);
+        for (key, _) in std::mem::take(&mut fields.entries) {
+            fields.warn(&key, "there is no such key, it has no effect");
+        }
+        result
+    }
+
+    /// Reads `value` as a list of objects; those with faults are left out.
+    pub(super) fn read_list<T>(
+        self,
+        options: &mut ParsedSettings,
+        value: Value,
+        mut read: impl FnMut(&mut Fields<'_>) -> Option<T>,
+    ) -> Vec<T> {
+        let items = match value {
+            Value::Array(items) => items,
+            Value::Object(entries) if entries.is_empty() => Vec::new(),
+            _ => {
+                options.errors.push(format!(
+                    "{}{}: expected a list, with a hyphen before each item",
+                    self.path, self.file
+                ));
+                Vec::new()
+            }
+        };
+        let read_item = |(index, item)| {
+            let place = Self { path: format!("{}[{index}]", self.path), file: self.file.clone() };
+            place.read(options, item, &mut read)
+        };
+        items.into_iter().enumerate().filter_map(read_item).collect()
+    }
+}
+
+impl Fields<'_> {
+    /// Returns the name of this object, or of its `key`, for messages.
+    pub(super) fn name(&self, key: &str) -> String {
+        let dot = if key.is_empty() { "" } else { "." };
+        format!("{}{dot}{}{}", self.path, key.escape_debug(), self.file)
+    }
+
+    pub(super) fn error(&mut self, key: &str, message: &str) {
+        self.options.errors.push(format!("{}: {message}", self.name(key)));
+    }
+
+    pub(super) fn warn(&mut self, key: &str, message: &str) {
+        self.options.warnings.push(format!("{}: {message}", self.name(key)));
+    }
+
+    /// Removes `key`, and returns it as written with its value.
+    fn take(&mut self, key: &str) -> Option<(String, Value)> {
+        let is_it = |(name, _): &mut (String, Value)| name.eq_ignore_ascii_case(key);
+        let mut found: Vec<_> = self.entries.extract_if(.., is_it).collect();
+        if let [(first, _), (second, _), ..] = found.as_slice() {
+            self.error(first, &format!("same setting as {second:?}, keep one of them"));
+        }
+        found.pop()
+    }
+
+    /// Returns whether `key` has a value. Older versions printed what was not set as `null` or `""`.
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.entries.iter().any(|(name, value)| name.eq_ignore_ascii_case(key) && is_set(value))
+    }
+
+    /// Returns the value of `key`; `None` if it is not set, or invalid, which is an error.
+    pub(super) fn get<T>(
+        &mut self,
+        key: &str,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        let (key, value) = self.take(key).filter(|(_, value)| is_set(value))?;
+        let parsed = match value {
+            Value::String(text) => parse(text.trim()),
+            Value::Array(_) | Value::Object(_) => Err("expected a string or a number".to_owned()),
+            other => parse(&other.to_string()),
+        };
+        parsed.inspect_err(|error| self.error(&key, error)).ok()
+    }
+
+    /// The same, and a missing value is an error, too.
+    pub(super) fn require<T>(
+        &mut self,
+        key: &str,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        if !self.has(key) {
+            self.error(key, "a value is required");
+        }
+        self.get(key, parse)
+    }
+
+    /// Replaces `target` by the value of `key`, if that is set.
+    pub(super) fn update<T>(
+        &mut self,
+        target: &mut T,
+        key: &str,
+        parse: impl FnOnce(&str) -> Result<T, String>,
+    ) {
+        if let Some(value) = self.get(key, parse) {
+            *target = value;
+        }
+    }
+
+    /// Returns the nested value of `key` with its place.
+    pub(super) fn nested(&mut self, key: &str) -> Option<(Value, Place)> {
+        let (key, value) = self.take(key).filter(|(_, value)| is_set(value))?;
+        Some((value, Place { path: format!("{}.{key}", self.path), file: self.file.clone() }))
+    }
+
+    /// Warns about `key`, which older versions accepted and ignored, unless it has the value that they printed for "not set".
+    pub(super) fn ignore(&mut self, key: &str) {
+        if let Some((key, _)) = self.take(key).filter(|(_, value)| is_set(value) && *value != 0) {
+            self.warn(&key, "it has no effect, and never had one");
+        }
+    }
+}
+
+fn is_set(value: &Value) -> bool {
+    !value.is_null() && *value != ""
+}

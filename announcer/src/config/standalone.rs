@@ -1,0 +1,244 @@
+//! Options of a host outside a cluster, and the configuration file of kube-vip 0.1 to 0.3 that has them.
+
+use crate::config::control_plane::parse_port;
+use crate::config::fields::{Fields, nested_value};
+use crate::config::options::{
+    ADDRESS, ARP, DISABLE_VIP, HELLO_INTERVAL, HELLO_KEY_FILE, LEADER_ELECTION, LOAD_BALANCERS,
+    LOCAL_PEER, REMOTE_PEERS, SERVICES, SINGLE_NODE, START_AS_LEADER,
+};
+use crate::config::{Environment, list_items, warn_without_effect};
+use announcer_core::config::ControlPlaneAddress;
+use announcer_core::raft::{Peer, RaftConfig};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use types::address::Host;
+use types::kubernetes::NodeName;
+use types::settings::{ParsedSettings, Setting, SettingSource};
+
+/// Port of a peer in a file that names none.
+const DEFAULT_PORT: u16 = 10_000;
+/// Limit of other peers.
+const MAX_REMOTE_PEERS: usize = 31;
+
+/// Settings of a process outside a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StandaloneConfig {
+    /// This peer; `None` for a single node that names none.
+    pub local_peer: Option<Peer>,
+    /// The other peers; none for a single node.
+    pub remote_peers: Vec<Peer>,
+    /// This peer gets the VIP when all start together (`startAsLeader`).
+    pub start_as_leader: bool,
+    /// The owner sends gratuitous ARP and neighbor advertisements.
+    pub announces: bool,
+    /// The VIPs, also where this process never owns them (`disableVIP`).
+    pub addresses: Vec<ControlPlaneAddress>,
+}
+
+impl StandaloneConfig {
+    /// Returns the raft group; `None` for a single node.
+    #[must_use]
+    pub fn raft(&self) -> Option<RaftConfig> {
+        let local = self.local_peer.clone().filter(|_| !self.remote_peers.is_empty())?;
+        Some(RaftConfig { local, remote: self.remote_peers.clone() })
+    }
+
+    /// Returns all peers, this one first.
+    pub fn peers(&self) -> impl Iterator<Item = &Peer> {
+        self.local_peer.iter().chain(&self.remote_peers)
+    }
+}
+
+/// Returns the arguments of `start` as those of `manager`, and whether they name a file by `-c`, which means something else there.
+#[must_use]
+pub fn start_arguments(arguments: &[String]) -> (Vec<String>, bool) {
+    let translate = |argument: &String| {
+        let (flag, rest) = argument.split_at(argument.find('=').unwrap_or(argument.len()));
+        match flag {
+            "-c" | "--config" => format!("--config-file{rest}"),
+            _ => argument.clone(),
+        }
+    };
+    let translated: Vec<_> = arguments.iter().map(translate).collect();
+    let names_file = translated != arguments;
+    (translated, names_file)
+}
+
+/// Returns whether the `entries` of a file are in the format of kube-vip 0.1 to 0.3. Later versions know `singleNode`, and
+/// ignore it; so it counts only for `start -c`.
+pub(super) fn is_first_format(entries: &[(String, Value)], env: &Environment) -> bool {
+    let has_content = |value: &Value| match value {
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+        Value::String(text) => !text.is_empty(),
+        _ => false,
+    };
+    entries.iter().any(|(key, value)| {
+        let is = |setting: &Setting| key.eq_ignore_ascii_case(setting.key());
+        (is(&LOCAL_PEER) || is(&REMOTE_PEERS) || is(&LOAD_BALANCERS)) && has_content(value)
+            || (is(&DISABLE_VIP) || is(&SINGLE_NODE) && env.file_of_start) && *value == true
+    })
+}
+
+/// Returns whether `setting` has a value; older versions printed an empty object for none.
+pub(super) fn is_set(options: &ParsedSettings, setting: &Setting) -> bool {
+    options.text(setting).is_some_and(|text| text != "{}")
+}
+
+/// Returns the settings of a host outside a cluster, or `None` if this process belongs to one.
+pub(super) fn config(
+    options: &mut ParsedSettings,
+    has_balancers: bool,
+    is_first_format: bool,
+) -> Option<StandaloneConfig> {
+    let (single_node, disable_vip) = (options.get(&SINGLE_NODE), options.get(&DISABLE_VIP));
+    let start_as_leader = options.get(&START_AS_LEADER);
+    let has_peers = is_set(options, &LOCAL_PEER) || is_set(options, &REMOTE_PEERS);
+    let is_flag =
+        matches!(options.source_and_value(&SINGLE_NODE), Some((SettingSource::Flag(_), _)));
+    let is_single = single_node && (is_flag || is_first_format || has_balancers);
+    if !(has_peers || is_single || disable_vip)
+        || options.configured(&LEADER_ELECTION) == Some(true)
+    {
+        let unused = [
+            LOCAL_PEER,
+            REMOTE_PEERS,
+            SINGLE_NODE.setting,
+            START_AS_LEADER.setting,
+            DISABLE_VIP.setting,
+        ];
+        warn_without_effect(options, &unused);
+        return None;
+    }
+    let local_peer = local_peer(options);
+    let mut remote_peers = remote_peers(options);
+    if single_node && !std::mem::take(&mut remote_peers).is_empty() {
+        options.warnings.push("remotePeers has no effect, because singleNode is true".to_owned());
+    }
+    // Scripts write the same list on every host.
+    remote_peers.retain(|peer| Some(peer) != local_peer.as_ref());
+    let config = StandaloneConfig {
+        local_peer,
+        remote_peers,
+        start_as_leader,
+        announces: options.configured(&ARP) != Some(false),
+        addresses: options.configured(&ADDRESS).unwrap_or_default(),
+    };
+    check_peers(options, &config);
+    check_other_options(options, disable_vip, has_balancers);
+    Some(config)
+}
+
+fn local_peer(options: &mut ParsedSettings) -> Option<Peer> {
+    match nested_value(options, &LOCAL_PEER) {
+        Some(_) if !is_set(options, &LOCAL_PEER) => None,
+        Some((value, place)) => place.read(options, value, read_peer),
+        None => options.parse_value(&LOCAL_PEER, parse_peer),
+    }
+}
+
+fn remote_peers(options: &mut ParsedSettings) -> Vec<Peer> {
+    match nested_value(options, &REMOTE_PEERS) {
+        Some((value, place)) => place.read_list(options, value, read_peer),
+        None => list_items(options, &REMOTE_PEERS, parse_peer),
+    }
+}
+
+fn read_peer(fields: &mut Fields<'_>) -> Option<Peer> {
+    // Older versions printed a peer that is not set like this.
+    if !fields.has("id") && !fields.has("address") {
+        let _ = ["id", "address", "port"].map(|key| fields.get(key, |_| Ok(())));
+        return None;
+    }
+    let (id, host) = (fields.require("id", parse_id), fields.require("address", str::parse));
+    let port = fields.get("port", parse_port).unwrap_or(DEFAULT_PORT);
+    Some(Peer { id: id?, host: host?, port })
+}
+
+/// Parses `id:address:port`. An IPv6 address may stand in brackets.
+pub(crate) fn parse_peer(text: &str) -> Result<Peer, String> {
+    let parts = text.split_once(':').and_then(|(id, rest)| Some((id, rest.rsplit_once(':')?)));
+    let (id, (host, port)) = parts.ok_or_else(|| format!("{text:?} is not id:address:port"))?;
+    Ok(Peer { id: parse_id(id)?, host: host.parse()?, port: parse_port(port)? })
+}
+
+/// Parses the ID of a peer, which is free text, into a name that fits into a hello.
+fn parse_id(text: &str) -> Result<NodeName, String> {
+    let id: String = text.to_lowercase().split_whitespace().collect::<Vec<_>>().join("-");
+    let id = id.escape_default().to_string();
+    if (1..=253).contains(&id.len()) {
+        Ok(NodeName(id))
+    } else {
+        Err(format!("{text:?} is not an id of 1 to 253 characters"))
+    }
+}
+
+fn check_peers(options: &mut ParsedSettings, config: &StandaloneConfig) {
+    let mut error = |message: String| options.errors.push(message);
+    let (mut ids, mut sockets) = (BTreeSet::new(), BTreeSet::new());
+    for peer in config.peers() {
+        if !ids.insert(&peer.id) {
+            error(format!("remotePeers: two peers have the id {}", peer.id));
+        } else if !sockets.insert((&peer.host, peer.port)) {
+            error(format!(
+                "remotePeers: two peers have the address {}",
+                peer.host.with_port(peer.port)
+            ));
+        }
+    }
+    if config.remote_peers.len() > MAX_REMOTE_PEERS {
+        error(format!("remotePeers: more than {MAX_REMOTE_PEERS} peers; three or five are enough"));
+    }
+    let is_reported = options.errors.iter().any(|it| it.to_lowercase().contains("localpeer"));
+    if config.local_peer.is_none() && !config.remote_peers.is_empty() && !is_reported {
+        let message = "localPeer (vip_localpeer): id, address and port of this host are required beside remotePeers";
+        options.errors.push(message.to_owned());
+    }
+    let is_vip = |peer: &&Peer| {
+        config.addresses.iter().any(|it| matches!(it, ControlPlaneAddress::Vip(vip) if peer.host == Host::Address(vip.ip())))
+    };
+    for peer in config.peers().filter(is_vip) {
+        options.warnings.push(format!(
+            "vip: {} is the own address of the peer {}, and cannot move; use an address that no host has",
+            peer.host, peer.id
+        ));
+    }
+    if config.remote_peers.len() == 1 {
+        let message = "two peers have no majority when one fails: the other takes over at once only if a witness answers ARP, \
+                       such as the default gateway, and otherwise after 5 s";
+        options.warnings.push(message.to_owned());
+    }
+    if !config.remote_peers.is_empty() && options.text(&HELLO_KEY_FILE).is_none() {
+        let message = "peers talk in the clear, and every host that reaches them can take the VIP; set helloKeyFile \
+                       (vip_hello_key) to a file with the same secret on all of them";
+        options.warnings.push(message.to_owned());
+    }
+}
+
+fn check_other_options(options: &mut ParsedSettings, disable_vip: bool, has_balancers: bool) {
+    let has_peers = is_set(options, &REMOTE_PEERS);
+    let errors = [
+        (
+            !disable_vip && options.text(&ADDRESS).is_none(),
+            "vip (vip_address): an address is required, or disableVIP",
+        ),
+        (
+            disable_vip && !has_balancers && !has_peers,
+            "nothing to do: disableVIP is set, and there is no load balancer",
+        ),
+        (
+            options.get(&SERVICES),
+            "services (svc_enable): Services need a cluster; remove it, or set enableLeaderElection instead of peers",
+        ),
+        (
+            options.get(&HELLO_INTERVAL).is_none(),
+            "helloInterval (vip_hello_interval): hellos cannot be off outside a cluster",
+        ),
+    ];
+    options
+        .errors
+        .extend(errors.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, it)| it.to_owned()));
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,175 @@
+//! Reads the configuration file again when it changes, and at SIGHUP.
+
+use crate::config::file::ConfigFile;
+use crate::config::options::{
+    ADDRESS, DISABLE_VIP, INTERFACE, LB_BACKENDS, LB_BIND_TO_VIP, LB_DRAIN_TIME, LB_NAME, LB_PORT,
+    LB_TYPE, LOAD_BALANCERS, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER,
+};
+use crate::config::{DaemonConfig, Environment, ParsedConfig, all_options};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use types::settings::{ParsedSettings, Setting};
+
+/// Time between two looks at the file. A change counts when two of them agree, so a file that is being written does not.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Options that take effect without a restart.
+const RELOADABLE: [Setting; 7] = [
+    LOAD_BALANCERS,
+    LB_BACKENDS,
+    LB_PORT,
+    LB_NAME.setting,
+    LB_TYPE.setting,
+    LB_BIND_TO_VIP.setting,
+    LB_DRAIN_TIME.setting,
+];
+/// Those that do so outside a cluster.
+const RELOADABLE_STANDALONE: [Setting; 7] = [
+    ADDRESS.setting,
+    INTERFACE.setting,
+    LOCAL_PEER,
+    REMOTE_PEERS,
+    SINGLE_NODE.setting,
+    START_AS_LEADER.setting,
+    DISABLE_VIP.setting,
+];
+
+/// What the configuration of the process was made of.
+#[derive(Debug, Clone, Default)]
+pub struct ConfigSources {
+    /// The arguments behind the command.
+    pub arguments: Vec<String>,
+    /// Variables and the file.
+    pub env: Environment,
+}
+
+/// Metrics of reloads.
+#[derive(Debug, Clone, Default)]
+pub struct ReloadMetrics {
+    is_faulty: Gauge,
+}
+
+impl ReloadMetrics {
+    /// Creates and registers the metrics.
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        let help = "1 while a changed configuration file has faults, and the one before is in use";
+        registry.register("config_file_faulty", help, metrics.is_faulty.clone());
+        metrics
+    }
+}
+
+/// Follows the configuration file.
+pub(crate) struct Reloader {
+    pub(crate) sources: ConfigSources,
+    /// The configuration in use.
+    pub(crate) config_tx: watch::Sender<Arc<DaemonConfig>>,
+    /// What `kube-vip status` says about the file.
+    pub(crate) note_tx: watch::Sender<Option<String>>,
+    pub(crate) metrics: ReloadMetrics,
+}
+
+impl Reloader {
+    /// Returns the task, which never ends. From now on SIGHUP does not end the process.
+    ///
+    /// # Errors
+    /// The signal handler cannot be installed.
+    pub(crate) fn into_task(self) -> io::Result<impl Future<Output = ()> + Send + 'static> {
+        let mut hangups = signal(SignalKind::hangup())?;
+        Ok(async move {
+            let Some(mut applied) = self.sources.env.config_file.clone() else {
+                return std::future::pending().await;
+            };
+            let at_start = self.parse(&applied);
+            let mut last_seen = applied.clone();
+            loop {
+                let is_asked = tokio::time::timeout(POLL_INTERVAL, hangups.recv()).await.is_ok();
+                let path = applied.path.clone();
+                let Ok(file) = tokio::task::spawn_blocking(|| ConfigFile::read(path)).await else {
+                    continue;
+                };
+                if is_asked || file != applied && file == last_seen {
+                    self.reload(&file, &at_start);
+                    applied = file.clone();
+                }
+                last_seen = file;
+            }
+        })
+    }
+
+    fn parse(&self, file: &ConfigFile) -> ParsedConfig {
+        let env = Environment { config_file: Some(file.clone()), ..self.sources.env.clone() };
+        ParsedConfig::parse(&all_options(), &self.sources.arguments, &env)
+    }
+
+    fn reload(&self, file: &ConfigFile, at_start: &ParsedConfig) {
+        let (path, parsed) = (&file.path, self.parse(file));
+        let checked =
+            parsed.daemon_config.map_err(|it| it.0).and_then(|new| match &at_start.daemon_config {
+                Ok(old)
+                    if old.standalone.is_some() != new.standalone.is_some()
+                        || old.config.node != new.config.node =>
+                {
+                    Err(vec![
+                        "another id, or a change between a cluster and peers, needs a restart"
+                            .to_owned(),
+                    ])
+                }
+                _ => Ok(new),
+            });
+        self.metrics.is_faulty.set(checked.is_err().into());
+        let new = match checked {
+            Ok(new) => new,
+            Err(faults) => {
+                let faults = faults.join("; ");
+                tracing::error!(
+                    file = path,
+                    faults,
+                    "configuration file has faults, nothing was changed"
+                );
+                self.note_tx.send_replace(Some(format!(
+                    "{path} has faults, nothing was changed: {faults}"
+                )));
+                return;
+            }
+        };
+        for warning in
+            new.warnings.iter().filter(|it| !self.config_tx.borrow().warnings.contains(it))
+        {
+            shared::log::warn_unlimited(warning);
+        }
+        let later = needing_restart(&at_start.options, &parsed.options, new.standalone.is_some())
+            .join(", ");
+        if !later.is_empty() {
+            tracing::warn!(
+                file = path,
+                keys = later,
+                "these changes take effect at the next restart"
+            );
+        }
+        self.note_tx.send_replace(
+            (!later.is_empty()).then(|| format!("{path}: a restart is needed for {later}")),
+        );
+        self.config_tx.send_replace(Arc::new(new));
+        tracing::info!(file = path, "configuration file reloaded");
+    }
+}
+
+/// Returns the keys that differ from those at the start and cannot be changed while the process runs.
+fn needing_restart(
+    at_start: &ParsedSettings,
+    now: &ParsedSettings,
+    is_standalone: bool,
+) -> Vec<&'static str> {
+    let is_reloadable = |it: &Setting| {
+        RELOADABLE.contains(it) || is_standalone && RELOADABLE_STANDALONE.contains(it)
+    };
+    let changed = all_options()
+        .into_iter()
+        .filter(|it| !is_reloadable(it) && at_start.text(it) != now.text(it));
+    changed.map(|it| it.key()).collect()
+}
