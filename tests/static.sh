@@ -47,7 +47,9 @@ case $PROFILE in
   # The same features for all programs: dependencies are compiled once, whichever programs are built first.
   *) PACKAGES=(--workspace --features tests/tools) ;;
 esac
-RUSTFLAGS="-C target-feature=+crt-static" \
-  cargo build --locked --target "$TARGET" --profile "$PROFILE" "${PACKAGES[@]}" "${BINARIES[@]}"
+FLAGS="-C target-feature=+crt-static"
+# For this target Rust links with lld, which can pack relocations and fold equal functions: a megabyte of the image.
+[[ $PLATFORM != linux/amd64 ]] || FLAGS+=" -C link-arg=-Wl,-z,pack-relative-relocs,--icf=all,-O2"
+RUSTFLAGS=$FLAGS cargo build --locked --target "$TARGET" --profile "$PROFILE" "${PACKAGES[@]}" "${BINARIES[@]}"
 mkdir -p "$FOLDER"
 for program in "$@"; do install -m 755 "${CARGO_TARGET_DIR:-target}/$TARGET/$PROFILE/$program" "$FOLDER/"; done
