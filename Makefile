@@ -12,7 +12,7 @@ PROGRAMS := kube-vip kube-vip-cloud-provider
 # What the tests need to find the programs under test and their own.
 export KUBE_VIP_BIN_DIR := $(CURDIR)/target/release
 
-.PHONY: help build demo demo-control-plane test check lint soak bench static images release tools fuzz manifests clean
+.PHONY: help build demo demo-control-plane test check lint soak bench static images deb release tools fuzz manifests clean
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | column -t -s '#'
@@ -56,7 +56,10 @@ bench: ## how fast, how small: tables, and target/bench*.json
 images: static ## both images, as target/images/*.tar; PLATFORM=linux/arm64 for other machines
 	@tests/images.sh
 
-release: static ## all for a release page, in target/dist: binaries, images, checksums, SBOM; PLATFORM as above
+deb: static ## the Debian package for hosts outside a cluster, in target/dist; PLATFORM as above
+	@tests/deb.sh target/release target/dist
+
+release: deb ## all for a release page, in target/dist: binaries, images, package, checksums, SBOM; PLATFORM as above
 	@tests/sbom.sh target/dist
 	@tests/release.sh target/release target/dist
 

@@ -30,6 +30,6 @@ cargo clippy --workspace --all-targets --features tests/tools --locked -- -D war
 say "documentation"
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
 say "shell scripts"
-shellcheck -x tests/*.sh tests/bed/*.sh tests/kernel/*.sh manifests/*.sh tests/bed/config/systemctl .ci/run
+shellcheck -x tests/*.sh tests/bed/*.sh tests/kernel/*.sh manifests/*.sh manifests/debian/p* tests/bed/config/systemctl .ci/run
 say "licences, bans and sources of dependencies"
 cargo_deny
