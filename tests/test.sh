@@ -47,6 +47,7 @@ run() {
     "API server") "${TEST[@]}" --test apiserver -- "${TIMES[@]}" --test-threads=6 ;;
     compatibility) "${TEST[@]}" --test compatibility -- "${TIMES[@]}" --test-threads=2 ;;
     segment) "${TEST[@]}" --test l2_failover -- "${TIMES[@]}" --test-threads=3 ;;
+    standalone) "${TEST[@]}" --test standalone -- "${TIMES[@]}" --test-threads=4 ;;
     routers) "${TEST[@]}" --test bgp -- "${TIMES[@]}" --test-threads=3 ;;
     "port mapping") "${TEST[@]}" --test port_mapping -- "${TIMES[@]}" --test-threads=3 ;;
     DHCP) "${TEST[@]}" --test dhcp -- "${TIMES[@]}" --test-threads=4 ;;
@@ -59,7 +60,10 @@ run() {
       ;;
     "control plane")
       BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test control_plane -- "${TIMES[@]}" --test-threads=1 \
-        documentation generated_manifests kubeadm pod_and_daemonset
+        documentation generated_manifests kubeadm lb_enable pod_and_daemonset
+      ;;
+    "kubeadm guide")
+      BED_CONTROL_PLANES=3 BED_PEERS=1 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test kubeadm_guide -- "${TIMES[@]}"
       ;;
     "nothing left behind") tests/bed/leaves-nothing.sh ;;
     *) die "there is no stage \"$1\"" ;;
@@ -179,6 +183,6 @@ stages "unit tests"
 stage "programs of the cluster"
 stages "command line" kernel "API server" # these leave no processor time
 beside idle simulation lints
-stages compatibility segment routers DHCP "port mapping" monitoring cluster "control plane"
+stages compatibility segment standalone routers DHCP "port mapping" monitoring cluster "control plane" "kubeadm guide"
 await_background
 stages "nothing left behind"

@@ -4,7 +4,8 @@
 # A node is a set of namespaces with its own containerd, kubelet and kube-proxy; n1 is the control plane and takes pods
 # too, n2 and n3 are workers. Beside them on the Ethernet segment stand the hosts client, judge, admin and router.
 # With BED_CONTROL_PLANES=3, n1, n2 and n3 are control planes behind a VIP, each with a member of etcd and kube-vip as a
-# static pod, and n4 is a node that nobody has joined yet.
+# static pod, and n4 is a node that nobody has joined yet. With BED_PEERS=1 beside it, those pods are raft peers with a load balancer,
+# and the cluster is made through vip.mycluster.local:8443.
 #
 #   need                      install (as root) or name what is missing on this machine
 #   build [COMMAND...]        compile Kubernetes, etcd and containerd into the cache, once: minutes. COMMAND, a build of

@@ -5,12 +5,14 @@ up() {
   local node
   [[ $EUID == 0 ]] || die 'the bed makes network namespaces and mounts: it needs root'
   [[ $CONTROL_PLANES == [13] ]] || die "BED_CONTROL_PLANES is 1 or 3, not $CONTROL_PLANES"
+  [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
   need
   build
   one_at_a_time bed
   if stands; then
     [[ $CONTROL_PLANES == "${BED_CONTROL_PLANES:-1}" ]] ||
       die "a bed stands whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
+    [[ $PEERS == "${BED_PEERS:-}" ]] || die "a bed stands with another BED_PEERS; \"$0 down\" removes it"
     is_healthy || die "a bed stands, but its cluster does not answer; \"$0 down\" removes it"
     say 'the bed is up already'
     next_one
@@ -22,6 +24,7 @@ up() {
   MADE=yes
   mkdir -p "$BED_STATE" "$BED_CHANGES"
   echo "$CONTROL_PLANES" >"$BED_STATE/control-planes"
+  echo "$PEERS" >"$BED_STATE/peers"
   [[ $BED_VERSIONS != *-demo ]] || touch "$BED_STATE/demo"
   raise_limits
   make_segment
@@ -45,7 +48,9 @@ init() {
   local node=$1
   shift
   kubeadm_on "$node" init --config "$BED_STATE/$node/kubeadm.yaml" --skip-phases=addon,show-join-command "$@"
-  cp "$BED_STATE/$node/etc/kubernetes/admin.conf" "$BED_STATE/kubeconfig"
+  # Nodes alone know the name.
+  sed "s/$VIP4_NAME/$VIP4/" "$BED_STATE/$node/etc/kubernetes/admin.conf" >"$BED_STATE/kubeconfig"
+  chmod 600 "$BED_STATE/kubeconfig"
   in_node "$node" kubeadm kubeconfig user --config "$BED_STATE/$node/kubeadm.yaml" --client-name system:kube-proxy \
     >"$BED_STATE/kube-proxy.conf" 2>>"$BED_STATE/$node/kubeadm.log"
   start_kube_proxy "$node"

@@ -33,6 +33,9 @@ BED_IMG=$BED_VERSIONS/img
 # One control plane and two workers, or three control planes behind a VIP and a node that nobody has joined yet.
 CONTROL_PLANES=${BED_CONTROL_PLANES:-1}
 [[ ! -e $BED_STATE/up ]] || CONTROL_PLANES=$(<"$BED_STATE/control-planes") # a standing bed is what it is
+# Three control planes whose kube-vip are raft peers with a load balancer, and know nothing of the cluster.
+PEERS=${BED_PEERS:-}
+[[ ! -e $BED_STATE/up ]] || PEERS=$(cat "$BED_STATE/peers" 2>/dev/null || true)
 
 # Every network namespace, and the one cgroup, that the bed makes starts with this: nothing else is ever touched.
 PREFIX=kvb$BED_NAME

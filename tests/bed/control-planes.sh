@@ -8,7 +8,7 @@ start_control_planes() {
   [[ -r $VIP_IMAGE_TAR ]] || die "no image of kube-vip in $VIP_IMAGE_TAR: run \"make images\""
   load "$VIP_IMAGE_TAR"
   write_manifest n1
-  say "n1: kubeadm init --control-plane-endpoint $VIP4:6443 --upload-certs"
+  say "n1: kubeadm init --control-plane-endpoint $(endpoint) --upload-certs"
   init n1 --upload-certs
   for node in "${MEMBERS[@]:1}"; do
     write_manifest "$node"
@@ -20,6 +20,10 @@ start_control_planes() {
 write_manifest() {
   local node=$1 new
   shift
+  if (($# == 0)) && [[ -n $PEERS ]]; then
+    write_peer "$node"
+    return
+  fi
   (($# > 0)) || set -- --interface eth0 --address "$VIP4,$VIP6_NAME" --controlplane --arp --leaderElection
   say "$node: kube-vip manifest pod $* > /etc/kubernetes/manifests/kube-vip.yaml"
   new=$(put_aside "$node" kube-vip)
@@ -27,17 +31,40 @@ write_manifest() {
   mv "$new" "$(static_pod "$node" kube-vip)"
 }
 
+# write_peer NODE: the configuration file and the static pod of a raft peer. The last one has the manifest of kube-vip 0.1.
+write_peer() {
+  local node=$1 other peers='' backends='' is_leader=false new
+  [[ $node != n1 ]] || is_leader=true
+  for other in "${MEMBERS[@]}"; do
+    [[ $other == "$node" ]] || peers+="${peers:+, }{id: $other, address: $(ipv4 "$other"), port: 10000}"
+    backends+="${backends:+, }{port: 6443, address: $(ipv4 "$other")}"
+  done
+  render peer.yaml "$node" | sed "s/@PEERS@/$peers/; s/@BACKENDS@/$backends/; s/@IS_LEADER@/$is_leader/" |
+    in_node "$node" sh -c 'mkdir -p /etc/kube-vip && cat >/etc/kube-vip/config.yaml'
+  say "$node: /kube-vip sample manifest > /etc/kubernetes/manifests/kube-vip.yaml"
+  new=$(put_aside "$node" kube-vip)
+  if [[ $node == "${MEMBERS[-1]}" ]]; then
+    sed "s#@IMAGE@#$(image_of "$node")#" "$HERE/config/first-static-pod.yaml" >"$new"
+  else
+    # Twice, as `docker run IMAGE /kube-vip sample manifest` gives it to the entrypoint.
+    kube_vip "$node" /kube-vip sample manifest >"$new" || die "kube-vip printed no manifest on $node"
+  fi
+  mv "$new" "$(static_pod "$node" kube-vip)"
+}
+
+image_of() { in_node "$1" ctr --namespace k8s.io images list --quiet 2>/dev/null | grep /kube-vip: | head -n 1; }
+
 # kube_vip NODE ARGUMENT...: kube-vip run once from its image, as on a node where nothing else is installed.
 kube_vip() {
   local node=$1 image
   shift
-  image=$(in_node "$node" ctr --namespace k8s.io images list --quiet 2>/dev/null | grep /kube-vip: | head -n 1)
+  image=$(image_of "$node")
   # ctr warns of what containerd will not do any more some day
   in_node "$node" ctr --namespace k8s.io run --rm --net-host "$image" "vip-$$" /kube-vip "$@" 2> >(grep -v DEPRECATION >&2)
 }
 
 join_control_plane() {
-  say "$1: kubeadm join $VIP4:6443 --control-plane --certificate-key ..."
+  say "$1: kubeadm join $(endpoint) --control-plane --certificate-key ..."
   join "$1" join-control-plane
   say "$1 is a control plane"
 }

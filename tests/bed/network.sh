@@ -12,12 +12,21 @@ if [[ $CONTROL_PLANES == 3 ]]; then
   HOSTS[n4]=14
 fi
 VIP4=198.18.0.10 VIP6=fd98:18::10 # the control plane's addresses, where there are three control planes
+VIP4_NAME=vip.mycluster.local      # the endpoint behind raft peers
 VIP6_NAME=api.example.com          # that one is told by its name
 
 is_node() { [[ " ${NODES[*]} " == *" $1 "* ]]; }
 ipv4() { echo "198.18.0.${HOSTS[$1]}"; }
 ipv6() { echo "fd98:18::${HOSTS[$1]}"; }
-endpoint() { if [[ $CONTROL_PLANES == 3 ]]; then echo "$VIP4"; else ipv4 n1; fi; }
+endpoint() {
+  if [[ -n $PEERS ]]; then
+    echo "$VIP4_NAME:8443"
+  elif [[ $CONTROL_PLANES == 3 ]]; then
+    echo "$VIP4:6443"
+  else
+    echo "$(ipv4 n1):6443"
+  fi
+}
 namespace() { echo "/run/netns/$PREFIX-$1"; }
 
 make_segment() {

@@ -34,7 +34,7 @@ prepare_node() {
   for image in "${images[@]}"; do
     ln -s "$BED_IMG/$image.tar" "$folder/img/"
   done
-  printf '%s\n' '127.0.0.1 localhost' "$VIP6 $VIP6_NAME" >"$folder/hosts"
+  printf '%s\n' '127.0.0.1 localhost' "$VIP4 $VIP4_NAME" "$VIP6 $VIP6_NAME" >"$folder/hosts"
   for other in "${NODES[@]}"; do
     printf '%s %s\n' "$(ipv4 "$other")" "$other" "$(ipv6 "$other")" "$other" >>"$folder/hosts"
   done

@@ -7,5 +7,6 @@ mod documentation;
 mod dynamic_dns;
 mod faults;
 mod generated_manifests;
+mod load_balancer;
 mod node_membership;
 mod pod_and_daemonset;

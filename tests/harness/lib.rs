@@ -8,6 +8,7 @@
 //!  l2_cluster     announcers on a segment without a kubelet     api_proxy   an API server that fails when asked to
 //!  control_planes three of them behind a VIP                    audit       what was asked of the API server
 //!  provider_ha    two cloud providers, killed and paused        invariants  what must hold whatever happens
+//!  peers          hosts outside a cluster, and their backends
 //!  documents      what people are told to type                  footprint   memory and time that a program takes
 //! ```
 //!
@@ -30,6 +31,7 @@ pub mod l2_cluster;
 pub mod lan;
 pub mod local;
 pub mod netns;
+pub mod peers;
 pub mod process;
 pub mod provider_ha;
 pub mod routers;

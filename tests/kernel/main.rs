@@ -23,6 +23,7 @@ mod hello_thread_fixture;
 mod hellos;
 mod ipvs;
 mod link_monitor_model;
+mod many_connections;
 mod monitor;
 mod packet_socket;
 mod port_filter;

@@ -2,7 +2,7 @@
 # vm.sh PROGRAM [ARGUMENT...]: runs a test program as root in a virtual machine with the oldest kernel that Debian offers. It has
 # modules that the kernel of this machine may lack, such as 8021q and ip_vs, and faults that newer kernels do not have. Needs the Debian
 # packages busybox-static, cpio, iproute2, ipvsadm, kmod, nftables, qemu-system-x86 and tcpdump. That of the kernel is unpacked into a cache,
-# and not installed. IN_VM is set for PROGRAM.
+# and not installed. IN_VM is set for PROGRAM, and kube-vip is there if KUBE_VIP_BIN_DIR names its folder.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 PROGRAM=$1
@@ -43,13 +43,14 @@ with_libraries() {
 strip -o "$WORK/program" "$PROGRAM"
 with_libraries "$WORK/program" program
 for tool in ip ipvsadm nft tcpdump; do with_libraries "$(command -v "$tool")" "$tool"; done
+[[ -z ${KUBE_VIP_BIN_DIR:-} ]] || with_libraries "$KUBE_VIP_BIN_DIR/kube-vip" kube-vip
 cp /bin/busybox "$ROOT/bin/busybox"
 printf 'root:x:0:0:root:/:/bin/sh\n' >"$ROOT/etc/passwd"
 
 cat >"$ROOT/init" <<INIT
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
-export PATH=/bin HOME=/ IN_VM=yes
+export PATH=/bin HOME=/ IN_VM=yes KUBE_VIP_BIN_DIR=/bin
 mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
@@ -64,7 +65,7 @@ chmod +x "$ROOT/init"
 (cd "$ROOT" && find . | cpio --quiet -o -H newc) | gzip -1 >"$WORK/initrd"
 
 # Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
-timeout 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 768 -smp 2 -accel tcg \
+timeout 300 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 1536 -smp 2 -accel tcg \
   -kernel "$KERNEL/boot/vmlinuz-$VERSION" -initrd "$WORK/initrd" -append 'console=ttyS0 quiet panic=-1' </dev/null |
   tee "$WORK/output"
 grep -q '^exit status 0' "$WORK/output"

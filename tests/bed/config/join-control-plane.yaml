@@ -4,7 +4,7 @@ kind: JoinConfiguration
 discovery:
   bootstrapToken:
     token: abcdef.0123456789abcdef
-    apiServerEndpoint: "@ENDPOINT@:6443"
+    apiServerEndpoint: "@ENDPOINT@"
     unsafeSkipCAVerification: true
 controlPlane:
   localAPIEndpoint: {advertiseAddress: "@IPV4@", bindPort: 6443}

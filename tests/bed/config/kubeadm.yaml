@@ -16,7 +16,7 @@ nodeRegistration:
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v@KUBERNETES@
-controlPlaneEndpoint: "@ENDPOINT@:6443"
+controlPlaneEndpoint: "@ENDPOINT@"
 networking: {podSubnet: "10.244.0.0/16,fd44::/48", serviceSubnet: "10.96.0.0/16,fd96::/112"}
 # Memory for processor time: they collect garbage less often.
 etcd: {local: {extraEnvs: [{name: GOGC, value: "400"}]}}

@@ -107,8 +107,9 @@ impl Lan {
                 .to_vec(),
             Frames::Vrrp => vec!["ip protocol 112".to_owned(), "ip6 nexthdr 112".to_owned()],
         };
-        let rules =
-            which.iter().map(|which| format!("{which} numgen random mod 100 < {percent} drop\n"));
+        let rules = which
+            .iter()
+            .map(|which| format!("{which} numgen random mod 100 offset 1 <= {percent} drop\n"));
         self.drop_frames(&rules.collect::<String>()).await
     }
 

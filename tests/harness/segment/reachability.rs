@@ -159,7 +159,7 @@ fn moment(text: &str) -> Option<Duration> {
 }
 
 /// The probe's binary, which cargo puts beside this one, or one folder above it.
-pub(super) fn probe() -> Result<PathBuf> {
+pub(crate) fn probe() -> Result<PathBuf> {
     let own = std::env::current_exe()?;
     let places = own.ancestors().skip(1).take(2).map(|folder| folder.join("probe"));
     let found = places.into_iter().find(|path| Path::exists(path));

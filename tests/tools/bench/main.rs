@@ -1,19 +1,21 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `services` or `segment`, or of that
+//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `services` or `segment`, or of that
 //! `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]
 
 mod allocator;
+mod balancer;
 mod bgp;
 mod bulk_create;
 mod control_plane;
 mod dhcp;
 mod idle_footprint;
 mod large_cluster;
+mod peers;
 mod report;
 mod scale;
 mod segment;
@@ -65,6 +67,12 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("dhcp") {
         dhcp::measure(&mut report).await?;
+    }
+    if wanted.part("balancer") {
+        balancer::measure(&mut report).await?;
+    }
+    if wanted.part("peers") {
+        peers::measure(&mut report).await?;
     }
     if wanted.part("services") {
         services(&Cluster::ready().await?, wanted.services, &mut report).await?;

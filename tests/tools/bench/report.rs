@@ -27,6 +27,9 @@ struct Line {
     values: Vec<f64>,
     /// The first value should be less than this.
     asked_under: Option<f64>,
+    /// The first value should be at least this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    asked_at_least: Option<f64>,
 }
 
 /// What a figure counts.
@@ -44,6 +47,10 @@ pub(crate) enum Unit {
     KibibytesPerSecond,
     #[serde(rename = "1/s")]
     PerSecond,
+    #[serde(rename = "1/s")]
+    WholePerSecond,
+    #[serde(rename = "GiB/s")]
+    GibibytesPerSecond,
     #[serde(rename = "%")]
     Percent,
     #[serde(rename = "1")]
@@ -69,7 +76,8 @@ impl Unit {
             Self::Seconds => "s",
             Self::Mebibytes => "MiB",
             Self::KibibytesPerSecond => "KiB/s",
-            Self::PerSecond => "/s",
+            Self::PerSecond | Self::WholePerSecond => "/s",
+            Self::GibibytesPerSecond => "GiB/s",
             Self::Percent => "%",
             Self::Count | Self::Instructions => "",
         }
@@ -77,9 +85,13 @@ impl Unit {
 
     const fn decimals(self) -> usize {
         match self {
-            Self::Milliseconds | Self::Instructions => 0,
+            Self::Milliseconds | Self::WholePerSecond | Self::Instructions => 0,
             Self::Mebibytes | Self::KibibytesPerSecond | Self::PerSecond => 1,
-            Self::Microseconds | Self::Seconds | Self::Percent | Self::Count => 2,
+            Self::Microseconds
+            | Self::Seconds
+            | Self::GibibytesPerSecond
+            | Self::Percent
+            | Self::Count => 2,
         }
     }
 }
@@ -96,6 +108,7 @@ impl Table {
             unit,
             values: values.to_vec(),
             asked_under: None,
+            asked_at_least: None,
         });
     }
 
@@ -112,6 +125,24 @@ impl Table {
             unit,
             values: values.to_vec(),
             asked_under: Some(bound),
+            asked_at_least: None,
+        });
+    }
+
+    /// The same, where the first value should be at least `bound`.
+    pub(crate) fn line_of_at_least(
+        &mut self,
+        what: impl Into<String>,
+        unit: Unit,
+        values: &[f64],
+        bound: f64,
+    ) {
+        self.lines.push(Line {
+            what: what.into(),
+            unit,
+            values: values.to_vec(),
+            asked_under: None,
+            asked_at_least: Some(bound),
         });
     }
 
@@ -135,11 +166,14 @@ impl Line {
     }
 
     fn verdict(&self) -> String {
-        let (Some(bound), Some(value)) = (self.asked_under, self.values.first()) else {
-            return String::new();
-        };
-        let missed = if *value < bound { "" } else { ": MISSED" };
-        format!("   asked: < {bound} {}{missed}", self.unit.sign())
+        let (relation, bound, is_met) =
+            match (self.asked_under, self.asked_at_least, self.values.first()) {
+                (Some(bound), _, Some(value)) => ("<", bound, *value < bound),
+                (_, Some(bound), Some(value)) => (">=", bound, *value >= bound),
+                _ => return String::new(),
+            };
+        let missed = if is_met { "" } else { ": MISSED" };
+        format!("   asked: {relation} {bound} {}{missed}", self.unit.sign())
     }
 }
 

@@ -6,6 +6,8 @@
 //! probe connections ADDRESS PORT ECHO-PORT   100 new connections a second, and ten that stay
 //! probe tls ADDRESS PORT                     100 TLS handshakes a second
 //! probe ask ADDRESS...                       who has these? every 8 ms; whoever listens hears the answers
+//! probe serve ADDRESS PORT NAME              a backend for load balancers: backend.rs
+//! probe load ADDRESS PORT KIND COUNT MILLISECONDS   load on such a backend: load.rs
 //! ```
 //!
 //! Prints lines, with moments in seconds since 1970:
@@ -21,12 +23,15 @@
 //! `ping`, `connections` and `tls` name the moment at which a question was asked that was answered, `web` that of the answer.
 
 mod arp;
+mod backend;
 mod connections;
 mod gaps;
+mod load;
 mod ping;
 mod tls;
 mod web;
 
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
 use std::process::ExitCode;
@@ -42,6 +47,8 @@ enum Wanted {
     Connections { new: SocketAddr, lasting: SocketAddr },
     Tls(SocketAddr),
     Ask(Vec<IpAddr>),
+    Serve(SocketAddr, String),
+    Load { kind: String, target: SocketAddr, count: usize, time: Duration },
 }
 
 fn main() -> ExitCode {
@@ -56,9 +63,13 @@ fn main() -> ExitCode {
         Some(Wanted::Connections { new, lasting }) => connections::watch(new, lasting),
         Some(Wanted::Tls(target)) => tls::watch(target),
         Some(Wanted::Ask(addresses)) => arp::watch(&addresses),
+        Some(Wanted::Serve(address, name)) => with_many_files(backend::serve(address, &name)),
+        Some(Wanted::Load { kind, target, count, time }) => {
+            with_many_files(load::run(&kind, target, count, time))
+        }
         None => {
             eprintln!(
-                "usage: probe web ADDRESS PORT | ping ADDRESS [MILLISECONDS] | connections ADDRESS PORT ECHO-PORT | tls ADDRESS PORT | ask ADDRESS..."
+                "usage: probe web ADDRESS PORT | ping ADDRESS [MILLISECONDS] | connections ADDRESS PORT ECHO-PORT | tls ADDRESS PORT | ask ADDRESS... | serve ADDRESS PORT NAME | load ADDRESS PORT KIND COUNT MILLISECONDS"
             );
             return ExitCode::from(2);
         }
@@ -88,8 +99,22 @@ fn wanted(words: &[&str]) -> Option<Wanted> {
         ["ask", addresses @ ..] => {
             Wanted::Ask(addresses.iter().map(|it| it.parse()).collect::<Result<_, _>>().ok()?)
         }
+        ["serve", _, own, name] => Wanted::Serve(port(address, own)?, (*name).to_owned()),
+        ["load", _, target, kind, count, millis] => Wanted::Load {
+            kind: (*kind).to_owned(),
+            target: port(address, target)?,
+            count: count.parse().ok()?,
+            time: Duration::from_millis(millis.parse().ok()?),
+        },
         _ => return None,
     })
+}
+
+/// Runs `work` with as many open files as this process may have.
+fn with_many_files(work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let (_, most) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, most, most)?;
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
 }
 
 fn now() -> Duration {

@@ -17,6 +17,13 @@ const ROOM: usize = 16 * 1024;
 
 /// Shakes hands with `target` for ever.
 pub(crate) fn watch(target: SocketAddr) -> Result<()> {
+    let config = client()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(connect_again_and_again(|| shake_hands(target, Arc::clone(&config))))
+}
+
+/// A client that takes every certificate.
+pub(crate) fn client() -> Result<Arc<ClientConfig>> {
     let provider = Arc::new(ring::default_provider());
     let anybody = Arc::new(Anybody(Arc::clone(&provider)));
     let config =
@@ -25,9 +32,7 @@ pub(crate) fn watch(target: SocketAddr) -> Result<()> {
     let mut config = config.with_no_client_auth();
     // Each handshake is a whole one.
     config.resumption = rustls::client::Resumption::disabled();
-    let config = Arc::new(config);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(connect_again_and_again(|| shake_hands(target, Arc::clone(&config))))
+    Ok(Arc::new(config))
 }
 
 async fn shake_hands(target: SocketAddr, config: Arc<ClientConfig>) -> Result<()> {

@@ -1,0 +1,17 @@
+# /etc/kube-vip/config.yaml of a control plane, with the keys of kubeadm's guide. Values in @ come from bed.sh.
+localPeer:
+  id: @NODE@
+  address: @IPV4@
+  port: 10000
+remotePeers: [@PEERS@]
+vip: @VIP4@
+gratuitousARP: true
+singleNode: false
+startAsLeader: @IS_LEADER@
+interface: eth0
+loadBalancers:
+- name: API Server Load Balancer
+  type: tcp
+  port: 8443
+  bindToVip: false
+  backends: [@BACKENDS@]

@@ -1,0 +1,37 @@
+//! `lb_enable`: connections to the VIP reach all API servers.
+
+use crate::pod_and_daemonset::as_at_first;
+use anyhow::{Result, ensure};
+use tests::cluster::wait;
+use tests::control_planes::load_balancers::{balances, healthy, status};
+use tests::control_planes::{ControlPlanes, LONG, PORT};
+use tests::e2e_hosts::VIPS;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lb_enable_finds_all_api_servers_and_serves_their_own_port() -> Result<()> {
+    let control_planes = ControlPlanes::ready().await?;
+    let members = control_planes.members().await?;
+    let at_first = as_at_first(&members);
+    for node in &members {
+        let flags = ["--interface", "eth0", "--controlplane", "--arp", "--enableLoadBalancer"];
+        let vip = VIPS[0].to_string();
+        control_planes
+            .cluster
+            .bed
+            .script(&[&["manifest", node, "--address", &vip][..], &flags].concat())
+            .await?;
+    }
+    for node in &members {
+        ensure!(healthy(node, 3).await?.redirected, "{node} has bound the port of its API server");
+    }
+    balances(&control_planes, PORT).await?;
+    drop(at_first);
+    for node in &members {
+        wait::answer(&format!("{node} without a load balancer"), LONG, || async {
+            ensure!(status(node).await?.load_balancers.is_empty());
+            Ok(())
+        })
+        .await?;
+    }
+    control_planes.settled().await
+}

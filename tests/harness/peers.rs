@@ -1,0 +1,245 @@
+//! Hosts outside a cluster: on each node of a segment a `kube-vip start -c FILE`, and backends for its load balancers.
+
+pub mod backends;
+pub mod haproxy;
+
+use crate::cluster::{SOON, wait};
+use crate::failover::vip_owner::{HELLO_PORT, VipOwner};
+use crate::lan::Lan;
+use crate::lan::faults::Frames;
+use crate::lan::netns_lan::MadeLan;
+use crate::local::binary;
+use crate::process::{Running, output};
+use crate::scratch::ScratchFolder;
+use announcer_core::status::Status;
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+
+/// The VIP of the peers.
+pub const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 18, 0, 100));
+/// Lets a program see its first argument as /etc/hosts.
+const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec setpriv --pdeathsig KILL -- "$@""#;
+
+/// A segment with a configuration file for each node, and the processes that were started with them.
+#[derive(Debug)]
+pub struct Peers {
+    running: BTreeMap<String, Running>,
+    folder: ScratchFolder,
+    /// The segment.
+    pub lan: MadeLan,
+}
+
+/// The IPv4 address of the node `n1`, `n2`, ...
+#[must_use]
+pub fn address_of(node: &str) -> IpAddr {
+    let number: u8 = node.trim_start_matches('n').parse().unwrap_or_default();
+    Ipv4Addr::new(198, 18, 0, number.saturating_add(10)).into()
+}
+
+impl Peers {
+    /// A segment of `count` nodes, on which nothing runs. The names `n1.example` and so on have their IPv6 addresses.
+    ///
+    /// # Errors
+    /// It takes root.
+    pub async fn make(count: usize) -> Result<Self> {
+        let (lan, folder) = (MadeLan::make(count).await?, ScratchFolder::new()?);
+        let peers = Self { running: BTreeMap::new(), folder, lan };
+        let line = |number| format!("fd98:18::{} n{number}.example\n", number + 10);
+        peers.set_hosts(&(1..=count).map(line).collect::<String>())?;
+        Ok(peers)
+    }
+
+    /// Replaces what the processes see as /etc/hosts.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn set_hosts(&self, lines: &str) -> Result<()> {
+        Ok(std::fs::write(self.path("hosts"), format!("127.0.0.1 localhost\n{lines}"))?)
+    }
+
+    /// Where a file of this name lies.
+    #[must_use]
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.join(name)
+    }
+
+    /// The file of `node` as a peer of all other nodes.
+    #[must_use]
+    pub fn peer_file(&self, node: &str) -> String {
+        let peer = |it: &str| format!("{{id: {it}, address: '{}', port: 10000}}", address_of(it));
+        let others = self.lan.nodes().iter().filter(|it| *it != node).map(|it| peer(it));
+        let others = others.collect::<Vec<_>>().join(", ");
+        format!("localPeer: {}\nremotePeers: [{others}]\nvip: {VIP}\ninterface: eth0\n", peer(node))
+    }
+
+    /// Writes the file of `node`.
+    ///
+    /// # Errors
+    /// It cannot be written.
+    pub fn write(&self, node: &str, text: &str) -> Result<()> {
+        Ok(std::fs::write(self.path(&format!("{node}.yaml")), text)?)
+    }
+
+    /// Writes the file of `node`, and starts its process.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn start(&mut self, node: &str, text: &str) -> Result<()> {
+        self.write(node, text)?;
+        self.start_again(node)
+    }
+
+    /// Starts all nodes as peers of each other, with `more` at the end of each file.
+    ///
+    /// # Errors
+    /// One cannot be started.
+    pub fn start_all(&mut self, more: &str) -> Result<()> {
+        for node in self.lan.nodes().to_vec() {
+            self.start(&node, &(self.peer_file(&node) + more))?;
+        }
+        Ok(())
+    }
+
+    /// Kills the process on `node`, if there is one.
+    pub fn stop(&mut self, node: &str) {
+        self.running.remove(node);
+    }
+
+    fn start_again(&mut self, node: &str) -> Result<()> {
+        self.stop(node);
+        let mut command = self.lan.on(node, "unshare");
+        command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.path("hosts"));
+        command.arg(binary("kube-vip")?).args(["start", "-c"]);
+        command.arg(self.path(&format!("{node}.yaml")));
+        self.running.insert(node.to_owned(), Running::start(command)?);
+        Ok(())
+    }
+
+    /// The process on `node`.
+    ///
+    /// # Errors
+    /// None was started.
+    pub fn process(&mut self, node: &str) -> Result<&mut Running> {
+        self.running.get_mut(node).with_context(|| format!("nothing was started on {node}"))
+    }
+
+    /// Waits for a line with all `parts` in the log of `node`.
+    ///
+    /// # Errors
+    /// There is none in time.
+    pub async fn logs(&mut self, node: &str, parts: &[&str]) -> Result<()> {
+        let wanted = |line: &str| parts.iter().all(|it| line.contains(it)).then_some(());
+        self.process(node)?.line(0, wanted, &format!("{parts:?}"), SOON).await
+    }
+
+    /// What `kube-vip` prints on `node` with these arguments.
+    ///
+    /// # Errors
+    /// It fails.
+    pub async fn command(&self, node: &str, arguments: &[&str]) -> Result<String> {
+        let mut command = self.lan.on(node, &binary("kube-vip")?.to_string_lossy());
+        command.args(arguments);
+        output(command).await
+    }
+
+    /// Waits until the status of `node` is as `wanted`.
+    ///
+    /// # Errors
+    /// It is not in time.
+    pub async fn status(
+        &self,
+        node: &str,
+        what: &str,
+        wanted: impl Fn(&Status) -> bool,
+    ) -> Result<Status> {
+        let awaited = wait::answer(what, SOON, || async {
+            let mut command = self.lan.on(node, "curl");
+            command.args([
+                "--silent",
+                "--show-error",
+                "--noproxy",
+                "*",
+                "http://127.0.0.1:2112/status",
+            ]);
+            let text = output(command).await?;
+            let status = serde_json::from_str(&text).with_context(|| text.clone())?;
+            ensure!(wanted(&status), "{text}");
+            Ok(status)
+        });
+        awaited.await.with_context(|| self.last_lines())
+    }
+
+    /// Waits until the raft group, as each of `nodes` sees it, has recorded `owner`.
+    ///
+    /// # Errors
+    /// It has not in time.
+    pub async fn recorded(&self, nodes: &[&str], owner: &str) -> Result<()> {
+        let is_recorded = |it: &Status| {
+            let raft = it.raft.as_ref().filter(|raft| raft.leader.is_some());
+            raft.is_some_and(|raft| raft.recorded_owner.as_deref() == Some(owner))
+        };
+        for node in nodes {
+            self.status(node, &format!("{node} to have {owner} on record"), is_recorded).await?;
+        }
+        Ok(())
+    }
+
+    /// What they said last, for a sentence about a failure.
+    #[must_use]
+    pub fn last_lines(&self) -> String {
+        let said = self.running.iter().map(|(node, it)| format!("{node}:\n{}", it.last_lines()));
+        said.collect::<Vec<_>>().join("\n")
+    }
+}
+
+impl Drop for Peers {
+    fn drop(&mut self) {
+        // Shown by a test that fails.
+        if cfg!(debug_assertions) {
+            eprintln!("{}", self.last_lines());
+        }
+    }
+}
+
+impl VipOwner for Peers {
+    fn lan(&self) -> &Lan {
+        &self.lan
+    }
+
+    fn hellos(&self) -> Frames {
+        Frames::Udp(HELLO_PORT)
+    }
+
+    async fn kill(&mut self, node: &str) -> Result<()> {
+        self.process(node)?.kill().await
+    }
+
+    async fn revive(&mut self, node: &str) -> Result<()> {
+        self.start_again(node)
+    }
+
+    async fn crash(&mut self, node: &str) -> Result<()> {
+        self.kill(node).await?;
+        self.start_again(node)
+    }
+
+    async fn signal(&mut self, node: &str, signal: &str) -> Result<()> {
+        self.process(node)?.signal(signal).await
+    }
+
+    async fn replace(&mut self, node: &str) -> Result<()> {
+        self.signal(node, "TERM").await?;
+        let status = self.process(node)?.ended(SOON).await?;
+        ensure!(status.success(), "{node} has ended with {status}");
+        self.start_again(node)
+    }
+
+    async fn settled(&mut self) -> Result<()> {
+        for (node, running) in &mut self.running {
+            ensure!(running.is_running(), "{node} has ended: {}", running.last_lines());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! Clients that flood, do not read or fall silent cost a bounded amount, and nobody else.
+
+use crate::fixture::{BOTH, FRONT, Single};
+use anyhow::{Result, ensure};
+use tests::footprint::PodProcess;
+use tests::l2_cluster::netns_socket::connect;
+use tests::peers::backends::Session;
+use tokio::io::AsyncWriteExt;
+
+#[tokio::test]
+async fn one_client_cannot_take_all_connections() -> Result<()> {
+    let mut single = Single::start(&format!("maxConnections: 40, {BOTH}")).await?;
+    let mut flood = Vec::new();
+    for _ in 0..100 {
+        flood.extend(Session::open(&single.peers.lan, FRONT).await);
+    }
+    assert_eq!(flood.len(), 20);
+    Session::open_from(&single.peers.lan, "judge", FRONT).await?.echo().await?;
+    let refused =
+        r#"kube_vip_balancer_refused_connections_total{listener="80/tcp",reason="client_limit"}"#;
+    assert_eq!(single.metric(refused).await?, 80.0);
+    single.peers.logs("n1", &["refuses connections"]).await?;
+    let lines = single.peers.process("n1")?.lines();
+    assert_eq!(lines.iter().filter(|it| it.contains("refuses connections")).count(), 1);
+    Ok(())
+}
+
+#[tokio::test]
+async fn clients_that_do_not_read_cost_a_buffer_each_and_delay_nobody() -> Result<()> {
+    const STALLED: u32 = 200;
+    let mut single = Single::start(BOTH).await?;
+    let process = PodProcess::outside(single.peers.process("n1")?.pid()?);
+    let before = process.memory()?.anonymous;
+    let mut stalled = Vec::new();
+    for _ in 0..STALLED {
+        let mut stream = connect(&single.peers.lan, "client", FRONT).await?;
+        stream.write_all(b"D").await?;
+        stream.readable().await?;
+        stalled.push(stream);
+    }
+    let mut session = Session::open(&single.peers.lan, FRONT).await?;
+    for _ in 0..1_000 {
+        session.echo().await?;
+    }
+    let grown = process.memory()?.anonymous.saturating_sub(before);
+    ensure!(grown < u64::from(STALLED) * (32 << 10), "{grown} bytes for {STALLED} clients");
+    drop(stalled);
+    single.balancer("one connection", |it| it.connections == 1).await.map(drop)
+}
+
+#[tokio::test]
+async fn an_idle_timeout_closes_silent_connections_and_keeps_busy_ones() -> Result<()> {
+    let single = Single::start(&format!("idleTimeout: 2s, {BOTH}")).await?;
+    let mut busy = Session::open(&single.peers.lan, FRONT).await?;
+    let mut silent = Session::open(&single.peers.lan, FRONT).await?;
+    let mut beat = tokio::time::interval(std::time::Duration::from_millis(50));
+    let mut closed = std::pin::pin!(silent.closed());
+    loop {
+        tokio::select! {
+            closed = &mut closed => break closed?,
+            _ = beat.tick() => busy.echo().await?,
+        }
+    }
+    busy.echo().await
+}
+
+/// A client that vanishes is noticed by keepalives, which the kernel sends.
+#[tokio::test]
+async fn both_sockets_of_a_connection_have_keepalives() -> Result<()> {
+    let single = Single::start(&format!("healthCheck: {{interval: 1h}}, {BOTH}")).await?;
+    let _sessions = single.open(1).await?;
+    tests::cluster::wait::answer("two keepalive timers", tests::cluster::SOON, || async {
+        let mut command = single.peers.lan.on("n1", "ss");
+        command.args(["--tcp", "--options", "state", "established"]);
+        let sockets = tests::process::output(command).await?;
+        ensure!(sockets.matches("timer:(keepalive").count() == 2, "{sockets}");
+        Ok(())
+    })
+    .await
+}

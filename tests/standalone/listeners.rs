@@ -1,0 +1,71 @@
+//! Where a load balancer listens, and which ports it leaves to others.
+
+use crate::fixture::{BOTH, FRONT, Single};
+use anyhow::{Result, ensure};
+use std::net::SocketAddr;
+use tests::peers::address_of;
+use tests::peers::backends::{Session, serve};
+use tests::process::output;
+
+#[tokio::test]
+async fn bind_to_vip_leaves_the_other_addresses_alone() -> Result<()> {
+    let own = SocketAddr::new(address_of("n1"), 80);
+    let mut single = Single::start(BOTH).await?;
+    Session::open(&single.peers.lan, own).await?;
+    single.start_balancer(&format!("bindToVip: true, {BOTH}")).await?;
+    single.open(1).await?;
+    ensure!(Session::open(&single.peers.lan, own).await.is_err(), "{own} answers");
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_port_of_a_backend_on_this_host_stays_free_and_nftables_leads_the_vip_to_the_balancer()
+-> Result<()> {
+    let backends =
+        "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";
+    let mut single = Single::start(backends).await?;
+    let status = single.up(&[false, true]).await?;
+    ensure!(status.redirected && status.listeners.iter().all(|it| it.port() != 80), "{status:?}");
+    let lan = &single.peers.lan;
+    let _local = serve(lan, "n1", 80, "local").await?;
+    single.up(&[true, true]).await?;
+    for host in ["client", "n1"] {
+        let pair = [
+            Session::open_from(lan, host, FRONT).await?,
+            Session::open_from(lan, host, FRONT).await?,
+        ];
+        let mut names = pair.each_ref().map(|it| it.backend.as_str());
+        names.sort_unstable();
+        assert_eq!(names, ["b", "local"], "from {host}");
+        drop(pair);
+        single.balancer("no connection", |it| it.connections == 0).await?;
+    }
+    assert_eq!(Session::open(lan, SocketAddr::new(address_of("n1"), 80)).await?.backend, "local");
+    let mut tables = lan.on("n1", "nft");
+    tables.args(["list", "tables"]);
+    single.peers.process("n1")?.kill().await?;
+    let tables = output(tables).await?;
+    ensure!(!tables.contains("redirect"), "a killed process has left {tables}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_port_that_another_program_has_is_served_on_the_vip_alone() -> Result<()> {
+    let mut single = Single::backends().await?;
+    let _other = serve(&single.peers.lan, "n1", 80, "other").await?;
+    single.start_balancer(BOTH).await?;
+    single.peers.logs("n1", &["another program has this port"]).await?;
+    ensure!(single.open(2).await?.iter().all(|it| it.backend != "other"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_backend_that_leads_back_to_the_balancer_is_left_out_and_named() -> Result<()> {
+    let backends =
+        "backends: [{address: 198.18.0.100, port: 80}, {address: 198.18.0.12, port: 8002}]";
+    let mut single = Single::start(backends).await?;
+    single.peers.logs("n1", &["198.18.0.100:80", "left out"]).await?;
+    let _sessions = single.open(4).await?;
+    single.up(&[true]).await?;
+    single.balancer("each connection once", |it| it.connections == 4).await.map(drop)
+}

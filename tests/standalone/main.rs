@@ -1,0 +1,13 @@
+//! Hosts outside a cluster: a VIP by hellos and raft, load balancers on it, and the Debian package. Needs root and `make static`.
+
+#![allow(clippy::print_stdout, reason = "what clients saw, for whoever asks with --nocapture")]
+
+mod balancing;
+mod documentation;
+mod failover;
+mod fixture;
+mod limits;
+mod listeners;
+mod package;
+mod raft;
+mod reload;

@@ -1,0 +1,102 @@
+//! Who gets the VIP, and who belongs to the raft group.
+
+use announcer_core::status::Status;
+use anyhow::{Result, ensure};
+use std::time::Duration;
+use tests::cluster::SOON;
+use tests::failover::client_probes::Watch;
+use tests::failover::vip_owner::VipOwner;
+use tests::keepalived::Keepalived;
+use tests::peers::{Peers, VIP};
+
+const ALL: [&str; 3] = ["n1", "n2", "n3"];
+const REST: Duration = Duration::from_secs(3);
+
+#[tokio::test]
+async fn start_as_leader_is_a_preference_and_takes_nothing_from_an_owner() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    for node in ALL {
+        peers
+            .start(node, &format!("{}startAsLeader: {}\n", peers.peer_file(node), node == "n3"))?;
+    }
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    ensure!(watch.owner().await? == "n3");
+    peers.recorded(&ALL, "n3").await?;
+    peers.kill("n3").await?;
+    let next = watch.next_owner("n3", SOON).await?;
+    peers.revive("n3").await?;
+    peers.recorded(&ALL, &next).await?;
+    ensure!(watch.steady(REST).await? == next);
+    peers.logs("n1", &["in the clear"]).await
+}
+
+#[tokio::test]
+async fn peers_that_all_start_as_leader_form_one_group() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    peers.start_all("startAsLeader: true\n")?;
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    peers.recorded(&ALL, &watch.steady(REST).await?).await
+}
+
+#[tokio::test]
+async fn where_hellos_do_not_pass_the_record_decides() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    let _filter = peers.lan.lose(100, peers.hellos()).await?;
+    peers.start_all("")?;
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    let owner = watch.steady(REST * 2).await?;
+    peers.recorded(&ALL, &owner).await?;
+    let mark = watch.mark();
+    peers.kill(&owner).await?;
+    watch.next_owner(&owner, SOON).await?;
+    let next = watch.steady(REST * 2).await?;
+    peers.recorded(&[&next], &next).await?;
+    let verdict = watch.since(&mark);
+    ensure!(verdict.moves == 1, "{}", verdict.told());
+    Ok(())
+}
+
+#[tokio::test]
+async fn peers_are_found_by_name_over_ipv6_and_one_without_the_key_is_refused() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    let (key, vip) = (peers.path("key"), "fd98:18::100".parse()?);
+    std::fs::write(&key, "a secret that all peers of this test share\n")?;
+    let file = |peers: &Peers, node: &str| {
+        let by_name = |text: String, it| {
+            text.replace(&format!("198.18.0.1{it}'"), &format!("n{it}.example'"))
+        };
+        (1..=3).fold(peers.peer_file(node), by_name).replace(&VIP.to_string(), "'fd98:18::100'")
+    };
+    for node in ["n1", "n2"] {
+        peers.start(node, &format!("{}helloKeyFile: {}\n", file(&peers, node), key.display()))?;
+    }
+    let owner = Watch::start(&peers.lan, &[vip]).await?.owner().await?;
+    peers.recorded(&["n1", "n2"], &owner).await?;
+    peers.start("n3", &file(&peers, "n3"))?;
+    peers.logs("n3", &["problem with a raft peer", "helloKeyFile"]).await?;
+    let is_outside =
+        |it: &Status| it.raft.as_ref().is_some_and(|it| it.leader.is_none() && !it.encrypted);
+    peers.status("n3", "no leader", is_outside).await?;
+    let watch = Watch::start(&peers.lan, &[vip]).await?;
+    ensure!(watch.steady(REST).await? == owner);
+    let shown = peers.command("n1", &["status"]).await?;
+    ensure!(shown.contains("it has no key") && shown.contains("fd98:18::100"), "{shown}");
+    let log = peers.process("n1")?.lines().join("\n");
+    ensure!(!log.contains("in the clear,") && !log.contains("a secret"), "{log}");
+    Ok(())
+}
+
+/// keepalived stands for kube-vip 0.x here: both answer for the VIP, and send no hellos.
+#[tokio::test]
+async fn a_host_that_has_the_vip_without_hellos_is_named_and_replaced_when_it_stops() -> Result<()>
+{
+    let mut peers = Peers::make(3).await?;
+    let mut other = Keepalived::start(&peers.lan, &["n3"], [VIP, "fd98:18::100".parse()?], "0.1")?;
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    peers.start("n1", &format!("{}startAsLeader: true\n", peers.peer_file("n1")))?;
+    peers.logs("n1", &["address conflict", "kube-vip 0.x"]).await?;
+    ensure!(watch.steady(REST).await? == "n3");
+    other.leave("n3", SOON).await?;
+    ensure!(watch.next_owner("n3", SOON).await? == "n1");
+    Ok(())
+}

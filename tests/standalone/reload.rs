@@ -1,0 +1,75 @@
+//! A changed file takes effect without a lost connection; a faulty one changes nothing.
+
+use crate::fixture::{BOTH, Single, file, shares};
+use anyhow::{Result, ensure};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tests::failover::client_probes::Watch;
+use tests::peers::backends::{Load, Session};
+use tests::peers::{Peers, VIP};
+
+const ONLY_A: &str = "backends: [{address: 198.18.0.12, port: 8001}]";
+
+#[tokio::test]
+async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
+    let mut single = Single::start(ONLY_A).await?;
+    let mut sessions = single.open(4).await?;
+    let mut load = Load::start(
+        &single.peers.lan,
+        "requests",
+        crate::fixture::FRONT,
+        200,
+        Duration::from_secs(5),
+    )?;
+    load.begun().await?;
+    single.peers.write("n1", &format!("{}- {{port: 81, {BOTH}}}\n", file(BOTH)))?;
+    single.up(&[true, true]).await?;
+    sessions.push(Session::open(&single.peers.lan, SocketAddr::new(VIP, 81)).await?);
+    single
+        .peers
+        .write("n1", &file(&format!("bindToVip: true, {}", ONLY_A.replace("8001", "8002"))))?;
+    single.peers.process("n1")?.signal("HUP").await?;
+    single.peers.logs("n1", &["backend removed", "198.18.0.12:8001"]).await?;
+    assert_eq!(shares(&single.open(4).await?), [0, 4]);
+    for session in &mut sessions {
+        session.echo().await?;
+    }
+    load.result().await?;
+    ensure!(load.failures().is_empty(), "{:?}", load.failures());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_faulty_file_changes_nothing_and_says_so() -> Result<()> {
+    let mut single = Single::start(BOTH).await?;
+    single
+        .peers
+        .write("n1", &file(&format!("algorithm: random, {}", ONLY_A.replace("8001", "0"))))?;
+    single.peers.logs("n1", &["nothing was changed", "random", "backends[0].port"]).await?;
+    assert_eq!(shares(&single.open(4).await?), [2, 2]);
+    assert_eq!(single.metric("kube_vip_config_file_faulty").await?, 1.0);
+    single
+        .peers
+        .status("n1", "a note", |it| it.notes.iter().any(|it| it.contains("has faults")))
+        .await?;
+    single.peers.write("n1", &file(ONLY_A))?;
+    single.up(&[true]).await?;
+    assert_eq!(single.metric("kube_vip_config_file_faulty").await?, 0.0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_single_node_gets_peers_and_keeps_the_vip() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    peers.start("n1", &format!("{}singleNode: true\n", peers.peer_file("n1")))?;
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    let mark = watch.mark();
+    peers.write("n1", &peers.peer_file("n1"))?;
+    for node in ["n2", "n3"] {
+        peers.start(node, &peers.peer_file(node))?;
+    }
+    peers.recorded(&["n1", "n2", "n3"], "n1").await?;
+    let verdict = watch.since(&mark);
+    ensure!(verdict.moves == 0, "{}", verdict.told());
+    Ok(())
+}
