@@ -37,6 +37,7 @@ use announcer_core::host_network::HostNetwork;
 use announcer_core::planner::Planner;
 use announcer_core::planner::node::LabelChanges;
 use announcer_core::port_mapping::PlannedMappings;
+use announcer_core::raft::RaftConfig;
 use announcer_core::state::Event;
 use announcer_core::status::ServiceReport;
 use announcer_core::vip_groups::InterfaceVip;
@@ -99,13 +100,9 @@ pub async fn run(
         None => {
             let (raft_tx, raft_rx) = watch::channel(None);
             let (config_rx, events_tx) = (config_rx.clone(), events_tx.clone());
-            background_tasks.push(AbortOnDrop::spawn(
-                ConfigFollower { config_rx, raft_tx, events_tx, clock }.run(),
-            ));
-            let (status_tx, status_rx) = watch::channel(None);
-            optional.raft_rx = Some(status_rx);
-            let (key, metrics) = (loaded_files.hello_key.clone(), all_metrics.raft.clone());
-            OwnerRecord::Raft(RaftOptions { config_rx: raft_rx, key, status_tx, metrics })
+            let follower = ConfigFollower { config_rx, raft_tx, events_tx, clock };
+            background_tasks.push(AbortOnDrop::spawn(follower.run()));
+            raft_record(raft_rx, &loaded_files, &all_metrics, &mut optional)
         }
     };
     let recorder = match &cluster {
@@ -129,20 +126,9 @@ pub async fn run(
     let balancer = runs_balancer(&daemon_config).then(|| {
         let (settings_rx, task) = follow_balancer_settings(config_rx);
         background_tasks.push(task);
-        let inputs = BalancerInputs {
-            settings_rx,
-            vips_rx: senders.balancer_vips_tx.subscribe(),
-            api_servers_rx: cluster
-                .as_ref()
-                .map_or_else(|| watch::channel(Vec::new()).1, Cluster::api_servers),
-            network_rx: threads.network_rx.clone(),
-        };
-        BalancerHandle::start(
-            daemon_config.hello.sender.instance.clone(),
-            clock,
-            all_metrics.balancer.clone(),
-            inputs,
-        )
+        let inputs = balancer_inputs(settings_rx, &senders, cluster.as_ref(), &threads);
+        let instance = daemon_config.hello.sender.instance.clone();
+        BalancerHandle::start(instance, clock, all_metrics.balancer.clone(), inputs)
     });
     let balancer = balancer.transpose()?;
     optional.balancers = balancer.as_ref().map(BalancerHandle::observer);
@@ -159,7 +145,41 @@ pub async fn run(
         )),
         (None, None) => {}
     }
+    let parts =
+        StartedParts { threads, senders, recorder, speaker, balancer, cluster, background_tasks };
+    let admin = (registry, all_metrics, optional);
+    run_controller(daemon_config, clock, parts, admin, (events_tx, events_rx), shutdown_rx).await
+}
 
+/// The parts that run before the controller does.
+struct StartedParts {
+    threads: Threads,
+    senders: PlanSenders,
+    recorder: EventRecorder,
+    speaker: Option<SpeakerHandle>,
+    balancer: Option<BalancerHandle>,
+    cluster: Option<Cluster>,
+    background_tasks: Vec<AbortOnDrop<()>>,
+}
+
+/// Starts the HTTP servers and what only the plan drives, and runs the controller until the shutdown.
+async fn run_controller(
+    daemon_config: DaemonConfig,
+    clock: Clock,
+    parts: StartedParts,
+    (registry, all_metrics, optional): (Registry, AllMetrics, OptionalStatus),
+    (events_tx, events_rx): (mpsc::Sender<Event>, mpsc::Receiver<Event>),
+    shutdown_rx: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    let StartedParts {
+        threads,
+        senders,
+        recorder,
+        speaker,
+        balancer,
+        cluster,
+        mut background_tasks,
+    } = parts;
     let heartbeat = Heartbeat::new(clock, STALL_TIMEOUT);
     let (unready_tx, unready_rx) = watch::channel(Some("starting".to_owned()));
     let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
@@ -215,6 +235,33 @@ pub async fn run(
         (speaker, balancer),
     );
     controller.run(inputs, tasks).await
+}
+
+/// Returns the raft group as the record of owners, and makes it a part of the status.
+fn raft_record(
+    config_rx: watch::Receiver<Option<RaftConfig>>,
+    loaded_files: &LoadedFiles,
+    all_metrics: &AllMetrics,
+    optional: &mut OptionalStatus,
+) -> OwnerRecord {
+    let (status_tx, status_rx) = watch::channel(None);
+    optional.raft_rx = Some(status_rx);
+    let (key, metrics) = (loaded_files.hello_key.clone(), all_metrics.raft.clone());
+    OwnerRecord::Raft(RaftOptions { config_rx, key, status_tx, metrics })
+}
+
+fn balancer_inputs(
+    settings_rx: watch::Receiver<BalancerSettings>,
+    senders: &PlanSenders,
+    cluster: Option<&Cluster>,
+    threads: &Threads,
+) -> BalancerInputs {
+    BalancerInputs {
+        settings_rx,
+        vips_rx: senders.balancer_vips_tx.subscribe(),
+        api_servers_rx: cluster.map_or_else(|| watch::channel(Vec::new()).1, Cluster::api_servers),
+        network_rx: threads.network_rx.clone(),
+    }
 }
 
 /// Returns whether the process has a load balancer, or may get one by a reload.

@@ -10,5 +10,6 @@ pub mod port_filter;
 pub mod route_table;
 pub mod rtnetlink;
 pub mod self_fencing;
+pub(crate) mod send_queue;
 pub(crate) mod strict_arp;
 pub(crate) mod tls;

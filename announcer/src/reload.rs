@@ -107,20 +107,12 @@ impl Reloader {
     }
 
     fn reload(&self, file: &ConfigFile, at_start: &ParsedConfig) {
-        let (path, parsed) = (&file.path, self.parse(file));
-        let checked =
-            parsed.daemon_config.map_err(|it| it.0).and_then(|new| match &at_start.daemon_config {
-                Ok(old)
-                    if old.standalone.is_some() != new.standalone.is_some()
-                        || old.config.node != new.config.node =>
-                {
-                    Err(vec![
-                        "another id, or a change between a cluster and peers, needs a restart"
-                            .to_owned(),
-                    ])
-                }
-                _ => Ok(new),
-            });
+        let (path, mut parsed) = (&file.path, self.parse(file));
+        // What the next start would refuse is a fault now.
+        parsed.load_files();
+        let checked = parsed.daemon_config.map_err(|it| it.0).and_then(|new| {
+            conflict(&self.config_tx.borrow(), &new).map_or(Ok(new), |it| Err(vec![it]))
+        });
         self.metrics.is_faulty.set(checked.is_err().into());
         let new = match checked {
             Ok(new) => new,
@@ -156,6 +148,23 @@ impl Reloader {
         );
         self.config_tx.send_replace(Arc::new(new));
         tracing::info!(file = path, "configuration file reloaded");
+    }
+}
+
+/// Returns why the running process cannot change from `old` to `new`.
+fn conflict(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
+    let interface = |it: &DaemonConfig| it.config.control_plane.as_ref()?.interface.clone();
+    if old.standalone.is_some() != new.standalone.is_some() {
+        Some("a change between a cluster and peers needs a restart".to_owned())
+    } else if old.config.node != new.config.node {
+        Some(format!(
+            "a change of the id from {} to {} needs a restart",
+            old.config.node, new.config.node
+        ))
+    } else {
+        let changed = interface(new).filter(|it| Some(it) != interface(old).as_ref());
+        let missing = changed.filter(|it| nix::net::if_::if_nametoindex(it.0.as_str()).is_err());
+        missing.map(|it| format!("interface: this host has no interface {:?}", it.0))
     }
 }
 

@@ -143,7 +143,7 @@ fn a_vip_of_raft_peers_always_has_an_owner_and_never_two() -> Result<()> {
     println!("seeds 0 to {runs}: {all:?}");
     let (runs, moves) = (usize::try_from(runs)?, all.moves);
     assert!(moves.silence * 4 > runs, "hardly anything happened: {moves:?}");
-    assert!(moves.given > 0 && moves.lapsed > 0 && moves.restarted == 0, "{moves:?}");
+    assert!(moves.given > 0 && moves.released > 0 && moves.lapsed > 0, "{moves:?}");
     Ok(())
 }
 

@@ -2,10 +2,12 @@
 
 use crate::fixture::{BOTH, FRONT, Single};
 use anyhow::{Result, ensure};
+use std::time::Duration;
 use tests::footprint::PodProcess;
-use tests::l2_cluster::netns_socket::connect;
+use tests::l2_cluster::netns_socket::{connect, listen, on_host};
 use tests::peers::backends::Session;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpSocket;
 
 #[tokio::test]
 async fn one_client_cannot_take_all_connections() -> Result<()> {
@@ -53,7 +55,7 @@ async fn an_idle_timeout_closes_silent_connections_and_keeps_busy_ones() -> Resu
     let single = Single::start(&format!("idleTimeout: 2s, {BOTH}")).await?;
     let mut busy = Session::open(&single.peers.lan, FRONT).await?;
     let mut silent = Session::open(&single.peers.lan, FRONT).await?;
-    let mut beat = tokio::time::interval(std::time::Duration::from_millis(50));
+    let mut beat = tokio::time::interval(Duration::from_millis(50));
     let mut closed = std::pin::pin!(silent.closed());
     loop {
         tokio::select! {
@@ -77,4 +79,47 @@ async fn both_sockets_of_a_connection_have_keepalives() -> Result<()> {
         Ok(())
     })
     .await
+}
+
+#[tokio::test]
+async fn a_slow_reader_is_not_idle_and_gets_all_that_a_failed_backend_has_sent() -> Result<()> {
+    const LENGTH: usize = 300_000;
+    let mut single = Single::backends().await?;
+    let backend = listen(&single.peers.lan, "n2", "198.18.0.12:8003".parse()?)?;
+    let keys = "idleTimeout: 2s, healthCheck: {type: none}, backends: [{address: 198.18.0.12, port: 8003}]";
+    single.start_balancer(keys).await?;
+    let socket = on_host(&single.peers.lan, "client", || Ok(TcpSocket::new_v4()?))?;
+    socket.set_recv_buffer_size(4_096)?;
+    let mut client = socket.connect(FRONT).await?;
+    let (mut server, _) = backend.accept().await?;
+    server.write_all(&vec![b'x'; LENGTH]).await?;
+    let received =
+        r#"kube_vip_balancer_received_bytes_total{listener="80/tcp",backend="198.18.0.12:8003"}"#;
+    let mut server = Some(server);
+    let (mut total, mut pace) = (0, tokio::time::interval(Duration::from_millis(80)));
+    while let length @ 1.. = client.read(&mut [0; 4_096]).await.unwrap_or(0) {
+        total += length;
+        pace.tick().await;
+        if total > LENGTH * 2 / 3 && server.take().is_some() {
+            assert_eq!(single.metric(received).await?, LENGTH as f64);
+            // The closed backend answers this with a reset.
+            client.write_all(b".").await?;
+        }
+    }
+    assert_eq!(total, LENGTH);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_lack_of_source_ports_is_named_and_is_not_the_fault_of_a_backend() -> Result<()> {
+    let mut single = Single::start("backends: [{address: 198.18.0.12, port: 8001}]").await?;
+    let mut narrow = single.peers.lan.on("n1", "sysctl");
+    narrow.arg("net.ipv4.ip_local_port_range=40000 40019");
+    tests::process::output(narrow).await?;
+    let mut all = Vec::new();
+    while let Ok(session) = Session::open(&single.peers.lan, FRONT).await {
+        all.push(session);
+    }
+    single.peers.logs("n1", &["no source port"]).await?;
+    single.up(&[true]).await.map(drop)
 }

@@ -1,8 +1,10 @@
 //! Where a load balancer listens, and which ports it leaves to others.
 
 use crate::fixture::{BOTH, FRONT, Single};
+use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
-use std::net::SocketAddr;
+use std::net::{SocketAddr, UdpSocket};
+use tests::l2_cluster::netns_socket::on_host;
 use tests::peers::address_of;
 use tests::peers::backends::{Session, serve};
 use tests::process::output;
@@ -68,4 +70,29 @@ async fn a_backend_that_leads_back_to_the_balancer_is_left_out_and_named() -> Re
     let _sessions = single.open(4).await?;
     single.up(&[true]).await?;
     single.balancer("each connection once", |it| it.connections == 4).await.map(drop)
+}
+
+#[tokio::test]
+async fn without_a_healthy_backend_clients_do_not_reach_the_other_program() -> Result<()> {
+    let mut single = Single::backends().await?;
+    let _other = serve(&single.peers.lan, "n1", 80, "other").await?;
+    single.start_balancer("backends: [{address: 198.18.0.12, port: 9}]").await?;
+    single.up(&[false]).await?;
+    ensure!(single.open(1).await.is_err(), "the other program answers on the VIP");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_udp_flow_to_a_redirected_port_goes_on_after_a_restart() -> Result<()> {
+    let keys = "type: udp, backends: [{address: 198.18.0.11, port: 80}]";
+    let mut single = Single::backends().await?;
+    let _local = serve(&single.peers.lan, "n1", 80, "local").await?;
+    let socket = on_host(&single.peers.lan, "client", || Ok(UdpSocket::bind("0.0.0.0:0")?))?;
+    for _ in 0..2 {
+        single.start_balancer(keys).await?;
+        let has_flow =
+            |it: &LoadBalancerStatus| socket.send_to(b"?", FRONT).is_ok() && it.connections == 1;
+        single.balancer("the flow", has_flow).await?;
+    }
+    Ok(())
 }

@@ -4,10 +4,11 @@ use announcer_core::status::Status;
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use tests::cluster::SOON;
+use tests::e2e_hosts::ipv4;
 use tests::failover::client_probes::Watch;
 use tests::failover::vip_owner::VipOwner;
 use tests::keepalived::Keepalived;
-use tests::peers::{Peers, VIP};
+use tests::peers::{Peers, VIP, address_of};
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
 const REST: Duration = Duration::from_secs(3);
@@ -98,5 +99,24 @@ async fn a_host_that_has_the_vip_without_hellos_is_named_and_replaced_when_it_st
     ensure!(watch.steady(REST).await? == "n3");
     other.leave("n3", SOON).await?;
     ensure!(watch.next_owner("n3", SOON).await? == "n1");
+    Ok(())
+}
+
+#[tokio::test]
+async fn groups_with_other_vips_may_have_the_same_ids() -> Result<()> {
+    let mut peers = Peers::make(2).await?;
+    let mut watches = Vec::new();
+    for (node, vip) in [("n1", ipv4(100)), ("n2", ipv4(101))] {
+        let own = address_of(node);
+        peers.start(
+            node,
+            &format!("localPeer: {{id: server1, address: {own}}}\nsingleNode: true\nvip: {vip}\n"),
+        )?;
+        watches.push((node, Watch::start(&peers.lan, &[vip]).await?));
+    }
+    for (node, watch) in watches {
+        ensure!(watch.steady(REST).await? == node);
+    }
+    ensure!(!peers.last_lines().contains("released VIPs"));
     Ok(())
 }

@@ -52,6 +52,10 @@ async fn a_faulty_file_changes_nothing_and_says_so() -> Result<()> {
         .peers
         .status("n1", "a note", |it| it.notes.iter().any(|it| it.contains("has faults")))
         .await?;
+    single.peers.write("n1", &file(ONLY_A).replace("eth0", "eth9"))?;
+    single.peers.logs("n1", &["nothing was changed", "no interface", "eth9"]).await?;
+    single.peers.write("n1", &(file(ONLY_A) + "helloKeyFile: /nowhere/key\n"))?;
+    single.peers.logs("n1", &["nothing was changed", "/nowhere/key"]).await?;
     single.peers.write("n1", &file(ONLY_A))?;
     single.up(&[true]).await?;
     assert_eq!(single.metric("kube_vip_config_file_faulty").await?, 0.0);
@@ -64,7 +68,8 @@ async fn a_single_node_gets_peers_and_keeps_the_vip() -> Result<()> {
     peers.start("n1", &format!("{}singleNode: true\n", peers.peer_file("n1")))?;
     let watch = Watch::start(&peers.lan, &[VIP]).await?;
     let mark = watch.mark();
-    peers.write("n1", &peers.peer_file("n1"))?;
+    peers.write("n1", &(peers.peer_file("n1") + "leaseName: other\n"))?;
+    peers.logs("n1", &["at the next restart", "leaseName"]).await?;
     for node in ["n2", "n3"] {
         peers.start(node, &peers.peer_file(node))?;
     }

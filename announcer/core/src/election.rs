@@ -364,6 +364,9 @@ pub struct ElectionPolicy {
     /// A valid record keeps a group with its holder if no hello of that node is known. All peers of a raft group are meant to
     /// be on one segment, so hellos are filtered then.
     pub respect_unheard_holder: bool,
+    /// Hellos of candidates for another control-plane group count as frames of any host. IDs of peers are free text, so other
+    /// groups on the segment have the same ones.
+    pub ignore_other_groups: bool,
 }
 
 impl ElectionPolicy {
@@ -374,6 +377,7 @@ impl ElectionPolicy {
             hand_over_at_shutdown: true,
             first_claim_delay: if preferred { Duration::ZERO } else { Duration::from_secs(1) },
             respect_unheard_holder: true,
+            ignore_other_groups: true,
         }
     }
 }

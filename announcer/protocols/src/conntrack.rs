@@ -25,6 +25,11 @@ const CTA_ID: u16 = 12;
 const CTA_ZONE: u16 = 18;
 /// `CTA_TUPLE_IP`.
 const CTA_TUPLE_IP: u16 = 1;
+/// `CTA_TUPLE_PROTO`, and in it `CTA_PROTO_NUM` and `CTA_PROTO_DST_PORT`.
+const PROTOCOL_PATH: [u16; 2] = [2, 1];
+const DESTINATION_PORT_PATH: [u16; 2] = [2, 3];
+/// Protocol number of UDP.
+const UDP: u8 = 17;
 /// `CTA_PROTOINFO_TCP`, and in it `CTA_PROTOINFO_TCP_STATE`.
 const TCP_STATE_PATH: [u16; 2] = [1, 1];
 /// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
@@ -46,6 +51,8 @@ pub struct ConntrackEntry {
     pub addresses: [IpAddr; 4],
     /// It is a TCP connection that was answered and is not closed yet.
     pub is_open_tcp: bool,
+    /// Destination port of the first packet, if it is UDP.
+    pub udp_port: Option<u16>,
     family: u8,
     /// Attributes that identify the entry in a delete request.
     id_attributes: Attributes,
@@ -165,13 +172,14 @@ fn parse_message(message: &RawMessage<'_>) -> Option<ConntrackMessage> {
 fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let family = *body.first()?;
     let (mut original, mut reply) = (None, None);
-    let mut is_open_tcp = false;
+    let (mut is_open_tcp, mut udp_port) = (false, None);
     let mut id_attributes = Attributes::default();
     for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
         let (kind, value) = attribute.ok()?;
         match kind {
             CTA_TUPLE_ORIG => {
                 original = addresses(value);
+                udp_port = udp_destination(value);
                 id_attributes = id_attributes.nested_bytes(kind, value);
             }
             CTA_TUPLE_REPLY => reply = addresses(value),
@@ -188,9 +196,15 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     Some(ConntrackEntry {
         addresses: [from, to, answer_from, answer_to],
         is_open_tcp,
+        udp_port,
         family,
         id_attributes,
     })
+}
+
+fn udp_destination(tuple: &[u8]) -> Option<u16> {
+    nested_attribute(tuple, &PROTOCOL_PATH).filter(|it| *it == [UDP])?;
+    Some(u16::from_be_bytes(nested_attribute(tuple, &DESTINATION_PORT_PATH)?.try_into().ok()?))
 }
 
 /// Parses source and destination of a tuple.

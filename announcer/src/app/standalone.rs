@@ -34,18 +34,24 @@ impl ConfigFollower {
 
     async fn follow(mut self) -> Result<(), SendError<Event>> {
         let (mut nodes, mut vips, mut _resolver) = (BTreeSet::new(), None, None);
+        let at_start = Arc::clone(&self.config_rx.borrow());
+        let lease = at_start.config.control_plane.as_ref().map(|it| &it.lease);
         loop {
             let config = Arc::clone(&self.config_rx.borrow_and_update());
             let Some(standalone) = &config.standalone else { return Ok(()) };
             send_if_changed(&self.raft_tx, standalone.raft());
             nodes = self.send_peers(&config.config.node, standalone, nodes).await?;
-            let latest = Some((config.config.control_plane.clone(), standalone.addresses.clone()));
+            // The name of the VIP group has that of the Lease, so another one would move the VIP.
+            let control_plane = config
+                .config
+                .control_plane
+                .clone()
+                .map(|it| ControlPlaneConfig { lease: lease.unwrap_or(&it.lease).clone(), ..it });
+            let latest = Some((control_plane.clone(), standalone.addresses.clone()));
             if latest != vips {
                 vips = latest;
                 _resolver = None;
-                self.events_tx
-                    .send(Event::ControlPlaneConfigured(config.config.control_plane.clone()))
-                    .await?;
+                self.events_tx.send(Event::ControlPlaneConfigured(control_plane)).await?;
                 _resolver = Some(self.resolve_vips(&config, standalone));
             }
             if self.config_rx.changed().await.is_err() {

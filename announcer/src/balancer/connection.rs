@@ -3,6 +3,7 @@
 use crate::balancer::listener::{KEEPALIVE, local_address};
 use crate::balancer::pool::Assignment;
 use crate::balancer::relay::{Buffers, Endpoint, Progress, Relay};
+use crate::net::send_queue::unacknowledged;
 use announcer_core::balancer::ProxyProtocol;
 use nix::sys::epoll::EpollFlags;
 use protocols::proxy_protocol::{ProxiedAddresses, header_v1, header_v2};
@@ -48,6 +49,11 @@ enum Phase {
     Established {
         has_keepalive: bool,
     },
+    /// One side has failed. What it has sent before, such as an error page, waits in the kernel for the other side, and a reset
+    /// would discard it.
+    Failing {
+        receiver: Side,
+    },
 }
 
 /// A connection through the load balancer.
@@ -60,6 +66,8 @@ pub(super) struct Connection {
     pub(super) assignment: Assignment,
     phase: Phase,
     active_at: Time,
+    /// Bytes in both send queues when a timeout was due last.
+    queued: u32,
     /// It waits in the worker's queue of connections to run again.
     pub(super) is_queued: bool,
 }
@@ -84,6 +92,11 @@ fn start_connecting(address: SocketAddr) -> io::Result<Socket> {
         Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
         _ => Ok(socket),
     }
+}
+
+/// Returns whether `error` means that this host has no source port or file left, which says nothing about the backend.
+pub(super) fn is_local_shortage(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::EADDRNOTAVAIL | libc::EMFILE | libc::ENFILE))
 }
 
 /// Makes closing `socket` send a reset.
@@ -121,6 +134,7 @@ impl Connection {
             phase: Phase::Connecting { deadline: now + assignment.settings.connect_timeout },
             assignment,
             active_at: now,
+            queued: 0,
             is_queued: false,
         }
     }
@@ -142,12 +156,15 @@ impl Connection {
     pub(super) const fn connect_deadline(&self) -> Option<Time> {
         match self.phase {
             Phase::Connecting { deadline } => Some(deadline),
-            Phase::Established { .. } => None,
+            Phase::Established { .. } | Phase::Failing { .. } => None,
         }
     }
 
     /// Does what the readiness of both sockets allows.
     pub(super) fn run(&mut self, now: Time, buffers: &mut Buffers) -> Next {
+        if let Phase::Failing { receiver } = self.phase {
+            return self.reset_when_delivered(receiver);
+        }
         if let Phase::Connecting { .. } = self.phase {
             if self.client.has_failed() {
                 return Next::Reset;
@@ -167,36 +184,68 @@ impl Connection {
         to_backend.run((client, backend), buffers, splice, &metrics.sent);
         to_client.run((backend, client), buffers, splice, &metrics.received);
         let after = [to_backend.progress, to_client.progress];
-        // What a side has sent before it failed, such as an error page, is passed on first.
         let is_over = |sender: &Endpoint, its_data: Progress, data_for_it: Progress| {
             its_data.has_ended() && (sender.has_failed() || data_for_it == Progress::Failed)
         };
         if after == [Progress::Finished; 2] {
             return Next::Close;
         }
-        if is_over(client, after[0], after[1]) || is_over(backend, after[1], after[0]) {
-            return Next::Reset;
-        }
+        let survivor = is_over(client, after[0], after[1]).then_some(Side::Backend);
+        let survivor = survivor.or(is_over(backend, after[1], after[0]).then_some(Side::Client));
         for ((before, after), receiver) in before.into_iter().zip(after).zip([backend, client]) {
             if after == Progress::Finished && before != after {
                 // A failure is reported by epoll, too.
                 let _ = receiver.socket.shutdown(Shutdown::Write);
             }
         }
+        if let Some(receiver) = survivor {
+            self.phase = Phase::Failing { receiver };
+            return self.reset_when_delivered(receiver);
+        }
         if after.contains(&Progress::Yielded) { Next::RunAgain } else { Next::Wait }
+    }
+
+    fn reset_when_delivered(&mut self, receiver: Side) -> Next {
+        let receiver = self.endpoint(receiver);
+        let is_done = receiver.has_failed() || unacknowledged(&receiver.socket) == 0;
+        if is_done { Next::Reset } else { Next::Wait }
+    }
+
+    /// Returns whether the kernel has delivered data since this was asked last. A slow reader causes an event only after hundreds
+    /// of kilobytes.
+    fn has_kernel_progressed(&mut self) -> bool {
+        let queued = unacknowledged(&self.client.socket)
+            .saturating_add(unacknowledged(&self.backend.socket));
+        std::mem::replace(&mut self.queued, queued) != queued
     }
 
     /// Applies timeouts and drains.
     pub(super) fn check(&mut self, now: Time) -> Next {
-        let Phase::Established { has_keepalive } = &mut self.phase else { return Next::Wait };
-        if !*has_keepalive && now.since(self.assignment.opened_at) >= KEEPALIVE_AFTER {
-            *has_keepalive = true;
-            let _ = self.backend.socket.set_tcp_keepalive(&KEEPALIVE);
+        match &mut self.phase {
+            Phase::Connecting { .. } => return Next::Wait,
+            Phase::Established { has_keepalive: has_keepalive @ false }
+                if now.since(self.assignment.opened_at) >= KEEPALIVE_AFTER =>
+            {
+                *has_keepalive = true;
+                let _ = self.backend.socket.set_tcp_keepalive(&KEEPALIVE);
+            }
+            Phase::Established { .. } => {}
+            &mut Phase::Failing { receiver } => {
+                if self.reset_when_delivered(receiver) == Next::Reset {
+                    return Next::Reset;
+                }
+            }
         }
         let is_closing = self.to_client.progress.has_ended()
+            || matches!(self.phase, Phase::Failing { .. })
             || self.client.has_failed()
             || self.backend.has_failed();
-        if is_closing && now.since(self.active_at) >= CLOSING_TIMEOUT {
+        let is_stuck = is_closing && now.since(self.active_at) >= CLOSING_TIMEOUT;
+        if (is_stuck || self.assignment.is_idle(now, self.active_at))
+            && self.has_kernel_progressed()
+        {
+            self.active_at = now;
+        } else if is_stuck {
             // A client that reads the last data slowly still gets it from the kernel.
             return if self.to_client.progress == Progress::Finished {
                 Next::Close

@@ -32,7 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Limit of worker threads.
 const MAX_WORKERS: usize = 8;
 /// Limit of open files that is asked for; the default of `fs.nr_open`.
-const WANTED_FILES: u64 = 1 << 20;
+const WANTED_FILES: libc::rlim_t = 1 << 20;
 /// Open files that are kept for everything but connections and pipes.
 const RESERVED_FILES: u64 = 256;
 
@@ -64,6 +64,7 @@ pub(super) struct Driver {
     /// Listener, name, state and problems of what was published last.
     published: Vec<(Vec<SocketAddr>, String, bool, Vec<String>)>,
     logged_problems: LogOnce<(Frontend, String)>,
+    logged_file_limit: LogOnce<u64>,
 }
 
 /// One load balancer.
@@ -112,6 +113,7 @@ impl Driver {
             published_tx,
             published: Vec::new(),
             logged_problems: LogOnce::new(),
+            logged_file_limit: LogOnce::new(),
         })
     }
 
@@ -190,7 +192,11 @@ impl Driver {
         if self.workers.is_none() && !self.settings.load_balancers.is_empty() {
             self.start_workers()?;
         }
+        self.warn_of_file_limit();
+        let bound =
+            self.balancers.iter().filter(|(_, it)| !it.listeners.is_empty() && !it.is_redirected());
         let around = Surroundings {
+            bound: bound.map(|(frontend, _)| *frontend).collect(),
             vips,
             local_addresses: self.local_addresses.clone(),
             peers: self.settings.peers.clone(),
@@ -228,15 +234,24 @@ impl Driver {
         self.connection_budget = u32::try_from(for_connections / 2).unwrap_or(u32::MAX);
         let workers = Workers::start(count, self.clock);
         self.workers = Some(workers.context("cannot start the workers of the load balancer")?);
-        let wanted = self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections));
-        if u64::from(self.connection_budget) < wanted.sum::<u64>() {
+        Ok(())
+    }
+
+    /// Returns the sum of `maxConnections`.
+    fn wanted_connections(&self) -> u64 {
+        self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections)).sum()
+    }
+
+    fn warn_of_file_limit(&mut self) {
+        let wanted = self.wanted_connections();
+        let short = (u64::from(self.connection_budget) < wanted).then_some(wanted);
+        for wanted in self.logged_file_limit.update(short) {
             tracing::warn!(
-                open_files = files,
-                connections = self.connection_budget,
+                wanted,
+                possible = self.connection_budget,
                 "the limit of open files allows fewer connections than maxConnections; raise it with ulimit -n or LimitNOFILE"
             );
         }
-        Ok(())
     }
 
     fn update_pool(
@@ -248,8 +263,7 @@ impl Driver {
     ) {
         let (now, listener) = (self.clock.now(), config.frontend);
         // Each has its own part of the open files, so that a flood on one port leaves the others alone.
-        let wanted: u64 =
-            self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections)).sum();
+        let wanted = self.wanted_connections();
         let part =
             u64::from(self.connection_budget) * u64::from(config.max_connections) / wanted.max(1);
         let max_connections =
@@ -454,12 +468,11 @@ impl Balancer {
 
 /// Raises the limit of open files as far as this process may, and returns it.
 fn raise_file_limit() -> u64 {
-    let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 1_024 };
-    // Raising the hard limit needs CAP_SYS_RESOURCE.
-    let limits = [WANTED_FILES, hard.min(WANTED_FILES as _).into()];
-    let is_set = |limit: &u64| {
-        let limit = *limit as libc::rlim_t;
-        limit > soft && setrlimit(Resource::RLIMIT_NOFILE, limit, hard.max(limit)).is_ok()
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
+    let is_set = |limit: &libc::rlim_t| {
+        *limit > soft && setrlimit(Resource::RLIMIT_NOFILE, *limit, hard.max(*limit)).is_ok()
     };
-    limits.into_iter().find(is_set).unwrap_or(soft.into())
+    // Raising the hard limit needs CAP_SYS_RESOURCE.
+    let limit = [WANTED_FILES, hard.min(WANTED_FILES)].into_iter().find(is_set).unwrap_or(soft);
+    u32::try_from(limit).unwrap_or(u32::MAX).into()
 }

@@ -1,6 +1,6 @@
 //! Active health checks of one backend.
 
-use crate::balancer::connection::proxy_header;
+use crate::balancer::connection::{is_local_shortage, proxy_header};
 use crate::net::tls;
 use announcer_core::balancer::{CheckKind, HealthCheck, LoadBalancerConfig, ProxyProtocol};
 use rustls::pki_types::ServerName;
@@ -53,23 +53,42 @@ pub(super) struct Checker {
     next_at: Instant,
     /// The backend has reacted to a closed connection before, so it hangs if it does not.
     reacts_to_close: bool,
+    was_healthy: bool,
 }
 
 impl Checker {
     pub(super) fn new(target: CheckTarget) -> Self {
-        Self { target, next_at: Instant::now(), reacts_to_close: false }
+        Self { target, next_at: Instant::now(), reacts_to_close: false, was_healthy: false }
     }
 
     /// Waits for the time of the next check, and returns its result.
     pub(super) async fn next_result(&mut self) -> Result<(), String> {
-        tokio::time::sleep_until(self.next_at).await;
         let HealthCheck { interval, timeout, .. } = self.target.check;
-        let now = Instant::now();
-        self.next_at = now + interval;
-        self.check(now + timeout).await.map_err(|error| match error.kind() {
-            io::ErrorKind::TimedOut => format!("no answer within {timeout:?}"),
-            _ => error.to_string(),
-        })
+        let mut is_logged = false;
+        loop {
+            tokio::time::sleep_until(self.next_at).await;
+            let now = Instant::now();
+            self.next_at = now + interval;
+            let result = self.check(now + timeout).await;
+            match result {
+                // A backend that was never reached may be of a family of which this host has no address.
+                Err(error) if self.was_healthy && is_local_shortage(&error) => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        tracing::warn!(
+                            backend = %self.target.address, %error,
+                            "no source port or file is left for a backend; see net.ipv4.tcp_tw_reuse and ip_local_port_range"
+                        );
+                    }
+                }
+                result => {
+                    self.was_healthy = result.is_ok();
+                    return result.map_err(|error| match error.kind() {
+                        io::ErrorKind::TimedOut => format!("no answer within {timeout:?}"),
+                        _ => error.to_string(),
+                    });
+                }
+            }
+        }
     }
 
     async fn check(&mut self, deadline: Instant) -> io::Result<()> {

@@ -1,5 +1,6 @@
 //! Keeps the tables of [`protocols::nftables::redirect`] installed.
 
+use crate::net::conntrack::flush_udp_flows;
 use crate::net::nftables::{NetfilterSocket, netfilter_io_error};
 use protocols::nftables::redirect::{self, Redirect};
 use protocols::nftables::{TableKind, TableName, TableNameError};
@@ -36,6 +37,14 @@ impl RedirectTables {
         for family in &self.families {
             let batch = redirect::install(&self.name, *family, &wanted);
             socket.commit(&batch).map_err(netfilter_io_error)?;
+        }
+        let changed = wanted.symmetric_difference(&self.installed);
+        let udp: BTreeSet<_> = changed
+            .filter(|it| i32::from(it.protocol) == libc::IPPROTO_UDP)
+            .map(|it| it.from)
+            .collect();
+        if let Some(Err(error)) = (!udp.is_empty()).then(|| flush_udp_flows(&udp)) {
+            tracing::warn!(%error, "failed to delete conntrack entries, old UDP flows may get no answer");
         }
         self.installed = wanted;
         Ok(())

@@ -79,7 +79,7 @@ fn config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, Conf
     let daemon_config = parse_config(&arguments, &env)?;
     let yaml = render_config(&daemon_config, is_single).ok_or_else(|| {
         ConfigErrors(vec![
-            "--leaderElection: the sample is for hosts outside a cluster; see kube-vip manifest"
+            "the sample is for hosts outside a cluster that have a VIP: remove --leaderElection and --disableVIP"
                 .to_owned(),
         ])
     })?;

@@ -1,6 +1,6 @@
 //! Reads the configuration file.
 
-use crate::config::options::{ARP, CONFIG_FILE};
+use crate::config::options::{ARP, CONFIG_FILE, HTTP_ADDRESS};
 use crate::config::{Environment, standalone};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
@@ -94,8 +94,10 @@ fn merge_first_format(
             FileValue::Plain(text) => ["", "0", "false"].contains(&text.as_str()),
             other => *other == FileValue::Unset,
         };
-        let zero_counts =
-            is_known_key(&[ARP.setting], &key) || key.to_lowercase().starts_with("hello");
+        let turns_off = |it: &Setting| it.default == "true" && is_known_key(&[*it], &key);
+        let zero_counts = is_known_key(&[ARP.setting, HTTP_ADDRESS.setting], &key)
+            || key.to_lowercase().starts_with("hello")
+            || table.iter().any(turns_off);
         let shown = key.escape_debug();
         if is_one_of(&ALWAYS_IGNORED) {
             options
@@ -149,7 +151,22 @@ fn parse_entries(
             yaml().ok().filter(|OrderedMap(it)| standalone::is_first_format(it, env));
         first_format.ok_or_else(|| "the file name must end in .yaml, .yml or .json".to_owned())
     };
-    entries.map(|OrderedMap(entries)| entries)
+    match entries {
+        Ok(OrderedMap(entries)) if entries.is_empty() && env.file_of_start => {
+            Err("it has no keys; kube-vip sample config prints a file".to_owned())
+        }
+        Ok(OrderedMap(entries)) => Ok(entries),
+        Err(error) => Err(error + &copy_and_paste_hint(text).unwrap_or_default()),
+    }
+}
+
+/// Names what copying from a web page leaves in a file; the parser only notices it later, and it cannot be seen.
+fn copy_and_paste_hint(text: &str) -> Option<String> {
+    (1..).zip(text.lines()).find_map(|(number, line)| match line {
+        _ if line.contains('\u{a0}') => Some(format!("; line {number} has a no-break space")),
+        _ if line.starts_with("```") => Some(format!("; line {number} is a Markdown code fence")),
+        _ => None,
+    })
 }
 
 /// The entries of an object in file order; duplicate keys are kept.

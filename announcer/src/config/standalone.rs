@@ -56,6 +56,9 @@ pub fn start_arguments(arguments: &[String]) -> (Vec<String>, bool) {
         let (flag, rest) = argument.split_at(argument.find('=').unwrap_or(argument.len()));
         match flag {
             "-c" | "--config" => format!("--config-file{rest}"),
+            _ if flag.starts_with("-c/") || flag.starts_with("-c.") => {
+                argument.replacen("-c", "--config-file=", 1)
+            }
             _ => argument.clone(),
         }
     };
@@ -132,7 +135,7 @@ pub(super) fn config(
 fn local_peer(options: &mut ParsedSettings) -> Option<Peer> {
     match nested_value(options, &LOCAL_PEER) {
         Some(_) if !is_set(options, &LOCAL_PEER) => None,
-        Some((value, place)) => place.read(options, value, read_peer),
+        Some((value, place)) => place.read(options, value, read_local_peer),
         None => options.parse_value(&LOCAL_PEER, parse_peer),
     }
 }
@@ -144,12 +147,16 @@ fn remote_peers(options: &mut ParsedSettings) -> Vec<Peer> {
     }
 }
 
-fn read_peer(fields: &mut Fields<'_>) -> Option<Peer> {
+fn read_local_peer(fields: &mut Fields<'_>) -> Option<Peer> {
     // Older versions printed a peer that is not set like this.
     if !fields.has("id") && !fields.has("address") {
         let _ = ["id", "address", "port"].map(|key| fields.get(key, |_| Ok(())));
         return None;
     }
+    read_peer(fields)
+}
+
+fn read_peer(fields: &mut Fields<'_>) -> Option<Peer> {
     let (id, host) = (fields.require("id", parse_id), fields.require("address", str::parse));
     let port = fields.get("port", parse_port).unwrap_or(DEFAULT_PORT);
     Some(Peer { id: id?, host: host?, port })

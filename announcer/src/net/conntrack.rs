@@ -11,7 +11,7 @@ use protocols::conntrack::{
 };
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 /// Time limit for one family; a dump of 100,000 entries takes about a tenth of a second.
@@ -36,6 +36,22 @@ pub(crate) fn flush_conntrack(addresses: &[InterfaceAddress]) {
 /// # Errors
 /// The error of the kernel; some may have been deleted.
 pub fn flush_addresses(addresses: &BTreeSet<IpAddr>) -> io::Result<usize> {
+    flush(addresses, |entry| entry.addresses.iter().any(|ip| addresses.contains(ip)))
+}
+
+/// Deletes the entries of UDP flows to `destinations`. Each datagram renews its entry, so a changed rule would never apply to them.
+pub(crate) fn flush_udp_flows(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
+    flush(&destinations.iter().map(SocketAddr::ip).collect(), |entry| {
+        let [_, to, ..] = entry.addresses;
+        entry.udp_port.is_some_and(|port| destinations.contains(&SocketAddr::new(to, port)))
+    })
+}
+
+/// Deletes the stale entries in the families of `addresses`.
+fn flush(
+    addresses: &BTreeSet<IpAddr>,
+    is_stale: impl Fn(&ConntrackEntry) -> bool,
+) -> io::Result<usize> {
     let mut socket = NetfilterSocket::open()?;
     let mut deleted_count = 0_usize;
     for (family, is_of_family) in
@@ -47,7 +63,7 @@ pub fn flush_addresses(addresses: &BTreeSet<IpAddr>) -> io::Result<usize> {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         let mut found = Vec::new();
         let collect = |entry: ConntrackEntry| {
-            if entry.addresses.iter().any(|ip| addresses.contains(ip)) {
+            if is_stale(&entry) {
                 found.push(entry);
             }
         };

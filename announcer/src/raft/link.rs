@@ -58,7 +58,9 @@ impl Link {
 
     /// Sends a request whose response does not matter.
     pub(super) fn notify(&self, request: Request) {
-        self.0.as_ref().map(|calls_tx| calls_tx.try_send((request, None)));
+        if let Some(calls_tx) = &self.0 {
+            let _ = calls_tx.try_send((request, None));
+        }
     }
 
     async fn call(&self, request: Request) -> Option<Response> {

@@ -107,9 +107,9 @@ async fn every_peer_learns_the_owner_also_after_a_restart_and_from_a_snapshot() 
         peers[1].await_owner(0, epoch).await;
     }
     // One of the three is the leader.
-    for number in 0..3 {
+    for (number, config) in configs.iter().enumerate() {
         peers.remove(number).stop().await;
-        peers.insert(number, RunningPeer::start(&configs[number], None));
+        peers.insert(number, RunningPeer::start(config, None));
         let (owner, epoch) = ((number + 1) % 3, last + 1 + number as u64);
         peers[owner].own(epoch);
         for peer in &mut peers {

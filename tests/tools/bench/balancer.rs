@@ -1,10 +1,11 @@
 //! The load balancer beside HAProxy: the same backends, the same clients, in turn.
 //!
 //! ```text
-//!   client: the probe  -->  n1: the load balancer  -->  n2: two backends
+//!   client: the probe  -->  a host for each load balancer  -->  n2: two backends
 //! ```
 //!
-//! The load balancer has the first half of the processors, clients and backends the other.
+//! Load balancers have the first half of the processors, clients and backends the other. The speed of a virtual machine changes
+//! within seconds, so each figure is measured for all of them in a row, and ratios are taken within a run.
 
 mod faults;
 
@@ -13,8 +14,9 @@ use anyhow::{Context, Result, ensure};
 use nix::sched::{CpuSet, sched_getaffinity, sched_setaffinity};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
+use std::iter::repeat;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tests::footprint::PodProcess;
 use tests::peers::backends::{Load, Session, serve};
 use tests::peers::{Peers, address_of, haproxy};
@@ -23,7 +25,7 @@ use tests::process::Running;
 /// Runs of each load balancer; the median counts.
 const RUNS: usize = 10;
 /// Time of one measurement.
-const TIME: Duration = Duration::from_secs(1);
+const TIME: Duration = Duration::from_millis(600);
 /// Clients that connect at once.
 const CLIENTS: usize = 64;
 /// Idle connections: as many as 20,000 open files allow, which is the limit in some containers.
@@ -38,14 +40,36 @@ enum Program {
     Haproxy,
 }
 
-/// A program, and whether it splices.
-type Contender = (Program, bool);
+/// A load balancer.
+#[derive(Debug, Clone, Copy)]
+struct Contender {
+    program: Program,
+    splices: bool,
+    host: &'static str,
+}
+
+impl Contender {
+    fn front(self) -> SocketAddr {
+        SocketAddr::new(address_of(self.host), 80)
+    }
+}
 
 const CONTENDERS: [Contender; 4] = [
-    (Program::Ours, true),
-    (Program::Haproxy, true),
-    (Program::Ours, false),
-    (Program::Haproxy, false),
+    Contender { program: Program::Ours, splices: true, host: "n1" },
+    Contender { program: Program::Haproxy, splices: true, host: "n3" },
+    Contender { program: Program::Ours, splices: false, host: "n4" },
+    Contender { program: Program::Haproxy, splices: false, host: "n5" },
+];
+
+/// What is measured in turn. Memory comes first, while the processes are new.
+const STEPS: [Figure; 7] = [
+    Figure::Memory,
+    Figure::Latency(50),
+    Figure::Connections,
+    Figure::Handshakes,
+    Figure::Bytes(1),
+    Figure::Bytes(100),
+    Figure::Bytes(1_000),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,22 +132,22 @@ impl Drop for Pinned {
     }
 }
 
-/// The segment, with the backends and whichever load balancer has its turn.
+/// The segment, with the backends and the load balancers.
 struct Stage {
     backends: [Running; 2],
-    haproxy: Option<Running>,
+    haproxies: BTreeMap<&'static str, Running>,
     peers: Peers,
 }
 
-fn front() -> SocketAddr {
-    SocketAddr::new(address_of("n1"), 80)
-}
-
-/// As its manual advises for speed: one thread for each processor, no log, fewer packets, and large pipes for splice.
-fn haproxy_configuration(splice: bool) -> String {
-    let splice = if splice { "option splice-auto" } else { "" };
+/// As its manual advises for speed: one thread for each processor, no log, fewer packets, and large pipes or buffers. With
+/// `splice-auto` it would not splice here.
+fn haproxy_configuration(splices: bool) -> String {
+    let (size, splice) = match splices {
+        true => ("tune.pipesize 524288", "option splice-request\n option splice-response"),
+        false => ("tune.bufsize 262144", ""),
+    };
     format!(
-        "global\n maxconn {}\n maxpipes 1024\n tune.pipesize 524288\n\
+        "global\n maxconn {}\n maxpipes 1024\n {size}\n\
          defaults\n mode tcp\n timeout connect 2s\n timeout client 1h\n timeout server 1h\n timeout check 600ms\n \
          retries 2\n option redispatch 1\n option tcp-smart-accept\n option tcp-smart-connect\n {splice}\n\
          listen front\n bind :80\n balance leastconn\n default-server check inter 500ms rise 2 fall 2\n \
@@ -134,35 +158,35 @@ fn haproxy_configuration(splice: bool) -> String {
 
 impl Stage {
     async fn make() -> Result<Self> {
-        let peers = Peers::make(2).await?;
+        let peers = Peers::make(5).await?;
         let _pinned = Pinned::to_half(false)?;
         let backends =
             [serve(&peers.lan, "n2", 8001, "a").await?, serve(&peers.lan, "n2", 8002, "b").await?];
-        Ok(Self { backends, haproxy: None, peers })
+        Ok(Self { backends, haproxies: BTreeMap::new(), peers })
     }
 
-    /// Replaces the load balancer by a new process of `contender`.
-    async fn start(&mut self, (program, splice): Contender) -> Result<PodProcess> {
-        self.haproxy = None;
-        self.peers.stop("n1");
+    /// Starts a new process of `contender`.
+    async fn start(&mut self, contender: Contender) -> Result<PodProcess> {
+        let Contender { program, splices, host } = contender;
+        self.haproxies.remove(host);
         let pinned = Pinned::to_half(true)?;
         let pid = if program == Program::Haproxy {
             let started =
-                haproxy::start(&self.peers.lan, "n1", &haproxy_configuration(splice)).await?;
-            self.haproxy.insert(started).pid()?
+                haproxy::start(&self.peers.lan, host, &haproxy_configuration(splices)).await?;
+            self.haproxies.entry(host).or_insert(started).pid()?
         } else {
             let backends =
                 "[{address: 198.18.0.12, port: 8001}, {address: 198.18.0.12, port: 8002}]";
             let keys = format!(
-                "port: 80, splice: {splice}, maxConnectionsPerClient: 50000, backends: {backends}"
+                "port: 80, splice: {splices}, maxConnectionsPerClient: 50000, backends: {backends}"
             );
-            self.peers.start("n1", &format!("disableVIP: true\nloadBalancers: [{{{keys}}}]\n"))?;
-            self.peers.logs("n1", &["backend is up", ":8001"]).await?;
-            self.peers.logs("n1", &["backend is up", ":8002"]).await?;
-            self.peers.process("n1")?.pid()?
+            self.peers.start(host, &format!("disableVIP: true\nloadBalancers: [{{{keys}}}]\n"))?;
+            self.peers.logs(host, &["backend is up", ":8001"]).await?;
+            self.peers.logs(host, &["backend is up", ":8002"]).await?;
+            self.peers.process(host)?.pid()?
         };
         drop(pinned);
-        Session::open(&self.peers.lan, front()).await?;
+        Session::open(&self.peers.lan, contender.front()).await?;
         Ok(PodProcess::outside(pid))
     }
 
@@ -171,40 +195,68 @@ impl Stage {
         Load::start(&self.peers.lan, kind, target, count, time)
     }
 
-    async fn figure(&self, kind: &str, count: usize) -> Result<f64> {
-        first(self.load(kind, front(), count, TIME)?.result().await?)
+    /// Measures the figure `step`, and those that come with it.
+    async fn measure(
+        &self,
+        step: Figure,
+        front: SocketAddr,
+        process: &PodProcess,
+    ) -> Result<Vec<(Figure, f64)>> {
+        let rate = async |kind| first(self.load(kind, front, CLIENTS, TIME)?.result().await?);
+        Ok(match step {
+            Figure::Memory => vec![(step, self.memory(front, process).await?)],
+            Figure::Connections => vec![(step, rate("pages").await?)],
+            Figure::Handshakes => vec![(step, rate("tls").await?)],
+            Figure::Latency(_) => {
+                let added = self.load("latency", front, 64, TIME)?.result().await?;
+                [50, 99]
+                    .map(Figure::Latency)
+                    .into_iter()
+                    .zip(added.iter().map(|it| it * 1e6))
+                    .collect()
+            }
+            Figure::Processor => Vec::new(),
+            Figure::Bytes(count) => {
+                let mut load = self.load("download", front, count, TIME)?;
+                load.begun().await?;
+                let (before, start) = (process.processor_time()?, Instant::now());
+                tokio::time::sleep(TIME.mul_f64(0.9)).await;
+                let used = process.processor_time()?.saturating_sub(before);
+                let used = used.div_duration_f64(start.elapsed());
+                let rate = first(load.result().await?)? / GIB;
+                let processor = (count == 100).then_some((Figure::Processor, used * 1e3 / rate));
+                processor.into_iter().chain([(step, rate)]).collect()
+            }
+        })
     }
 
-    /// One run of one load balancer.
-    async fn run(&mut self, contender: Contender) -> Result<Vec<(Figure, f64)>> {
-        let process = self.start(contender).await?;
-        let mut figures = vec![(Figure::Memory, self.memory(&process).await?)];
-        let direct = SocketAddr::new(address_of("n2"), 8001);
-        let direct = self.load("latency", direct, 1, TIME / 2)?.result().await?;
-        let through = self.load("latency", front(), 1, TIME)?.result().await?;
-        let added = through.iter().zip(direct).map(|(through, direct)| (through - direct) * 1e6);
-        figures.extend([50, 99].map(Figure::Latency).into_iter().zip(added));
-        figures.push((Figure::Connections, self.figure("pages", CLIENTS).await?));
-        figures.push((Figure::Handshakes, self.figure("tls", CLIENTS).await?));
-        for count in [1, 100, 1_000] {
-            let mut load = self.load("download", front(), count, TIME)?;
-            load.begun().await?;
-            let before = process.processor_time()?;
-            let rate = first(load.result().await?)? / GIB;
-            let used = process.processor_time()?.saturating_sub(before).div_duration_f64(TIME);
-            figures.push((Figure::Bytes(count), rate));
-            figures.extend((count == 100).then_some((Figure::Processor, used * 1e3 / rate)));
-        }
-        Ok(figures)
-    }
-
-    async fn memory(&self, process: &PodProcess) -> Result<f64> {
+    async fn memory(&self, front: SocketAddr, process: &PodProcess) -> Result<f64> {
         let before = process.memory()?.resident;
-        let mut load = self.load("idle", front(), IDLE, Duration::from_millis(200))?;
+        let mut load = self.load("idle", front, IDLE, Duration::from_millis(200))?;
         load.begun().await?;
         let grown = process.memory()?.resident.saturating_sub(before);
         ensure!(first(load.result().await?)? == IDLE as f64, "idle connections were closed");
         Ok(grown as f64 * 10_000.0 / IDLE as f64 / f64::from(1 << 20))
+    }
+
+    /// One run: each figure of each contender, beginning with that at `first`.
+    async fn run(&mut self, first: usize) -> Result<BTreeMap<Figure, [f64; 4]>> {
+        let mut turns = Vec::new();
+        for (column, contender) in CONTENDERS.into_iter().enumerate() {
+            turns.push((column, contender, self.start(contender).await?));
+        }
+        // Whoever comes after another finds what that one has left in the kernel.
+        turns.rotate_left(first % CONTENDERS.len());
+        let mut figures: BTreeMap<_, [f64; 4]> = BTreeMap::new();
+        for (step, (column, contender, process)) in
+            STEPS.into_iter().flat_map(|it| repeat(it).zip(&turns))
+        {
+            let measured = self.measure(step, contender.front(), process).await;
+            for (figure, value) in measured.with_context(|| format!("{step:?} of {contender:?}"))? {
+                *figures.entry(figure).or_default().get_mut(*column).context("no column")? = value;
+            }
+        }
+        Ok(figures)
     }
 }
 
@@ -212,7 +264,8 @@ fn first(figures: Vec<f64>) -> Result<f64> {
     figures.first().copied().context("the load has no result")
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
+fn median(values: impl Iterator<Item = f64>) -> f64 {
+    let mut values: Vec<_> = values.collect();
     values.sort_by(f64::total_cmp);
     let middle = values.get((values.len().max(1) - 1) / 2..=values.len() / 2).unwrap_or_default();
     middle.iter().sum::<f64>() / middle.len() as f64
@@ -221,26 +274,29 @@ fn median(mut values: Vec<f64>) -> f64 {
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     println!("\nthe load balancer and HAProxy in turn, each with and without splice, {RUNS} runs");
     let mut stage = Stage::make().await?;
-    let mut all: BTreeMap<Figure, BTreeMap<Contender, Vec<f64>>> = BTreeMap::new();
+    let mut all: BTreeMap<Figure, Vec<[f64; 4]>> = BTreeMap::new();
     for run in 0..RUNS {
-        // Whoever comes after another finds what that one has left in the kernel.
-        for contender in CONTENDERS.into_iter().cycle().skip(run).take(CONTENDERS.len()) {
-            for (figure, value) in
-                stage.run(contender).await.with_context(|| format!("{contender:?}"))?
-            {
-                all.entry(figure).or_default().entry(contender).or_default().push(value);
-            }
+        for (figure, values) in stage.run(run).await? {
+            all.entry(figure).or_default().push(values);
         }
     }
     let mut medians =
         Table::new("Load balancer, median", &["ours", "HAProxy", "ours, copy", "HAP., copy"]);
-    let mut ratios = Table::new("Times better than HAProxy with or without splice", &["ratio"]);
-    for (figure, mut runs) in all {
-        let values = CONTENDERS.map(|it| median(runs.remove(&it).unwrap_or_default()));
-        let ([ours, spliced, _, copied], (name, unit)) = (values, figure.name_and_unit());
+    let mut ratios =
+        Table::new("Times better than HAProxy, median", &["the lower", "splice", "copy"]);
+    for (figure, runs) in all {
+        let (name, unit) = figure.name_and_unit();
+        let values =
+            [0, 1, 2, 3].map(|column| median(runs.iter().filter_map(|it| it.get(column).copied())));
         medians.line(name.clone(), unit, &values);
-        let ratio = figure.ratio(ours, spliced).min(figure.ratio(ours, copied));
-        ratios.line_of_at_least(name, Unit::Count, &[ratio], LEAST_RATIO);
+        let spliced = median(runs.iter().map(|[ours, theirs, ..]| figure.ratio(*ours, *theirs)));
+        let copied = median(runs.iter().map(|[ours, .., theirs]| figure.ratio(*ours, *theirs)));
+        ratios.line_of_at_least(
+            name,
+            Unit::Count,
+            &[spliced.min(copied), spliced, copied],
+            LEAST_RATIO,
+        );
     }
     report.add(medians);
     report.add(ratios);

@@ -6,6 +6,7 @@
 //! GET /slow         the same with 200, and the last line follows 20 ms later
 //! D                 data without end
 //! ?                 its name in a line, then as below
+//! @                 its address and port in a line, then as below
 //! anything else     repeats what it gets
 //! ```
 //!
@@ -78,7 +79,7 @@ fn download() -> Result<File> {
     Ok(file)
 }
 
-async fn dispatch(stream: TcpStream, backend: Arc<Backend>) -> io::Result<()> {
+async fn dispatch(mut stream: TcpStream, backend: Arc<Backend>) -> io::Result<()> {
     let mut first = [0];
     stream.peek(&mut first).await?;
     match first {
@@ -93,6 +94,17 @@ async fn dispatch(stream: TcpStream, backend: Arc<Backend>) -> io::Result<()> {
             stream.async_io(Interest::WRITABLE, send).await?;
             tokio::task::yield_now().await;
         },
+        [b'@'] => {
+            let own = stream.local_addr()?;
+            stream.read_u8().await?;
+            stream
+                .write_all(
+                    format!("{}\n", SocketAddr::new(own.ip().to_canonical(), own.port()))
+                        .as_bytes(),
+                )
+                .await?;
+            converse(stream, &backend.name).await
+        }
         _ => converse(stream, &backend.name).await,
     }
 }

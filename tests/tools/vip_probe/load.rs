@@ -4,7 +4,7 @@
 //! pages      COUNT clients, each a connection and a page after the other    pages a second
 //! tls        the same with a TLS handshake before                           pages a second
 //! download   COUNT connections that read without end                        bytes a second
-//! latency    COUNT connections, 64 bytes there and back                     p50 and p99 in seconds
+//! latency    COUNT bytes there and back, also straight to the backend       added p50 and p99 in seconds
 //! idle       COUNT connections that stay; `open` when all are               how many still answer in the end
 //! requests   COUNT slow pages a second, whatever becomes of them            how many there were
 //! ```
@@ -21,6 +21,7 @@ use std::cell::Cell;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::time::Duration;
+use tests::stats::percentile;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -31,6 +32,8 @@ use tokio_rustls::TlsConnector;
 const WARM_UP: Duration = Duration::from_millis(300);
 /// How long a request may take.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// Round trips on one way before the other has its turn.
+const ROUND_TRIPS_PER_TURN: usize = 100;
 /// Connections that are opened at once.
 const AT_ONCE: usize = 64;
 
@@ -154,19 +157,28 @@ async fn download(target: SocketAddr, count: usize, time: Duration) -> Result<f6
     rate(&bytes, time, all.try_collect()).await
 }
 
+/// Round trips through `target` and to its backend take turns, so that both meet the same machine.
 async fn latency(target: SocketAddr, count: usize, time: Duration) -> Result<Vec<f64>> {
-    let streams = open(target, count, b'.').await?;
-    let end = Instant::now() + time;
-    let measure = async |mut stream: TcpStream| {
-        let mut times = Vec::new();
-        while let Some(start) = Some(Instant::now()).filter(|now| *now < end) {
-            echo(&mut stream, &mut [b'.'; 64]).await?;
-            times.push(start.elapsed());
+    let (mut through, mut address) = (connect(target).await?, Vec::new());
+    through.write_all(b"@").await?;
+    while !address.ends_with(b"\n") {
+        ensure!(timeout(PATIENCE, through.read_buf(&mut address)).await?? > 0, "no backend");
+    }
+    let direct = connect(String::from_utf8(address)?.trim().parse()?).await?;
+    let (mut ways, end) = ([(through, Vec::new()), (direct, Vec::new())], Instant::now() + time);
+    let mut message = vec![b'.'; count];
+    while Instant::now() < end {
+        for (stream, times) in &mut ways {
+            for _ in 0..ROUND_TRIPS_PER_TURN {
+                let start = Instant::now();
+                echo(stream, &mut message).await?;
+                times.push(start.elapsed());
+            }
         }
-        anyhow::Ok(times)
-    };
-    let times = try_join_all(streams.into_iter().map(measure)).await?.concat();
-    Ok([50, 99].map(|it| tests::stats::percentile(&times, it).as_secs_f64()).to_vec())
+    }
+    let [(_, through), (_, direct)] = ways;
+    let added = |it| percentile(&through, it).saturating_sub(percentile(&direct, it)).as_secs_f64();
+    Ok([50, 99].map(added).to_vec())
 }
 
 async fn idle(target: SocketAddr, count: usize, time: Duration) -> Result<f64> {

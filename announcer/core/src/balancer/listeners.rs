@@ -23,6 +23,8 @@ pub struct Surroundings {
     pub api_servers: Vec<SocketAddr>,
     /// Ports that another program has bound.
     pub ports_in_use: BTreeSet<Frontend>,
+    /// Ports that this process has bound.
+    pub bound: BTreeSet<Frontend>,
 }
 
 /// Where a load balancer listens.
@@ -43,8 +45,8 @@ pub struct ListenerPlan {
     pub bindings: BTreeSet<Binding>,
     /// Its backends, with their weights.
     pub backends: BTreeMap<SocketAddr, u16>,
-    /// While no backend is healthy, the port is left to the server on this host instead of being refused. That server is
-    /// not known to be unhealthy, or it is the API server that the address leads to without a load balancer.
+    /// While no backend is healthy, the port is left to the server on this host instead of being refused. That is the API
+    /// server that the address leads to without a load balancer.
     pub falls_back_to_local_server: bool,
     /// What is left out, and why.
     pub problems: BTreeSet<ListenerProblem>,
@@ -70,7 +72,9 @@ pub fn plan_listeners(configs: &[LoadBalancerConfig], around: &Surroundings) -> 
     let backends: Vec<_> = configs.iter().map(|it| around.backends_of(it)).collect();
     let mut reserved = around.ports_in_use.clone();
     for (config, backends) in configs.iter().zip(&backends) {
-        let here = backends.iter().filter(|it| around.may_run_on_this_host(&it.host));
+        let here = backends.iter().filter(|it| {
+            around.may_run_on_this_host(&it.host, Frontend { port: it.port, ..config.frontend })
+        });
         let local_port = match config.backends {
             Backends::ApiServers { local_port } => Some(local_port),
             Backends::Configured(_) => None,
@@ -99,10 +103,7 @@ pub fn plan_listeners(configs: &[LoadBalancerConfig], around: &Surroundings) -> 
                 }
             }
         }
-        let is_local_server =
-            |it: &SocketAddr| it.port() == config.frontend.port && around.is_local(it.ip());
-        plan.falls_back_to_local_server = matches!(config.backends, Backends::ApiServers { .. })
-            || !plan.backends.keys().any(is_local_server);
+        plan.falls_back_to_local_server = matches!(config.backends, Backends::ApiServers { .. });
         plan
     };
     configs.iter().zip(backends).map(plan).collect()
@@ -144,11 +145,12 @@ impl Surroundings {
         ip.is_loopback() || self.local_addresses.contains(&ip)
     }
 
-    /// Returns whether the server of a backend at `host` runs here, too, or nobody can tell.
-    fn may_run_on_this_host(&self, host: &Host) -> bool {
+    /// Returns whether the server of a backend at `host` runs here, too. A name that does not resolve may be that of this host; but
+    /// a typing error must not close a listener, or leave the load balancer without any.
+    fn may_run_on_this_host(&self, host: &Host, port: Frontend) -> bool {
         let ips = self.addresses_of(host);
         let is_peer = |ip| self.peers.iter().any(|peer| self.addresses_of(peer).contains(ip));
-        ips.is_empty()
+        ips.is_empty() && !self.vips.is_empty() && !self.bound.contains(&port)
             || ips.iter().any(|ip| self.is_local(*ip) || self.vips.contains(ip) || is_peer(ip))
     }
 }

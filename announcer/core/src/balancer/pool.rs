@@ -311,12 +311,17 @@ impl BackendPool {
     /// Plans the drains anew after the usable backends have changed.
     fn plan_drains(&mut self, now: Time) {
         let total = self.connections;
+        // During a slow start, clients that connect again would return to where they were.
+        let starts =
+            self.backends.values().filter(|it| it.is_usable()).filter_map(|it| it.came_back_at);
+        let at_full_weight = starts.map(|at| at + self.config.slow_start).fold(now, Time::max);
         let drain = |backend: &Backend| {
             let share = self.config.drain_time.and(self.share(backend, total))?;
             let excess = backend.connections.checked_sub(share).filter(|excess| *excess > 0)?;
             // A backend that has gone keeps its deadline, however often others come and go.
             let running = backend.drain.filter(|_| share == 0);
-            Some(running.unwrap_or(Drain { since: now, excess, total }))
+            let since = if share == 0 { now } else { at_full_weight };
+            Some(running.unwrap_or(Drain { since, excess, total }))
         };
         let drains: Vec<_> = self.backends.values().map(drain).collect();
         self.backends.values_mut().zip(drains).for_each(|(backend, drain)| backend.drain = drain);
@@ -324,7 +329,8 @@ impl BackendPool {
 
     /// Returns the number of connections that `backend` may have now, if it is being drained.
     fn drain_limit(&self, now: Time, backend: &Backend) -> Option<u32> {
-        let (drain, time) = backend.drain.zip(self.config.drain_time)?;
+        let (drain, time) =
+            backend.drain.filter(|it| it.since <= now).zip(self.config.drain_time)?;
         let due = part_of(drain.excess.into(), now.since(drain.since), time);
         let remaining = drain.excess.saturating_sub(u32::try_from(due).unwrap_or(u32::MAX));
         let share = self.share(backend, drain.total.max(self.connections))?;

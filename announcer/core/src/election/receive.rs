@@ -61,6 +61,20 @@ impl HelloElection {
     }
 
     pub(super) fn on_hello(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
+        let groups =
+            [hello.candidate_groups, self.desired.candidate_groups].map(|it| it.control_plane);
+        let is_of_other_group = self.settings.policy.ignore_other_groups
+            && match groups {
+                [Some(theirs), Some(ours)] => theirs != ours,
+                _ => hello.sender == self.settings.sender,
+            };
+        if is_of_other_group {
+            // Another process on this node proves nothing about the segment.
+            if Some(mac) != self.interface.mac {
+                self.on_frame(now, mac);
+            }
+            return;
+        }
         if hello.sender == self.settings.sender {
             self.on_name_conflict(now, hello, mac);
             return;

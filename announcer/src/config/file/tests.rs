@@ -139,3 +139,14 @@ fn an_address_has_an_old_and_a_new_name() {
     );
     assert_eq!(daemon_config.warnings, ["vip in f.yaml is deprecated, use address"]);
 }
+
+#[test]
+fn what_copying_has_left_in_a_file_is_named() {
+    for (text, cause) in [
+        ("port: 1\nvip:\u{a0}192.0.2.1\narp: true\n", "line 2 has a no-break space"),
+        ("```yaml\nport: 1\n```\n", "line 1 is a Markdown code fence"),
+    ] {
+        let error = with_file("f.yaml", text, &[]).unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+}

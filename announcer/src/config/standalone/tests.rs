@@ -118,6 +118,8 @@ loadBalancers:
     ];
     assert_mentions(&errors(text), &parts);
     assert_mentions(&errors("remotePeers: [{id: a, address: b}]"), &["localPeer", "vip_address"]);
+    let unset_variables = "vip: 192.0.2.40\nlocalPeer: {id: a, address: h}\nremotePeers: [{id: , address: , port: 10000}]";
+    assert_mentions(&errors(unset_variables), &["remotePeers[0].id", "remotePeers[0].address"]);
 }
 
 #[test]
@@ -156,6 +158,14 @@ fn the_own_entry_among_remote_peers_is_left_out_and_two_peers_are_warned() {
 }
 
 #[test]
+fn zero_means_not_set_but_where_it_turns_something_off() {
+    let parsed = parse(&format!(
+        "{SINGLE}port: 0\nleaseDuration: 0\nprometheusHTTPServer: ''\nkeepConnections: false\n"
+    ));
+    assert_eq!((parsed.http_address, parsed.config.keep_connections), (None, false));
+}
+
+#[test]
 fn single_node_alone_counts_only_for_start() {
     let is_standalone = |file_of_start| {
         let text = Ok("vip: 192.0.2.40\nsingleNode: true\n".to_owned());
@@ -172,6 +182,7 @@ fn start_takes_the_file_by_c_or_config() {
     for (given, expected, names_file) in [
         ("-c f.yaml", "--config-file f.yaml", true),
         ("--arp --config=f.yaml", "--arp --config-file=f.yaml", true),
+        ("-c/f.yaml", "--config-file=/f.yaml", true),
         ("--config-file f.yaml", "--config-file f.yaml", false),
     ] {
         let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();

@@ -1,6 +1,6 @@
 //! A backend that is killed or stopped under 1,000 requests a second.
 
-use super::{Program, Stage, front};
+use super::{CONTENDERS, Contender, Stage};
 use crate::report::{Report, Table, Unit};
 use anyhow::Result;
 use std::time::Duration;
@@ -13,8 +13,9 @@ const BEFORE: Duration = Duration::from_secs(1);
 const AFTER: Duration = Duration::from_secs(4);
 
 /// Returns the requests that have failed on the backend, and elsewhere.
-async fn killed(stage: &mut Stage) -> Result<[f64; 2]> {
-    let mut load = stage.load("requests", front(), PER_SECOND, BEFORE + AFTER)?;
+async fn killed(stage: &mut Stage, contender: Contender) -> Result<[f64; 2]> {
+    stage.start(contender).await?;
+    let mut load = stage.load("requests", contender.front(), PER_SECOND, BEFORE + AFTER)?;
     load.begun().await?;
     tokio::time::sleep(BEFORE).await;
     stage.backends[0].kill().await?;
@@ -28,23 +29,21 @@ async fn killed(stage: &mut Stage) -> Result<[f64; 2]> {
 }
 
 /// Returns the time until our load balancer takes the backend out.
-async fn stopped(stage: &mut Stage) -> Result<Duration> {
-    let mut load = stage.load("requests", front(), PER_SECOND, BEFORE + AFTER)?;
+async fn stopped(stage: &mut Stage, contender: Contender) -> Result<Duration> {
+    stage.start(contender).await?;
+    let mut load = stage.load("requests", contender.front(), PER_SECOND, BEFORE + AFTER)?;
     load.begun().await?;
     tokio::time::sleep(BEFORE).await;
     let since = now();
     stage.backends[0].signal("STOP").await?;
-    stage.peers.logs("n1", &["backend is down", ":8001"]).await?;
+    stage.peers.logs(contender.host, &["backend is down", ":8001"]).await?;
     Ok(now().saturating_sub(since))
 }
 
 pub(super) async fn measure(stage: &mut Stage, report: &mut Report) -> Result<()> {
-    stage.start((Program::Ours, true)).await?;
-    let ours = killed(stage).await?;
-    stage.start((Program::Haproxy, true)).await?;
-    let theirs = killed(stage).await?;
-    stage.start((Program::Ours, true)).await?;
-    let out = stopped(stage).await?;
+    let [us, them, ..] = CONTENDERS;
+    let (ours, theirs) = (killed(stage, us).await?, killed(stage, them).await?);
+    let out = stopped(stage, us).await?;
     let mut table =
         Table::new("A backend fails under 1,000 requests a second", &["ours", "HAProxy"]);
     table.line("killed: failed requests that were on it", Unit::Count, &[ours[0], theirs[0]]);

@@ -52,16 +52,19 @@ fn a_port_that_no_backend_here_uses_is_bound() {
 
 #[test]
 fn a_port_that_a_backend_here_may_use_is_never_bound() {
-    for (host, falls_back) in [
-        ("192.0.2.1", false),
-        ("cp-1", false),
-        ("192.0.2.2", true),
-        ("192.0.2.3", true),
-        ("unknown", true),
-    ] {
+    for host in ["192.0.2.1", "cp-1", "192.0.2.2", "192.0.2.3", "unknown"] {
         let plan = plan(balancer(6443, &[(host, 6443)]), &around());
         assert_eq!(plan.bindings, [Binding::Redirected(ip(VIP))].into(), "{host}");
-        assert_eq!(plan.falls_back_to_local_server, falls_back, "{host}");
+        assert!(!plan.falls_back_to_local_server, "{host}");
+    }
+}
+
+#[test]
+fn a_name_that_does_not_resolve_takes_no_listener_away() {
+    let config = balancer(80, &[("unknown", 80)]);
+    let listening = Surroundings { bound: [config.frontend].into(), ..around() };
+    for around in [listening, Surroundings { vips: BTreeSet::new(), ..around() }] {
+        assert_eq!(plan(config.clone(), &around).bindings, [Binding::AllAddresses].into());
     }
 }
 

@@ -200,6 +200,24 @@ fn a_backend_that_comes_back_takes_its_share_evenly() {
 }
 
 #[test]
+fn a_backend_takes_its_share_after_its_slow_start() {
+    let times = |it: &mut LoadBalancerConfig| {
+        (it.slow_start, it.drain_time) = (Duration::from_secs(60), Some(Duration::from_secs(3)));
+    };
+    let mut bench = Bench::new(&[1, 1], times);
+    bench.set_health(at(100), 1, false);
+    bench.connect(at(100), 60);
+    bench.set_health(at(100), 1, true);
+    let closed = (101..170).map(|second| {
+        let closed = bench.drain(at(second));
+        bench.connect(at(second), closed);
+        closed
+    });
+    assert_eq!(closed.sum::<usize>(), 30);
+    assert_eq!(bench.counts(), [30, 30]);
+}
+
+#[test]
 fn clients_that_do_not_come_back_cause_no_further_closes() {
     let mut bench = draining(&[1, 1]);
     bench.set_health(at(1), 1, false);
