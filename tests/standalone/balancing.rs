@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tests::cluster::SOON;
-use tests::l2_cluster::netns_socket::{connect, on_host};
+use tests::l2_cluster::netns_socket::{connect, listen, on_host};
 use tests::peers::backends::{Load, Session, serve};
 use tests::peers::haproxy;
 use tests::stats::now;
@@ -215,4 +215,18 @@ async fn a_backend_follows_the_addresses_of_its_name() -> Result<()> {
     single.peers.logs("n1", &["backend is up", "198.18.0.1:8001"]).await?;
     assert_eq!(Session::open(&single.peers.lan, FRONT).await?.backend, "other");
     before.echo().await
+}
+
+#[tokio::test]
+async fn a_backend_may_speak_first() -> Result<()> {
+    let mut single = Single::backends().await?;
+    let backend = listen(&single.peers.lan, "n2", "198.18.0.12:8003".parse()?)?;
+    single
+        .start_balancer("healthCheck: {type: none}, backends: [{address: 198.18.0.12, port: 8003}]")
+        .await?;
+    let mut client = connect(&single.peers.lan, "client", FRONT).await?;
+    let (mut server, _) = timeout(SOON, backend.accept()).await??;
+    server.write_all(b"2").await?;
+    assert_eq!(timeout(SOON, client.read_u8()).await??, b'2');
+    Ok(())
 }

@@ -88,6 +88,8 @@ pub(super) fn connect(assignment: &mut Assignment, now: Time) -> Option<Socket> 
 fn start_connecting(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
     socket.set_tcp_nodelay(true)?;
+    // The last ACK of the handshake leaves with the first data of the client, which has mostly arrived by then.
+    socket.set_tcp_quickack(false)?;
     match socket.connect(&address.into()) {
         Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
         _ => Ok(socket),
@@ -176,6 +178,10 @@ impl Connection {
                 return Next::Wait;
             }
             self.phase = Phase::Established { has_keepalive: false };
+            if self.to_backend.is_empty() && !self.client.ready.contains(EpollFlags::EPOLLIN) {
+                // The backend may be the one that speaks first, and waits for that ACK.
+                let _ = self.backend.socket.set_tcp_quickack(true);
+            }
         }
         self.active_at = now;
         let Self { client, backend, to_backend, to_client, assignment, .. } = self;

@@ -229,7 +229,7 @@ impl Driver {
     fn start_workers(&mut self) -> anyhow::Result<()> {
         let count = std::thread::available_parallelism().map_or(1, usize::from).min(MAX_WORKERS);
         let files = raise_file_limit();
-        let for_pipes = (count * MAX_PIPES * 2) as u64;
+        let for_pipes = (MAX_PIPES * 2) as u64;
         let for_connections = files.saturating_sub(RESERVED_FILES + for_pipes).max(files / 4);
         self.connection_budget = u32::try_from(for_connections / 2).unwrap_or(u32::MAX);
         let workers = Workers::start(count, self.clock);

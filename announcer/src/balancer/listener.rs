@@ -12,8 +12,6 @@ use std::time::Duration;
 
 /// Length of the queue of connections that wait to be accepted; the kernel cuts it to `net.core.somaxconn`.
 const BACKLOG: i32 = 65_535;
-/// Data that may wait in the kernel for a client that does not read, beside what is on its way. The default is 4 MiB.
-const MAX_UNSENT: u32 = 512 << 10;
 /// Receive buffer of a UDP listener, which all its clients share.
 const UDP_RECEIVE_BUFFER: usize = 4 << 20;
 /// A peer that has vanished is noticed after a minute of silence.
@@ -58,7 +56,11 @@ impl Listener {
     pub(super) fn set_listening(&self, listening: bool) -> io::Result<()> {
         match (self.pool.frontend.protocol, listening) {
             (Protocol::Udp, _) => Ok(()),
-            (Protocol::Tcp, true) => self.socket.listen(BACKLOG),
+            (Protocol::Tcp, true) => {
+                self.socket.listen(BACKLOG)?;
+                // The first request is acknowledged with its response, as all later ones are. listen(2) resets this.
+                self.socket.set_tcp_quickack(false)
+            }
             (Protocol::Tcp, false) => self.socket.shutdown(Shutdown::Read),
         }
     }
@@ -75,12 +77,11 @@ fn bind(protocol: Protocol, address: SocketAddr) -> io::Result<Socket> {
         socket.set_only_v6(false)?;
     }
     match protocol {
-        // Accepted sockets inherit these options, which saves six system calls for each.
+        // Accepted sockets inherit these options, which saves five system calls for each.
         Protocol::Tcp => {
             socket.set_reuse_address(true)?;
             socket.set_tcp_nodelay(true)?;
             socket.set_tcp_keepalive(&KEEPALIVE)?;
-            socket.set_tcp_notsent_lowat(MAX_UNSENT)?;
         }
         // An answer has to come from the address that the client has asked.
         Protocol::Udp => {

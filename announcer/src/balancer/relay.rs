@@ -17,11 +17,12 @@ use std::os::fd::OwnedFd;
 /// A read that brings this much is taken for bulk data, and what follows is spliced.
 const BULK_THRESHOLD: usize = 16 << 10;
 /// Size of a read where splice is off.
-const COPY_SIZE: usize = 64 << 10;
+const COPY_SIZE: usize = 256 << 10;
 /// Capacity of a pipe.
-const PIPE_SIZE: i32 = 512 << 10;
-/// Limit of pipes of one worker. Clients that do not read keep theirs; when none is left, data is copied.
-pub(super) const MAX_PIPES: usize = 64;
+const PIPE_SIZE: i32 = 1 << 20;
+/// Limit of pipes of all workers: half of `fs.pipe-user-pages-soft`, beyond which other programs of this user get tiny pipes. Clients
+/// that do not read keep theirs; when none is left, data is copied.
+pub(super) const MAX_PIPES: usize = 32;
 /// Reads of one direction before other connections have their turn.
 const READS_PER_TURN: usize = 2;
 
@@ -59,17 +60,23 @@ pub(super) struct Buffers {
     pub(super) bytes: Box<[u8]>,
     free_pipes: Vec<Pipe>,
     pipes_in_use: usize,
+    max_pipes: usize,
 }
 
 impl Buffers {
-    pub(super) fn new() -> Self {
-        Self { bytes: vec![0; COPY_SIZE].into(), free_pipes: Vec::new(), pipes_in_use: 0 }
+    pub(super) fn new(max_pipes: usize) -> Self {
+        Self {
+            max_pipes,
+            bytes: vec![0; COPY_SIZE].into(),
+            free_pipes: Vec::new(),
+            pipes_in_use: 0,
+        }
     }
 
     fn take_pipe(&mut self) -> Option<Pipe> {
         let pipe = self.free_pipes.pop().or_else(|| {
             let flags = OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-            let ends = (self.pipes_in_use < MAX_PIPES).then(|| nix::unistd::pipe2(flags));
+            let ends = (self.pipes_in_use < self.max_pipes).then(|| nix::unistd::pipe2(flags));
             let (read_end, write_end) = ends?.ok()?;
             // Beyond `fs.pipe-user-pages-soft` this is refused, and the pipe works with the size it has.
             let _ = fcntl(&write_end, FcntlArg::F_SETPIPE_SZ(PIPE_SIZE));

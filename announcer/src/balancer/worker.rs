@@ -6,7 +6,7 @@
 
 use crate::balancer::connection::{Connection, Next, Side, connect, reset_on_close};
 use crate::balancer::listener::{Listener, canonical};
-use crate::balancer::relay::{Buffers, Endpoint};
+use crate::balancer::relay::{Buffers, Endpoint, MAX_PIPES};
 use crate::balancer::udp::Flows;
 use announcer_core::balancer::Protocol;
 use nix::errno::Errno;
@@ -205,6 +205,7 @@ impl Worker {
             poller: Poller { epoll, last_serial: 0 },
             wakeup: Arc::new(wakeup),
             requests_rx,
+            buffers: Buffers::new(MAX_PIPES / loads.len().max(1)),
             loads,
             listeners: Vec::new(),
             paused: Vec::new(),
@@ -212,7 +213,6 @@ impl Worker {
             connecting: Vec::new(),
             yielded: Vec::new(),
             flows: Flows::default(),
-            buffers: Buffers::new(),
             check_at: Time::START,
             connect_check_at: Time::START,
         })
@@ -287,6 +287,15 @@ impl Worker {
     fn set_listeners(&mut self, mut listeners: Vec<Arc<Listener>>) {
         // The datagrams of a flow have to reach the worker that knows it.
         listeners.retain(|it| it.pool.frontend.protocol == Protocol::Tcp || self.number == 0);
+        // Connections that wait to be accepted would be reset with their listener.
+        let gone = self
+            .listeners
+            .iter()
+            .map(|it| it.id)
+            .filter(|id| listeners.iter().all(|it| it.id != *id));
+        for id in gone.collect::<Vec<_>>() {
+            self.handle_listener(self.clock.now(), id, EVENTS_PER_ROUND);
+        }
         self.listeners.iter().for_each(|it| self.poller.remove_listener(it));
         listeners.iter().for_each(|it| self.poller.add_listener(it));
         self.listeners = listeners;

@@ -89,9 +89,7 @@ impl Figure {
         match self {
             Self::Connections => ("new connections".to_owned(), Unit::WholePerSecond),
             Self::Handshakes => ("TLS handshakes".to_owned(), Unit::WholePerSecond),
-            Self::Bytes(count) => {
-                (format!("bytes over {count} connections"), Unit::GibibytesPerSecond)
-            }
+            Self::Bytes(count) => (format!("bytes, {count} at once"), Unit::GibibytesPerSecond),
             Self::Latency(percent) => (format!("added latency, p{percent}"), Unit::Microseconds),
             Self::Processor => {
                 ("processor time per GiB, 100 connections".to_owned(), Unit::Milliseconds)
@@ -143,7 +141,7 @@ struct Stage {
 /// `splice-auto` it would not splice here.
 fn haproxy_configuration(splices: bool) -> String {
     let (size, splice) = match splices {
-        true => ("tune.pipesize 524288", "option splice-request\n option splice-response"),
+        true => ("tune.pipesize 1048576", "option splice-request\n option splice-response"),
         false => ("tune.bufsize 262144", ""),
     };
     format!(
