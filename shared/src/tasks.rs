@@ -1,5 +1,6 @@
 //! Tasks that are aborted on drop, and watch channels between tasks.
 
+use futures::future::BoxFuture;
 use std::future::Future;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinHandle};
@@ -13,6 +14,8 @@ pub struct AbortOnDrop<T> {
 impl<T: Send + 'static> AbortOnDrop<T> {
     /// Spawns `future`.
     pub fn spawn(future: impl Future<Output = T> + Send + 'static) -> Self {
+        // tokio's code for a task is compiled for each type of future: some kilobytes, sixty times.
+        let future: BoxFuture<'static, T> = Box::pin(future);
         Self { handle: tokio::spawn(future) }
     }
 
