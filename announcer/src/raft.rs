@@ -2,7 +2,7 @@
 //! ([`announcer_core::raft`]).
 //!
 //! Nothing is written to disk, and the members are always those of this peer's configuration: the record is renewed every second,
-//! so a peer that restarts has lost nothing but its vote ([`member`]).
+//! so a peer that restarts has lost nothing but its vote.
 
 mod link;
 mod member;
