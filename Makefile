@@ -44,6 +44,7 @@ soak: ## the long counts: SEEDS, STOPS, FAULTS, KILLS and CUTS; goes on where it
 	@$(BED) build
 	@BED_CONTROL_PLANES=3 $(BED) run tests/on-bed.sh \
 		cargo test --workspace --locked --test control_plane -- --test-threads=1
+	@BED_CONTROL_PLANES=3 BED_PEERS=1 $(BED) run tests/on-bed.sh cargo test --workspace --locked --test kubeadm_guide
 	@$(BED) run tests/on-bed.sh target/release/soak
 
 bench: ## how fast, how small: tables, and target/bench*.json

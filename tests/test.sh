@@ -62,9 +62,6 @@ run() {
       BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test control_plane -- "${TIMES[@]}" --test-threads=1 \
         documentation generated_manifests kubeadm lb_enable pod_and_daemonset
       ;;
-    "kubeadm guide")
-      BED_CONTROL_PLANES=3 BED_PEERS=1 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test kubeadm_guide -- "${TIMES[@]}"
-      ;;
     "nothing left behind") tests/bed/leaves-nothing.sh ;;
     *) die "there is no stage \"$1\"" ;;
   esac
@@ -183,6 +180,6 @@ stages "unit tests"
 stage "programs of the cluster"
 stages "command line" kernel "API server" # these leave no processor time
 beside idle simulation lints
-stages compatibility segment standalone routers DHCP "port mapping" monitoring cluster "control plane" "kubeadm guide"
+stages compatibility segment standalone routers DHCP "port mapping" monitoring cluster "control plane"
 await_background
 stages "nothing left behind"
