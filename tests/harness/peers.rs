@@ -186,7 +186,7 @@ impl Peers {
         Ok(())
     }
 
-    /// What they said last, for a sentence about a failure.
+    /// The last log lines of each process, for error messages.
     #[must_use]
     pub fn last_lines(&self) -> String {
         let said = self.running.iter().map(|(node, it)| format!("{node}:\n{}", it.last_lines()));
@@ -196,7 +196,7 @@ impl Peers {
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        // Shown by a test that fails.
+        // libtest prints this output only if the test fails.
         if cfg!(debug_assertions) {
             eprintln!("{}", self.last_lines());
         }

@@ -101,15 +101,21 @@ fn a_seed_always_plays_the_same_allocation() -> Result<()> {
     Ok(())
 }
 
+/// Runs one seed of the segment simulation, and prints its trace if `TRACE` is set.
+#[expect(clippy::print_stdout, reason = "the trace is the output")]
+fn replay_segment(seed: u64, circumstances: segment::Circumstances) -> Result<()> {
+    let (trace, outcome) = segment::tell(seed, circumstances);
+    if number("TRACE")?.is_some() {
+        println!("{}", trace.join("\n"));
+    }
+    println!("seed {seed}: {:?}", outcome?);
+    Ok(())
+}
+
 #[test]
 fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
     if let Some(seed) = number("SEED")? {
-        let (story, outcome) = segment::tell(seed, segment::Circumstances::USUAL);
-        if number("TRACE")?.is_some() {
-            println!("{}", story.join("\n"));
-        }
-        println!("seed {seed}: {:?}", outcome?);
-        return Ok(());
+        return replay_segment(seed, segment::Circumstances::USUAL);
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();
@@ -128,12 +134,7 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
 fn a_vip_of_raft_peers_always_has_an_owner_and_never_two() -> Result<()> {
     let standalone = segment::Circumstances::STANDALONE;
     if let Some(seed) = number("SEED")? {
-        let (story, outcome) = segment::tell(seed, standalone);
-        if number("TRACE")?.is_some() {
-            println!("{}", story.join("\n"));
-        }
-        println!("seed {seed}: {:?}", outcome?);
-        return Ok(());
+        return replay_segment(seed, standalone);
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();

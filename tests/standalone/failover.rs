@@ -87,7 +87,7 @@ async fn the_last_peer_serves_without_a_majority_and_connections_follow_the_vip(
         peers.signal(&owner, signal).await?;
         owner = watch.next_owner(&owner, SOON).await?;
         if signal == "TERM" {
-            // A client that only waits is told to connect again.
+            // At shutdown the load balancer resets idle connections, so that their clients reconnect to the new owner.
             session.closed().await?;
         }
     }

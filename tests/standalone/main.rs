@@ -1,6 +1,6 @@
 //! Hosts outside a cluster: a VIP by hellos and raft, load balancers on it, and the Debian package. Needs root and `make static`.
 
-#![allow(clippy::print_stdout, reason = "what clients saw, for whoever asks with --nocapture")]
+#![allow(clippy::print_stdout, reason = "tests print measured outages, shown with --nocapture")]
 
 mod balancing;
 mod documentation;

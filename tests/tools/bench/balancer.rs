@@ -243,7 +243,7 @@ impl Stage {
         for (column, contender) in CONTENDERS.into_iter().enumerate() {
             turns.push((column, contender, self.start(contender).await?));
         }
-        // Whoever comes after another finds what that one has left in the kernel.
+        // Rotate the order: sockets in TIME_WAIT from one measurement can slow down the next.
         turns.rotate_left(first % CONTENDERS.len());
         let mut figures: BTreeMap<_, [f64; 4]> = BTreeMap::new();
         for (step, (column, contender, process)) in

@@ -103,13 +103,7 @@ impl Table {
 
     /// A line with one value for each column.
     pub(crate) fn line(&mut self, what: impl Into<String>, unit: Unit, values: &[f64]) {
-        self.lines.push(Line {
-            what: what.into(),
-            unit,
-            values: values.to_vec(),
-            asked_under: None,
-            asked_at_least: None,
-        });
+        self.lines.push(Line::new(what, unit, values));
     }
 
     /// The same, where the first value should be less than `bound`.
@@ -120,13 +114,7 @@ impl Table {
         values: &[f64],
         bound: f64,
     ) {
-        self.lines.push(Line {
-            what: what.into(),
-            unit,
-            values: values.to_vec(),
-            asked_under: Some(bound),
-            asked_at_least: None,
-        });
+        self.lines.push(Line { asked_under: Some(bound), ..Line::new(what, unit, values) });
     }
 
     /// The same, where the first value should be at least `bound`.
@@ -137,13 +125,7 @@ impl Table {
         values: &[f64],
         bound: f64,
     ) {
-        self.lines.push(Line {
-            what: what.into(),
-            unit,
-            values: values.to_vec(),
-            asked_under: None,
-            asked_at_least: Some(bound),
-        });
+        self.lines.push(Line { asked_at_least: Some(bound), ..Line::new(what, unit, values) });
     }
 
     fn print(&self) {
@@ -157,6 +139,16 @@ impl Table {
 }
 
 impl Line {
+    fn new(what: impl Into<String>, unit: Unit, values: &[f64]) -> Self {
+        Self {
+            what: what.into(),
+            unit,
+            values: values.to_vec(),
+            asked_under: None,
+            asked_at_least: None,
+        }
+    }
+
     fn written_values(&self) -> String {
         let (decimals, sign) = (self.unit.decimals(), self.unit.sign());
         self.values

@@ -83,7 +83,7 @@ async fn get(
     page: &mut Vec<u8>,
 ) -> Result<()> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await?;
-    // To the end: the server then closes first, and no port of ours is kept busy for a minute.
+    // Read to EOF: the server then closes first, and the client has no sockets in TIME_WAIT.
     let ended = stream.read_to_end(page).await;
     ensure!(page.ends_with(END.as_bytes()), "the page is not whole: {ended:?}");
     Ok(())
@@ -157,7 +157,7 @@ async fn download(target: SocketAddr, count: usize, time: Duration) -> Result<f6
     rate(&bytes, time, all.try_collect()).await
 }
 
-/// Round trips through `target` and to its backend take turns, so that both meet the same machine.
+/// Alternates round trips through `target` and directly to its backend, so that changes of machine load affect both alike.
 async fn latency(target: SocketAddr, count: usize, time: Duration) -> Result<Vec<f64>> {
     let (mut through, mut address) = (connect(target).await?, Vec::new());
     through.write_all(b"@").await?;
