@@ -458,7 +458,7 @@ impl AnnouncementModes {
         let uses_routes = bgp.is_some() || routing_table;
         let unsupported = unsupported_mode(options);
         let arp = options.configured(&ARP).unwrap_or(!uses_routes && unsupported.is_none());
-        // There the option only ever turned the announcements off; the kernel answers ARP all the same.
+        // Outside a cluster, false only disables gratuitous ARP; the kernel still answers ARP requests.
         let is_silent = is_standalone && !arp && !uses_routes && unsupported.is_none();
         if is_silent {
             let message = "gratuitousARP (vip_arp) is false: after a failover, clients reach the VIP only when their ARP entry \

@@ -108,7 +108,7 @@ impl Reloader {
 
     fn reload(&self, file: &ConfigFile, at_start: &ParsedConfig) {
         let (path, mut parsed) = (&file.path, self.parse(file));
-        // What the next start would refuse is a fault now.
+        // Check referenced files, too, so that a reload rejects what the next start would reject.
         parsed.load_files();
         let checked = parsed.daemon_config.map_err(|it| it.0).and_then(|new| {
             conflict(&self.config_tx.borrow(), &new).map_or(Ok(new), |it| Err(vec![it]))

@@ -41,7 +41,7 @@ impl ConfigFollower {
             let Some(standalone) = &config.standalone else { return Ok(()) };
             send_if_changed(&self.raft_tx, standalone.raft());
             nodes = self.send_peers(&config.config.node, standalone, nodes).await?;
-            // The name of the VIP group has that of the Lease, so another one would move the VIP.
+            // Keep the Lease name from the start: it is part of the group name, so a change would move the VIP.
             let control_plane = config
                 .config
                 .control_plane

@@ -71,7 +71,7 @@ impl Checker {
             self.next_at = now + interval;
             let result = self.check(now + timeout).await;
             match result {
-                // A backend that was never reached may be of a family of which this host has no address.
+                // Only for a healthy backend: EADDRNOTAVAIL also means that this host has no address of that family.
                 Err(error) if self.was_healthy && is_local_shortage(&error) => {
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::warn!(

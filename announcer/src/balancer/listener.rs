@@ -43,7 +43,7 @@ impl Listener {
                 result => result?,
             },
             Binding::Redirected(ip) => {
-                // A socket that stops listening keeps its port only if it has asked for that number.
+                // Bind to an explicit port: the kernel releases an auto-assigned one when the socket stops listening.
                 let free = local_address(&bind(protocol, (ip, 0).into())?)?;
                 bind(protocol, free)?
             }

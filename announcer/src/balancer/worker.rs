@@ -161,7 +161,7 @@ impl Poller {
     }
 
     fn remove_listener(&self, listener: &Listener) {
-        // One that is paused is not there.
+        // This fails for a paused listener, which is not in the epoll set.
         let _ = self.epoll.delete(&listener.socket);
     }
 }

@@ -111,7 +111,7 @@ fn merge_first_format(
                 .push(format!("{shown} in {path}: there is no such key, it has no effect"));
         }
     }
-    // The old names are the right ones here, so nothing is said about them.
+    // Drop deprecation warnings: in this file format the old key names are correct.
     let warnings = options.warnings.len();
     options.merge_file(table, path, used);
     options.warnings.truncate(warnings);

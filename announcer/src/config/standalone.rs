@@ -118,7 +118,7 @@ pub(super) fn config(
     if single_node && !std::mem::take(&mut remote_peers).is_empty() {
         options.warnings.push("remotePeers has no effect, because singleNode is true".to_owned());
     }
-    // Scripts write the same list on every host.
+    // remotePeers may include this host, because scripts write the same list on every host.
     remote_peers.retain(|peer| Some(peer) != local_peer.as_ref());
     let config = StandaloneConfig {
         local_peer,
