@@ -51,6 +51,7 @@ run() {
     routers) "${TEST[@]}" --test bgp -- "${TIMES[@]}" --test-threads=3 ;;
     "port mapping") "${TEST[@]}" --test port_mapping -- "${TIMES[@]}" --test-threads=3 ;;
     DHCP) "${TEST[@]}" --test dhcp -- "${TIMES[@]}" --test-threads=4 ;;
+    cloud) "${TEST[@]}" --test cloud -- "${TIMES[@]}" --test-threads=6 ;;
     monitoring) "${TEST[@]}" --test monitoring -- "${TIMES[@]}" ;;
     cluster)
       # shellcheck disable=SC2016 # for the inner shell
@@ -180,6 +181,6 @@ stages "unit tests"
 stage "programs of the cluster"
 stages "command line" kernel "API server" # these leave no processor time
 beside idle simulation lints
-stages compatibility segment standalone routers DHCP "port mapping" monitoring cluster "control plane"
+stages compatibility segment standalone routers DHCP "port mapping" cloud monitoring cluster "control plane"
 await_background
 stages "nothing left behind"

@@ -128,6 +128,8 @@ pub struct OptionalStatus {
     pub(crate) raft_rx: Option<watch::Receiver<Option<RaftStatus>>>,
     /// What is wrong with the configuration file.
     pub(crate) reload_note_rx: Option<watch::Receiver<Option<String>>>,
+    /// Addresses that the cloud has not assigned to this node, and why.
+    pub(crate) cloud_notes_rx: Option<watch::Receiver<Vec<String>>>,
 }
 
 impl StatusCollector {
@@ -170,7 +172,8 @@ impl StatusCollector {
         let installed = installed
             .iter()
             .map(|(link, installed_here)| (link.clone(), installed_here.vips.clone()));
-        let OptionalStatus { balancers, raft_rx, reload_note_rx } = &self.optional;
+        let OptionalStatus { balancers, raft_rx, reload_note_rx, cloud_notes_rx } = &self.optional;
+        notes.extend(cloud_notes_rx.iter().flat_map(|it| it.borrow().clone()));
         notes.extend(reload_note_rx.as_ref().and_then(|it| it.borrow().clone()));
         let context = StatusContext { installed_vips: installed.collect(), services, notes };
         Status {

@@ -9,6 +9,7 @@ use crate::app::cluster::Cluster;
 use crate::app::standalone::ConfigFollower;
 use crate::balancer::{BalancerHandle, BalancerInputs, BalancerSettings};
 use crate::bgp::{Advertisements, SpeakerHandle};
+use crate::cloud::{CloudChannels, CloudHandle, metal_bgp};
 use crate::config::{DaemonConfig, LoadedFiles};
 use crate::controller::{Controller, ControllerInputs, ControllerTasks, PlanSinks};
 use crate::dhcp::DhcpHandle;
@@ -145,8 +146,18 @@ pub async fn run(
         )),
         (None, None) => {}
     }
-    let parts =
-        StartedParts { threads, senders, recorder, speaker, balancer, cluster, background_tasks };
+    let mut parts = StartedParts {
+        threads,
+        senders,
+        recorder,
+        speaker,
+        balancer,
+        cloud: None,
+        cluster,
+        background_tasks,
+    };
+    parts.start_cloud(&daemon_config, clock, &all_metrics, &events_tx)?;
+    optional.cloud_notes_rx = parts.cloud.as_ref().map(|it| it.notes_rx.clone());
     let admin = (registry, all_metrics, optional);
     run_controller(daemon_config, clock, parts, admin, (events_tx, events_rx), shutdown_rx).await
 }
@@ -158,8 +169,42 @@ struct StartedParts {
     recorder: EventRecorder,
     speaker: Option<SpeakerHandle>,
     balancer: Option<BalancerHandle>,
+    cloud: Option<CloudHandle>,
     cluster: Option<Cluster>,
     background_tasks: Vec<AbortOnDrop<()>>,
+}
+
+impl StartedParts {
+    /// Starts the tasks that use the API of a cloud or run the notify command, as far as they are configured.
+    fn start_cloud(
+        &mut self,
+        daemon_config: &DaemonConfig,
+        clock: Clock,
+        all_metrics: &AllMetrics,
+        events_tx: &mpsc::Sender<Event>,
+    ) -> anyhow::Result<()> {
+        let (config, node) = (&daemon_config.cloud, &daemon_config.config.node);
+        let (provider_id_tx, provider_id_rx) = watch::channel(config.provider_id.clone());
+        let cluster = self.cluster.as_ref().filter(|_| config.needs_node_provider_id());
+        self.background_tasks
+            .extend(cluster.map(|it| it.spawn_provider_id_reader(node.clone(), provider_id_tx)));
+        self.background_tasks.extend(metal_bgp::start(
+            config,
+            node,
+            clock,
+            &all_metrics.cloud,
+            events_tx,
+        )?);
+        let channels = CloudChannels {
+            interfaces_rx: self.senders.interfaces_tx.subscribe(),
+            ownership_rx: self.threads.ownership_rx.clone(),
+            records_rx: self.threads.ownership_source.records_rx.clone(),
+            provider_id_rx,
+            events_tx: events_tx.clone(),
+        };
+        self.cloud = CloudHandle::start(config, node, clock, all_metrics.cloud.clone(), channels)?;
+        Ok(())
+    }
 }
 
 /// Starts the HTTP servers and what only the plan drives, and runs the controller until the shutdown.
@@ -177,6 +222,7 @@ async fn run_controller(
         recorder,
         speaker,
         balancer,
+        cloud,
         cluster,
         mut background_tasks,
     } = parts;
@@ -232,7 +278,7 @@ async fn run_controller(
     let (inputs, tasks) = threads.into_inputs_and_tasks(
         (events_rx, shutdown_rx, status_requests_rx),
         background_tasks,
-        (speaker, balancer),
+        (speaker, balancer, cloud),
     );
     controller.run(inputs, tasks).await
 }
@@ -315,13 +361,15 @@ fn follow_balancer_settings(
 }
 
 fn election_policy(daemon_config: &DaemonConfig) -> ElectionPolicy {
-    match &daemon_config.standalone {
+    let policy = match &daemon_config.standalone {
         Some(it) => ElectionPolicy::standalone(it.start_as_leader || it.remote_peers.is_empty()),
         None => ElectionPolicy {
             hand_over_at_shutdown: runs_balancer(daemon_config),
             ..ElectionPolicy::default()
         },
-    }
+    };
+    let has_rivals = daemon_config.standalone.as_ref().is_none_or(|it| !it.remote_peers.is_empty());
+    ElectionPolicy { await_record: daemon_config.config.cloud && has_rivals, ..policy }
 }
 
 /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
@@ -507,7 +555,11 @@ impl Threads {
             mpsc::Receiver<oneshot::Sender<ServiceReport>>,
         ),
         background_tasks: Vec<AbortOnDrop<()>>,
-        (speaker, balancer): (Option<SpeakerHandle>, Option<BalancerHandle>),
+        (speaker, balancer, cloud): (
+            Option<SpeakerHandle>,
+            Option<BalancerHandle>,
+            Option<CloudHandle>,
+        ),
     ) -> (ControllerInputs, ControllerTasks) {
         let inputs = ControllerInputs {
             events_rx,
@@ -526,6 +578,7 @@ impl Threads {
             lease_shutdown_tx: self.ownership_source.lease_shutdown_tx,
             bgp_speaker: speaker,
             balancer,
+            cloud,
         };
         (inputs, tasks)
     }

@@ -3,6 +3,7 @@
 
 mod balancer;
 pub mod bgp;
+pub mod cloud;
 pub mod control_plane;
 mod dhcp;
 pub mod election;
@@ -12,6 +13,7 @@ pub mod options;
 pub mod services;
 pub mod standalone;
 
+use crate::config::cloud::{CloudConfig, CloudFiles, CloudMode};
 use crate::config::control_plane::ControlPlaneHealthCheck;
 use crate::config::election::LeaseNamespace;
 use crate::config::file::ConfigFile;
@@ -20,14 +22,14 @@ use crate::config::options::{
     DETECT_CONTROL_PLANE, DISABLE_VIP, DRY_RUN, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PORT,
     HEALTH_CHECK_URL, HELLO_KEY_FILE, HTTP_ADDRESS, IGNORED, INTERFACE, KUBECONFIG,
     KUBERNETES_ADDRESS, LEADER_ELECTION, LEADER_ELECTION_TYPE, LO_GLOBAL_SCOPE, LOG_LEVEL,
-    LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT, NODE_NAME, ROUTE_PROTOCOL, ROUTING_TABLE,
-    SERVICE_NAMESPACE, SERVICES_LEASE_NAME, SETTINGS, STANDALONE_SETTINGS, UNSUPPORTED, VIP_SUBNET,
-    Without,
+    LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT, NODE_NAME, NOTIFY_COMMAND, ROUTE_PROTOCOL,
+    ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES_LEASE_NAME, SETTINGS, STANDALONE_SETTINGS,
+    UNSUPPORTED, VIP_SUBNET, Without,
 };
 use crate::config::standalone::StandaloneConfig;
 use announcer_core::balancer::LoadBalancerConfig;
 use announcer_core::config::{
-    ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode,
+    ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
 };
 use protocols::hello::HelloKey;
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
@@ -86,6 +88,8 @@ pub struct DaemonConfig {
     pub standalone: Option<StandaloneConfig>,
     /// The load balancers.
     pub load_balancers: Vec<LoadBalancerConfig>,
+    /// The cloud that moves addresses.
+    pub cloud: CloudConfig,
     /// Log level.
     pub log_level: LogLevel,
     /// Warnings to log at start.
@@ -143,6 +147,8 @@ pub struct Environment {
     pub pod_namespace: Option<String>,
     /// Contents of the file with the BGP password, or the error; `None` if it was not read.
     pub bgp_password: Option<Result<String, String>>,
+    /// The files with settings of a cloud; `None` if they were not read.
+    pub cloud_files: Option<CloudFiles>,
 }
 
 /// All configuration errors, one per line.
@@ -263,7 +269,8 @@ fn build_config(
     is_first_format: bool,
 ) -> DaemonConfig {
     let standalone = standalone::config(options, balancer::is_configured(options), is_first_format);
-    let modes = AnnouncementModes::from_options(options, env, standalone.is_some());
+    let (cloud, cloud_mode) = cloud::config(options, env, standalone.is_some());
+    let modes = AnnouncementModes::from_options(options, env, cloud_mode, standalone.is_some());
     let (services, control_plane) = match standalone {
         Some(_) => (false, !options.get(&DISABLE_VIP) && options.text(&ADDRESS).is_some()),
         None => control_plane::enabled_features(options),
@@ -281,8 +288,7 @@ fn build_config(
         modes.leader_election,
     );
     if let (Some(mode), Some(_)) = (modes.unsupported, &control_plane) {
-        let message =
-            format!("the control-plane address is not announced: {mode} is not supported yet");
+        let message = format!("the control-plane address is not announced: {mode}");
         options.warnings.push(message);
     }
     let control_plane = control_plane.filter(|_| modes.unsupported.is_none());
@@ -320,6 +326,7 @@ fn build_config(
         config: Config {
             arp: modes.arp,
             unsupported_mode: modes.unsupported,
+            cloud: modes.cloud,
             bgp: modes.bgp,
             routing_table: modes.routing_table.then_some(all_options),
             services,
@@ -345,6 +352,7 @@ fn build_config(
         kubeconfig_search: kubeconfig_search(options, port),
         standalone,
         load_balancers,
+        cloud,
         log_level,
         warnings: without_repeats(std::mem::take(&mut options.warnings)),
     }
@@ -438,6 +446,7 @@ fn parse_namespace(text: &str) -> Result<String, String> {
 // Announcement modes (ARP/NDP, BGP, routing table) and leader election.
 
 /// The enabled announcement modes.
+#[expect(clippy::struct_excessive_bools, reason = "the modes combine freely")]
 pub(crate) struct AnnouncementModes {
     /// Whether ARP and NDP are on; the default where no other mode is.
     arp: bool,
@@ -445,18 +454,44 @@ pub(crate) struct AnnouncementModes {
     bgp: Option<BgpConfig>,
     /// Whether routes are written to a kernel routing table.
     routing_table: bool,
-    /// The only enabled mode, if it is not supported. Another one does not replace it.
-    unsupported: Option<&'static str>,
-    /// Whether one owner is elected. ARP and NDP need that, routers do not.
+    /// Whether a cloud routes each VIP to its owner, on a request to its API or by the notify command.
+    cloud: bool,
+    /// The only enabled mode, if it cannot be used. Another one does not replace it.
+    unsupported: Option<UnusableMode>,
+    /// Whether one owner is elected. ARP, NDP and clouds need that, routers do not.
     leader_election: bool,
 }
 
 impl AnnouncementModes {
-    fn from_options(options: &mut ParsedSettings, env: &Environment, is_standalone: bool) -> Self {
-        let bgp = bgp::config(options, env);
+    fn from_options(
+        options: &mut ParsedSettings,
+        env: &Environment,
+        cloud_mode: CloudMode,
+        is_standalone: bool,
+    ) -> Self {
+        let bgp = bgp::config(options, env, cloud_mode == CloudMode::Metal);
         let routing_table = options.get(&ROUTING_TABLE);
-        let uses_routes = bgp.is_some() || routing_table;
-        let unsupported = unsupported_mode(options);
+        let has_api = matches!(cloud_mode, CloudMode::Metal | CloudMode::File);
+        if has_api && options.configured(&ARP) == Some(true) {
+            let message = "vip_arp=true has no effect: a cloud ignores ARP, so addresses are not announced by it; remove vip_arp";
+            options.warnings.push(message.to_owned());
+            options.discard(&ARP);
+        }
+        let has_command = options.text(&NOTIFY_COMMAND).is_some();
+        let cloud = match cloud_mode {
+            CloudMode::File => true,
+            CloudMode::Metal => bgp.is_none(),
+            CloudMode::Off | CloudMode::MetalWithoutUrl => {
+                has_command
+                    && options.configured(&ARP) == Some(false)
+                    && bgp.is_none()
+                    && !routing_table
+            }
+        };
+        let uses_routes = bgp.is_some() || routing_table || cloud;
+        let metal =
+            (cloud_mode == CloudMode::MetalWithoutUrl).then_some(UnusableMode::MetalWithoutUrl);
+        let unsupported = unsupported_mode(options).map(UnusableMode::Unsupported).or(metal);
         let arp = options.configured(&ARP).unwrap_or(!uses_routes && unsupported.is_none());
         // Outside a cluster, false only disables gratuitous ARP; the kernel still answers ARP requests.
         let is_silent = is_standalone && !arp && !uses_routes && unsupported.is_none();
@@ -473,10 +508,11 @@ impl AnnouncementModes {
             options.errors.push(message.to_owned());
         }
         let leader_election = options.configured(&LEADER_ELECTION);
-        if arp && leader_election == Some(false) && !is_standalone {
-            let message =
-                "vip_leaderelection=false has no effect: ARP always needs an elected owner";
-            options.warnings.push(message.to_owned());
+        if (arp || cloud) && leader_election == Some(false) && !is_standalone {
+            let mode = if arp { "ARP" } else { "a cloud" };
+            options.warnings.push(format!(
+                "vip_leaderelection=false has no effect: {mode} always needs an elected owner"
+            ));
             options.discard(&LEADER_ELECTION);
         }
         if options.text(&LEADER_ELECTION_TYPE).is_some_and(|kind| kind != "kubernetes") {
@@ -484,8 +520,12 @@ impl AnnouncementModes {
                 "leaderElectionType has no effect: leader election by etcd is not supported yet";
             options.warnings.push(message.to_owned());
         }
-        let leader_election = arp || is_standalone || leader_election == Some(true);
-        Self { arp, bgp, routing_table, unsupported, leader_election }
+        let leader_election = arp || cloud || is_standalone || leader_election == Some(true);
+        if has_command && !leader_election {
+            let message = "notifyCommand runs only for elected owners: set vip_leaderelection=true, or remove it";
+            options.warnings.push(message.to_owned());
+        }
+        Self { arp, bgp, routing_table, cloud, unsupported, leader_election }
     }
 
     /// Returns how many nodes announce a Service: `configured` with an election, otherwise all.
@@ -565,6 +605,7 @@ fn unsupported_mode(options: &mut ParsedSettings) -> Option<&'static str> {
 pub(crate) struct FilePaths {
     hello_key: Option<PathBuf>,
     health_check: Option<ControlPlaneHealthCheck>,
+    cloud: CloudConfig,
 }
 
 /// Contents of the files.
@@ -581,6 +622,7 @@ impl FilePaths {
         Self {
             hello_key: daemon_config.hello_key.clone(),
             health_check: daemon_config.health_check.clone(),
+            cloud: daemon_config.cloud.clone(),
         }
     }
 }
@@ -600,6 +642,7 @@ impl ParsedConfig {
             options.parse_value(&setting, |_| check.url.build_client(ca_file))
         };
         let health_client = file_paths.health_check.as_ref().and_then(load_files);
+        options.errors.extend(file_paths.cloud.check_files());
         if !options.errors.is_empty() {
             self.daemon_config = Err(ConfigErrors(without_repeats(options.errors.clone())));
         }

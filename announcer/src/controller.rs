@@ -2,6 +2,7 @@
 
 use crate::balancer::BalancerHandle;
 use crate::bgp::{Advertisements, SpeakerHandle};
+use crate::cloud::CloudHandle;
 use crate::dhcp::DhcpHandle;
 use crate::election::OwnershipEvent;
 use crate::heartbeat::Heartbeat;
@@ -86,6 +87,8 @@ pub(crate) struct ControllerTasks {
     pub(crate) bgp_speaker: Option<SpeakerHandle>,
     /// The load balancer, if there is one or a reload may add one.
     pub(crate) balancer: Option<BalancerHandle>,
+    /// The task that has a cloud move addresses, if there is an API or a notify command.
+    pub(crate) cloud: Option<CloudHandle>,
 }
 
 /// The driver of the planner.
@@ -157,6 +160,7 @@ impl Controller {
                 ended = self.sinks.routes.ended() => return ended,
                 ended = self.sinks.dhcp.ended() => return ended,
                 Some(ended) = OptionFuture::from(tasks.balancer.as_mut().map(BalancerHandle::ended)) => return ended,
+                Some(()) = OptionFuture::from(tasks.cloud.as_mut().map(CloudHandle::ended)) => anyhow::bail!("cloud task stopped"),
                 ended = tasks.lease_sync.join() => return ended.context("Lease sync failed"),
                 () = bgp_speaker_stopped(&mut tasks.bgp_speaker) => anyhow::bail!("BGP speaker stopped"),
             }
@@ -214,9 +218,20 @@ impl Controller {
         }
     }
 
+    /// Gives up all VIPs, and waits for the notify command. The Leases do not wait for that, so that a successor starts at once.
+    async fn shut_down(&mut self, inputs: ControllerInputs, mut tasks: ControllerTasks) {
+        let cloud = tasks.cloud.take();
+        self.release_vips(inputs, tasks).await;
+        if let Some(mut cloud) = cloud
+            && timeout(SHUTDOWN_STEP_TIMEOUT, cloud.shut_down()).await.is_err()
+        {
+            tracing::warn!("notify command has not ended in time for the shutdown, killing it");
+        }
+    }
+
     /// Hands over all VIPs, waits until none of our addresses and routes are left in the kernel, and releases the
     /// Leases.
-    async fn shut_down(&mut self, mut inputs: ControllerInputs, mut tasks: ControllerTasks) {
+    async fn release_vips(&mut self, mut inputs: ControllerInputs, mut tasks: ControllerTasks) {
         // First, while this node may still announce: leased addresses go back to its own hardware address.
         if !matches!(timeout(SHUTDOWN_STEP_TIMEOUT, self.sinks.dhcp.shut_down()).await, Ok(Ok(())))
         {

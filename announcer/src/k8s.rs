@@ -6,5 +6,6 @@ pub mod node_addresses;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;
+pub mod provider_id;
 pub mod service_status;
 pub mod watch;

@@ -7,6 +7,7 @@ pub mod app;
 pub mod balancer;
 pub mod bfd;
 pub mod bgp;
+pub mod cloud;
 pub mod commands;
 pub mod config;
 pub mod controller;

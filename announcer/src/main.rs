@@ -2,6 +2,7 @@
 
 use announcer::commands::manifest::GeneratedManifest;
 use announcer::commands::{Action, Command, completion, doctor, dry_run, manifest, sample};
+use announcer::config::cloud::CloudFiles;
 use announcer::config::file::ConfigFile;
 use announcer::config::{ConfigErrors, Environment, ParsedConfig, bgp, standalone};
 use announcer::reload::ConfigSources;
@@ -42,7 +43,9 @@ async fn run_command() -> ExitCode {
     // These have a help of their own.
     match action {
         Some(Action::Query(query)) => return query.run(rest, &environment_variables()).await,
-        Some(Action::Diagnose) => return doctor::run(rest, || read_daemon_environment(rest)).await,
+        Some(Action::Diagnose) => {
+            return doctor::run(rest, || read_daemon_environment(rest, false)).await;
+        }
         _ => {}
     }
     let version = env!("CARGO_PKG_VERSION");
@@ -90,17 +93,19 @@ fn read_environment(arguments: &[String]) -> Environment {
         host_name: host_name(),
         pod_namespace: shared::kube_client::pod_namespace(),
         bgp_password: None,
+        cloud_files: None,
     }
 }
 
-/// Returns the environment of commands that use the options of the daemon, which may name a password file.
-fn read_daemon_environment(arguments: &[String]) -> Environment {
-    let env = read_environment(arguments);
-    Environment { bgp_password: bgp::read_password_file(arguments, &env), ..env }
+/// Returns the environment of commands that use the options of the daemon, which may name files with secrets.
+fn read_daemon_environment(arguments: &[String], file_of_start: bool) -> Environment {
+    let env = Environment { file_of_start, ..read_environment(arguments) };
+    let cloud_files = Some(CloudFiles::read(arguments, &env));
+    Environment { bgp_password: bgp::read_password_file(arguments, &env), cloud_files, ..env }
 }
 
 async fn run(arguments: Vec<String>, file_of_start: bool) -> ExitCode {
-    let env = Environment { file_of_start, ..read_daemon_environment(&arguments) };
+    let env = read_daemon_environment(&arguments, file_of_start);
     let mut parsed_config = ParsedConfig::parse(&config::all_options(), &arguments, &env);
     let loaded_files = parsed_config.load_files();
     if parsed_config.daemon_config.is_err() {

@@ -4,6 +4,7 @@ use crate::address_metrics::AddressMetrics;
 use crate::balancer::metrics::BalancerMetrics;
 use crate::bfd::BfdMetrics;
 use crate::bgp::metrics::BgpMetrics;
+use crate::cloud::CloudMetrics;
 use crate::config::DaemonConfig;
 use crate::election::metrics::HelloMetrics;
 use crate::k8s::leases::LeaseMetrics;
@@ -47,6 +48,8 @@ pub struct AllMetrics {
     pub balancer: BalancerMetrics,
     /// The raft group.
     pub raft: RaftMetrics,
+    /// Addresses in a cloud.
+    pub cloud: CloudMetrics,
     /// Reloads of the configuration file.
     pub reload: ReloadMetrics,
 }
@@ -74,6 +77,7 @@ impl AllMetrics {
             bfd: BfdMetrics::register(registry),
             balancer: BalancerMetrics::register(registry),
             raft: RaftMetrics::register(registry),
+            cloud: CloudMetrics::register(registry),
             reload: ReloadMetrics::register(registry),
         }
     }

@@ -21,6 +21,7 @@ use announcer_core::election::InterfaceInputs;
 use announcer_core::election::ReleaseReason;
 use announcer_core::election::heard::HeardMembers;
 use announcer_core::interface::InterfaceName;
+use announcer_core::owner_leases::RecordedOwners;
 use announcer_core::vip_groups::OwnershipByInterface;
 use announcer_core::vip_groups::{
     LeadershipTerm, Ownership, ownership_events, ownership_of_leader,
@@ -53,6 +54,8 @@ pub(crate) struct OwnershipSource {
     /// The task that writes the Leases or the raft log; `lease_shutdown_tx` asks it to release them.
     pub(crate) lease_sync: AbortOnDrop<()>,
     pub(crate) lease_shutdown_tx: watch::Sender<bool>,
+    /// Owners according to the Leases or the raft log; none where the Lease alone decides.
+    pub(crate) records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
     /// What is heard of other members; nothing where the Lease alone decides.
     heard_rx: watch::Receiver<Arc<HeardMembers>>,
     cluster_id_tx: watch::Sender<ClusterIdState>,
@@ -118,6 +121,7 @@ pub(crate) fn start_hello_election(
     } = channels;
     let (lease_shutdown_tx, shutdown_rx) = watch::channel(false);
     let (lease_view_tx, lease_view_rx) = watch::channel(None);
+    let records_rx = lease_view_rx.clone();
     let (heard_tx, heard_rx) = watch::channel(Arc::default());
     let cluster_id_tx = watch::Sender::default();
     let ownership_rx = ownership_tx.subscribe();
@@ -177,6 +181,7 @@ pub(crate) fn start_hello_election(
         events_rx,
         lease_sync,
         lease_shutdown_tx,
+        records_rx,
         heard_rx,
         cluster_id_tx,
     })
@@ -221,6 +226,7 @@ pub(crate) fn start_lease_election(
         events_rx,
         lease_sync,
         lease_shutdown_tx,
+        records_rx: watch::channel(None).1,
         heard_rx: watch::channel(Arc::default()).1,
         cluster_id_tx: watch::Sender::default(),
     }

@@ -7,6 +7,7 @@ use crate::original_provider;
 use anyhow::Context;
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
+use shared::cloud_client::CloudClient;
 use shared::events::EventRecorder;
 use shared::http_admin::Handlers;
 use shared::leader_election::{LeaderElection, Leadership};
@@ -46,7 +47,12 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     let (resign_tx, resign_rx) = watch::channel(false);
     let (leadership_rx, mut election) = start_election(&config, client.clone(), clock, resign_rx);
     let _health = AbortOnDrop::spawn(report_readiness(leadership_rx.clone(), ready_rx, healthy_tx));
-    let context = TermContext { client, clock, recorder, metrics, ready_tx };
+    let cloud_client = config
+        .metal
+        .as_ref()
+        .map(|it| CloudClient::new(it.key.clone(), metrics.cloud_requests.clone()));
+    let cloud_client = cloud_client.transpose().map_err(anyhow::Error::msg)?;
+    let context = TermContext { client, cloud_client, clock, recorder, metrics, ready_tx };
     let mut all_writes_confirmed = true;
     while !*shutdown_rx.borrow() {
         let mut next_term = leadership_rx.clone();

@@ -1,6 +1,10 @@
 //! Configuration from flags and environment variables. Flags are those of a Kubernetes cloud controller manager,
 //! variables those of the original kube-vip cloud provider.
 
+mod metal;
+
+pub use metal::MetalConfig;
+
 use shared::kube_client::KubeClientOptions;
 use shared::log::LogLevel;
 use std::net::{IpAddr, SocketAddr};
@@ -26,6 +30,8 @@ pub struct Config {
     pub admin: Option<SocketAddr>,
     /// Kubeconfig files to try.
     pub kubeconfigs: KubeClientOptions,
+    /// Equinix Metal, for Services without a pool; `None` without `--provider-config`.
+    pub metal: Option<MetalConfig>,
     /// Log level.
     pub level: LogLevel,
     /// Warnings about the configuration, to be logged at start.
@@ -131,6 +137,17 @@ const OUTSIDE_CLUSTER: TypedSetting<bool> =
     switch("OutSideCluster", "false", "Use the kubeconfig in the home directory.");
 const KUBECONFIG: TypedSetting<PathBuf> =
     value("kubeconfig", "", "Kubeconfig to use outside a pod.", parse_from_str);
+const PROVIDER_CONFIG: TypedSetting<PathBuf> = value(
+    "provider-config",
+    "",
+    "JSON file with the settings of Equinix Metal; Services without a pool get a reserved address.",
+    parse_from_str,
+);
+const FREE_UNUSED: TypedSetting<bool> = switch(
+    "free-unused-reservations",
+    "false",
+    "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
+);
 const VERBOSITY: TypedSetting<u8> =
     value("v", "2", "Log level; 4 or higher enables debug messages.", |text| {
         parse_as(text, "a log level from 0 to 255, such as 2")
@@ -152,6 +169,8 @@ pub const SETTINGS: &[Setting] = &[
     BIND_ADDRESS.setting,
     OUTSIDE_CLUSTER.setting,
     KUBECONFIG.setting,
+    PROVIDER_CONFIG.setting,
+    FREE_UNUSED.setting,
     VERBOSITY.setting,
 ];
 
@@ -231,7 +250,7 @@ pub fn read(
             .errors
             .push(format!("unknown argument {argument:?}, neither a flag nor a command"));
     }
-    let config = build_config(&mut parsed_settings, identity);
+    let config = build_config(&mut parsed_settings, environment, identity);
     if parsed_settings.errors.is_empty() {
         Ok(config)
     } else {
@@ -239,7 +258,11 @@ pub fn read(
     }
 }
 
-fn build_config(parsed_settings: &mut ParsedSettings, identity: &str) -> Config {
+fn build_config(
+    parsed_settings: &mut ParsedSettings,
+    environment: &[(String, String)],
+    identity: &str,
+) -> Config {
     let ClusterOptions { pools, class, kubeconfigs } = cluster_options(parsed_settings);
     let lease_key =
         ObjectKey::new(parsed_settings.get(&LEASE_NAMESPACE), parsed_settings.get(&LEASE_NAME));
@@ -254,6 +277,7 @@ fn build_config(parsed_settings: &mut ParsedSettings, identity: &str) -> Config 
         lease: leader_elect.then_some((lease_key, lease)),
         admin: (port != 0).then_some(SocketAddr::new(address, port)),
         kubeconfigs,
+        metal: metal::config(parsed_settings, environment),
         level: if verbosity >= 4 { LogLevel::Debug } else { LogLevel::Info },
         warnings: std::mem::take(&mut parsed_settings.warnings),
     }

@@ -9,8 +9,10 @@
 //! ```
 
 use crate::config::Config;
+use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
 use crate::reserved_addresses::watch_reserved_addresses;
+use futures::future::OptionFuture;
 use ipam::reconcile::Plan;
 use ipam::refusal::Refusal;
 use ipam::service_write::{Edit, ServiceWrite};
@@ -20,6 +22,7 @@ use kube::runtime::watcher;
 use kube::{Api, Client};
 use serde_json::{Map, Value, json};
 use shared::clock::Clock;
+use shared::cloud_client::CloudClient;
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
 use shared::leader_election::Leadership;
@@ -54,6 +57,8 @@ const FINAL_RESPONSES_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct TermContext {
     /// Client of the API server.
     pub client: Client,
+    /// Client of Equinix Metal, if that is configured.
+    pub cloud_client: Option<CloudClient>,
     /// Monotonic clock.
     pub clock: Clock,
     /// Emits Kubernetes Events.
@@ -83,7 +88,17 @@ pub async fn run_while_leader(
     let _services = AbortOnDrop::spawn(watch_services(client.clone(), events_tx.clone()));
     let _pools = AbortOnDrop::spawn(watch_pools(client.clone(), &config.pools, events_tx));
     let writer = ServiceWriter::new(client.clone(), context.clock, leadership_rx.clone());
-    let mut term = Term::new(context, config, leadership, writer);
+    let metal =
+        config.metal.as_ref().zip(context.cloud_client.clone()).map(|(metal, cloud_client)| {
+            MetalDriver::new(
+                metal.reservations.clone(),
+                cloud_client,
+                client.clone(),
+                context.clock,
+                leadership_rx.clone(),
+            )
+        });
+    let mut term = Term::new(context, config, leadership, writer, metal);
     let is_over =
         |leadership: &Leadership| !leadership.was_leader() || leadership.term() != this_term;
     loop {
@@ -97,6 +112,7 @@ pub async fn run_while_leader(
                 let Some(event) = event else { return false };
                 term.handle_events(event, &mut events_rx);
             }
+            Some(()) = OptionFuture::from(term.metal.as_mut().map(MetalDriver::changed)) => term.plan(context.clock.now()),
         }
     }
     let responded = timeout(FINAL_RESPONSES_TIMEOUT, term.writes.finish()).await.unwrap_or(false);
@@ -110,6 +126,7 @@ pub async fn run_while_leader(
 struct Term<'a> {
     context: &'a TermContext,
     ipam: IpamState,
+    metal: Option<MetalDriver>,
     writes: PatchQueue<AddressPatch>,
     notices: EventDeduplicator,
     /// Whether the ConfigMap with the address pools does not exist, which is logged once.
@@ -126,6 +143,7 @@ impl<'a> Term<'a> {
         config: &Config,
         leadership: Leadership,
         writer: ServiceWriter,
+        metal: Option<MetalDriver>,
     ) -> Self {
         let class = config.class.clone();
         let ipam = if leadership.follows_clean_release() {
@@ -133,8 +151,10 @@ impl<'a> Term<'a> {
         } else {
             IpamState::after_unclean_handover(class)
         };
+        let ipam = if metal.is_some() { ipam.with_cloud() } else { ipam };
         Self {
             context,
+            metal,
             ipam: ipam.with_config_map(Some(config.pools.clone())),
             config_map_missing: false,
             invalid_pools: LogOnce::new(),
@@ -159,6 +179,9 @@ impl<'a> Term<'a> {
     /// Updates the plan and publishes the changes, which were caused by events received at `now`.
     fn plan(&mut self, now: Time) {
         self.ipam.plan();
+        if let Some(metal) = &mut self.metal {
+            metal.advance(&mut self.ipam, &self.context.metrics);
+        }
         for key in self.ipam.take_replanned() {
             self.publish_service(key, now);
         }
@@ -170,7 +193,7 @@ impl<'a> Term<'a> {
         let pools = matches!(event, Event::PoolsChanged(_));
         if pools {
             let is_missing = event == Event::PoolsChanged(None);
-            if is_missing && !self.config_map_missing {
+            if is_missing && !self.config_map_missing && self.metal.is_none() {
                 let config_map = self.ipam.config_map().map(tracing::field::display);
                 tracing::warn!(
                     config_map,

@@ -12,6 +12,7 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
+use shared::cloud_client::CloudRequestMetrics;
 use shared::events::EventMetrics;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use std::collections::BTreeMap;
@@ -38,6 +39,10 @@ pub struct Metrics {
     pub events: EventMetrics,
     /// Requests to the API server.
     pub requests: ApiRequestMetrics,
+    /// Requests to Equinix Metal.
+    pub cloud_requests: CloudRequestMetrics,
+    reservations: Gauge,
+    unused_reservations: Gauge,
     writes: Counter,
     seconds_to_write: Histogram,
     refusals: Family<ReasonLabel, Counter>,
@@ -66,6 +71,9 @@ impl Metrics {
             allocations: Counter::default(),
             events: EventMetrics::register(registry),
             requests: ApiRequestMetrics::register(registry),
+            cloud_requests: CloudRequestMetrics::register(registry),
+            reservations: Gauge::default(),
+            unused_reservations: Gauge::default(),
             writes: Counter::default(),
             seconds_to_write: Histogram::new(SECONDS_TO_WRITE_BUCKETS),
             refusals: Family::default(),
@@ -98,6 +106,16 @@ impl Metrics {
             "Time from receiving a change to the success of the write that it caused",
             metrics.seconds_to_write.clone(),
         );
+        registry.register(
+            "reservations",
+            "Addresses that this cluster has reserved at Equinix Metal",
+            metrics.reservations.clone(),
+        );
+        registry.register(
+            "reservations_unused",
+            "Those of them that belong to no Service, and still cost money",
+            metrics.unused_reservations.clone(),
+        );
         registry.register_collector(Box::new(metrics.pool_gauges.clone()));
         metrics
     }
@@ -118,8 +136,15 @@ impl Metrics {
         self.pool_gauges.set(ipam.pools().collect(), ipam.waiting().clone());
     }
 
-    /// Clears the gauges of pools and waiting Services: only the leader knows their values.
+    /// Sets the numbers of all reservations and of the unused ones.
+    pub fn set_reservations(&self, (all, unused): (usize, usize)) {
+        self.reservations.set(i64::try_from(all).unwrap_or(i64::MAX));
+        self.unused_reservations.set(i64::try_from(unused).unwrap_or(i64::MAX));
+    }
+
+    /// Clears the gauges of pools, reservations and waiting Services: only the leader knows their values.
     pub fn clear_pools(&self) {
+        self.set_reservations((0, 0));
         self.pool_gauges.set(Vec::new(), std::collections::BTreeMap::new());
     }
 }

@@ -18,8 +18,8 @@ use types::address::Family;
 use types::annotations::{
     EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL,
     IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL, LEASE_NAME,
-    LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST,
-    WITHOUT_ENDPOINTS,
+    LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL,
+    SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
@@ -28,6 +28,7 @@ use types::kubernetes::{
     ResourceVersion, Service, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
     UnsupportedFeature,
 };
+use types::metal::Location;
 use types::port_mapping::PortMappingOptions;
 
 /// Namespace and name of an object.
@@ -105,6 +106,8 @@ pub fn convert_service(object: ServiceObject) -> Service {
 
 fn service_options(annotations: &BTreeMap<String, String>, created: i64) -> ServiceOptions {
     let text = |name| annotations.get(name).filter(|text| !text.is_empty()).cloned();
+    let location = text(METAL_METRO).map(Location::Metro);
+    let location = location.or_else(|| text(METAL_FACILITY).map(Location::Facility));
     ServiceOptions {
         lease_name: text(LEASE_NAME),
         dedicated_owner: is_true(annotations, FORCE_PER_SERVICE_ELECTION),
@@ -118,6 +121,9 @@ fn service_options(annotations: &BTreeMap<String, String>, created: i64) -> Serv
         dhcp: DhcpAnnotations::read(annotations, created).map(Box::new),
         bgp_attributes: ServiceBgpAttributes::parse(annotations).map(Box::new),
         port_mapping: PortMappingOptions::parse(annotations).map(Box::new),
+        is_cloud_control_plane: text(METALLB_POOL)
+            .is_some_and(|pool| pool == METALLB_DISABLED_POOL),
+        location: location.map(Box::new),
     }
 }
 
@@ -228,6 +234,8 @@ pub struct NodeObject {
 struct NodeSpec {
     #[serde(default)]
     unschedulable: bool,
+    #[serde(default, rename = "providerID")]
+    provider_id: String,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -250,6 +258,14 @@ struct NodeCondition {
     #[serde(rename = "type")]
     kind: String,
     status: String,
+}
+
+impl NodeObject {
+    /// Returns `spec.providerID`, if it is set.
+    #[must_use]
+    pub fn provider_id(&self) -> Option<&str> {
+        Some(self.spec.provider_id.as_str()).filter(|it| !it.is_empty())
+    }
 }
 
 impl Resource for NodeObject {

@@ -5,6 +5,7 @@
 
 pub mod cli;
 pub mod clock;
+pub mod cloud_client;
 pub mod convert;
 pub mod events;
 pub mod http_admin;

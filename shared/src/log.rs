@@ -10,9 +10,10 @@ use std::time::Duration;
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::Layer;
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer};
 use types::state_machine::Time;
 
 /// Log level.
@@ -67,17 +68,24 @@ pub enum LogRateLimit {
 pub fn start(level: LogLevel, rate_limit: LogRateLimit) {
     let rate_limit_layer =
         if rate_limit == LogRateLimit::Limited { RateLimitLayer::start() } else { None };
-    let filter_directives = EnvFilter::try_from_default_env()
-        .unwrap_or_else(|_| EnvFilter::new(level.default_filter()));
+    let filter = parse_filter(&std::env::var("RUST_LOG").unwrap_or_default());
+    let filter = filter.or_else(|| parse_filter(level.default_filter())).unwrap_or_default();
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter_directives)
+        .with_max_level(Level::TRACE)
         .with_target(false)
         .with_writer(std::io::stderr);
     if std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json") {
-        builder.json().finish().with(rate_limit_layer).init();
+        builder.json().finish().with(filter).with(rate_limit_layer).init();
     } else {
-        builder.with_ansi(false).finish().with(rate_limit_layer).init();
+        builder.with_ansi(false).finish().with(filter).with(rate_limit_layer).init();
     }
+}
+
+/// Parses `LEVEL` and `TARGET=LEVEL`, separated by commas; `None` if there are none, or one is invalid. `EnvFilter` would add
+/// filters by span, which the programs do not have, and a regular-expression compiler to the image.
+fn parse_filter(text: &str) -> Option<Targets> {
+    let directives: Vec<_> = text.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+    directives.join(",").parse().ok().filter(|_| !directives.is_empty())
 }
 
 /// Logs a warning about the configuration. There may be many at once, and none is suppressed.
@@ -240,6 +248,22 @@ mod tests {
     use tracing::Metadata;
     use tracing::callsite::Callsite;
     use tracing::subscriber::Interest;
+
+    #[test]
+    fn a_filter_has_a_level_and_levels_of_targets() {
+        let filter = parse_filter("WARN, announcer::bgp=debug,kube_client=off,").unwrap();
+        assert!(filter.would_enable("announcer::bgp::peer", &Level::DEBUG));
+        assert!(filter.would_enable("announcer::vip", &Level::WARN));
+        assert!(!filter.would_enable("announcer::vip", &Level::INFO));
+        assert!(!filter.would_enable("kube_client::client", &Level::ERROR));
+        assert!(parse_filter("").is_none() && parse_filter("announcer=loud").is_none());
+        for level in [LogLevel::Debug, LogLevel::Info, LogLevel::Warn, LogLevel::Error] {
+            assert!(
+                parse_filter(level.default_filter())
+                    .is_some_and(|it| it.would_enable("announcer", &Level::ERROR))
+            );
+        }
+    }
 
     fn at(millis: u64) -> Time {
         Time::at(Duration::from_millis(millis))

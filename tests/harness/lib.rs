@@ -8,7 +8,7 @@
 //!  l2_cluster     announcers on a segment without a kubelet     api_proxy   an API server that fails when asked to
 //!  control_planes three of them behind a VIP                    audit       what was asked of the API server
 //!  provider_ha    two cloud providers, killed and paused        invariants  what must hold whatever happens
-//!  peers          hosts outside a cluster, and their backends
+//!  peers          hosts outside a cluster, and their backends cloud_api   the double of a cloud's API behind HTTP
 //!  documents      what people are told to type                  footprint   memory and time that a program takes
 //! ```
 //!
@@ -17,6 +17,7 @@
 pub mod api_proxy;
 pub mod api_server;
 pub mod audit;
+pub mod cloud_api;
 pub mod cluster;
 pub mod control_planes;
 pub mod demo_output;

@@ -59,8 +59,17 @@ pub fn cloud_provider(kubeconfig: &Path) -> Result<Running> {
 /// # Errors
 /// It cannot be started.
 pub fn cloud_provider_with(kubeconfig: &Path, environment: &[(String, String)]) -> Result<Running> {
-    let mut command = program("kube-vip-cloud-provider")?;
+    let mut command = cloud_provider_command(kubeconfig)?;
     command.envs(environment.iter().map(|(name, value)| (name, value)));
+    Running::start(command)
+}
+
+/// The command that starts it, for more arguments.
+///
+/// # Errors
+/// It is not built.
+pub fn cloud_provider_command(kubeconfig: &Path) -> Result<Command> {
+    let mut command = program("kube-vip-cloud-provider")?;
     command.env("KUBECONFIG", kubeconfig).args([
         "--OutSideCluster",
         "--secure-port=0",
@@ -68,7 +77,7 @@ pub fn cloud_provider_with(kubeconfig: &Path, environment: &[(String, String)]) 
         "--leader-elect-renew-deadline=2s",
         "--leader-elect-retry-period=500ms",
     ]);
-    Running::start(command)
+    Ok(command)
 }
 
 /// Starts an announcer on the network of `node`, with the usual settings.

@@ -18,7 +18,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
 
 /// The VIP of the peers.
-pub const VIP: IpAddr = IpAddr::V4(Ipv4Addr::new(198, 18, 0, 100));
+pub const VIP: IpAddr = IpAddr::V4(VIP_V4);
+/// The same as an IPv4 address.
+pub const VIP_V4: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 100);
 /// Lets a program see its first argument as /etc/hosts.
 const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec setpriv --pdeathsig KILL -- "$@""#;
 
@@ -27,6 +29,8 @@ const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec setpriv --pdeat
 pub struct Peers {
     running: BTreeMap<String, Running>,
     folder: ScratchFolder,
+    /// Environment variables of the processes that are started from now on, beside `PATH`.
+    pub variables: Vec<(String, String)>,
     /// The segment.
     pub lan: MadeLan,
 }
@@ -45,7 +49,7 @@ impl Peers {
     /// It takes root.
     pub async fn make(count: usize) -> Result<Self> {
         let (lan, folder) = (MadeLan::make(count).await?, ScratchFolder::new()?);
-        let peers = Self { running: BTreeMap::new(), folder, lan };
+        let peers = Self { running: BTreeMap::new(), folder, variables: Vec::new(), lan };
         let line = |number| format!("fd98:18::{} n{number}.example\n", number + 10);
         peers.set_hosts(&(1..=count).map(line).collect::<String>())?;
         Ok(peers)
@@ -113,6 +117,10 @@ impl Peers {
         command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.path("hosts"));
         command.arg(binary("kube-vip")?).args(["start", "-c"]);
         command.arg(self.path(&format!("{node}.yaml")));
+        command
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .envs(self.variables.clone());
         self.running.insert(node.to_owned(), Running::start(command)?);
         Ok(())
     }

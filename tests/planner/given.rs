@@ -2,6 +2,7 @@
 
 use super::group;
 use announcer_core::api_server_health::ApiServerHealth;
+use announcer_core::cloud::Assignment;
 use announcer_core::config::Config;
 use announcer_core::config::PeerSource;
 use announcer_core::dns::{DnsTracker, LookupResult};
@@ -60,6 +61,7 @@ enum Fact {
     NodeAddresses(BTreeSet<IpAddr>),
     Router(BTreeMap<String, super::port_mapping::Answer>),
     Leased(BTreeMap<String, Answer>),
+    Cloud(BTreeMap<Vip, String>),
     Shutdown(bool),
 }
 
@@ -96,6 +98,11 @@ struct LinkFact {
     up: bool,
     #[serde(default = "yes")]
     ethernet: bool,
+}
+
+fn assignment((vip, state): (Vip, String)) -> (Vip, Assignment) {
+    let is_assigned = state == "assigned";
+    (vip, Assignment { is_assigned, problem: (!is_assigned).then_some(state) })
 }
 
 const fn yes() -> bool {
@@ -230,7 +237,7 @@ impl<'a> Given<'a> {
             Some(PeerSource::Annotations(prefix)) if node.name == self.config.node => {
                 let annotations = read.metadata.annotations.unwrap_or_default();
                 let peers = node_bgp_peers::read(prefix, &annotations);
-                Some(peers.map_or_else(Event::PeerAnnotationsInvalid, Event::PeerAnnotationsRead))
+                Some(peers.map_or_else(Event::NodePeersUnavailable, Event::NodePeersRead))
             }
             _ => None,
         };
@@ -278,6 +285,9 @@ impl<'a> Given<'a> {
             Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),
             Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(addresses),
+            Fact::Cloud(states) => {
+                Event::CloudAssignmentsChanged(states.into_iter().map(assignment).collect())
+            }
             Fact::Router(answers) => super::port_mapping::event(answers)?,
             Fact::Shutdown(asked) => {
                 ensure!(asked, "a shutdown is never taken back");

@@ -40,6 +40,7 @@
 //! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes, which are only read with `disable_service_updates` |
 //! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
 //! | `leased: {UID: [192.0.2.10]}` | what the DHCP clients of this node have, by Service UID or control-plane name; a text is a problem |
+//! | `cloud: {192.0.2.10: assigned}` | state of owned addresses in the cloud; another text is a problem |
 //! | `shutdown: true` | this process is asked to stop |
 //!
 //! **`plan`**: an empty value means that there must be nothing. Groups are named `default` (all Services without a group

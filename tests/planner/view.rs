@@ -265,5 +265,7 @@ fn problem(complaint: &NodeError) -> String {
         NodeError::NoElectionInterface => "no interface for the election".to_owned(),
         NodeError::NoRouterId => "no router ID".to_owned(),
         NodeError::WaitingForPeers(..) => "no valid BGP peers in annotations".to_owned(),
+        NodeError::WaitingForMetalPeers(_) => "no BGP peers from Equinix Metal".to_owned(),
+        NodeError::CloudAssignmentFailed(vip, _) => format!("{vip} is not assigned by the cloud"),
     }
 }

@@ -9,11 +9,12 @@
 //! [`election`]: candidates for one Lease. [`allocation`]: cloud providers that are elected, watch, and give addresses.
 //! [`segment`]: nodes that agree who answers for what. [`cluster_id`]: nodes that agree in which cluster they are. [`bgp`]:
 //! two speakers that tell each other routes. [`forwarding`]: nodes that keep connections while their address moves.
-//! [`dhcp`]: leases that move between nodes.
+//! [`dhcp`]: leases that move between nodes. [`cloud`]: addresses that are reserved and moved by the API of a cloud.
 
 pub mod allocation;
 pub mod bgp;
 pub mod candidate;
+pub mod cloud;
 pub mod cluster_id;
 pub mod dhcp;
 pub mod election;

@@ -7,6 +7,7 @@
 use anyhow::{Context, Result};
 use simulation::allocation::{self, Circumstances, Outcome};
 use simulation::bgp;
+use simulation::cloud;
 use simulation::cluster_id;
 use simulation::dhcp::{self, Defect};
 use simulation::election::run;
@@ -26,6 +27,9 @@ const CLUSTER_ID_SHARE: u64 = 40;
 
 /// The same for connections that are kept.
 const FORWARDING_SHARE: u64 = 20;
+
+/// The same for the API of a cloud.
+const CLOUD_SHARE: u64 = 10;
 
 fn number(name: &str) -> Result<Option<u64>> {
     let Ok(text) = std::env::var(name) else { return Ok(None) };
@@ -259,4 +263,46 @@ fn a_seed_always_plays_the_same_sessions() -> Result<()> {
         assert_eq!(bgp::run(seed, usual)?, bgp::run(seed, usual)?);
     }
     Ok(())
+}
+
+#[test]
+fn no_cloud_address_is_leaked_doubled_or_left_on_a_dead_device() -> Result<()> {
+    if let Some(seed) = number("SEED")? {
+        let (trace, outcome) = cloud::tell(seed, cloud::Circumstances::USUAL);
+        println!("{}\nseed {seed}: {:?}", trace.join("\n"), outcome?);
+        return Ok(());
+    }
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS).div_ceil(CLOUD_SHARE);
+    let mut all = cloud::Outcome::default();
+    for seed in 0..runs {
+        all.add(cloud::run(seed, cloud::Circumstances::USUAL)?);
+    }
+    println!("seeds 0 to {runs}: {all:?}");
+    for what in
+        ["reserved", "released", "providers killed", "announcers killed", "two owners", "timeouts"]
+    {
+        assert!(
+            all.counts.get(what).is_some_and(|count| *count >= runs),
+            "hardly any {what}: {all:?}"
+        );
+    }
+    assert_eq!(all.faults.len(), 11, "not every fault has happened: {all:?}");
+    Ok(())
+}
+
+#[test]
+fn a_second_reservation_and_an_address_on_the_wrong_device_are_noticed() {
+    let usual = cloud::Circumstances::USUAL;
+    let careless = [
+        (
+            cloud::Circumstances { longest_delay: std::time::Duration::from_secs(200), ..usual },
+            "second reservation",
+        ),
+        (cloud::Circumstances { rechecks: false, ..usual }, "its owner is"),
+    ];
+    for (circumstances, expected) in careless {
+        let is_noticed =
+            |seed| cloud::run(seed, circumstances).is_err_and(|it| it.sentence.contains(expected));
+        assert!((0..1000).any(is_noticed), "{circumstances:?}");
+    }
 }

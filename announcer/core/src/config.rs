@@ -4,6 +4,7 @@ use crate::dhcp::DhcpConfig;
 use crate::interface::InterfaceName;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 use types::address::Vip;
 use types::bgp::{AsNumber, NextHops, PeerName, PeerOptions, RouterId, UpdateSource};
@@ -20,8 +21,10 @@ pub struct Config {
     /// Layer 2 mode: the owner of a VIP answers ARP and NDP for it on its network segment (`vip_arp`). If `false`, VIPs
     /// are reached by routes, and candidates need not share a segment.
     pub arp: bool,
-    /// The only mode in which VIPs are to be announced, if this version does not have it: then none is.
-    pub unsupported_mode: Option<&'static str>,
+    /// The only mode in which VIPs are to be announced, if it cannot be used: then none is.
+    pub unsupported_mode: Option<UnusableMode>,
+    /// The owner of a VIP configures it on an interface, and has a cloud route it there: by an API, or by a command.
+    pub cloud: bool,
     /// Announces VIPs by BGP (`bgp_enable`).
     pub bgp: Option<BgpConfig>,
     /// Kernel routing table that gets a route for each VIP served by this node (`vip_routingtable`).
@@ -64,6 +67,7 @@ impl Config {
             node,
             arp: true,
             unsupported_mode: None,
+            cloud: false,
             bgp: None,
             routing_table: None,
             services: true,
@@ -80,6 +84,26 @@ impl Config {
             port_filter: false,
             port_mapping: false,
             keep_connections: true,
+        }
+    }
+}
+
+/// An announcement mode that is enabled and cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UnusableMode {
+    /// This version does not have the mode with this name.
+    Unsupported(&'static str),
+    /// Equinix Metal is enabled without the URL of its API.
+    MetalWithoutUrl,
+}
+
+impl fmt::Display for UnusableMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unsupported(mode) => write!(f, "{mode} is not supported yet"),
+            Self::MetalWithoutUrl => {
+                f.write_str("Equinix Metal needs the URL of its API (vip_metal_url)")
+            }
         }
     }
 }
@@ -223,6 +247,8 @@ pub enum PeerSource {
     /// Annotations of this Node with this prefix and a slash (`annotation`). They also set the local AS and the source
     /// address.
     Annotations(String),
+    /// The API of Equinix Metal (`vip_metal`). It also sets the local AS and the source address.
+    MetalApi,
 }
 
 /// Peer as configured. Values that depend on the addresses of this node are added by the planner.

@@ -355,6 +355,7 @@ pub struct ElectionOptions {
 
 /// Rules of the election that differ for a process with a load balancer, or outside a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a rule by itself")]
 pub struct ElectionPolicy {
     /// The control-plane address is handed over at shutdown, never left to the kernel: what answers on it ends with this
     /// process.
@@ -367,6 +368,9 @@ pub struct ElectionPolicy {
     /// Hellos of candidates for another control-plane group count as frames of any host. IDs of peers are free text, so other
     /// groups on the segment have the same ones.
     pub ignore_other_groups: bool,
+    /// The control-plane address is not taken before its record was read, or could not be read in time. In a cloud, hellos
+    /// do not reveal an owner, and a takeover by mistake moves the address away from it.
+    pub await_record: bool,
 }
 
 impl ElectionPolicy {
@@ -378,6 +382,7 @@ impl ElectionPolicy {
             first_claim_delay: if preferred { Duration::ZERO } else { Duration::from_secs(1) },
             respect_unheard_holder: true,
             ignore_other_groups: true,
+            await_record: false,
         }
     }
 }

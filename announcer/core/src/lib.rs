@@ -5,6 +5,7 @@ pub mod address_ownership;
 pub mod announce_schedule;
 pub mod api_server_health;
 pub mod balancer;
+pub mod cloud;
 pub mod cluster_id;
 pub mod config;
 pub mod dhcp;

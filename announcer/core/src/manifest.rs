@@ -106,6 +106,18 @@ impl SecretDir {
         Self { name: "hello-key", path, secret: "kube-vip-hello-key" }
     }
 
+    /// Returns the directory with the settings and the key of Equinix Metal.
+    #[must_use]
+    pub const fn metal(path: String) -> Self {
+        Self { name: "cloud-sa", path, secret: "metal-cloud-config" }
+    }
+
+    /// Returns the directory with the cloud API file and its secrets.
+    #[must_use]
+    pub const fn cloud_api(path: String) -> Self {
+        Self { name: "cloud-api", path, secret: "kube-vip-cloud-api" }
+    }
+
     /// Returns the directory with the password of BGP peers.
     #[must_use]
     pub const fn peer_password(path: String) -> Self {
@@ -492,8 +504,8 @@ pub struct RbacOptions {
     pub lease_namespaces: BTreeSet<String>,
     /// Announces Services.
     pub services: bool,
-    /// Reads Nodes without announcing Services, for BGP peers in annotations.
-    pub read_annotations: bool,
+    /// Reads its Node without announcing Services, for BGP peers in annotations or for `spec.providerID`.
+    pub read_own_node: bool,
     /// Labels its Node.
     pub label_node: bool,
 }
@@ -532,7 +544,7 @@ fn cluster_role(object_names: ObjectNames, namespace: &str, options: &RbacOption
     } else {
         ""
     };
-    let nodes = match (options.services || options.read_annotations, options.label_node) {
+    let nodes = match (options.services || options.read_own_node, options.label_node) {
         (false, false) => "",
         (true, false) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch]\n",
         (_, true) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch, patch]\n",

@@ -24,9 +24,9 @@ pub const MULTIHOP_DISTANCE: PeerDistance = PeerDistance::Multihop(50);
 /// Maximum number of annotation sets.
 const MAX_PEER_SETS: usize = 64;
 
-/// BGP settings from annotations.
+/// BGP settings that a cloud has for this node, from annotations or from its API.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AnnotatedPeers {
+pub struct NodePeers {
     /// Local AS number.
     pub local_as: AsNumber,
     /// Source address of sessions; an IPv4 address is also the router ID.
@@ -39,10 +39,7 @@ pub struct AnnotatedPeers {
 ///
 /// # Errors
 /// The annotation that is missing or invalid, with the reason.
-pub fn read(
-    prefix: &str,
-    annotations: &BTreeMap<String, String>,
-) -> Result<AnnotatedPeers, String> {
+pub fn read(prefix: &str, annotations: &BTreeMap<String, String>) -> Result<NodePeers, String> {
     let peer_annotations = PeerAnnotations { prefix, annotations };
     let local_as = peer_annotations.required(0, "node-asn", as_number)?;
     let source = peer_annotations.required(0, "src-ip", address)?;
@@ -68,7 +65,7 @@ pub fn read(
     if peers.is_empty() {
         return Err(format!("{prefix}/peer-ip is missing"));
     }
-    Ok(AnnotatedPeers { local_as, source, peers })
+    Ok(NodePeers { local_as, source, peers })
 }
 
 struct PeerAnnotations<'a> {
@@ -141,7 +138,7 @@ mod tests {
         ("peer-multi-hop", "true"),
     ];
 
-    fn read(annotations: &[(&str, &str)]) -> Result<AnnotatedPeers, String> {
+    fn read(annotations: &[(&str, &str)]) -> Result<NodePeers, String> {
         let named = |(name, text): &(&str, &str)| (format!("cloud.example/{name}"), (*text).into());
         super::read("cloud.example", &annotations.iter().map(named).collect())
     }
@@ -178,6 +175,33 @@ mod tests {
             peers.iter().map(|it| (it.options.peer_as.unwrap().0, password(it))).collect();
         assert_eq!(found, [(65530, Some("one")), (65531, Some("one"))]);
         assert_eq!(peers[0].options.distance, PeerDistance::Direct);
+    }
+
+    #[test]
+    fn the_annotations_of_cherry_servers_are_read() {
+        let set = |number: u8, peer_as: &'static str| {
+            let peer = format!("198.51.100.{}", number + 1);
+            let values = [
+                ("node-asn", "65020"),
+                ("peer-asn", peer_as),
+                ("peer-ip", &peer),
+                ("src-ip", "192.0.2.9"),
+                ("peer-multi-hop", "true"),
+            ];
+            values.map(|(name, text)| {
+                (format!("cherryservers.com/bgp-peers-{number}-{name}"), text.to_owned())
+            })
+        };
+        let annotations = [set(0, "16125"), set(1, "59642")].concat().into_iter().collect();
+        let read = super::read("cherryservers.com", &annotations).unwrap();
+        let found: Vec<_> = read
+            .peers
+            .iter()
+            .map(|it| (it.name.to_string(), it.options.peer_as.unwrap().0, it.options.distance))
+            .collect();
+        let expected = [("198.51.100.1", 16125), ("198.51.100.2", 59642)]
+            .map(|(name, peer_as)| (name.to_owned(), peer_as, MULTIHOP_DISTANCE));
+        assert_eq!((read.local_as.0, found), (65020, expected.into()));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //!   Event -> ClusterState -> plan() -> delays and limits, which need memory -> Plan
 //! ```
 
+mod cloud;
 pub mod control_plane;
 mod dhcp;
 pub mod groups;
@@ -318,6 +319,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
     plan.routes_incomplete = routes::routes_incomplete(state, config);
     if !state.shutting_down() {
         plan.node_errors.extend(vip_groups.node_errors);
+        plan.node_errors.extend(cloud::control_plane_errors(state));
     }
     plan.candidate_for = vip_groups.candidate_for;
     plan.vip_groups = vip_groups.by_interface;

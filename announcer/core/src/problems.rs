@@ -1,13 +1,13 @@
 //! Reasons why a Service is not announced, and warnings about Services and this node. Logs, metrics and Events use the
 //! same texts.
 
-use crate::config::ClassRule;
+use crate::config::{ClassRule, UnusableMode};
 use crate::dns::LookupError;
 use crate::service_names::UnresolvedName;
 use std::fmt;
 use types::address::{InvalidVipError, Vip};
 use types::annotations::{
-    EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, SERVICE_VLAN,
+    EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
     WITHOUT_ENDPOINTS,
 };
 use types::dhcp::LeaseProblem;
@@ -16,7 +16,7 @@ use types::kubernetes::{NodeName, Service, TrafficPolicy, UnsupportedFeature};
 /// Reason why no node announces a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotAnnouncedReason {
-    /// The annotation `kube-vip.io/ignore` is set.
+    /// The annotation `kube-vip.io/ignore` is set, or it is the control-plane Service of a cloud's controller.
     Ignored,
     /// Its `loadBalancerClass` belongs to another program.
     ForeignClass,
@@ -35,7 +35,7 @@ pub enum NotAnnouncedReason {
     /// It requests addresses by DHCP only, and has no lease; with the problem, if this node knows one.
     AwaitsDhcp(Option<LeaseProblem>),
     /// The only enabled announcement mode is not supported.
-    ModeUnsupported(&'static str),
+    ModeUnsupported(UnusableMode),
 }
 
 impl NotAnnouncedReason {
@@ -64,6 +64,9 @@ impl NotAnnouncedReason {
     #[must_use]
     pub fn explanation(&self, service: &Service, class: &ClassRule) -> String {
         match self {
+            Self::Ignored if service.options.is_cloud_control_plane => format!(
+                "annotation {METALLB_POOL} marks it as the control-plane Service of a cloud's controller, which moves its address"
+            ),
             Self::Ignored => format!("annotation {IGNORE} is set: remove it to announce the Service"),
             Self::ForeignClass => match (&service.load_balancer_class, class.name.as_str()) {
                 (Some(foreign), "") => {
@@ -105,7 +108,7 @@ impl NotAnnouncedReason {
             Self::AwaitsDhcp(None) => {
                 "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned()
             }
-            Self::ModeUnsupported(mode) => without_mode(mode),
+            Self::ModeUnsupported(mode) => without_mode(*mode),
         }
     }
 }
@@ -129,12 +132,14 @@ pub enum ServiceWarning {
     PortMappingIgnored(String),
     /// The router does not forward all its ports, with details.
     PortMappingFailed(String),
+    /// The cloud does not assign this address to its owner, with the reason.
+    CloudAssignmentFailed(Vip, String),
     /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
     NodeUnknown(NodeName),
     /// It requests features that this version does not have. It is announced without.
     FeatureUnsupported(Box<[UnsupportedFeature]>),
     /// It is not announced: the only enabled announcement mode is not supported.
-    ModeUnsupported(&'static str),
+    ModeUnsupported(UnusableMode),
 }
 
 impl ServiceWarning {
@@ -151,6 +156,7 @@ impl ServiceWarning {
             Self::RouteIgnored(_) => "RouteIgnored",
             Self::PortMappingIgnored(_) => "PortMappingIgnored",
             Self::PortMappingFailed(_) => "PortMappingFailed",
+            Self::CloudAssignmentFailed(..) => "CloudAssignmentFailed",
             Self::NodeUnknown(_) => "NodeUnknown",
             Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
         }
@@ -177,6 +183,9 @@ impl fmt::Display for ServiceWarning {
                 write!(f, "ignoring {detail}")
             }
             Self::PortMappingFailed(detail) => f.write_str(detail),
+            Self::CloudAssignmentFailed(vip, reason) => {
+                write!(f, "cannot assign {vip} to this node: {reason}")
+            }
             Self::NodeUnknown(name) => write!(
                 f,
                 "not announced by {name}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a \
@@ -186,7 +195,7 @@ impl fmt::Display for ServiceWarning {
                 let explanations: Vec<_> = features.iter().map(without_feature).collect();
                 f.write_str(&explanations.join("; "))
             }
-            Self::ModeUnsupported(mode) => write!(f, "not announced: {}", without_mode(mode)),
+            Self::ModeUnsupported(mode) => write!(f, "not announced: {}", without_mode(*mode)),
             Self::AddressInvalid(detail) => {
                 write!(f, "not announced: {detail}; correct the annotation {LOADBALANCER_IPS}")
             }
@@ -194,10 +203,8 @@ impl fmt::Display for ServiceWarning {
     }
 }
 
-fn without_mode(mode: &str) -> String {
-    format!(
-        "{mode} is not supported yet: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)"
-    )
+fn without_mode(mode: UnusableMode) -> String {
+    format!("{mode}: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)")
 }
 
 /// Says what happens instead of `feature`, and what to do.
@@ -241,6 +248,10 @@ pub enum NodeError {
     NoRouterId,
     /// The annotations of this Node with this prefix have no valid BGP peers, with the reason.
     WaitingForPeers(String, String),
+    /// The API of Equinix Metal has not returned BGP peers yet, with the reason.
+    WaitingForMetalPeers(String),
+    /// The cloud does not assign this control-plane address to this node, with the reason.
+    CloudAssignmentFailed(Vip, String),
 }
 
 impl NodeError {
@@ -255,10 +266,12 @@ impl NodeError {
             | Self::NoControlPlaneAddress
             | Self::ControlPlaneAddressIsLocal(_)
             | Self::NoRouterId
-            | Self::WaitingForPeers(..) => true,
+            | Self::WaitingForPeers(..)
+            | Self::WaitingForMetalPeers(_) => true,
             Self::RequestedInterfaceMissing(_)
             | Self::LabelTooLong(_)
             | Self::NodeUnknown(_)
+            | Self::CloudAssignmentFailed(..)
             | Self::NoElectionInterface => false,
         }
     }
@@ -316,6 +329,10 @@ impl fmt::Display for NodeError {
             ),
             Self::WaitingForPeers(prefix, error) => {
                 write!(f, "waiting for BGP peers in annotations {prefix}/... of this Node: {error}")
+            }
+            Self::WaitingForMetalPeers(error) => write!(f, "waiting for BGP peers from the Equinix Metal API: {error}"),
+            Self::CloudAssignmentFailed(vip, reason) => {
+                write!(f, "cannot assign the control-plane address {vip} to this node: {reason}")
             }
             Self::InterfaceDown(name) => {
                 write!(f, "cannot announce on {name}: interface is down or has no carrier")

@@ -2,12 +2,13 @@
 //! subject.
 
 use crate::api_server_health::ApiServerHealth;
+use crate::cloud::{self, Assignments};
 use crate::config::{Config, ControlPlaneConfig, DnsMode};
 use crate::dhcp::DhcpServices;
 use crate::dns::ResolvedNames;
 use crate::host_network::HostNetwork;
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use crate::node_bgp_peers::AnnotatedPeers;
+use crate::node_bgp_peers::NodePeers;
 use crate::port_mapping;
 use crate::service_names::{ServiceNames, UnresolvedName};
 use crate::vip_groups::{OwnedGroup, Ownership};
@@ -38,11 +39,12 @@ pub struct ClusterState {
     ownership: BTreeMap<InterfaceName, Ownership>,
     announced_vips: BTreeSet<(InterfaceName, Vip)>,
     port_mappings: Outcomes,
+    cloud_assignments: Assignments,
     host_health: HostHealth,
     control_plane_vips: Option<BTreeSet<Vip>>,
     /// The same before the DHCP lease of the control plane is taken into account.
     resolved_control_plane_vips: Option<BTreeSet<Vip>>,
-    annotated_peers: Option<AnnotatedPeers>,
+    node_peers: Option<NodePeers>,
     peers_error: Option<String>,
     shutting_down: bool,
     endpoints_forbidden: bool,
@@ -144,6 +146,7 @@ impl ClusterState {
             Event::OwnershipChanged(ownership) => self.ownership != *ownership,
             Event::AnnouncedVipsChanged(vips) => self.announced_vips != *vips,
             Event::PortMappingsChanged(outcomes) => self.port_mappings != *outcomes,
+            Event::CloudAssignmentsChanged(assignments) => self.cloud_assignments != *assignments,
             _ => true,
         }
     }
@@ -225,6 +228,7 @@ impl ClusterState {
             Event::OwnershipChanged(ownership) => self.ownership = ownership,
             Event::AnnouncedVipsChanged(announced_vips) => self.announced_vips = announced_vips,
             Event::PortMappingsChanged(outcomes) => self.port_mappings = outcomes,
+            Event::CloudAssignmentsChanged(assignments) => self.cloud_assignments = assignments,
             Event::ApiServerHealthChanged(health) => self.host_health.api_server_health = health,
             Event::ControlPlaneHealthChecked(healthy) => {
                 self.host_health.health_check = Some(healthy)
@@ -242,10 +246,10 @@ impl ClusterState {
                 self.dhcp.set_statuses(statuses);
                 self.update_control_plane_vips();
             }
-            Event::PeerAnnotationsRead(annotated_peers) => {
-                (self.annotated_peers, self.peers_error) = (Some(annotated_peers), None);
+            Event::NodePeersRead(node_peers) => {
+                (self.node_peers, self.peers_error) = (Some(node_peers), None);
             }
-            Event::PeerAnnotationsInvalid(error) => self.peers_error = Some(error),
+            Event::NodePeersUnavailable(error) => self.peers_error = Some(error),
             Event::ShutdownRequested => self.shutting_down = true,
         }
     }
@@ -269,6 +273,11 @@ impl ClusterState {
         let in_dns = control_plane
             .flat_map(|it| self.resolved_control_plane_addresses().map(|vip| (vip, it.mac)));
         self.dhcp.addresses().chain(in_dns).collect()
+    }
+
+    /// Returns the state of the owned addresses in the cloud.
+    pub(crate) const fn cloud_assignments(&self) -> &Assignments {
+        &self.cloud_assignments
     }
 
     /// Returns the DHCP leases.
@@ -564,8 +573,8 @@ impl ClusterState {
 
     /// Returns the BGP peers last read from the annotations of this Node.
     #[must_use]
-    pub const fn annotated_peers(&self) -> Option<&AnnotatedPeers> {
-        self.annotated_peers.as_ref()
+    pub const fn node_peers(&self) -> Option<&NodePeers> {
+        self.node_peers.as_ref()
     }
 
     /// Returns the error that prevents reading these annotations now.
@@ -658,6 +667,9 @@ impl AffectedServices {
             Event::PortMappingsChanged(outcomes) => {
                 self.vips.extend(port_mapping::changed_vips(&state.port_mappings, outcomes));
             }
+            Event::CloudAssignmentsChanged(assignments) => {
+                self.vips.extend(cloud::changed_vips(&state.cloud_assignments, assignments));
+            }
             // An owner gets one of these for each of its VIPs.
             Event::AddressUpdated(address) | Event::AddressRemoved(address)
                 if address.is_host_prefix() => {}
@@ -666,8 +678,8 @@ impl AffectedServices {
             | Event::ControlPlaneHealthChecked(_)
             | Event::KubeProxyHealthChanged(_)
             | Event::DhcpLeasesChanged(_)
-            | Event::PeerAnnotationsRead(_)
-            | Event::PeerAnnotationsInvalid(_) => {}
+            | Event::NodePeersRead(_)
+            | Event::NodePeersUnavailable(_) => {}
             _ => return None,
         }
         Some(self)
@@ -799,6 +811,8 @@ pub enum Event {
     AnnouncedVipsChanged(BTreeSet<(InterfaceName, Vip)>),
     /// Complete set of what routers have answered to the port mappings of this node.
     PortMappingsChanged(Outcomes),
+    /// Complete set of the owned addresses with their state in the cloud.
+    CloudAssignmentsChanged(Assignments),
     /// Health of the API server on this host; down until the first event.
     ApiServerHealthChanged(ApiServerHealth),
     /// Result of the health check URL for the control plane; replaces the health of the API server on this host.
@@ -807,10 +821,10 @@ pub enum Event {
     KubeProxyHealthChanged(bool),
     /// Complete set of control-plane addresses, with DNS names resolved; empty if no name resolved.
     ControlPlaneAddressesResolved(BTreeSet<Vip>),
-    /// BGP peers were read from the annotations of this Node.
-    PeerAnnotationsRead(AnnotatedPeers),
-    /// The annotations of this Node have no valid BGP peers, with the reason. Peers that were read before stay in use.
-    PeerAnnotationsInvalid(String),
+    /// BGP peers were read from the annotations of this Node, or from the API of its cloud.
+    NodePeersRead(NodePeers),
+    /// No valid BGP peers can be read there, with the reason. Peers that were read before stay in use.
+    NodePeersUnavailable(String),
     /// The configuration file has another control-plane address or interface. The addresses are unknown until they are resolved.
     ControlPlaneConfigured(Option<ControlPlaneConfig>),
     /// This process shuts down. Nothing new is taken over or announced from now on.

@@ -5,7 +5,7 @@ use crate::config::DaemonConfig;
 use crate::k8s::nodes::NodeScope;
 use crate::k8s::service_status::StatusPatch;
 use crate::k8s::watch::watch_cluster;
-use crate::k8s::{node_addresses, node_labels, node_name};
+use crate::k8s::{node_addresses, node_labels, node_name, provider_id};
 use crate::metrics::AllMetrics;
 use crate::ownership_source::OwnershipSource;
 use crate::{dns, health_probes};
@@ -21,6 +21,7 @@ use shared::tasks::AbortOnDrop;
 use shared::work_queue::PatchQueue;
 use std::net::SocketAddr;
 use tokio::sync::{mpsc, watch};
+use types::kubernetes::NodeName;
 
 /// The connection to the cluster.
 pub(super) struct Cluster(KubeConnection);
@@ -110,6 +111,19 @@ impl Cluster {
         );
         tasks.push(AbortOnDrop::spawn(labeler));
         tasks
+    }
+
+    /// Starts the task that reads `spec.providerID` of `node`.
+    pub(super) fn spawn_provider_id_reader(
+        &self,
+        node: NodeName,
+        provider_id_tx: watch::Sender<Option<String>>,
+    ) -> AbortOnDrop<()> {
+        AbortOnDrop::spawn(provider_id::read_provider_id(
+            self.0.client.clone(),
+            node,
+            provider_id_tx,
+        ))
     }
 
     /// Returns the writer of Service statuses. Ownership is settled by the election, and every write carries the resourceVersion

@@ -1,13 +1,17 @@
 //! `kube-vip manifest` and `kube-vip kubeadm`: print manifests with the given options as environment variables.
 
+mod cloud;
+
+use crate::commands::manifest::cloud::CloudMount;
 use crate::config::bgp::contains_password;
 use crate::config::election::{lease_timings, mountable_parent_dir};
 use crate::config::options::{
-    ADDRESS, ARP, BGP, BGP_PEERS, CONTROL_PLANE, DISABLE_VIP, HELLO_KEY_FILE, HTTP_ADDRESS, IMAGE,
-    IN_CLUSTER, INTERFACE, JOIN_KUBECONFIG, KUBECONFIG, LB_CLASS_NAME, LEADER_ELECTION,
-    LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, LOAD_BALANCERS,
-    LOCAL_PEER, MANIFEST_FLAGS, NAMESPACE, NODE_NAME, PEER_PASSWORD_FILE, PORT, REJECTED_FLAGS,
-    REMOTE_PEERS, ROUTING_TABLE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
+    ADDRESS, ARP, BGP, BGP_PEERS, CLOUD_API_FILE, CONTROL_PLANE, DISABLE_VIP, HELLO_KEY_FILE,
+    HTTP_ADDRESS, IMAGE, IN_CLUSTER, INTERFACE, JOIN_KUBECONFIG, KUBECONFIG, LB_CLASS_NAME,
+    LEADER_ELECTION, LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD,
+    LOAD_BALANCERS, LOCAL_PEER, MANIFEST_FLAGS, METAL, METAL_KEY, NAMESPACE, NODE_NAME,
+    PEER_PASSWORD_FILE, PORT, PROVIDER_CONFIG, PROVIDER_ID, REJECTED_FLAGS, REMOTE_PEERS,
+    ROUTING_TABLE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
 };
 use crate::config::{
     ADMIN_CONF, ConfigErrors, DaemonConfig, Environment, ParsedConfig, http_address, is_enabled,
@@ -78,6 +82,7 @@ pub fn generate(
     let mut errors = Vec::new();
     check_combinations(&mut errors, &mut parsed_config.options, manifest_kind, join);
     let credentials = credentials(&mut errors, &mut parsed_config.options, manifest_kind, join);
+    let cloud_files = CloudMount::from_options(&mut parsed_config.options, &mut errors);
     let post_install_hint = post_install_hint(&parsed_config.options, manifest_kind, &credentials);
     let post_install_hint = post_install_hint.map_err(|error| errors.push(error)).ok().flatten();
     let taint = parsed_config.options.get(&TAINT);
@@ -97,7 +102,17 @@ pub fn generate(
         Ok(daemon_config) if all_errors.is_empty() => daemon_config,
         _ => return Err(ConfigErrors(all_errors)),
     };
-    let target = Target { kind: manifest_kind, credentials, taint, image };
+    let target = Target {
+        kind: manifest_kind,
+        credentials,
+        taint,
+        image,
+        cloud_dir: cloud_files.as_ref().map(CloudMount::secret_dir),
+    };
+    let namespace = parsed_config.options.text(&NAMESPACE).unwrap_or("kube-system");
+    let cloud_hint = cloud_files
+        .filter(|_| manifest_kind != ManifestKind::Rbac)
+        .map(|it| it.hint(namespace, &target));
     let yaml = render_manifest(
         &accepted_options,
         &parsed_config.options,
@@ -107,7 +122,7 @@ pub fn generate(
     );
     let mut warnings = daemon_config.warnings;
     warnings.extend(post_install_hint);
-    let namespace = parsed_config.options.text(&NAMESPACE).unwrap_or("kube-system");
+    warnings.extend(cloud_hint);
     warnings.extend(secrets.warnings(namespace));
     Ok(GeneratedManifest { yaml, warnings })
 }
@@ -188,6 +203,9 @@ fn check_combinations(
     if kind == ManifestKind::DaemonSet && options.text(&NODE_NAME).is_some() {
         errors
             .push("nodeName (vip_nodename): not valid for a DaemonSet, which runs on many nodes; remove it".to_owned());
+    }
+    if kind == ManifestKind::DaemonSet && options.text(&PROVIDER_ID).is_some() {
+        errors.push("providerID (vip_provider_id): not valid for a DaemonSet, which runs on many nodes; remove it".to_owned());
     }
     if kind != ManifestKind::Rbac
         && http_address(options).is_some_and(|address| address.port() == 0)
@@ -294,6 +312,8 @@ struct Target {
     credentials: Credentials,
     taint: bool,
     image: String,
+    /// Directory with the files of a cloud.
+    cloud_dir: Option<SecretDir>,
 }
 
 fn render_manifest(
@@ -326,7 +346,7 @@ fn render_manifest(
             .map(|address| address.port()),
         credentials: target.credentials,
         secret_variables: SecretOptions::from_options(accepted_options, options).variables(),
-        secret_dirs: hello_key.into_iter().chain(password).collect(),
+        secret_dirs: hello_key.into_iter().chain(password).chain(target.cloud_dir).collect(),
         binds_low_port: daemon_config.config.bgp.as_ref().is_some_and(|bgp| bgp.listen)
             || daemon_config.load_balancers.iter().any(|it| it.frontend.port < 1024),
         has_load_balancer: !daemon_config.load_balancers.is_empty(),
@@ -350,7 +370,8 @@ pub(super) fn rbac_options(daemon_config: &DaemonConfig) -> RbacOptions {
     RbacOptions {
         lease_namespaces: leases.collect(),
         services: config.services,
-        read_annotations: config.bgp.as_ref().is_some_and(annotations),
+        read_own_node: config.bgp.as_ref().is_some_and(annotations)
+            || daemon_config.cloud.may_read_node,
         label_node: config.label_node,
     }
 }
@@ -360,7 +381,7 @@ pub(super) fn rbac_options(daemon_config: &DaemonConfig) -> RbacOptions {
 /// Secret options that are set.
 pub(crate) struct SecretOptions {
     configured: Vec<Setting>,
-    /// Whether BGP is on. All supported secrets belong to BGP and have no effect without it.
+    /// Whether BGP is on. The secrets that become variables belong to BGP and have no effect without it.
     bgp: bool,
 }
 
@@ -383,7 +404,7 @@ impl SecretOptions {
 
     /// Returns the variables that the pod reads from a Secret.
     fn variables(&self) -> Vec<&'static str> {
-        let is_effective = |it: &&Setting| self.bgp && SETTINGS.contains(it);
+        let is_effective = |it: &&Setting| self.bgp && SETTINGS.contains(it) && **it != METAL_KEY;
         self.configured.iter().filter(is_effective).map(|it| it.variable).collect()
     }
 
@@ -462,7 +483,8 @@ fn default_variables(options: &mut ParsedSettings, daemonset: bool) -> Vec<Varia
         lease_timings(options).map(|time| time.as_secs().to_string());
     // With BGP or a routing table no ARP is needed, and every node may announce every VIP.
     let routed = [BGP, ROUTING_TABLE].iter().any(|mode| options.get(mode));
-    let arp = if routed { "false" } else { "true" };
+    let (is_metal, has_api_file) = (options.get(&METAL), options.text(&CLOUD_API_FILE).is_some());
+    let arp = if routed || is_metal || has_api_file { "false" } else { "true" };
     let mut defaults: Vec<(Setting, &str)> = vec![(ARP.setting, arp)];
     if control_plane {
         defaults.push((CONTROL_PLANE.setting, "true"));
@@ -473,6 +495,9 @@ fn default_variables(options: &mut ParsedSettings, daemonset: bool) -> Vec<Varia
     if services {
         defaults.push((SERVICES.setting, "true"));
         defaults.push((SERVICES_LEASE_NAME.setting, SERVICES_LEASE_NAME.default));
+    }
+    if is_metal {
+        defaults.push((PROVIDER_CONFIG.setting, cloud::METAL_CONFIG_PATH));
     }
     if let Some(path) = &kubeconfig {
         defaults.push((KUBECONFIG.setting, path));

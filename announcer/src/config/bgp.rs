@@ -27,12 +27,22 @@ use types::bgp::{
 };
 use types::settings::{ParsedSettings, parse_go_bool};
 
-/// Returns the BGP configuration, or `None` if BGP is off. The options are validated in any case.
-pub(super) fn config(options: &mut ParsedSettings, env: &Environment) -> Option<BgpConfig> {
+/// Returns the BGP configuration, or `None` if BGP is off. The options are validated in any case. With `from_metal`, the
+/// peers come from the API of Equinix Metal.
+pub(super) fn config(
+    options: &mut ParsedSettings,
+    env: &Environment,
+    from_metal: bool,
+) -> Option<BgpConfig> {
     let on = options.get(&BGP);
     let prefix = options.text(&ANNOTATIONS).map(|text| text.trim_end_matches('/').to_owned());
     let configured = configured_peers(options, env);
+    if on && from_metal && (prefix.is_some() || !configured.is_empty()) {
+        let message = "configured BGP peers and annotations have no effect: with vip_metal the peers come from its API";
+        options.warnings.push(message.to_owned());
+    }
     let peers = match prefix {
+        _ if from_metal => PeerSource::MetalApi,
         Some(prefix) => PeerSource::Annotations(prefix),
         None => PeerSource::Configured(configured),
     };

@@ -138,10 +138,7 @@ fn parse_entries(
     env: &Environment,
 ) -> Result<Vec<(String, Value)>, String> {
     let (path, text) = (path.to_lowercase(), text.trim_start_matches('\u{feff}'));
-    let yaml = || {
-        serde_saphyr::from_str(text)
-            .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter))
-    };
+    let yaml = || parse_yaml(text);
     let entries = if path.ends_with(".json") {
         serde_json::from_str(text).map_err(|error| error.to_string())
     } else if path.ends_with(".yaml") || path.ends_with(".yml") || env.file_of_start {
@@ -157,6 +154,27 @@ fn parse_entries(
         }
         Ok(OrderedMap(entries)) => Ok(entries),
         Err(error) => Err(error + &copy_and_paste_hint(text).unwrap_or_default()),
+    }
+}
+
+fn parse_yaml(text: &str) -> Result<OrderedMap, String> {
+    serde_saphyr::from_str(text)
+        .map_err(|error| error.without_snippet().render_with_formatter(&UserMessageFormatter))
+}
+
+/// Parses another file that is one object, in YAML or JSON; `null` if it has no keys.
+pub(super) fn parse_object(text: &str) -> Result<Value, String> {
+    let (parsed, hint) = (parse_yaml(text), copy_and_paste_hint(text));
+    match parsed {
+        Ok(OrderedMap(entries)) if entries.is_empty() => Ok(Value::Null),
+        // YAML takes a no-break space in the indentation for a part of the key.
+        Ok(OrderedMap(entries))
+            if hint.is_some() && entries.iter().any(|(key, _)| key.contains('\u{a0}')) =>
+        {
+            Err(format!("not valid YAML{}", hint.unwrap_or_default()))
+        }
+        Ok(OrderedMap(entries)) => Ok(Value::Object(entries.into_iter().collect())),
+        Err(error) => Err(error + &hint.unwrap_or_default()),
     }
 }
 

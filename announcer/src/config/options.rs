@@ -6,7 +6,7 @@
 use crate::config::balancer::BalancerType;
 use crate::config::election::LeaseName;
 use crate::config::{
-    ADMIN_CONF, PrefixLengths, balancer, bgp, control_plane, election, parse_http_address,
+    ADMIN_CONF, PrefixLengths, balancer, bgp, cloud, control_plane, election, parse_http_address,
     parse_log_level, parse_namespace, parse_prefix_lengths, parse_probes_port, services,
 };
 use ValueKind::{Bool, Object, Secret, Text};
@@ -23,6 +23,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 use types::bgp::{AsNumber, RouterId};
+use types::metal::config::parse_url;
 use types::settings::{
     Setting, TypedSetting, ValueKind, parse_as, parse_from_str, parse_go_bool, parse_text,
 };
@@ -100,6 +101,16 @@ pub const SETTINGS: &[Setting] = &[
     BGP_ATTACH_VIPS.setting,
     ANNOTATIONS.setting,
     LO_GLOBAL_SCOPE.setting,
+    METAL.setting,
+    METAL_URL.setting,
+    METAL_METADATA_URL.setting,
+    METAL_KEY,
+    METAL_PROJECT.setting,
+    METAL_PROJECT_ID.setting,
+    PROVIDER_CONFIG.setting,
+    CLOUD_API_FILE.setting,
+    PROVIDER_ID.setting,
+    NOTIFY_COMMAND.setting,
     HEALTH_CHECK_URL.setting,
     HEALTH_CHECK_PERIOD.setting,
     HEALTH_CHECK_TIMEOUT.setting,
@@ -681,6 +692,78 @@ pub(crate) const LO_GLOBAL_SCOPE: TypedSetting<bool> = Setting::new(
 )
 .parsed_by(parse_go_bool);
 
+// Options of clouds that move addresses by an API.
+
+pub(crate) const METAL: TypedSetting<bool> = Setting::new("metal", "vip_metal", Bool, "false",
+    "Have the Equinix Metal API assign each VIP to its owner; with bgp, read the peers from it instead.")
+    .with_file_keys(&["enableMetal"]).with_aliases(&["packet", "vip_packet", "enablePacket"]).since("0.2.0").parsed_by(parse_go_bool);
+pub(crate) const METAL_URL: TypedSetting<String> = Setting::new(
+    "metalURL",
+    "vip_metal_url",
+    Text,
+    "",
+    "Base URL of the Equinix Metal API; required, here or in the file of provider-config.",
+)
+.since("0.2.0")
+.parsed_by(parse_url);
+pub(crate) const METAL_METADATA_URL: TypedSetting<String> = Setting::new("metalMetadataURL", "vip_metal_metadata_url", Text, "",
+    "URL of the metadata with the ID of this device; without it, the device with the name of this node is used.").since("0.2.0").parsed_by(parse_url);
+pub(crate) const METAL_KEY: Setting =
+    Setting::new("metalKey", "PACKET_AUTH_TOKEN", Secret, "", "Key of the Equinix Metal API.")
+        .with_file_keys(&["metalAPIKey", "packetAPIKey"])
+        .with_aliases(&["packetKey"])
+        .since("0.2.0");
+pub(crate) const METAL_PROJECT: TypedSetting<String> = Setting::new(
+    "metalProject",
+    "vip_metalproject",
+    Text,
+    "",
+    "Name of the Equinix Metal project; needs the key of a user.",
+)
+.with_aliases(&["packetProject", "vip_packetproject"])
+.since("0.2.0")
+.parsed_by(parse_text);
+pub(crate) const METAL_PROJECT_ID: TypedSetting<String> = Setting::new(
+    "metalProjectID",
+    "vip_metalprojectid",
+    Text,
+    "",
+    "ID of the Equinix Metal project; takes precedence over its name.",
+)
+.with_aliases(&["packetProjectID", "vip_packetprojectid"])
+.since("0.2.0")
+.parsed_by(parse_text);
+pub(crate) const PROVIDER_CONFIG: TypedSetting<PathBuf> = Setting::new(
+    "provider-config",
+    "provider_config",
+    Text,
+    "",
+    "JSON file with apiKey, projectID and base-url of Equinix Metal.",
+)
+.with_file_keys(&["providerConfig"])
+.since("0.2.0")
+.parsed_by(parse_from_str);
+pub(crate) const CLOUD_API_FILE: TypedSetting<PathBuf> = Setting::new(
+    "cloudAPIFile",
+    "vip_cloud_api_file",
+    Text,
+    "",
+    "File with the requests that have a cloud assign a VIP to its owner.",
+)
+.since("0.2.0")
+.parsed_by(parse_from_str);
+pub(crate) const PROVIDER_ID: TypedSetting<String> = Setting::new(
+    "providerID",
+    "vip_provider_id",
+    Text,
+    "spec.providerID of the Node",
+    "ID of this server in the cloud, for those requests.",
+)
+.since("0.2.0")
+.parsed_by(parse_text);
+pub(crate) const NOTIFY_COMMAND: TypedSetting<PathBuf> = Setting::new("notifyCommand", "vip_notify_command", Text, "",
+    "Program to run when this host gets or loses a VIP, with the arguments of keepalived's notify scripts.").since("0.2.0").parsed_by(cloud::parse_command);
+
 // Options of the control-plane health check.
 
 pub(crate) const HEALTH_CHECK_URL: TypedSetting<HealthUrl> = Setting::new(
@@ -978,13 +1061,6 @@ pub const UNSUPPORTED: &[(Setting, &str, Without)] = &[
         Without::Mode,
     ),
     (
-        Setting::new("metal", "vip_metal", Bool, "", "")
-            .with_file_keys(&["enableMetal"])
-            .with_aliases(&["packet", "vip_packet", "enablePacket"]),
-        "Equinix Metal",
-        Without::Mode,
-    ),
-    (
         Setting::new("mirrorDestInterface", "mirror_dest_interface", Text, "", ""),
         "traffic mirroring",
         Without::Continue,
@@ -1013,14 +1089,6 @@ pub const IGNORED: &[Setting] = &[
     LEADER_ELECTION_TYPE,
     Setting::new("enableEndpoints", "enable_endpoints", Bool, "", ""),
     Setting::new("enableEndpointSlices", "enable_endpointslices", Bool, "", ""),
-    Setting::new("metalKey", "PACKET_AUTH_TOKEN", Secret, "", "")
-        .with_file_keys(&["metalAPIKey", "packetAPIKey"]),
-    Setting::new("metalProject", "vip_metalproject", Text, "", "")
-        .with_aliases(&["packetProject", "vip_packetproject"]),
-    Setting::new("metalProjectID", "vip_metalprojectid", Text, "", "")
-        .with_aliases(&["packetProjectID", "vip_packetprojectid"]),
-    Setting::new("provider-config", "provider_config", Text, "", "")
-        .with_file_keys(&["providerConfig"]),
     Setting::new("", "vip_skipdad", Bool, "", "").with_file_keys(&["skipDAD"]),
     Setting::new("configMap", "vip_configmap", Text, "", "").with_aliases(&["c"]),
     Setting::new("", "iptables_backend", Text, "", "").with_file_keys(&["iptablesBackend"]),

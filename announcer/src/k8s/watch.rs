@@ -4,7 +4,7 @@ use crate::config::DaemonConfig;
 use crate::k8s::cluster_id;
 use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::{NodeScope, watch_nodes};
-use announcer_core::node_bgp_peers::{AnnotatedPeers, read};
+use announcer_core::node_bgp_peers::{NodePeers, read};
 use announcer_core::state::Event;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
@@ -163,16 +163,16 @@ pub async fn watch_bgp_peers(
 }
 
 fn bgp_peers_event(
-    observed: WatchUpdate<Result<AnnotatedPeers, String>>,
+    observed: WatchUpdate<Result<NodePeers, String>>,
     node: &NodeName,
 ) -> Option<Event> {
     match observed {
-        WatchUpdate::Applied(Ok(annotated)) => Some(Event::PeerAnnotationsRead(annotated)),
-        WatchUpdate::Applied(Err(reason)) => Some(Event::PeerAnnotationsInvalid(reason)),
+        WatchUpdate::Applied(Ok(annotated)) => Some(Event::NodePeersRead(annotated)),
+        WatchUpdate::Applied(Err(reason)) => Some(Event::NodePeersUnavailable(reason)),
         WatchUpdate::Deleted(_) => {
-            Some(Event::PeerAnnotationsInvalid(format!("there is no Node {node}")))
+            Some(Event::NodePeersUnavailable(format!("there is no Node {node}")))
         }
-        WatchUpdate::Forbidden => Some(Event::PeerAnnotationsInvalid(
+        WatchUpdate::Forbidden => Some(Event::NodePeersUnavailable(
             "the role does not allow listing and watching nodes".to_owned(),
         )),
         WatchUpdate::Synced => None,

@@ -13,6 +13,7 @@
 
 pub mod allocate;
 pub mod check_config_map;
+pub mod cloud;
 pub mod conflict;
 pub mod fencing;
 pub mod free_addresses;

@@ -14,7 +14,7 @@ use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
 
 /// The result of reconciling one Service.
 #[derive(Debug, Clone, PartialEq)]
-enum ServiceDecision {
+pub(crate) enum ServiceDecision {
     /// The Service is up to date, with these addresses.
     UpToDate(Vec<AddressRequest>),
     /// The Service needs this write, and then has these addresses.
@@ -37,7 +37,10 @@ impl IpamState {
         }
         while let Some(key) = self.to_reconcile.pop_first() {
             let Some(record) = self.records.get(&key) else { continue };
-            let decision = self.reconcile_service(record);
+            let (decision, need) = self.decide_with_cloud(record, self.reconcile_service(record));
+            if let Some(cloud) = &mut self.cloud {
+                cloud.set(&key, need);
+            }
             if decision == ServiceDecision::PoolsUnknown {
                 self.waiting_for_pools.insert(key.clone());
             }
@@ -50,6 +53,10 @@ impl IpamState {
         let service = &record.service;
         if self.is_managed(service) && !service.deleting {
             return self.assign_addresses(record).unwrap_or_else(ServiceDecision::Refused);
+        }
+        // The finalizer on the control-plane Service of a cloud's controller is that controller's, unless our label is there.
+        if service.options.is_cloud_control_plane && !(service.deleting && service.is_managed) {
+            return ServiceDecision::UpToDate(Vec::new());
         }
         let write = match (record.was_managed || self.should_clean_up(service), service.deleting) {
             (false, _) => None,
@@ -137,7 +144,7 @@ impl IpamState {
     }
 
     /// Returns the edit that sets the interface configured for the namespace, unless the Service has one.
-    fn interface(&self, service: &Service) -> Edit<String> {
+    pub(crate) fn interface(&self, service: &Service) -> Edit<String> {
         let named = service.interface.as_ref().is_some_and(|name| !name.is_empty());
         match self.pools.as_ref().and_then(|it| it.options.interface(&service.key.namespace)) {
             Some(name) if !named => Edit::Set(name.to_owned()),

@@ -23,11 +23,13 @@ pub enum RefusalReason {
     StaticInvalid,
     /// The requested address is reserved, or another Service uses it on the same protocol and port.
     StaticConflict,
+    /// The API of Equinix Metal has not reserved its address, or not taken it back.
+    CloudRequestFailed,
 }
 
 impl RefusalReason {
     /// All reasons.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::NoPool,
         Self::PoolEmpty,
         Self::PoolSyntax,
@@ -36,6 +38,7 @@ impl RefusalReason {
         Self::Exhausted,
         Self::StaticInvalid,
         Self::StaticConflict,
+        Self::CloudRequestFailed,
     ];
 }
 
@@ -50,6 +53,7 @@ impl fmt::Display for RefusalReason {
             Self::Exhausted => "Exhausted",
             Self::StaticInvalid => "StaticInvalid",
             Self::StaticConflict => "StaticConflict",
+            Self::CloudRequestFailed => "CloudRequestFailed",
         })
     }
 }

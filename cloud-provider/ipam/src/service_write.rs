@@ -59,7 +59,7 @@ pub struct ServiceWrite {
 
 impl ServiceWrite {
     /// Returns a write without changes.
-    fn unchanged(service: &Service) -> Self {
+    pub(crate) fn unchanged(service: &Service) -> Self {
         Self {
             uid: service.uid.clone(),
             version: service.version.clone(),
@@ -128,7 +128,7 @@ impl ServiceWrite {
 }
 
 /// Returns whether `service` has the load balancer finalizer.
-fn has_finalizer(service: &Service) -> bool {
+pub(crate) fn has_finalizer(service: &Service) -> bool {
     service.finalizers.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER)
 }
 

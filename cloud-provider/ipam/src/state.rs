@@ -1,6 +1,7 @@
 //! The state of address management: the known Services, pools and addresses in use, and the current plan.
 
 use crate::allocate::{PortRanges, WaitQueues};
+use crate::cloud::CloudNeeds;
 use crate::free_addresses::{AddressUsage, PoolState};
 use crate::pools::{ParsePoolsError, Pools};
 use crate::reconcile::Plan;
@@ -47,6 +48,8 @@ pub struct IpamState {
     pub(crate) plan: Plan,
     /// Services whose entries in the plan may have changed since the last [`IpamState::take_changed`].
     pub(crate) changed: BTreeSet<ServiceKey>,
+    /// What Services need from Equinix Metal; `None` if it is not configured.
+    pub(crate) cloud: Option<CloudNeeds>,
     /// Number of refused Services by reason.
     pub(crate) refusal_counts: BTreeMap<RefusalReason, usize>,
 }
@@ -164,9 +167,12 @@ impl IpamState {
         self.records.get(key).map(|record| record.service.uid.as_str())
     }
 
-    /// Returns whether this provider manages the Service: it is of type LoadBalancer and has the configured class.
+    /// Returns whether this provider manages the Service: it is of type LoadBalancer, has the configured class, and is not
+    /// the control-plane Service of a cloud's controller.
     pub(crate) fn is_managed(&self, service: &Service) -> bool {
-        service.kind == ServiceType::LoadBalancer && service.load_balancer_class == self.class
+        service.kind == ServiceType::LoadBalancer
+            && service.load_balancer_class == self.class
+            && !service.options.is_cloud_control_plane
     }
 
     fn apply_service(&mut self, service: Service) {
@@ -175,6 +181,9 @@ impl IpamState {
             self.remove_service(&service.key);
         } else if known.is_some_and(|known| known.service.version == service.version) {
             return;
+        }
+        if let Some(cloud) = self.cloud.as_mut().filter(|_| !self.services_synced) {
+            cloud.add_listed(&service);
         }
         let key = service.key.clone();
         let visible = visible_vips(&service);
@@ -235,7 +244,9 @@ impl IpamState {
         let next = self.waiting.set_shortage(key, None);
         self.to_reconcile.extend(next);
         self.set_held(key, BTreeSet::new());
-        self.records.remove(key);
+        if let (Some(record), Some(cloud)) = (self.records.remove(key), &mut self.cloud) {
+            cloud.remove_service(&record);
+        }
     }
 
     fn apply_pools(&mut self, pools: Pools) {
@@ -280,6 +291,9 @@ impl IpamState {
         }
         if !added.is_empty() {
             self.add_ports(key);
+        }
+        if let Some(cloud) = &mut self.cloud {
+            cloud.has_freed_address |= !released.is_empty();
         }
         let mut freed = false;
         for vip in released {

@@ -3,6 +3,7 @@
 mod cases;
 mod check;
 mod claims;
+mod cloud;
 mod cluster;
 mod edits;
 mod leaving;

@@ -57,6 +57,14 @@ pub const BGP_MED: &str = "bgp.kube-vip.io/med";
 pub const BGP_PREPEND: &str = "bgp.kube-vip.io/prepend";
 /// BGP next hop instead of the announcing nodes: one address, or one per family separated by a comma.
 pub const BGP_NEXT_HOP: &str = "bgp.kube-vip.io/next-hop";
+/// Metro of Equinix Metal in which the address of the Service is reserved.
+pub const METAL_METRO: &str = "metal.equinix.com/eip-metro";
+/// Facility of Equinix Metal in which the address of the Service is reserved, unless [`METAL_METRO`] is set.
+pub const METAL_FACILITY: &str = "metal.equinix.com/eip-facility";
+/// Address pool of MetalLB. Only the value [`METALLB_DISABLED_POOL`] has a meaning here.
+pub const METALLB_POOL: &str = "metallb.universe.tf/address-pool";
+/// Marks the Service that the controller of a cloud makes for its control-plane address. Both programs leave it alone.
+pub const METALLB_DISABLED_POOL: &str = "disabled-metallb-do-not-use-any-address-pool";
 /// Node that announces the Service.
 pub const VIP_HOST: &str = "kube-vip.io/vipHost";
 /// On the Lease of the control plane: its addresses, comma-separated, written by the holder.

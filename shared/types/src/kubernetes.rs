@@ -6,6 +6,7 @@ use crate::address::{
 };
 use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
+use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -101,7 +102,7 @@ pub enum UnsupportedFeature {
     Vlan,
 }
 
-/// Options of a Service for the announcer, from annotations.
+/// Options of a Service, from annotations.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an annotation by itself")]
 pub struct ServiceOptions {
@@ -138,6 +139,12 @@ pub struct ServiceOptions {
     /// Annotations about port mappings; boxed because few Services have any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port_mapping: Option<Box<PortMappingOptions>>,
+    /// Whether [`crate::annotations::METALLB_POOL`] marks it as the control-plane Service of a cloud's controller.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cloud_control_plane: bool,
+    /// Where its address is to be reserved; boxed because few Services say so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<Box<Location>>,
 }
 
 /// The fields of a Service in use.
@@ -167,7 +174,7 @@ pub struct Service {
     /// Value of [`crate::annotations::SERVICE_INTERFACE`], not parsed.
     #[serde(default)]
     pub interface: Option<String>,
-    /// Options for the announcer, from annotations.
+    /// Options from annotations.
     #[serde(default)]
     #[serde(rename = "wishes")]
     pub options: ServiceOptions,

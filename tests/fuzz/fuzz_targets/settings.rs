@@ -53,6 +53,10 @@ fuzz_target!(|input: Input| {
         config_file: Some(ConfigFile { path: FILE.to_owned(), text: Ok(input.file.read()) }),
         file_of_start: arguments.len().is_multiple_of(2),
         bgp_password: input.peer_password.as_ref().map(|text| Ok(text.read())),
+        cloud_files: Some(announcer::config::cloud::CloudFiles {
+            provider_config: Some(Ok(input.file.read())),
+            api_file: Some(Ok(input.file.read())),
+        }),
     };
     let arguments = [vec![format!("--config-file={FILE}")], arguments].concat();
     check(announcer::config::parse_config(&arguments, &around).map_err(|error| error.0));

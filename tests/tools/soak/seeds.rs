@@ -5,6 +5,7 @@ use crate::progress::Progress;
 use anyhow::{Context, Result, anyhow};
 use simulation::Violation;
 use simulation::allocation::{self, Circumstances};
+use simulation::cloud;
 use simulation::election;
 use simulation::segment;
 use std::num::NonZero;
@@ -33,7 +34,7 @@ pub(crate) async fn play(count: u64) -> Result<Progress> {
         progress.say(
             count,
             &format!(
-                "seeds {first} to {}: never two leaders, no address given twice or lost, one owner on a segment",
+                "seeds {first} to {}: never two leaders, no address given twice or lost, one owner on a segment, no cloud address leaked",
                 last - 1
             ),
             start,
@@ -47,6 +48,7 @@ fn play_one(seed: u64) -> Result<usize, Violation> {
     let terms = election::run(seed)?.terms;
     segment::run(seed, segment::Circumstances::USUAL)?;
     segment::run(seed, segment::Circumstances::STANDALONE)?;
+    cloud::run(seed, cloud::Circumstances::USUAL)?;
     Ok(terms.saturating_add(allocation::run(seed, Circumstances::USUAL)?.terms))
 }
 

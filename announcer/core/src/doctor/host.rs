@@ -139,6 +139,9 @@ fn node_error(error: &NodeError) -> Finding {
         NodeError::WaitingForPeers(prefix, _) => {
             format!("correct the annotations {prefix}/... of this Node")
         }
+        NodeError::WaitingForMetalPeers(_) | NodeError::CloudAssignmentFailed(..) => {
+            "check the URL and the key of the cloud API".to_owned()
+        }
     };
     if error.is_blocking() {
         let effect = "this node does not announce what it should";

@@ -156,7 +156,8 @@ impl HelloElection {
         let is_incomplete =
             self.members.all().any(|(_, it)| !it.is_silent(now) && !it.has_all_claims());
         // The control-plane address must not wait for the API server behind it.
-        let is_unread = self.recorded_owners.is_none() && group.role == Role::Services;
+        let is_unread = self.recorded_owners.is_none()
+            && (group.role == Role::Services || self.settings.policy.await_record);
         if (is_incomplete || is_unread) && now < settled_at + LEASE_READ_TIMEOUT {
             return TakeoverDecision::WaitUntil(now + RECHECK_INTERVAL.min(self.settings.interval));
         }

@@ -86,11 +86,11 @@ impl ServiceRoutes {
             if config.routing_table.is_some() && !draining {
                 routes.table_vips.extend(eligible.vips());
             }
-            if config.bgp.is_none() {
-                continue;
-            }
             if attaches_vips {
                 routes.attached_vips.extend(eligible.vips());
+            }
+            if config.bgp.is_none() {
+                continue;
             }
             let requested = eligible.service.options.bgp_attributes.as_deref();
             for vip in eligible.vips() {
@@ -211,9 +211,9 @@ impl AdvertisedRoutes {
     }
 }
 
-/// Returns `true` if this program configures VIPs that are advertised by BGP.
+/// Returns `true` if this program configures Service VIPs that are not announced by ARP.
 fn attaches_vips(config: &Config) -> bool {
-    config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips && !config.arp)
+    config.cloud || config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips && !config.arp)
 }
 
 /// Adds what the control-plane addresses need to `plan`. Returns those to advertise by BGP.
@@ -224,8 +224,8 @@ pub(super) fn add_control_plane(
     plan: &mut Plan,
 ) -> Vec<Vip> {
     let Some(control_plane) = &config.control_plane else { return Vec::new() };
-    let announces_routes = config.bgp.is_some() || config.routing_table.is_some();
-    if !announces_routes || !control_plane::is_served_here(vip_groups, state, config) {
+    let is_routed = config.bgp.is_some() || config.routing_table.is_some() || config.cloud;
+    if !is_routed || !control_plane::is_served_here(vip_groups, state, config) {
         return Vec::new();
     }
     let interface = match interface(control_plane.interface.as_ref(), state) {
@@ -296,18 +296,16 @@ pub(super) fn peers(
     let local_addresses = LocalAddresses::new(state);
     let (bgp, specs) = match &bgp.peers {
         PeerSource::Configured(specs) => (bgp.clone(), specs),
-        PeerSource::Annotations(prefix) => {
-            if let Some(error) = state.peers_error() {
-                node_errors.insert(NodeError::WaitingForPeers(prefix.clone(), error.to_owned()));
-            }
-            let Some(annotated) = state.annotated_peers() else { return Vec::new() };
-            let router_id = match (&bgp.router_id, annotated.source) {
+        PeerSource::Annotations(_) | PeerSource::MetalApi => {
+            node_errors.extend(missing_peers_error(&bgp.peers, state));
+            let Some(of_node) = state.node_peers() else { return Vec::new() };
+            let router_id = match (&bgp.router_id, of_node.source) {
                 (RouterIdSource::Auto, IpAddr::V4(ip)) => RouterIdSource::Configured(RouterId(ip)),
                 (configured, _) => configured.clone(),
             };
-            let source = UpdateSource { address: Some(annotated.source), interface: None };
-            let local_as = annotated.local_as;
-            (BgpConfig { local_as, source, router_id, ..bgp.clone() }, &annotated.peers)
+            let source = UpdateSource { address: Some(of_node.source), interface: None };
+            let local_as = of_node.local_as;
+            (BgpConfig { local_as, source, router_id, ..bgp.clone() }, &of_node.peers)
         }
     };
     let Some(router_id) = local_addresses.router_id(&bgp.router_id, config) else {
@@ -315,6 +313,19 @@ pub(super) fn peers(
         return Vec::new();
     };
     specs.iter().map(|it| local_addresses.peer(it, &bgp, router_id)).collect()
+}
+
+fn missing_peers_error(source: &PeerSource, state: &ClusterState) -> Option<NodeError> {
+    match source {
+        PeerSource::Annotations(prefix) => {
+            Some(NodeError::WaitingForPeers(prefix.clone(), state.peers_error()?.to_owned()))
+        }
+        // An outage of the API must not make nodes unready whose sessions work.
+        PeerSource::MetalApi if state.node_peers().is_none() => {
+            Some(NodeError::WaitingForMetalPeers(state.peers_error()?.to_owned()))
+        }
+        PeerSource::MetalApi | PeerSource::Configured(_) => None,
+    }
 }
 
 /// Addresses of this node that other hosts can reach, without temporary ones; those with a subnet come first.

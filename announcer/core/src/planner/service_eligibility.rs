@@ -4,6 +4,7 @@
 use crate::config::{Config, OwnershipMode};
 use crate::dns::LookupError;
 use crate::interface::InterfaceName;
+use crate::planner::cloud;
 use crate::planner::groups::requested_lease;
 use crate::planner::routes::owned_group;
 use crate::planner::{StatusUpdate, VipHost, WarningEvent, port_mappings};
@@ -129,7 +130,7 @@ impl<'a> ClassifiedServices<'a> {
                 self.warn(service, ServiceWarning::AddressTaken(detail.clone()));
             }
             NotAnnouncedReason::ModeUnsupported(mode) => {
-                self.warn(service, ServiceWarning::ModeUnsupported(mode));
+                self.warn(service, ServiceWarning::ModeUnsupported(*mode));
             }
             NotAnnouncedReason::NoEndpoints => {
                 if let Some(refusal) = self.state.dhcp().refusal(&service.key) {
@@ -175,7 +176,7 @@ impl<'a> ClassifiedServices<'a> {
 /// # Errors
 /// The first [`NotAnnouncedReason`] that has nothing to do with its addresses and endpoints.
 pub(super) fn check_scope(service: &Service, config: &Config) -> Result<(), NotAnnouncedReason> {
-    if service.ignored {
+    if service.ignored || service.options.is_cloud_control_plane {
         return Err(NotAnnouncedReason::Ignored);
     }
     if !config.class.accepts(service.load_balancer_class.as_deref()) {
@@ -331,6 +332,7 @@ pub(super) fn status_updates(
         warnings.clear();
     }
     port_mappings::add_warnings(&mut warnings, &announced, owns_default_group, state, config);
+    cloud::add_warnings(&mut warnings, &announced, state);
     if !owns_default_group || !config.update_status {
         status_cleanups.clear();
     }
@@ -357,6 +359,9 @@ fn status_update(
     config: &Config,
 ) -> Option<StatusUpdate> {
     let service = eligible.service;
+    if cloud::is_awaited(eligible, state, config) {
+        return None;
+    }
     let vip_host = match config.ownership_mode {
         OwnershipMode::AllNodes => None,
         OwnershipMode::Single | OwnershipMode::PerService => {

@@ -26,8 +26,8 @@ fn flags_become_variables() {
 
 #[test]
 fn every_option_with_a_variable_is_in_the_manifest() {
-    // The file does not exist in the pod, and a password is read from a Secret.
-    let elsewhere = ["config-file", "peerPass"];
+    // The file and the command do not exist in the pod, and a password or a key is read from a Secret.
+    let elsewhere = ["config-file", "notifyCommand", "peerPass", "metalKey"];
     for setting in
         SETTINGS.iter().filter(|it| !it.variable.is_empty() && !elsewhere.contains(&it.name()))
     {

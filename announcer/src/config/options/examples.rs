@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 59] = [
+const EXAMPLE_VALUES: [(&str, &str); 68] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -68,6 +68,15 @@ const EXAMPLE_VALUES: [(&str, &str); 59] = [
     ("bgpKeepAliveInterval", "3"),
     ("bgpAggregate", "192.0.2.0/24"),
     ("annotations", "metal.equinix.com"),
+    ("metalURL", "https://other.example/v1"),
+    ("metalMetadataURL", "https://metadata.example/metadata"),
+    ("metalKey", "s3cret"),
+    ("metalProject", "racks"),
+    ("metalProjectID", "p2"),
+    ("provider-config", "/etc/cloud-sa/other.json"),
+    ("cloudAPIFile", "/etc/kube-vip-cloud/api.yaml"),
+    ("providerID", "hcloud://47"),
+    ("notifyCommand", "/etc/kube-vip/notify.sh"),
     ("tableID", "199"),
     ("tableType", "6"),
     ("routingProtocol", "99"),
@@ -88,6 +97,12 @@ pub(crate) fn example_value(setting: &Setting) -> &'static str {
 
 /// Returns the variables that `setting` needs to take effect.
 pub(crate) fn prerequisites(setting: &Setting) -> Vec<(String, String)> {
-    let others = PREREQUISITES.iter().filter(|(variable, _)| *variable != setting.variable);
+    let of_cloud: &[_] = match setting.name() {
+        "providerID" => &[("vip_cloud_api_file", "/etc/kube-vip-cloud/api.yaml")],
+        name if name == "provider-config" || name.starts_with("metal") => &[("vip_metal", "true")],
+        _ => &[],
+    };
+    let others =
+        PREREQUISITES.iter().chain(of_cloud).filter(|(variable, _)| *variable != setting.variable);
     others.map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
 }

@@ -111,10 +111,13 @@ fn variables_of_installers_announce_the_control_plane() {
 fn a_mode_that_is_not_supported_is_not_replaced_by_arp() {
     let wireguard = [("vip_wireguard", "true"), ("svc_enable", "true")];
     let alone = read(&[], &wireguard).unwrap();
-    assert_eq!((alone.config.arp, alone.config.unsupported_mode), (false, Some("WireGuard")));
+    assert_eq!(
+        (alone.config.arp, alone.config.unsupported_mode),
+        (false, Some(announcer_core::config::UnusableMode::Unsupported("WireGuard")))
+    );
     assert!(alone.warnings.iter().any(|it| it.contains("WireGuard")), "{:?}", alone.warnings);
     let beside_arp = read(&["--arp"], &wireguard).unwrap();
     assert_eq!((beside_arp.config.arp, beside_arp.config.unsupported_mode), (true, None));
-    let control_plane = ["--controlplane", "--address=192.0.2.1", "--metal"];
+    let control_plane = ["--controlplane", "--address=192.0.2.1", "--wireguard"];
     assert_eq!(read(&control_plane, &[]).unwrap().config.control_plane, None);
 }

@@ -214,12 +214,18 @@ async fn at_most_a_full_queue_of_events_is_applied_at_once() {
         EventRecorder::new(client.clone(), "ccm", "n1", EventMetrics::default());
     let (ready_tx, _ready_rx) = watch::channel(false);
     let metrics = Metrics::register(&mut Registry::default());
-    let context =
-        TermContext { client: client.clone(), clock: Clock::start(), recorder, metrics, ready_tx };
+    let context = TermContext {
+        client: client.clone(),
+        cloud_client: None,
+        clock: Clock::start(),
+        recorder,
+        metrics,
+        ready_tx,
+    };
     let (_, leadership_rx) = watch::channel(Leadership::permanent());
     let writer = ServiceWriter::new(client, context.clock, leadership_rx);
     let config = config::read(&[], &[], "me").unwrap();
-    let mut term = Term::new(&context, &config, Leadership::permanent(), writer);
+    let mut term = Term::new(&context, &config, Leadership::permanent(), writer, None);
     let (events_tx, mut events_rx) = mpsc::channel(3 * EVENT_QUEUE_LEN);
     for _ in 0..2 * EVENT_QUEUE_LEN {
         events_tx.try_send(Event::ServiceDeleted(ServiceKey::new("shop", "web"))).unwrap();

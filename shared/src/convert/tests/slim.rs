@@ -132,8 +132,12 @@ fn what_annotations_ask_of_the_announcer_is_kept() {
         "kube-vip.io/allow-reconcile-without-endpoints": "True", "kube-vip.io/flush-conntrack": "true",
         "kube-vip.io/ignore-service-security": "true", "kube-vip.io/vipHost": "n1",
         "kube-vip.io/egress": "true", "kube-vip.io/serviceVLAN": "eth0.100", "kube-vip.io/forwardUPNP": "true",
+        "metallb.universe.tf/address-pool": "disabled-metallb-do-not-use-any-address-pool",
+        "metal.equinix.com/eip-facility": "da11", "metal.equinix.com/eip-metro": "fr",
     });
     let expected = ServiceOptions {
+        is_cloud_control_plane: true,
+        location: Some(Box::new(types::metal::Location::Metro("fr".to_owned()))),
         dhcp: None,
         lease_name: Some("shop/red".to_owned()),
         dedicated_owner: true,

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use types::state_machine::{StateMachine, Time};
 
 /// Configurations that use each part of the plan.
-fn configs() -> [Config; 5] {
+fn configs() -> [Config; 6] {
     let with_rules = Config { port_filter: true, label_node: true, port_mapping: true, ..config() };
     let alone = Config { ownership_mode: OwnershipMode::PerService, ..with_rules.clone() };
     let by_subnet = Config { interface_by_subnet: true, ..with_rules.clone() };
@@ -25,7 +25,8 @@ fn configs() -> [Config; 5] {
         ownership_mode: OwnershipMode::PerService,
         ..all_nodes.clone()
     };
-    [with_rules, alone, by_subnet, all_nodes, elected_routes]
+    let in_cloud = Config { arp: false, cloud: true, ..config() };
+    [with_rules, alone, by_subnet, all_nodes, elected_routes, in_cloud]
 }
 
 proptest! {

@@ -42,7 +42,11 @@ fn each_service_that_is_not_announced_has_a_reason() {
 
 #[test]
 fn nothing_is_announced_if_the_only_mode_is_not_supported() {
-    let config = Config { arp: false, unsupported_mode: Some("WireGuard"), ..config() };
+    let config = Config {
+        arp: false,
+        unsupported_mode: Some(crate::config::UnusableMode::Unsupported("WireGuard")),
+        ..config()
+    };
     let mut planner = Planner::new(config);
     let service = service("a", "192.0.2.1");
     let events = [Event::ServiceUpdated(service.clone()), endpoint(&service)];

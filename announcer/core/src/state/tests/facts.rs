@@ -2,6 +2,7 @@
 //! five addresses.
 
 use crate::api_server_health::ApiServerHealth;
+use crate::cloud::{Assignment, Assignments};
 use crate::dns::{LookupError, ResolvedNames};
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::state::Event;
@@ -59,6 +60,7 @@ pub(crate) enum Subject {
     Peers,
     Proxy,
     PortMappings,
+    CloudAssignments,
     DhcpLeases,
     /// An initial list that is complete, or the shutdown: never reverted.
     Final(Box<Event>),
@@ -88,9 +90,10 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::KubeProxyHealthChanged(_) => Subject::Proxy,
         Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
         Event::PortMappingsChanged(_) => Subject::PortMappings,
+        Event::CloudAssignmentsChanged(_) => Subject::CloudAssignments,
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
-        Event::PeerAnnotationsRead(_) | Event::PeerAnnotationsInvalid(_) => Subject::Peers,
+        Event::NodePeersRead(_) | Event::NodePeersUnavailable(_) => Subject::Peers,
         Event::ServicesSynced
         | Event::EndpointSlicesSynced
         | Event::EndpointSlicesForbidden
@@ -132,10 +135,20 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         1 => any::<bool>().prop_map(Event::ControlPlaneHealthChecked),
         1 => any::<bool>().prop_map(Event::KubeProxyHealthChanged),
         1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
-        1 => "[a-z]{4}".prop_map(Event::PeerAnnotationsInvalid),
+        1 => "[a-z]{4}".prop_map(Event::NodePeersUnavailable),
         2 => port_mappings().prop_map(Event::PortMappingsChanged),
+        2 => cloud_assignments().prop_map(Event::CloudAssignmentsChanged),
         1 => select(final_events()),
     ]
+}
+
+fn cloud_assignments() -> impl Strategy<Value = Assignments> {
+    let vip =
+        select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]).prop_map(|it| it.parse().unwrap());
+    let assignment = (any::<bool>(), proptest::option::of(Just("refused".to_owned())));
+    let assignment =
+        assignment.prop_map(|(is_assigned, problem)| Assignment { is_assigned, problem });
+    proptest::collection::btree_map(vip, assignment, 0..4)
 }
 
 /// Generates events, often after a complete start.
@@ -300,6 +313,8 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
             unsupported: Box::default(),
             bgp_attributes: None,
             dhcp: None,
+            is_cloud_control_plane: false,
+            location: None,
             port_mapping: forward
                 .then(|| Box::new(PortMappingOptions { requested: true, ..Default::default() })),
         }

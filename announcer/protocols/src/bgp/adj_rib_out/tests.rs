@@ -47,7 +47,7 @@ fn ten_thousand_prefixes_are_one_portion_of_few_messages() {
     // Two of them are End-of-RIB markers.
     assert!(updates.len() <= 10_000 / 700 + 1 + 2, "{}", updates.len());
     assert_eq!(adj_rib_out.count(), 10_000);
-    assert_eq!(adj_rib_out.next_batch(Time::START, &wanted).octets, []);
+    assert_eq!(adj_rib_out.next_batch(Time::START, &wanted).octets, [0_u8; 0]);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_route_that_cannot_be_advertised_any_more_is_withdrawn_once() {
     assert_eq!(updates.first().map(|it| it.withdrawn.clone()), Some(vec![prefix]));
     assert_eq!((adj_rib_out.count(), adj_rib_out.not_advertised().len()), (0, 1));
     adj_rib_out.mark_changed();
-    assert_eq!(adj_rib_out.next_batch(Time::START, &elsewhere).octets, []);
+    assert_eq!(adj_rib_out.next_batch(Time::START, &elsewhere).octets, [0_u8; 0]);
 }
 
 proptest! {

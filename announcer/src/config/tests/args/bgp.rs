@@ -29,7 +29,7 @@ fn bgp(daemon_config: &DaemonConfig) -> &BgpConfig {
 fn peers(daemon_config: &DaemonConfig) -> &[PeerSpec] {
     match &bgp(daemon_config).peers {
         PeerSource::Configured(peers) => peers,
-        PeerSource::Annotations(prefix) => panic!("in annotations {prefix}"),
+        other => panic!("peers from {other:?}"),
     }
 }
 

@@ -1,10 +1,14 @@
 //! Sets each option as a flag, as a variable and in a file.
 
 use super::*;
+use crate::config::cloud::CloudFiles;
 use crate::config::options::examples::{example_value, prerequisites};
 
 /// Left out of the tests below, because it names a file.
 const CONFIG_FILE_OPTION: &str = "config-file";
+
+const METAL_FILE: &str =
+    r#"{"apiKey": "key", "projectID": "p1", "base-url": "https://metal.example"}"#;
 
 type ParseResult = Result<DaemonConfig, ConfigErrors>;
 
@@ -17,6 +21,10 @@ fn parse_with_prerequisites(
         variables: prerequisites(setting),
         host_name: "n1".to_owned(),
         bgp_password: Some(Ok("in the file".to_owned())),
+        cloud_files: Some(CloudFiles {
+            provider_config: Some(Ok(METAL_FILE.to_owned())),
+            api_file: None,
+        }),
         ..Environment::default()
     };
     let mut arguments = Vec::new();

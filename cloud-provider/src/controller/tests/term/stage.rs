@@ -47,7 +47,14 @@ impl TermFixture {
         let (shutdown_tx, shutdown_rx) = watch::channel(false);
         let (ready_tx, ready_rx) = watch::channel(false);
         let config = config::read(&[], &[], "me").unwrap();
-        let context = TermContext { client, clock: Clock::start(), recorder, metrics, ready_tx };
+        let context = TermContext {
+            client,
+            cloud_client: None,
+            clock: Clock::start(),
+            recorder,
+            metrics,
+            ready_tx,
+        };
         let term = AbortOnDrop::spawn(async move {
             run_while_leader(&context, &config, leadership_rx, shutdown_rx).await;
         });

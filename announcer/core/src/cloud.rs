@@ -1,0 +1,157 @@
+//! Addresses that a cloud routes to one server, and moves on request. The owner of a VIP has it assigned to its server.
+//!
+//! ```text
+//!   ownership --> Claims --+--> Mover <--> CloudApi: Equinix Metal, or a file of requests
+//!                          +--> Notifier: a command on the host
+//!                                   |
+//!                              Assignments --> planner: status and warnings of Services
+//! ```
+
+pub mod api_file;
+pub mod metal;
+pub mod metal_bgp;
+pub mod mover;
+pub mod notifier;
+mod template;
+
+use crate::election::InterfaceInputs;
+use crate::owner_leases::{GroupHolder, RecordedOwners};
+use crate::vip_groups::OwnershipByInterface;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::time::Duration;
+use types::address::Vip;
+use types::cloud_request::Request;
+use types::hello_message::Epoch;
+use types::kubernetes::{NodeName, Role};
+use types::state_machine::Time;
+
+/// Ownership of one address by this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Claim {
+    /// Epoch of its group.
+    pub epoch: Epoch,
+    /// Services or control plane.
+    pub role: Role,
+    /// Time until which the Lease or the raft log names this node as the owner; `None` if there is no record.
+    pub recorded_until: Option<Time>,
+}
+
+/// The addresses that this node owns.
+pub type Claims = BTreeMap<Vip, Claim>;
+
+/// Returns the addresses of the groups that `node` owns.
+#[must_use]
+pub fn claims(
+    node: &NodeName,
+    interfaces: &InterfaceInputs,
+    ownership: &OwnershipByInterface,
+    records: Option<&RecordedOwners>,
+) -> Claims {
+    let mut claims = Claims::new();
+    for (interface, ownership) in ownership {
+        let Some(input) = interfaces.get(interface) else { continue };
+        for (id, owned) in &ownership.groups {
+            let Some(group) = input.desired.groups.get(id) else { continue };
+            let recorded_until =
+                records.and_then(|it| it.get(id)).map(|record| match &record.holder {
+                    GroupHolder::HelloNode { node: holder, .. } if holder == node => {
+                        record.expires_at
+                    }
+                    _ => Time::START,
+                });
+            let claim = Claim { epoch: owned.epoch, role: group.role, recorded_until };
+            let vips = if group.routed { &group.vips } else { &owned.vips };
+            claims.extend(vips.iter().map(|vip| (*vip, claim)));
+        }
+    }
+    claims
+}
+
+/// State of an owned address in the cloud.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Assignment {
+    /// It was assigned to this node when that was last checked.
+    pub is_assigned: bool,
+    /// Why it cannot be assigned or checked.
+    pub problem: Option<String>,
+}
+
+/// The state of all owned addresses.
+pub type Assignments = BTreeMap<Vip, Assignment>;
+
+/// Returns the addresses whose state differs.
+pub(crate) fn changed_vips<'a>(
+    before: &'a Assignments,
+    after: &'a Assignments,
+) -> impl Iterator<Item = Vip> + 'a {
+    before.keys().chain(after.keys()).filter(|vip| before.get(vip) != after.get(vip)).copied()
+}
+
+/// What a response says about one address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Observation {
+    /// It is assigned to this node.
+    Assigned,
+    /// The cloud is still moving it.
+    Moving,
+    /// It is not on this page of the list.
+    NextPage,
+    /// It is assigned to another server or to none. These requests, in order, assign it to this node.
+    NotAssigned(Vec<Request>),
+}
+
+/// Time limits of the [`mover::Mover`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    /// Longest pause after a failure.
+    pub max_retry_delay: Duration,
+    /// Time after which an address that is still moving is reported as a problem.
+    pub move_timeout: Duration,
+    /// Longest time between two checks of an assigned address.
+    pub recheck_interval: Duration,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            max_retry_delay: Duration::from_secs(30),
+            move_timeout: Duration::from_secs(600),
+            recheck_interval: Duration::from_secs(60),
+        }
+    }
+}
+
+/// The requests of one cloud, and the meaning of its responses. Every error is a message for the operator.
+pub trait CloudApi: Debug + Send {
+    /// Returns the next request that finds out what moves need, such as the ID of this server; `None` once all is known.
+    ///
+    /// # Errors
+    /// The request cannot be built.
+    fn prepare(&self) -> Result<Option<Request>, String>;
+
+    /// Reads the response to that request.
+    ///
+    /// # Errors
+    /// It does not have what is needed.
+    fn read_prepared(&mut self, body: &Value) -> Result<(), String>;
+
+    /// Returns the request that shows where `vip` is. It changes nothing. Pages are counted from 1.
+    ///
+    /// # Errors
+    /// The request cannot be built.
+    fn look(&self, vip: Vip, page: u32) -> Result<Request, String>;
+
+    /// Reads the response to that request.
+    ///
+    /// # Errors
+    /// The cloud does not have the address, or it must not be moved.
+    fn read_look(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String>;
+
+    /// Takes `spec.providerID` of this Node.
+    fn set_provider_id(&mut self, _provider_id: &str) {}
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,287 @@
+//! Has a cloud route the owned addresses to this node: sends the requests of the [`Mover`], runs the commands of the
+//! [`Notifier`], and tells the planner the result.
+//!
+//! It follows the election directly, so that the first request of a takeover does not wait for a plan.
+
+mod command;
+pub(crate) mod metal_bgp;
+
+use crate::config::cloud::{ApiConfig, CloudConfig};
+use announcer_core::cloud::api_file::FileCloud;
+use announcer_core::cloud::mover::{self, Mover};
+use announcer_core::cloud::notifier::{self, Notifier, NotifyState};
+use announcer_core::cloud::{self, Assignments, CloudApi, Limits};
+use announcer_core::election::InterfaceInputs;
+use announcer_core::owner_leases::RecordedOwners;
+use announcer_core::state::Event;
+use announcer_core::vip_groups::OwnershipByInterface;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use shared::clock::{Clock, sleep_until};
+use shared::cloud_client::{CloudClient, CloudRequestMetrics};
+use shared::signals;
+use shared::tasks::{AbortOnDrop, send_if_changed};
+use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
+use std::sync::Arc;
+use tokio::sync::{mpsc, watch};
+use types::address::Vip;
+use types::cloud_request::{Reply, Request, RequestId};
+use types::kubernetes::NodeName;
+use types::state_machine::StateMachine;
+
+/// Limit of addresses that `kube-vip status` names in its notes.
+const MAX_NOTES: usize = 10;
+
+/// Metrics of addresses in a cloud.
+#[derive(Debug, Clone, Default)]
+pub struct CloudMetrics {
+    pub(crate) requests: CloudRequestMetrics,
+    unassigned: Gauge,
+    failing: Gauge,
+}
+
+impl CloudMetrics {
+    /// Creates the metrics and registers them.
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self { requests: CloudRequestMetrics::register(registry), ..Self::default() };
+        let help = "Owned addresses that the cloud has not assigned to this node yet, or whose notify command has not succeeded";
+        registry.register("cloud_addresses_unassigned", help, metrics.unassigned.clone());
+        let help = "1 while this node cannot move or check addresses by the cloud API or the notify command";
+        registry.register("cloud_failing", help, metrics.failing.clone());
+        metrics
+    }
+}
+
+/// What the task follows, and where it reports.
+pub(crate) struct CloudChannels {
+    pub(crate) interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
+    pub(crate) ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    pub(crate) records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
+    /// `spec.providerID` of this Node, once it is known.
+    pub(crate) provider_id_rx: watch::Receiver<Option<String>>,
+    pub(crate) events_tx: mpsc::Sender<Event>,
+}
+
+/// Handle of the task.
+pub(crate) struct CloudHandle {
+    task: AbortOnDrop<()>,
+    shutdown_tx: watch::Sender<bool>,
+    /// What `kube-vip status` says about the cloud.
+    pub(crate) notes_rx: watch::Receiver<Vec<String>>,
+}
+
+impl CloudHandle {
+    /// Starts the task; `None` if there is neither an API nor a command.
+    ///
+    /// # Errors
+    /// The HTTP client cannot be created.
+    pub(crate) fn start(
+        config: &CloudConfig,
+        node: &NodeName,
+        clock: Clock,
+        metrics: CloudMetrics,
+        channels: CloudChannels,
+    ) -> anyhow::Result<Option<Self>> {
+        let (api, limits, secrets): (Option<Box<dyn CloudApi>>, _, _) = match &config.api {
+            Some(ApiConfig::Metal(metal)) if !metal.bgp => {
+                (Some(Box::new(metal.node(node))), Limits::default(), Some(&metal.key))
+            }
+            Some(ApiConfig::File(file, secrets)) => {
+                (Some(Box::new(FileCloud::new((**file).clone(), node))), file.limits, Some(secrets))
+            }
+            Some(ApiConfig::Metal(_)) | None => (None, Limits::default(), None),
+        };
+        if api.is_none() && config.command.is_none() {
+            return Ok(None);
+        }
+        let client = secrets.map(|it| CloudClient::new(it.clone(), metrics.requests.clone()));
+        let [high, low, ..] = RandomState::new().hash_one(node).to_be_bytes();
+        let mover = api.map(|api| Mover::new(api, limits, u16::from_be_bytes([high, low])));
+        let (notes_tx, notes_rx) = watch::channel(Vec::new());
+        let driver = Driver {
+            node: node.clone(),
+            clock,
+            api: mover.zip(client.transpose().map_err(anyhow::Error::msg)?),
+            command: config.command.clone().map(|path| (Notifier::default(), path)),
+            running: FuturesUnordered::new(),
+            reported: (Assignments::new(), None),
+            notes_tx,
+            metrics,
+        };
+        let (shutdown_tx, shutdown_rx) = watch::channel(false);
+        Ok(Some(Self {
+            task: AbortOnDrop::spawn(driver.run(channels, shutdown_rx)),
+            shutdown_tx,
+            notes_rx,
+        }))
+    }
+
+    /// Waits until the task ends, which it does by itself only after a panic.
+    pub(crate) async fn ended(&mut self) {
+        drop(self.task.join().await);
+    }
+
+    /// Waits until the notify command has run for all addresses that this node has given up.
+    pub(crate) async fn shut_down(&mut self) {
+        self.shutdown_tx.send_replace(true);
+        self.ended().await;
+    }
+}
+
+/// The end of a request or a command.
+enum Completion {
+    Request(RequestId, Reply),
+    Command(Vip, Result<(), String>),
+}
+
+struct Driver {
+    node: NodeName,
+    clock: Clock,
+    api: Option<(Mover, CloudClient)>,
+    command: Option<(Notifier, PathBuf)>,
+    running: FuturesUnordered<BoxFuture<'static, Completion>>,
+    /// The assignments and the problem of the API, as they were last reported.
+    reported: (Assignments, Option<String>),
+    notes_tx: watch::Sender<Vec<String>>,
+    metrics: CloudMetrics,
+}
+
+impl Driver {
+    async fn run(mut self, mut channels: CloudChannels, mut shutdown_rx: watch::Receiver<bool>) {
+        let (mut is_shutting_down, mut is_unsent) = (false, false);
+        let events_tx = channels.events_tx.clone();
+        self.read_provider_id(&mut channels);
+        self.read_claims(&mut channels);
+        while !is_shutting_down
+            || self.command.as_ref().is_some_and(|(notifier, _)| notifier.is_busy())
+        {
+            let timeouts = [
+                self.api.as_ref().and_then(|(mover, _)| mover.next_timeout()),
+                self.command.as_ref().and_then(|(notifier, _)| notifier.next_timeout()),
+            ];
+            let next_timeout =
+                timeouts.into_iter().flatten().min().map(|time| self.clock.instant(time));
+            is_unsent |= self.report();
+            tokio::select! {
+                // An address that this node has lost must not be used for one more request.
+                biased;
+                Ok(()) = channels.ownership_rx.changed() => self.read_claims(&mut channels),
+                Ok(()) = channels.interfaces_rx.changed() => self.read_claims(&mut channels),
+                Ok(()) = channels.records_rx.changed() => self.read_claims(&mut channels),
+                Ok(()) = channels.provider_id_rx.changed() => self.read_provider_id(&mut channels),
+                () = signals::wait_for_shutdown(&mut shutdown_rx), if !is_shutting_down => is_shutting_down = true,
+                Ok(permit) = events_tx.reserve(), if is_unsent => {
+                    is_unsent = false;
+                    permit.send(Event::CloudAssignmentsChanged(self.reported.0.clone()));
+                }
+                Some(completion) = self.running.next() => match completion {
+                    Completion::Request(id, reply) => self.drive_mover(Some(mover::Input::Replied(id, reply))),
+                    Completion::Command(vip, result) => self.drive_notifier(Some(notifier::Input::Ended(vip, result))),
+                },
+                () = sleep_until(next_timeout) => {
+                    self.drive_mover(None);
+                    self.drive_notifier(None);
+                }
+            }
+        }
+    }
+
+    fn read_claims(&mut self, channels: &mut CloudChannels) {
+        let interfaces = Arc::clone(&channels.interfaces_rx.borrow_and_update());
+        let ownership = Arc::clone(&channels.ownership_rx.borrow_and_update());
+        let records = channels.records_rx.borrow_and_update().clone();
+        let claims = cloud::claims(&self.node, &interfaces, &ownership, records.as_deref());
+        self.drive_mover(Some(mover::Input::ClaimsChanged(claims.clone())));
+        self.drive_notifier(Some(notifier::Input::ClaimsChanged(claims)));
+    }
+
+    fn read_provider_id(&mut self, channels: &mut CloudChannels) {
+        let provider_id = channels.provider_id_rx.borrow_and_update().clone();
+        self.drive_mover(provider_id.map(mover::Input::ProviderIdRead));
+    }
+
+    /// Passes `input`, or a timeout, to the mover, and starts its requests.
+    fn drive_mover(&mut self, input: Option<mover::Input>) {
+        let Some((mover, client)) = &mut self.api else { return };
+        let requests: Vec<(RequestId, Request)> = match input {
+            Some(input) => mover.handle_input(self.clock.now(), input),
+            None => mover.handle_timeout(self.clock.now()),
+        };
+        for (id, request) in requests {
+            let client = client.clone();
+            self.running
+                .push(async move { Completion::Request(id, client.send(&request).await) }.boxed());
+        }
+    }
+
+    /// Passes `input`, or a timeout, to the notifier, and starts its commands.
+    fn drive_notifier(&mut self, input: Option<notifier::Input>) {
+        let Some((notifier, path)) = &mut self.command else { return };
+        let commands: Vec<(Vip, NotifyState)> = match input {
+            Some(input) => notifier.handle_input(self.clock.now(), input),
+            None => notifier.handle_timeout(self.clock.now()),
+        };
+        for (vip, state) in commands {
+            let result = command::run(path.clone(), self.node.clone(), vip, state);
+            self.running.push(result.map(move |result| Completion::Command(vip, result)).boxed());
+        }
+    }
+
+    /// Returns the assignments by the API and by the command together: both have to succeed.
+    fn assignments(&self) -> Assignments {
+        let mut assignments =
+            self.api.as_ref().map(|(mover, _)| mover.assignments()).unwrap_or_default();
+        for (vip, by_command) in
+            self.command.iter().flat_map(|(notifier, _)| notifier.assignments())
+        {
+            let both = assignments.entry(vip).or_insert_with(|| by_command.clone());
+            both.is_assigned &= by_command.is_assigned;
+            both.problem = both.problem.take().or(by_command.problem);
+        }
+        assignments
+    }
+
+    /// Updates the log, the metrics and the notes. Returns whether the assignments have changed.
+    fn report(&mut self) -> bool {
+        let assignments = self.assignments();
+        let api_problem =
+            self.api.as_ref().and_then(|(mover, _)| mover.problem()).map(str::to_owned);
+        let (before, problem_before) = &self.reported;
+        let has_changed = assignments != *before;
+        if !has_changed && api_problem == *problem_before {
+            return false;
+        }
+        if let Some(error) = api_problem.as_ref().filter(|_| api_problem != *problem_before) {
+            tracing::error!(error, "cannot use the cloud API, retrying");
+        }
+        let mut notes =
+            Vec::from_iter(api_problem.iter().map(|it| format!("cannot use the cloud API: {it}")));
+        for (vip, assignment) in &assignments {
+            if self.api.is_some()
+                && assignment.is_assigned
+                && before.get(vip).is_none_or(|it| !it.is_assigned)
+            {
+                tracing::info!(%vip, "cloud has assigned the address to this node");
+            }
+            let note = match &assignment.problem {
+                _ if notes.len() >= MAX_NOTES || api_problem.is_some() => None,
+                Some(problem) => Some(format!("cannot assign {vip} to this node: {problem}")),
+                None => (!assignment.is_assigned)
+                    .then(|| format!("{vip} is being assigned to this node")),
+            };
+            notes.extend(note);
+        }
+        send_if_changed(&self.notes_tx, notes);
+        let unassigned = assignments.values().filter(|it| !it.is_assigned).count();
+        self.metrics.unassigned.set(i64::try_from(unassigned).unwrap_or(i64::MAX));
+        self.metrics.failing.set(
+            (api_problem.is_some() || assignments.values().any(|it| it.problem.is_some())).into(),
+        );
+        self.reported = (assignments, api_problem);
+        has_changed
+    }
+}

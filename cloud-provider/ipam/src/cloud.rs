@@ -1,0 +1,261 @@
+//! Addresses from Equinix Metal for Services without a pool: what each Service needs from the cloud, and what is written to
+//! it once [`reservations::Reservations`] has the answer.
+//!
+//! ```text
+//!   new Service:      add finalizer --> Need::Address --> reserved --> write the address
+//!   deleted Service:                    Need::Release --> released --> remove the finalizer
+//!   changed type:     remove address -> Need::Release --> released --> remove label and finalizer
+//! ```
+//!
+//! A reservation exists only while its Service has the finalizer, so a Service cannot go unnoticed while no provider runs.
+
+mod audit;
+mod listing;
+pub mod reservations;
+
+use crate::reconcile::ServiceDecision;
+use crate::refusal::{Refusal, RefusalReason};
+use crate::service_write::{Edit, ServiceWrite, has_finalizer};
+use crate::state::{IpamState, ServiceRecord};
+use std::collections::{BTreeMap, BTreeSet};
+use types::address::{AddressRequest, Family, Vip};
+use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
+use types::metal::Location;
+
+/// What a Service needs from the cloud.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Need {
+    /// An address, at this location if the Service names one.
+    Address(Option<Location>),
+    /// Its reservations have to be given back, if it has any.
+    Release {
+        /// A planned write removes the address from the Service; until then it is in use.
+        is_named: bool,
+        /// Its addresses are from a pool, so its deletion does not have to wait for an API that is down.
+        has_pool_address: bool,
+    },
+}
+
+/// The state of a [`Need`] in the cloud.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Answer {
+    Reserved(Vip),
+    Released,
+    /// The need is not met yet, for this reason.
+    Failed(String),
+}
+
+/// The needs of all Services.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CloudNeeds {
+    needs: BTreeMap<ServiceKey, (Need, Option<Answer>)>,
+    /// Services whose need is not met.
+    open: BTreeSet<ServiceKey>,
+    /// Services that had the finalizer and no address when the term began: a former leader may have asked for one.
+    inherited: BTreeSet<ServiceKey>,
+    /// A Service has stopped using an address since the last audit.
+    pub(crate) has_freed_address: bool,
+}
+
+impl CloudNeeds {
+    /// Replaces the need of a Service. Its answer stays if the need is the same.
+    pub(crate) fn set(&mut self, key: &ServiceKey, need: Option<Need>) {
+        if self.needs.get(key).map(|(known, _)| known) == need.as_ref() {
+            return;
+        }
+        self.open.remove(key);
+        self.needs.remove(key);
+        if let Some(need) = need {
+            self.open.insert(key.clone());
+            self.needs.insert(key.clone(), (need, None));
+        }
+    }
+
+    /// Takes note of a Service of the initial list.
+    pub(crate) fn add_listed(&mut self, service: &Service) {
+        if has_finalizer(service) && requests_nothing(service) {
+            self.inherited.insert(service.key.clone());
+        }
+    }
+
+    /// Takes note of a Service that is gone. Its finalizer may have been removed by hand, before its reservation.
+    pub(crate) fn remove_service(&mut self, record: &ServiceRecord) {
+        let key = &record.service.key;
+        let is_pending = match self.needs.get(key) {
+            Some((_, answer)) => *answer != Some(Answer::Released),
+            None => record.was_managed,
+        };
+        self.set(key, None);
+        self.set(
+            key,
+            is_pending.then_some(Need::Release { is_named: false, has_pool_address: false }),
+        );
+    }
+
+    fn answer(&self, key: &ServiceKey, need: &Need) -> Option<&Answer> {
+        self.needs.get(key).filter(|(known, _)| known == need)?.1.as_ref()
+    }
+
+    fn open_need(&self, key: &ServiceKey) -> Option<&Need> {
+        self.needs.get(key).filter(|_| self.open.contains(key)).map(|(need, _)| need)
+    }
+}
+
+impl IpamState {
+    /// Lets Services without a pool get an address from the cloud.
+    #[must_use]
+    pub fn with_cloud(mut self) -> Self {
+        self.cloud = Some(CloudNeeds::default());
+        self
+    }
+
+    /// Changes the `decision` for a Service as far as it depends on the cloud, and returns it with the need of the Service.
+    pub(crate) fn decide_with_cloud(
+        &self,
+        record: &ServiceRecord,
+        decision: ServiceDecision,
+    ) -> (ServiceDecision, Option<Need>) {
+        let Some(cloud) = &self.cloud else { return (decision, None) };
+        let service = &record.service;
+        let is_served = self.is_managed(service) && !service.deleting;
+        match decision {
+            ServiceDecision::Refused(refused)
+                if refused.refusal.reason == RefusalReason::NoPool && requests_nothing(service) =>
+            {
+                self.decide_reservation(cloud, record)
+            }
+            decision if is_served || service.options.is_cloud_control_plane => (decision, None),
+            ServiceDecision::Write(write, _) => self.decide_release(cloud, record, write),
+            ServiceDecision::UpToDate(_) if record.was_managed => {
+                self.decide_release(cloud, record, ServiceWrite::unchanged(service))
+            }
+            decision => (decision, None),
+        }
+    }
+
+    fn decide_reservation(
+        &self,
+        cloud: &CloudNeeds,
+        record: &ServiceRecord,
+    ) -> (ServiceDecision, Option<Need>) {
+        let service = &record.service;
+        let refused = |refusal: Refusal| ServiceDecision::Refused(refusal.into());
+        if let Some(refusal) = needs_ipv6(service) {
+            return (refused(refusal), None);
+        }
+        let mut write = ServiceWrite::adopt(service);
+        if !has_finalizer(service) {
+            return (ServiceDecision::Write(write, Vec::new()), None);
+        }
+        let need = Need::Address(service.options.location.as_deref().cloned());
+        let decision = match cloud.answer(&service.key, &need) {
+            Some(Answer::Reserved(vip)) => match self.conflict(record, &[*vip]) {
+                Some(conflict) => refused(conflict),
+                None => {
+                    (write.annotation, write.load_balancer_ip) =
+                        (Edit::Set(vip.to_string()), Edit::Set(vip.to_string()));
+                    write.interface = self.interface(service);
+                    write.pool = Some("Equinix Metal".to_owned());
+                    ServiceDecision::Write(write, vec![AddressRequest::Vip(*vip)])
+                }
+            },
+            Some(Answer::Failed(reason)) => {
+                refused(cloud_error("cannot reserve an address", reason))
+            }
+            Some(Answer::Released) | None => ServiceDecision::UpToDate(Vec::new()),
+        };
+        (decision, Some(need))
+    }
+
+    /// Holds back the parts of `write` by which a later provider knows that the Service may have a reservation.
+    fn decide_release(
+        &self,
+        cloud: &CloudNeeds,
+        record: &ServiceRecord,
+        mut write: ServiceWrite,
+    ) -> (ServiceDecision, Option<Need>) {
+        let pool = self
+            .pools
+            .as_ref()
+            .and_then(|it| it.for_namespace(&record.service.key.namespace)?.as_ref().ok());
+        let need = Need::Release {
+            is_named: write.annotation == Edit::Remove,
+            has_pool_address: pool
+                .is_some_and(|pool| record.held.iter().any(|vip| pool.contains(*vip))),
+        };
+        let answer = cloud.answer(&record.service.key, &need);
+        let is_held_back = answer != Some(&Answer::Released) && write.finalizers.take().is_some();
+        if is_held_back {
+            write.label = Edit::Keep;
+        }
+        let decision = match answer {
+            _ if write.is_needed() => ServiceDecision::Write(write, Vec::new()),
+            Some(Answer::Failed(reason)) if is_held_back => ServiceDecision::Refused(
+                cloud_error("keeping the finalizer until the address is given back", reason).into(),
+            ),
+            _ => ServiceDecision::UpToDate(Vec::new()),
+        };
+        (decision, Some(need))
+    }
+
+    /// Records the answer to the open need of a Service, which is then reconciled again.
+    fn set_answer(&mut self, key: &ServiceKey, answer: Answer) {
+        let Some(cloud) = &mut self.cloud else { return };
+        let Some((_, known)) =
+            cloud.needs.get_mut(key).filter(|(_, known)| known.as_ref() != Some(&answer))
+        else {
+            return;
+        };
+        let is_met = !matches!(answer, Answer::Failed(_));
+        *known = Some(answer);
+        if is_met {
+            cloud.open.remove(key);
+        }
+        if self.records.contains_key(key) {
+            self.to_reconcile.insert(key.clone());
+        } else if is_met {
+            cloud.needs.remove(key);
+        }
+    }
+
+    /// Returns whether a node, the control plane, or a Service other than `except` has `vip`.
+    fn is_used(&self, vip: Vip, except: Option<&ServiceKey>) -> bool {
+        self.in_use.reserver(vip).is_some()
+            || self.in_use.holders(vip).any(|holder| Some(holder) != except)
+    }
+
+    /// Returns the Services that may get an address from the cloud, or have one to give back. Those of other classes count,
+    /// because another provider in this cluster may be reserving one for them.
+    fn services_in_progress(&self) -> impl Iterator<Item = &ServiceKey> {
+        let is_waiting = |record: &ServiceRecord| {
+            record.service.kind == ServiceType::LoadBalancer
+                && record.owned.is_empty()
+                && requests_nothing(&record.service)
+        };
+        let waiting =
+            self.records.iter().filter(move |(_, record)| is_waiting(record)).map(|(key, _)| key);
+        waiting.chain(self.cloud.iter().flat_map(|it| &it.open))
+    }
+}
+
+fn requests_nothing(service: &Service) -> bool {
+    service.address_sources().is_ok_and(|sources| sources.is_empty())
+}
+
+/// Returns the refusal of a Service for which one IPv4 address is not enough.
+fn needs_ipv6(service: &Service) -> Option<Refusal> {
+    let reason = match service.family_policy {
+        FamilyPolicy::RequireDualStack => RefusalReason::DualStackPoolMissing,
+        _ if service.families == [Family::V6] => RefusalReason::FamilyUnavailable,
+        FamilyPolicy::SingleStack | FamilyPolicy::PreferDualStack => return None,
+    };
+    let message = format!(
+        "only IPv4 addresses are reserved at Equinix Metal: add a pool for namespace {}, or change spec.ipFamilies of the Service",
+        service.key.namespace
+    );
+    Some(Refusal::new(reason, message))
+}
+
+fn cloud_error(what: &str, reason: &str) -> Refusal {
+    Refusal::new(RefusalReason::CloudRequestFailed, format!("Equinix Metal: {what}: {reason}"))
+}

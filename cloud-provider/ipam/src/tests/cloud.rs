@@ -1,0 +1,205 @@
+//! Addresses from Equinix Metal, in cases that the simulation in `tests/simulation/cloud.rs` does not tell apart.
+
+use super::cluster::{IpamFixture, annotated, reason, service};
+use crate::cloud::reservations::{AUDIT_INTERVAL, Report, ReservationConfig, Reservations};
+use crate::refusal::RefusalReason;
+use serde_json::{Value, json};
+use std::time::Duration;
+use types::address::Family;
+use types::annotations::CLEANUP_FINALIZER;
+use types::cloud_request::{Method, Reply, Request, Response, text_at};
+use types::kubernetes::{Service, ServiceKey};
+use types::metal::{Location, MetalApi};
+use types::state_machine::Time;
+
+/// How the API behaves.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Api {
+    Works,
+    DropsTags,
+    IsDown,
+}
+
+struct Cloud {
+    fixture: IpamFixture,
+    reservations: Reservations,
+    now: Time,
+    api: Api,
+    blocks: Vec<Value>,
+    requests: Vec<String>,
+}
+
+impl Cloud {
+    fn new(api: Api, free_unused: bool) -> Self {
+        let mut fixture = IpamFixture::with_pools(&[("cidr-pooled", "10.0.0.0/24")]);
+        fixture.ipam = fixture.ipam.with_cloud();
+        let location = Some(Location::Metro("da".to_owned()));
+        let config = ReservationConfig {
+            api: MetalApi { url: String::new() },
+            project: "p".to_owned(),
+            location,
+            metadata_url: None,
+            free_unused,
+        };
+        let mut reservations = Reservations::new(config, Time::START);
+        reservations.set_cluster(Ok("c".to_owned()));
+        Self {
+            fixture,
+            reservations,
+            now: Time::START,
+            api,
+            blocks: Vec::new(),
+            requests: Vec::new(),
+        }
+    }
+
+    fn respond(&mut self, request: &Request) -> Reply {
+        self.requests.push(request.name.clone());
+        let body = match request.method {
+            _ if self.api == Api::IsDown => return Reply::NotSent("connection refused".to_owned()),
+            Method::Post => {
+                let mut block: Value =
+                    serde_json::from_str(request.body.as_ref().unwrap()).unwrap();
+                let number = self.count("reserve");
+                (block["id"], block["address"]) =
+                    (json!(format!("r{number}")), json!(format!("192.0.2.{number}")));
+                if self.api == Api::DropsTags {
+                    block["tags"] = json!([]);
+                }
+                self.blocks.push(block.clone());
+                block
+            }
+            Method::Delete => {
+                self.blocks.retain(|it| !request.url.ends_with(&text_at(it, "/id")));
+                Value::Null
+            }
+            _ => json!({"ip_addresses": self.blocks}),
+        };
+        Reply::Response(Response { status: 200, body: body.to_string(), retry_after: None })
+    }
+
+    /// Lets `seconds` pass, with all requests and writes that are due.
+    fn run(&mut self, seconds: u64) {
+        let end = self.now + Duration::from_secs(seconds);
+        loop {
+            self.now = self.now + Duration::from_millis(1);
+            if let Some(request) = self.reservations.advance(self.now, &mut self.fixture.ipam) {
+                let reply = self.respond(&request);
+                self.reservations.handle_reply(self.now + Duration::from_millis(1), &reply);
+            } else if !self.fixture.plan().writes.is_empty() {
+                self.fixture.settle();
+            } else if let Some(next) = self.reservations.next_timeout().filter(|it| *it < end) {
+                self.now = next;
+            } else {
+                return self.now = end;
+            }
+        }
+    }
+
+    fn count(&self, name: &str) -> usize {
+        self.requests.iter().filter(|it| *it == name).count()
+    }
+
+    fn create(&mut self, service: Service) -> ServiceKey {
+        let key = self.fixture.store(service);
+        self.run(60);
+        key
+    }
+
+    fn delete(&mut self, key: &ServiceKey) -> bool {
+        self.fixture.edit(key, |it| it.deleting = true);
+        self.run(60);
+        !self.fixture.cluster.services.contains_key(key)
+    }
+}
+
+#[test]
+fn many_new_services_share_their_lists() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    let keys: Vec<_> = (0..100)
+        .map(|number| cloud.fixture.store(service("shop", &format!("web{number}"))))
+        .collect();
+    cloud.run(1);
+    assert!(keys.iter().all(|key| cloud.fixture.addresses(key).starts_with("192.0.2.")));
+    assert_eq!((cloud.count("reserve"), cloud.count("list reservations")), (100, 3));
+}
+
+#[test]
+fn a_replaced_service_gets_its_address_again() {
+    let mut cloud = Cloud::new(Api::Works, true);
+    let web = cloud.create(service("shop", "web"));
+    cloud.fixture.edit(&web, |it| *it = Service { uid: it.uid.clone(), ..service("shop", "web") });
+    cloud.run(600);
+    assert_eq!(
+        (cloud.fixture.addresses(&web), cloud.count("reserve"), cloud.count("release")),
+        ("192.0.2.1", 1, 0)
+    );
+}
+
+#[test]
+fn an_address_that_another_service_shares_is_not_given_back_and_is_reported_each_hour_afterwards() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    let web = cloud.create(service("shop", "web"));
+    let other = cloud.create(Service {
+        ports: vec![super::cluster::port(443)],
+        ..annotated("shop", "tls", "192.0.2.1")
+    });
+    assert!(cloud.delete(&web) && cloud.delete(&other));
+    cloud.reservations.take_reports();
+    cloud.run(2 * AUDIT_INTERVAL.as_secs());
+    let reports = cloud.reservations.take_reports();
+    assert_eq!(
+        reports.iter().filter(|it| matches!(it, Report::Unused(_, false))).count(),
+        2,
+        "{reports:?}"
+    );
+    assert_eq!((cloud.count("release"), cloud.reservations.counts()), (0, (1, 1)));
+}
+
+#[test]
+fn an_api_that_drops_tags_costs_one_address() {
+    let mut cloud = Cloud::new(Api::DropsTags, false);
+    let web = cloud.create(service("shop", "web"));
+    cloud.run(7200);
+    assert_eq!(cloud.count("reserve"), 1);
+    assert!(
+        cloud.fixture.plan().refusals[&web]
+            .message
+            .contains("192.0.2.1 was reserved, but the API does not list it")
+    );
+}
+
+#[test]
+fn while_the_api_is_down_pools_work_and_other_services_keep_their_finalizer() {
+    let mut cloud = Cloud::new(Api::IsDown, false);
+    let (pooled, web) =
+        (cloud.create(service("pooled", "web")), cloud.create(service("shop", "web")));
+    assert_eq!(reason(&cloud.fixture.plan(), &web), Some(RefusalReason::CloudRequestFailed));
+    assert_eq!(cloud.fixture.addresses(&pooled), "10.0.0.1");
+    assert!(cloud.delete(&pooled) && !cloud.delete(&web));
+    assert!(cloud.fixture.plan().refusals[&web].message.contains("keeping the finalizer"));
+    cloud.api = Api::Works;
+    cloud.run(120);
+    assert!(cloud.fixture.cluster.services.is_empty());
+}
+
+#[test]
+fn nothing_is_reserved_for_ipv6_or_for_the_control_plane_service_of_a_cloud() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    let ipv6 = cloud.create(Service { families: vec![Family::V6], ..service("shop", "web") });
+    assert_eq!(reason(&cloud.fixture.plan(), &ipv6), Some(RefusalReason::FamilyUnavailable));
+    let mut mirror = Service {
+        finalizers: vec![CLEANUP_FINALIZER.to_owned()],
+        ..annotated("pooled", "mirror", "10.0.0.1")
+    };
+    mirror.options.is_cloud_control_plane = true;
+    let mirror = cloud.fixture.store(mirror);
+    let before = cloud.fixture.service(&mirror).clone();
+    let pooled = cloud.create(service("pooled", "web"));
+    assert_eq!(
+        (cloud.fixture.service(&mirror), cloud.fixture.addresses(&pooled)),
+        (&before, "10.0.0.2")
+    );
+    assert!(!cloud.delete(&mirror), "the finalizer is that of its controller");
+    assert_eq!(cloud.count("reserve"), 0);
+}

@@ -1,0 +1,77 @@
+//! API keys. Files are read for each request, so that a changed Secret is used without a restart.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use types::bgp::Password;
+use types::metal::config::MetalSettings;
+
+/// Limit of the bytes of a file with secrets or settings of a cloud.
+const MAX_FILE_SIZE: u64 = 64 << 10;
+
+/// Where the secrets of requests are.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Secrets {
+    /// There is only this one, from a flag or a variable.
+    Value(Password),
+    /// There is only `apiKey` of this `cloud-sa.json`.
+    MetalFile(PathBuf),
+    /// Each is the file of its name in this directory.
+    Directory(PathBuf),
+}
+
+impl Secrets {
+    /// Returns the source of the key in `settings`, which were read from the file at `path` and from variables.
+    #[must_use]
+    pub fn of_metal(settings: &MetalSettings, path: Option<&Path>) -> Option<Self> {
+        match path.filter(|_| settings.is_key_in_file) {
+            Some(path) => Some(Self::MetalFile(path.to_owned())),
+            None => settings.api_key.clone().map(Self::Value),
+        }
+    }
+
+    /// Returns the secret `name`, without white space around it.
+    ///
+    /// # Errors
+    /// It cannot be read, is empty, or cannot be sent in a header. The message does not contain it.
+    pub fn read(&self, name: &str) -> Result<String, String> {
+        let (text, place) = match self {
+            Self::Value(value) => (value.clear_text().to_owned(), "the API key".to_owned()),
+            Self::MetalFile(path) => {
+                let settings = MetalSettings::parse(Some(&read_file(path)?), &[]);
+                let key = settings.map_err(|error| format!("{}: {error}", path.display()))?.api_key;
+                let key = key.map(|it| it.clear_text().to_owned()).unwrap_or_default();
+                (key, format!("{name} in {}", path.display()))
+            }
+            Self::Directory(directory) => {
+                let path = directory.join(name);
+                (read_file(&path)?, path.display().to_string())
+            }
+        };
+        match text.trim() {
+            "" => Err(format!("{place} is empty")),
+            secret if secret.chars().all(|it| it.is_ascii_graphic() || it == ' ') => {
+                Ok(secret.to_owned())
+            }
+            _ => Err(format!("{place} has several lines, or a character that is not ASCII")),
+        }
+    }
+}
+
+/// Reads a small text file, without its byte order mark.
+///
+/// # Errors
+/// It cannot be read, is larger than 64 KiB, or is not UTF-8. The message has the path.
+pub fn read_file(path: &Path) -> Result<String, String> {
+    let error =
+        |reason: &dyn std::fmt::Display| format!("cannot read {}: {reason}", path.display());
+    let mut bytes = Vec::new();
+    let read =
+        File::open(path).and_then(|file| file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes));
+    if u64::try_from(read.map_err(|it| error(&it))?).is_ok_and(|length| length > MAX_FILE_SIZE) {
+        return Err(error(&"larger than 64 KiB"));
+    }
+    let text = String::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
+    let text = text.ok_or_else(|| error(&"it is not UTF-8 text; save it as UTF-8"))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}

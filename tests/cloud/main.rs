@@ -1,0 +1,8 @@
+//! Both programs against doubles of cloud APIs. Every URL in these tests is that of a double.
+
+mod contract;
+mod documentation;
+mod fixture;
+mod hosts;
+mod metal_announcer;
+mod metal_provider;

@@ -1,0 +1,98 @@
+# kube-vip manifest daemonset --interface lo --services --inCluster --bgp --metal --provider-config /etc/cloud-sa/cloud-sa.json
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: kube-vip-ds
+  namespace: "kube-system"
+  labels:
+    app.kubernetes.io/name: kube-vip-ds
+    app.kubernetes.io/component: announcer
+    app.kubernetes.io/part-of: kube-vip
+    app.kubernetes.io/version: "0.2.0"
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: kube-vip-ds
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxUnavailable: 1
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: kube-vip-ds
+        app.kubernetes.io/component: announcer
+        app.kubernetes.io/part-of: kube-vip
+        app.kubernetes.io/version: "0.2.0"
+      annotations:
+        prometheus.io/scrape: "true"
+        prometheus.io/port: "2112"
+    spec:
+      serviceAccountName: kube-vip
+      hostNetwork: true
+      priorityClassName: system-node-critical
+      terminationGracePeriodSeconds: 10
+      nodeSelector:
+        kubernetes.io/os: linux
+      tolerations:
+      - operator: Exists
+      containers:
+      - name: kube-vip
+        image: "localhost/kube-vip:v0.2.0"
+        imagePullPolicy: IfNotPresent
+        args: [manager]
+        env:
+        - name: vip_nodename
+          valueFrom:
+            fieldRef:
+              fieldPath: spec.nodeName
+        - name: vip_arp
+          value: "false"
+        - name: vip_interface
+          value: "lo"
+        - name: svc_enable
+          value: "true"
+        - name: svc_leasename
+          value: "plndr-svcs-lock"
+        - name: vip_leaseduration
+          value: "5"
+        - name: vip_renewdeadline
+          value: "3"
+        - name: vip_retryperiod
+          value: "1"
+        - name: prometheus_server
+          value: ":2112"
+        - name: bgp_enable
+          value: "true"
+        - name: vip_metal
+          value: "true"
+        - name: provider_config
+          value: "/etc/cloud-sa/cloud-sa.json"
+        livenessProbe:
+          httpGet: {path: /livez, port: 2112}
+          initialDelaySeconds: 5
+          periodSeconds: 10
+          timeoutSeconds: 3
+        readinessProbe:
+          httpGet: {path: /readyz, port: 2112}
+          periodSeconds: 5
+          timeoutSeconds: 3
+        resources:
+          requests: {cpu: 100m, memory: 32Mi}
+          limits: {memory: 128Mi}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop: [ALL]
+            add: [NET_ADMIN, NET_RAW]
+          seccompProfile: {type: RuntimeDefault}
+        volumeMounts:
+        - name: cloud-sa
+          mountPath: "/etc/cloud-sa"
+          readOnly: true
+      volumes:
+      - name: cloud-sa
+        secret:
+          secretName: metal-cloud-config
+          defaultMode: 0400

@@ -1,0 +1,610 @@
+//! A cloud provider and three announcers against the double of the Equinix Metal API, with its faults.
+//!
+//! ```text
+//!   users --> Services <--> provider: IpamState, Reservations ---+
+//!                |                                               +--> faults, delays --> MetalDouble
+//!   election --> claims --> announcers: Mover -------------------+
+//! ```
+//!
+//! The state machines are the real ones; the API server and the election are modelled. Processes are killed at random times,
+//! and right after they have sent a write. A run has five minutes of faults, a quiet time after which everything has to be in
+//! place, and at last the deletion of all Services.
+
+pub mod double;
+mod invariants;
+pub mod metal_double;
+pub mod other_doubles;
+mod services;
+
+use crate::Violation;
+use crate::event_queue::Agenda;
+use crate::rng::Chance;
+use announcer_core::cloud::metal::{Device, MetalNode, Project};
+use announcer_core::cloud::mover::{Input, Mover};
+use announcer_core::cloud::{Claim, Claims, Limits};
+use double::{Call, Double, Fault};
+use ipam::cloud::reservations::{ReservationConfig, Reservations};
+use ipam::service_write::ServiceWrite;
+use ipam::state::{Event, IpamState};
+use metal_double::{BASE_PATH, MetalDouble, PROJECT_ID, PROJECT_NAME};
+use services::{Services, UserAction};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::time::Duration;
+use types::address::Vip;
+use types::cloud_request::{Method, REQUEST_TIMEOUT, Reply, Request, RequestId};
+use types::hello_message::Epoch;
+use types::kubernetes::{Role, ServiceKey};
+use types::metal::{Location, MetalApi};
+use types::state_machine::{StateMachine, Time};
+
+/// Host names; one contains another, as the filter of the API does not tell them apart.
+const NODES: [&str; 3] = ["n1", "n10", "n2"];
+/// The elastic IP of the control plane, in a block of eight.
+const CONTROL_PLANE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 10);
+/// Tag of the reservations of the cluster.
+const CLUSTER_TAG: &str = "cluster=ours";
+const FAULTS_END: Duration = Duration::from_secs(300);
+/// Longer after that than the longest pause between two attempts.
+const QUIET_END: Duration = Duration::from_secs(800);
+const END: Duration = Duration::from_secs(900);
+/// Time for which a Lease names an owner that does not renew it.
+const LEASE_DURATION: Duration = Duration::from_secs(5);
+
+/// What the programs cannot influence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Circumstances {
+    /// Longest time after which the API executes a slow request.
+    pub longest_delay: Duration,
+    /// Announcers look at their addresses again after a move.
+    pub rechecks: bool,
+}
+
+impl Circumstances {
+    /// Slow requests take longer than a client waits, but not longer than the provider assumes.
+    pub const USUAL: Self = Self { longest_delay: Duration::from_secs(29), rechecks: true };
+}
+
+/// What has happened in runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// How often each thing has happened.
+    pub counts: BTreeMap<&'static str, u64>,
+    /// The kinds of faults that requests had.
+    pub faults: BTreeSet<Fault>,
+}
+
+impl Outcome {
+    /// Adds another run.
+    pub fn add(&mut self, other: Self) {
+        other
+            .counts
+            .into_iter()
+            .for_each(|(what, count)| *self.counts.entry(what).or_default() += count);
+        self.faults.extend(other.faults);
+    }
+
+    fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
+    }
+}
+
+/// A process, by a number that no other process of the run has.
+type ProcessId = u32;
+
+#[derive(Debug)]
+enum Happening {
+    User,
+    KillProvider(ProcessId),
+    StartProvider,
+    Watched(ProcessId, Event),
+    Written(ServiceKey, ServiceWrite),
+    /// The owner of this role changes, with or without the knowledge of the old one.
+    Takeover(usize),
+    /// A node is lost, or only its process.
+    KillNode(ProcessId),
+    StartNode(usize),
+    /// A former owner learns that it is none.
+    Deposed(ProcessId, usize),
+    /// Announcers see the current Services.
+    ServicesSeen,
+    Timeout(ProcessId, Time),
+    /// The API executes a request; `bool`: its client is still waiting.
+    Executed(ProcessId, RequestId, Call, Option<Fault>, bool),
+    Replied(ProcessId, RequestId, Reply),
+}
+
+#[derive(Debug)]
+struct Provider {
+    id: ProcessId,
+    ipam: IpamState,
+    reservations: Reservations,
+    /// Events of a watch arrive in order.
+    last_event_at: Duration,
+    timeout: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Announcer {
+    id: ProcessId,
+    mover: Mover,
+    /// What it believes to own, for the control plane and for Services.
+    claims: [Option<Claim>; 2],
+    timeout: Option<Time>,
+}
+
+#[derive(Debug)]
+struct World {
+    circumstances: Circumstances,
+    chance: Chance,
+    agenda: Agenda<Happening>,
+    now: Duration,
+    api: MetalDouble,
+    services: Services,
+    provider: Option<Provider>,
+    announcers: [Option<Announcer>; 3],
+    /// The node that owns each role, and the last epoch.
+    owners: [usize; 2],
+    epoch: Epoch,
+    last_process: ProcessId,
+    /// One request in so many has a fault.
+    fault_rate: u64,
+    /// Users also do what the finalizer cannot catch.
+    has_bypasses: bool,
+    free_unused: bool,
+    last_write_at: Duration,
+    outcome: Outcome,
+    trace: Option<Vec<String>>,
+}
+
+/// Plays the run of `seed`.
+///
+/// # Errors
+/// An address was leaked, reserved twice, lost, or left on another device than its owner's.
+pub fn run(seed: u64, circumstances: Circumstances) -> Result<Outcome, Violation> {
+    World::new(seed, circumstances, None).play(seed).1
+}
+
+/// The same, with a line for everything that happens.
+pub fn tell(seed: u64, circumstances: Circumstances) -> (Vec<String>, Result<Outcome, Violation>) {
+    World::new(seed, circumstances, Some(Vec::new())).play(seed)
+}
+
+fn metal_api() -> MetalApi {
+    MetalApi { url: format!("https://double{BASE_PATH}") }
+}
+
+impl World {
+    fn new(seed: u64, circumstances: Circumstances, trace: Option<Vec<String>>) -> Self {
+        let mut chance = Chance::new(seed);
+        let mut api = MetalDouble::new(&NODES);
+        api.add_block(Ipv4Addr::new(203, 0, 113, 8), 29, &[]);
+        api.add_block(
+            Ipv4Addr::new(203, 0, 113, 99),
+            32,
+            &["usage=cloud-provider-equinix-metal-auto", "service=x", "cluster=other"],
+        );
+        api.page_size = if chance.one_in(2) { chance.between(1, 4) } else { 1000 };
+        api.quota = if chance.one_in(5) { 4 } else { 1000 };
+        Self {
+            fault_rate: if chance.one_in(2) { 4 } else { 15 },
+            has_bypasses: chance.one_in(3),
+            free_unused: chance.one_in(2),
+            circumstances,
+            chance,
+            agenda: Agenda::default(),
+            now: Duration::ZERO,
+            api,
+            services: Services::default(),
+            provider: None,
+            announcers: [None, None, None],
+            owners: [0, 1],
+            epoch: Epoch(1),
+            last_process: 0,
+            last_write_at: Duration::ZERO,
+            outcome: Outcome::default(),
+            trace,
+        }
+    }
+
+    fn play(mut self, seed: u64) -> (Vec<String>, Result<Outcome, Violation>) {
+        let first = [
+            Happening::StartProvider,
+            Happening::User,
+            Happening::Takeover(0),
+            Happening::Takeover(1),
+        ];
+        for happening in (0..NODES.len()).map(Happening::StartNode).chain(first) {
+            self.plan(Duration::from_secs(1), happening);
+        }
+        let result =
+            self.play_phases().map_err(|sentence| Violation { seed, at: self.now, sentence });
+        (self.trace.unwrap_or_default(), result.map(|()| self.outcome))
+    }
+
+    fn play_phases(&mut self) -> Result<(), String> {
+        self.play_until(FAULTS_END)?;
+        self.api.quota = 1000;
+        self.play_until(QUIET_END)?;
+        self.check_settled()?;
+        for key in self.services.by_key.keys().cloned().collect::<Vec<_>>() {
+            let event = self.services.act(&key, UserAction::Delete);
+            self.publish(event);
+        }
+        self.play_until(END)?;
+        self.check_given_back()
+    }
+
+    fn play_until(&mut self, end: Duration) -> Result<(), String> {
+        while let Some((at, happening)) = self.agenda.next(end) {
+            self.now = at;
+            if let Some(trace) =
+                self.trace.as_mut().filter(|_| !matches!(happening, Happening::Timeout(..)))
+            {
+                trace.push(format!("{at:?} {happening:?}"));
+            }
+            let changes_facts = matches!(
+                happening,
+                Happening::Executed(..) | Happening::Written(..) | Happening::User
+            );
+            self.handle(happening);
+            if changes_facts {
+                self.check_always()?;
+            }
+        }
+        self.now = end;
+        Ok(())
+    }
+
+    /// Lets `happening` happen within `longest`.
+    fn plan(&mut self, longest: Duration, happening: Happening) -> Duration {
+        let at = self.now + Duration::from_millis(1) + self.chance.time(longest);
+        self.agenda.plan(at, happening);
+        at
+    }
+
+    fn has_faults(&self) -> bool {
+        self.now < FAULTS_END
+    }
+
+    fn handle(&mut self, happening: Happening) {
+        let now = Time::at(self.now);
+        match happening {
+            Happening::User if self.has_faults() => self.act_as_user(),
+            Happening::KillProvider(id)
+                if self.has_faults() && self.provider.take_if(|it| it.id == id).is_some() =>
+            {
+                self.outcome.count("providers killed");
+                self.plan(Duration::from_secs(15), Happening::StartProvider);
+            }
+            Happening::StartProvider => self.start_provider(),
+            Happening::Watched(id, event) => self.drive_provider(id, |it| it.ipam.apply(event)),
+            Happening::Written(key, write) => {
+                let event = self.services.write(&key, write);
+                self.publish(event);
+            }
+            Happening::Takeover(role) if self.has_faults() => {
+                self.take_over(role);
+                self.plan(Duration::from_secs(90), Happening::Takeover(role));
+            }
+            Happening::KillNode(id) if self.has_faults() => self.kill_node(id),
+            Happening::StartNode(node) => self.start_node(node),
+            Happening::Deposed(id, role) => {
+                self.set_claim(id, role, |claim| claim.filter(|it| it.recorded_until.is_none()))
+            }
+            Happening::ServicesSeen => {
+                self.process_ids().into_iter().for_each(|id| self.set_claim(id, 1, |claim| claim))
+            }
+            Happening::Timeout(id, at) => {
+                self.drive_provider(id, |it| it.timeout = it.timeout.filter(|it| *it != at));
+                self.drive_announcer(id, |it| {
+                    it.timeout.take_if(|it| *it == at);
+                    it.mover.handle_timeout(now)
+                });
+            }
+            Happening::Executed(id, request, call, fault, is_awaited) => {
+                self.execute(id, request, &call, fault, is_awaited)
+            }
+            Happening::Replied(id, request, reply) => {
+                self.drive_provider(id, |it| it.reservations.handle_reply(now, &reply));
+                self.drive_announcer(id, |it| {
+                    it.mover.handle_input(now, Input::Replied(request, reply))
+                });
+            }
+            Happening::User
+            | Happening::KillProvider(_)
+            | Happening::Takeover(_)
+            | Happening::KillNode(_) => {}
+        }
+    }
+
+    fn act_as_user(&mut self) {
+        let namespace = if self.chance.one_in(6) { "pooled" } else { "shop" };
+        let key = ServiceKey::new(namespace, format!("web{}", self.chance.between(1, 4)));
+        let is_bypass = self.has_bypasses && self.chance.one_in(4);
+        let actions: &[UserAction] =
+            if is_bypass { &UserAction::BYPASSING } else { &UserAction::ORDERLY };
+        let action = actions.get(self.chance.between(0, actions.len() - 1));
+        let event = action.and_then(|it| self.services.act(&key, *it));
+        self.publish(event);
+        let longest_pause = if self.chance.one_in(2) { 1 } else { 20 };
+        self.plan(Duration::from_secs(longest_pause), Happening::User);
+    }
+
+    /// Passes a change of a Service to the watches.
+    fn publish(&mut self, event: Option<Event>) {
+        let Some(event) = event else { return };
+        let longest = Duration::from_millis(if self.has_faults() && self.chance.one_in(8) {
+            5000
+        } else {
+            20
+        });
+        self.plan(longest, Happening::ServicesSeen);
+        if let Some(provider) = &mut self.provider {
+            provider.last_event_at =
+                provider.last_event_at.max(self.now + self.chance.time(longest));
+            self.agenda.plan(provider.last_event_at, Happening::Watched(provider.id, event));
+        }
+    }
+
+    fn start_provider(&mut self) {
+        self.last_process += 1;
+        let config = ReservationConfig {
+            api: metal_api(),
+            project: PROJECT_ID.to_owned(),
+            location: Some(Location::Metro("da".to_owned())),
+            metadata_url: None,
+            free_unused: self.free_unused,
+        };
+        let mut reservations = Reservations::new(config, Time::at(self.now));
+        reservations.set_cluster(Ok("ours".to_owned()));
+        let mut ipam = IpamState::after_unclean_handover(None).with_cloud();
+        let pools = Event::PoolsChanged(Some(
+            [("cidr-pooled".to_owned(), "172.16.0.0/24".to_owned())].into(),
+        ));
+        let listed = self.services.by_key.values().cloned().map(Event::ServiceUpdated);
+        listed
+            .chain([pools, Event::ServicesSynced, Event::ReservedAddressesSynced])
+            .for_each(|event| ipam.apply(event));
+        let id = self.last_process;
+        self.provider =
+            Some(Provider { id, ipam, reservations, last_event_at: self.now, timeout: None });
+        self.drive_provider(id, |_| {});
+        self.plan(Duration::from_secs(200), Happening::KillProvider(id));
+    }
+
+    fn drive_provider(&mut self, id: ProcessId, input: impl FnOnce(&mut Provider)) {
+        let Some(provider) = self.provider.as_mut().filter(|it| it.id == id) else { return };
+        input(provider);
+        let request = provider.reservations.advance(Time::at(self.now), &mut provider.ipam);
+        provider.reservations.take_reports();
+        plan_timeout(
+            &mut self.agenda,
+            id,
+            &mut provider.timeout,
+            provider.reservations.next_timeout(),
+        );
+        let changed = provider.ipam.take_replanned();
+        let writes = changed
+            .into_iter()
+            .filter_map(|key| Some((provider.ipam.planned().writes.get(&key)?.clone(), key)));
+        for (write, key) in writes.collect::<Vec<_>>() {
+            let longest = Duration::from_millis(if self.has_faults() && self.chance.one_in(10) {
+                8000
+            } else {
+                20
+            });
+            self.plan(longest, Happening::Written(key, write));
+        }
+        if let Some(request) = request {
+            self.send(id, RequestId::default(), &request, Happening::KillProvider(id));
+        }
+    }
+
+    fn process_ids(&self) -> Vec<ProcessId> {
+        self.announcers.iter().flatten().map(|it| it.id).collect()
+    }
+
+    fn process_on(&self, node: usize) -> Option<ProcessId> {
+        Some(self.announcers.get(node)?.as_ref()?.id)
+    }
+
+    fn start_node(&mut self, node: usize) {
+        let (Some(slot), Some(name)) = (self.announcers.get_mut(node), NODES.get(node)) else {
+            return;
+        };
+        self.last_process += 1;
+        let api = MetalNode::new(
+            metal_api(),
+            Project::Name(PROJECT_NAME.to_owned()),
+            Device::HostName((*name).to_owned()),
+        );
+        let jitter = u16::try_from(self.chance.between(0, 65_535)).unwrap_or_default();
+        let id = self.last_process;
+        *slot = Some(Announcer {
+            id,
+            mover: Mover::new(Box::new(api), Limits::default(), jitter),
+            claims: [None, None],
+            timeout: None,
+        });
+        self.drive_announcer(id, |_| Vec::new());
+        for role in [0, 1] {
+            if self
+                .owners
+                .get(role)
+                .is_some_and(|owner| *owner == node || self.process_on(*owner).is_none())
+            {
+                self.set_owner(role, node);
+            }
+        }
+        self.plan(Duration::from_secs(400), Happening::KillNode(id));
+    }
+
+    fn kill_node(&mut self, id: ProcessId) {
+        let Some(node) = (0..NODES.len()).find(|it| self.process_on(*it) == Some(id)) else {
+            return;
+        };
+        self.announcers.get_mut(node).map(Option::take);
+        self.outcome.count("announcers killed");
+        // The last node stays dead.
+        if node != NODES.len() - 1 {
+            self.plan(Duration::from_secs(30), Happening::StartNode(node));
+        }
+        for role in [0, 1] {
+            if self.owners.get(role) == Some(&node) {
+                self.take_over(role);
+            }
+        }
+    }
+
+    fn take_over(&mut self, role: usize) {
+        let alive: Vec<usize> =
+            (0..NODES.len()).filter(|it| self.process_on(*it).is_some()).collect();
+        let Some(&next) = alive.get(self.chance.between(0, alive.len().saturating_sub(1))) else {
+            return;
+        };
+        if let Some(former) =
+            self.owners.get(role).filter(|it| **it != next).and_then(|it| self.process_on(*it))
+        {
+            // Until it learns of the takeover, its Lease is the only sign.
+            let recorded_until = Some(Time::at(self.now + self.chance.time(LEASE_DURATION)));
+            self.set_claim(former, role, |claim| claim.map(|it| Claim { recorded_until, ..it }));
+            let is_cut_off = self.chance.one_in(3);
+            self.plan(
+                if is_cut_off { Duration::from_secs(120) } else { Duration::ZERO },
+                Happening::Deposed(former, role),
+            );
+            self.outcome.count(if is_cut_off { "two owners" } else { "handovers" });
+        }
+        self.set_owner(role, next);
+    }
+
+    fn set_owner(&mut self, role: usize, node: usize) {
+        let (Some(id), Some(owner)) = (self.process_on(node), self.owners.get_mut(role)) else {
+            return;
+        };
+        (*owner, self.epoch) = (node, self.epoch.next());
+        let claim = Claim {
+            epoch: self.epoch,
+            role: if role == 0 { Role::ControlPlane } else { Role::Services },
+            recorded_until: None,
+        };
+        self.set_claim(id, role, |_| Some(claim));
+    }
+
+    /// Changes one claim of a process, and gives it the addresses of both.
+    fn set_claim(
+        &mut self,
+        id: ProcessId,
+        role: usize,
+        change: impl FnOnce(Option<Claim>) -> Option<Claim>,
+    ) {
+        let addresses = [vec![CONTROL_PLANE], self.services.cloud_addresses().collect()];
+        let now = Time::at(self.now);
+        self.drive_announcer(id, |announcer| {
+            if let Some(claim) = announcer.claims.get_mut(role) {
+                *claim = change(*claim);
+            }
+            let of_role = |(addresses, claim): (Vec<Ipv4Addr>, Option<Claim>)| {
+                addresses.into_iter().filter_map(move |it| Vip::new(it.into()).ok().zip(claim))
+            };
+            let claims: Claims =
+                addresses.into_iter().zip(announcer.claims).flat_map(of_role).collect();
+            announcer.mover.handle_input(now, Input::ClaimsChanged(claims))
+        });
+    }
+
+    fn drive_announcer(
+        &mut self,
+        id: ProcessId,
+        input: impl FnOnce(&mut Announcer) -> Vec<(RequestId, Request)>,
+    ) {
+        let Some(announcer) = self.announcers.iter_mut().flatten().find(|it| it.id == id) else {
+            return;
+        };
+        let requests = input(announcer);
+        let is_done = !self.circumstances.rechecks
+            && announcer.mover.assignments().values().all(|it| it.is_assigned);
+        let next_timeout = announcer
+            .mover
+            .next_timeout()
+            .filter(|_| !is_done)
+            .map(|at| at.max(Time::at(self.now)));
+        plan_timeout(&mut self.agenda, id, &mut announcer.timeout, next_timeout);
+        for (request_id, request) in requests {
+            self.send(id, request_id, &request, Happening::KillNode(id));
+        }
+    }
+
+    /// Sends a request to the API. `kill` ends its sender.
+    fn send(&mut self, id: ProcessId, request_id: RequestId, request: &Request, kill: Happening) {
+        self.outcome.count("requests");
+        let is_faulty = self.has_faults() && self.chance.one_in(self.fault_rate);
+        let is_slow = is_faulty && self.chance.one_in(4);
+        let fault = (is_faulty && !is_slow).then(|| Fault::any(&mut self.chance));
+        self.outcome.faults.extend(fault);
+        let longest =
+            if is_slow { self.circumstances.longest_delay } else { Duration::from_millis(300) };
+        let delay = Duration::from_millis(1) + self.chance.time(longest);
+        let is_awaited = delay < REQUEST_TIMEOUT
+            && !matches!(fault, Some(Fault::RequestLost | Fault::ResponseLost));
+        if !is_awaited {
+            self.outcome.count("timeouts");
+            self.agenda.plan(
+                self.now + REQUEST_TIMEOUT,
+                Happening::Replied(id, request_id, Reply::Lost("timeout".to_owned())),
+            );
+        }
+        self.agenda.plan(
+            self.now + delay,
+            Happening::Executed(id, request_id, Call::of(request), fault, is_awaited),
+        );
+        if request.method != Method::Get && self.chance.one_in(12) {
+            self.plan(Duration::from_millis(600), kill);
+        }
+    }
+
+    fn execute(
+        &mut self,
+        id: ProcessId,
+        request_id: RequestId,
+        call: &Call,
+        fault: Option<Fault>,
+        is_awaited: bool,
+    ) {
+        if call.method != "GET" {
+            self.last_write_at = self.now;
+        }
+        let reserved = self.api.blocks.len();
+        let response = match fault {
+            Some(fault) => fault.apply(&mut self.api, call),
+            None => Some(self.api.handle(call)),
+        };
+        if self.api.blocks.len() != reserved {
+            self.outcome.count(if self.api.blocks.len() > reserved {
+                "reserved"
+            } else {
+                "released"
+            });
+        }
+        if let Some(response) = response.filter(|_| is_awaited) {
+            self.plan(
+                Duration::from_millis(100),
+                Happening::Replied(id, request_id, Reply::Response(response)),
+            );
+        }
+    }
+}
+
+/// Plans the timeout of a process, unless an earlier one is planned.
+fn plan_timeout(
+    agenda: &mut Agenda<Happening>,
+    id: ProcessId,
+    planned: &mut Option<Time>,
+    next: Option<Time>,
+) {
+    if let Some(next) = next.filter(|next| planned.is_none_or(|planned| *next < planned)) {
+        *planned = Some(next);
+        agenda.plan(next.since_start(), Happening::Timeout(id, next));
+    }
+}
