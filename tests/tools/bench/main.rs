@@ -1,8 +1,8 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `services` or `segment`, or of that
-//! `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
+//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services` or `segment`, or
+//! of that `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]
@@ -11,6 +11,7 @@ mod allocator;
 mod balancer;
 mod bgp;
 mod bulk_create;
+mod cloud;
 mod control_plane;
 mod dhcp;
 mod idle_footprint;
@@ -73,6 +74,9 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("peers") {
         peers::measure(&mut report).await?;
+    }
+    if wanted.part("cloud") {
+        cloud::measure(&mut report).await?;
     }
     if wanted.part("services") {
         services(&Cluster::ready().await?, wanted.services, &mut report).await?;
