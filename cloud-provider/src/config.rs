@@ -137,17 +137,23 @@ const OUTSIDE_CLUSTER: TypedSetting<bool> =
     switch("OutSideCluster", "false", "Use the kubeconfig in the home directory.");
 const KUBECONFIG: TypedSetting<PathBuf> =
     value("kubeconfig", "", "Kubeconfig to use outside a pod.", parse_from_str);
-const PROVIDER_CONFIG: TypedSetting<PathBuf> = value(
+// These two have variables because `kubectl apply` keeps a variable that a patch has added, but not an argument.
+const PROVIDER_CONFIG: TypedSetting<PathBuf> = Setting::new(
     "provider-config",
+    "KUBEVIP_PROVIDER_CONFIG",
+    ValueKind::Text,
     "",
     "JSON file with the settings of Equinix Metal; Services without a pool get a reserved address.",
-    parse_from_str,
-);
-const FREE_UNUSED: TypedSetting<bool> = switch(
+)
+.parsed_by(parse_from_str);
+const FREE_UNUSED: TypedSetting<bool> = Setting::new(
     "free-unused-reservations",
+    "KUBEVIP_FREE_UNUSED_RESERVATIONS",
+    ValueKind::Bool,
     "false",
     "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
-);
+)
+.parsed_by(parse_go_bool);
 const VERBOSITY: TypedSetting<u8> =
     value("v", "2", "Log level; 4 or higher enables debug messages.", |text| {
         parse_as(text, "a log level from 0 to 255, such as 2")

@@ -6,9 +6,9 @@ spec:
         fsGroup: 65532
       containers:
       - name: kube-vip-cloud-provider
-        args:
-        - --leader-elect-resource-name=kube-vip-cloud-controller
-        - --provider-config=/etc/cloud-sa/cloud-sa.json
+        env:
+        - {name: KUBEVIP_PROVIDER_CONFIG, value: /etc/cloud-sa/cloud-sa.json}
+        - {name: KUBEVIP_FREE_UNUSED_RESERVATIONS, value: "false"}
         volumeMounts:
         - {name: cloud-sa, mountPath: /etc/cloud-sa, readOnly: true}
       volumes:

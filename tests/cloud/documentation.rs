@@ -83,14 +83,16 @@ async fn the_guide_for_equinix_metal_is_typed_as_it_stands() -> Result<()> {
     let printed = dry_run(&api).await?;
     ensure!(printed.contains("/etc/cloud-sa/cloud-sa.json"), "{printed}");
 
+    // An upgrade must not turn reservations off.
+    api.apply(&root().join("manifests/cloud-provider.yaml")).await?;
     let sets = Api::<StatefulSet>::namespaced(api.client.clone(), SYSTEM);
     let set = sets.get("kube-vip-cloud-provider").await?;
     let (pod, folder) =
         (set.spec.and_then(|it| it.template.spec).context("no pod")?, ScratchFolder::new()?);
     mount_secrets(&api, &pod, folder.path()).await?;
-    let mut arguments = pod.containers.iter().flat_map(|it| it.args.iter().flatten());
-    let file =
-        arguments.find_map(|it| it.strip_prefix("--provider-config=/")).context("no file")?;
+    let mut variables = pod.containers.iter().flat_map(|it| it.env.iter().flatten());
+    let variable = variables.find(|it| it.name == "KUBEVIP_PROVIDER_CONFIG");
+    let file = variable.and_then(|it| it.value.as_ref()?.strip_prefix('/')).context("no file")?;
     ensure!(fs::read_to_string(folder.join(file))? == settings);
     Ok(())
 }

@@ -224,6 +224,16 @@ impl IpamState {
             || self.in_use.holders(vip).any(|holder| Some(holder) != except)
     }
 
+    /// Returns whether a node, the control plane, or a Service that is not being deleted has `vip`.
+    fn stays_in_use(&self, vip: Vip) -> bool {
+        self.in_use.reserver(vip).is_some()
+            || self.in_use.holders(vip).any(|it| !self.is_deleting(it))
+    }
+
+    fn is_deleting(&self, key: &ServiceKey) -> bool {
+        self.records.get(key).is_some_and(|it| it.service.deleting)
+    }
+
     /// Returns the Services that may get an address from the cloud, or have one to give back. Those of other classes count,
     /// because another provider in this cluster may be reserving one for them.
     fn services_in_progress(&self) -> impl Iterator<Item = &ServiceKey> {

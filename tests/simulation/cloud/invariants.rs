@@ -1,6 +1,7 @@
 //! What has to be true in every run with a cloud.
 
 use super::double::Double;
+use super::metal_double::Block;
 use super::{CLUSTER_TAG, CONTROL_PLANE, NODES, World};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -28,7 +29,11 @@ impl World {
         }
         // Without the finalizer, a new leader cannot know that a request is on its way; the audit removes the second one.
         let mut tags = BTreeSet::new();
-        match self.api.tagged(CLUSTER_TAG).find(|it| !self.has_bypasses && !tags.insert(&it.tags)) {
+        match self
+            .api
+            .tagged(CLUSTER_TAG)
+            .find(|it| !self.is_bypassed(it) && !tags.insert(&it.tags))
+        {
             Some(second) => {
                 Err(format!("{} is a second reservation for one Service", second.address))
             }
@@ -72,19 +77,24 @@ impl World {
         }
     }
 
-    /// A reservation without a Service may exist only after a user has bypassed the finalizer, and only if the provider reports it
-    /// and is not told to free it.
+    /// Returns whether a user has bypassed the finalizer of the Service for which `block` was reserved.
+    fn is_bypassed(&self, block: &Block) -> bool {
+        self.bypassed.iter().any(|key| block.details.ends_with(&format!(" {key}")))
+    }
+
+    /// A reservation without a Service may exist only after a user has bypassed its finalizer, and only if the provider reports it
+    /// and is not told to free it. It must not be the second one of a Service.
     fn check_no_leak(&self) -> Result<(), String> {
         let used: BTreeSet<Ipv4Addr> = self.services.cloud_addresses().collect();
-        let leaked: Vec<_> = self
-            .api
-            .tagged(CLUSTER_TAG)
-            .map(|it| it.address)
-            .filter(|it| !used.contains(it))
-            .collect();
+        let (in_use, leaked): (Vec<_>, Vec<_>) =
+            self.api.tagged(CLUSTER_TAG).partition(|it| used.contains(&it.address));
         let reported = self.provider.as_ref().map(|it| it.reservations.counts().1);
-        let may_be_left = self.has_bypasses && !self.free_unused;
-        if reported == Some(leaked.len()) && (leaked.is_empty() || may_be_left) {
+        let may_be_left = |block: &&Block| {
+            !self.free_unused
+                && self.is_bypassed(block)
+                && in_use.iter().all(|it| it.tags != block.tags)
+        };
+        if reported == Some(leaked.len()) && leaked.iter().all(may_be_left) {
             return Ok(());
         }
         Err(format!(

@@ -26,6 +26,8 @@ pub struct Block {
     pub metro: String,
     /// Its tags.
     pub tags: Vec<String>,
+    /// Its description.
+    pub details: String,
     /// Its assignments: ID, address, and the index of the device.
     pub assignments: Vec<(String, Ipv4Addr, usize)>,
 }
@@ -88,6 +90,7 @@ impl MetalDouble {
         let tags = tags.iter().map(|it| (*it).to_owned()).collect();
         let id = self.next_id();
         self.blocks.push(Block {
+            details: String::new(),
             id,
             address,
             cidr,
@@ -186,7 +189,8 @@ impl MetalDouble {
         // No address is used twice, so that tests can tell reservations apart.
         let address =
             Ipv4Addr::from_bits(Ipv4Addr::new(198, 19, 128, 0).to_bits() + self.last_number);
-        let block = Block { id, address, cidr: 32, metro, tags, assignments: Vec::new() };
+        let details = text_at(body, "/details");
+        let block = Block { id, address, cidr: 32, metro, tags, details, assignments: Vec::new() };
         let response = respond(201, &Self::block_json(&block, false));
         self.blocks.push(block);
         response

@@ -9,7 +9,7 @@ use types::metal::Reservation;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Unused<'a> {
     pub(super) reservation: &'a Reservation,
-    /// Its Service has another reservation with the same tags, so it was made twice and never used.
+    /// Its Service uses another reservation with the same tags.
     pub(super) is_duplicate: bool,
 }
 

@@ -161,7 +161,7 @@ enum Step {
     Answer(Answer),
     /// Needs a list that begins at this time or later.
     List(Time),
-    Send(Purpose, Request),
+    Send(Purpose, Box<Request>),
     /// Waits for a write to the Service.
     Wait,
 }
@@ -251,7 +251,7 @@ impl Reservations {
             if is_inherited { self.audit_at.min(self.inherited_until) } else { self.audit_at };
         for step in steps.into_iter().filter(|_| self.partial.is_none()) {
             match step {
-                Step::Send(purpose, request) => return Some((purpose, request)),
+                Step::Send(purpose, request) => return Some((purpose, *request)),
                 Step::List(at) => list_at = list_at.min(at),
                 Step::Answer(_) | Step::Wait => {}
             }
@@ -383,7 +383,7 @@ impl Reservations {
                 Some(_) if listing.started_at < safe_at => Ok(Step::List(safe_at)),
                 Some(vip) => Ok(Step::Answer(Answer::Reserved(vip))),
                 None => Err(format!(
-                    "its reservation {} has no address, the state is {:?}",
+                    "its reservation {} cannot be used, the state is {:?}; delete it to have another one requested",
                     found.id, found.state
                 )),
             };
@@ -409,10 +409,10 @@ impl Reservations {
                     &tags(cluster, key),
                     &format!("kube-vip: Service {key}"),
                 )?;
-                Ok(Step::Send(Purpose::Reserve(key.clone()), request))
+                Ok(Step::Send(Purpose::Reserve(key.clone()), request.into()))
             }
             (None, Some(url), _) => {
-                Ok(Step::Send(Purpose::Metadata(key.clone()), metal::metadata(url)))
+                Ok(Step::Send(Purpose::Metadata(key.clone()), metal::metadata(url).into()))
             }
             _ => Err(format!(
                 "no metro is configured; set metro in the file of --provider-config, or the annotation {METAL_METRO}"
@@ -434,13 +434,22 @@ impl Reservations {
         let Some(listing) = self.listing_since(job.attempts.ended_at) else {
             return Ok(Step::List(now));
         };
-        let is_deleting = ipam.records.get(key).is_some_and(|it| it.service.deleting);
-        let except = (is_named || is_deleting).then_some(key);
-        let mut unshared = listing
-            .of_service(&job.tag)
-            .iter()
-            .filter(|it| address_of(it).is_none_or(|vip| !ipam.is_used(vip, except)));
-        match unshared.next() {
+        let to_release = if ipam.is_deleting(key) {
+            // The last Service that shares an address gives it back, whichever Service it was reserved for.
+            let is_held = |it: &&Reservation| {
+                address_of(it).is_some_and(|vip| ipam.in_use.holders(vip).any(|it| it == key))
+            };
+            let held = listing.by_service.values().flatten().filter(is_held);
+            let is_free =
+                |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.stays_in_use(vip));
+            listing.of_service(&job.tag).iter().chain(held).find(is_free)
+        } else {
+            let except = is_named.then_some(key);
+            let is_free =
+                |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.is_used(vip, except));
+            listing.of_service(&job.tag).iter().find(is_free)
+        };
+        match to_release {
             Some(_) if is_named => Ok(Step::Wait),
             Some(reservation) => {
                 self.step_to_release(now, Some(key), reservation, &job.attempts, since)
@@ -481,7 +490,7 @@ impl Reservations {
                 reservation.clone(),
                 reservation.assignments.is_empty(),
             ),
-            request,
+            request.into(),
         ))
     }
 
@@ -548,6 +557,8 @@ impl Reservations {
                     let confirmed = reservation.as_ref().map(|it| {
                         address_of(it).map_or_else(|| it.id.clone(), |vip| vip.to_string())
                     });
+                    let confirmed = confirmed
+                        .map(|it| if it.is_empty() { "an address".to_owned() } else { it });
                     job.pending = Some(PendingReserve {
                         known_ids: known.map(|it| it.id.clone()).collect(),
                         confirmed,

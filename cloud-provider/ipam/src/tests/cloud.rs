@@ -136,15 +136,49 @@ fn a_replaced_service_gets_its_address_again() {
     );
 }
 
+fn share_address(cloud: &mut Cloud) -> [ServiceKey; 2] {
+    let web = cloud.create(service("shop", "web"));
+    let ports = vec![super::cluster::port(443)];
+    [web, cloud.create(Service { ports, ..annotated("shop", "tls", "192.0.2.1") })]
+}
+
 #[test]
-fn an_address_that_another_service_shares_is_not_given_back_and_is_reported_each_hour_afterwards() {
+fn a_shared_address_is_given_back_with_the_last_service() {
+    for [first, last] in [[0, 1], [1, 0]] {
+        let mut cloud = Cloud::new(Api::Works, false);
+        let keys = share_address(&mut cloud);
+        assert!(cloud.delete(&keys[first]) && cloud.blocks.len() == 1);
+        assert!(cloud.delete(&keys[last]) && cloud.blocks.is_empty());
+    }
+}
+
+#[test]
+fn a_shared_address_is_given_back_when_its_services_are_deleted_together() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    let [web, tls] = share_address(&mut cloud);
+    cloud.fixture.edit(&web, |it| it.deleting = true);
+    assert!(cloud.delete(&tls) && cloud.blocks.is_empty());
+    assert!(cloud.fixture.cluster.services.is_empty());
+}
+
+#[test]
+fn a_second_reservation_of_a_service_is_given_back_without_being_told_to() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    cloud.create(service("shop", "web"));
+    let mut second = cloud.blocks[0].clone();
+    (second["id"], second["address"]) = (json!("second"), json!("192.0.2.99"));
+    cloud.blocks.push(second);
+    cloud.run(AUDIT_INTERVAL.as_secs() + 60);
+    assert_eq!(cloud.blocks.iter().map(|it| &it["id"]).collect::<Vec<_>>(), ["r1"]);
+}
+
+#[test]
+fn an_address_that_its_service_has_left_is_reported_each_hour() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
-    let other = cloud.create(Service {
-        ports: vec![super::cluster::port(443)],
-        ..annotated("shop", "tls", "192.0.2.1")
-    });
-    assert!(cloud.delete(&web) && cloud.delete(&other));
+    let own = Some("198.51.100.1".to_owned());
+    cloud.fixture.edit(&web, |it| (it.loadbalancer_ips, it.load_balancer_ip) = (own.clone(), own));
+    cloud.run(60);
     cloud.reservations.take_reports();
     cloud.run(2 * AUDIT_INTERVAL.as_secs());
     let reports = cloud.reservations.take_reports();
@@ -157,7 +191,7 @@ fn an_address_that_another_service_shares_is_not_given_back_and_is_reported_each
 }
 
 #[test]
-fn an_api_that_drops_tags_costs_one_address() {
+fn an_api_that_drops_tags_costs_one_address_in_a_term() {
     let mut cloud = Cloud::new(Api::DropsTags, false);
     let web = cloud.create(service("shop", "web"));
     cloud.run(7200);
