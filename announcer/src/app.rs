@@ -29,6 +29,7 @@ use crate::reload::{ConfigSources, Reloader};
 use crate::vip::manager;
 use crate::vip::manager::LatestPortRules;
 use crate::{admin, bgp, election, ownership_source, port_mapping};
+use announcer_core::cloud::Recorder;
 use announcer_core::config::{Config, OwnershipMode};
 use announcer_core::election::ElectionPolicy;
 use announcer_core::election::InstalledByInterface;
@@ -198,6 +199,7 @@ impl StartedParts {
         let channels = CloudChannels {
             interfaces_rx: self.senders.interfaces_tx.subscribe(),
             ownership_rx: self.threads.ownership_rx.clone(),
+            recorder: owner_recorder(daemon_config),
             records_rx: self.threads.ownership_source.records_rx.clone(),
             provider_id_rx,
             events_tx: events_tx.clone(),
@@ -368,8 +370,18 @@ fn election_policy(daemon_config: &DaemonConfig) -> ElectionPolicy {
             ..ElectionPolicy::default()
         },
     };
-    let has_rivals = daemon_config.standalone.as_ref().is_none_or(|it| !it.remote_peers.is_empty());
-    ElectionPolicy { await_record: daemon_config.config.cloud && has_rivals, ..policy }
+    ElectionPolicy { in_cloud: owner_recorder(daemon_config) != Recorder::None, ..policy }
+}
+
+/// Returns what tells a node in a cloud whether another one owns an address.
+fn owner_recorder(daemon_config: &DaemonConfig) -> Recorder {
+    match &daemon_config.standalone {
+        _ if !daemon_config.config.cloud => Recorder::None,
+        Some(standalone) if standalone.remote_peers.is_empty() => Recorder::None,
+        Some(_) => Recorder::Raft,
+        None if daemon_config.hello.interval.is_some() => Recorder::Leases,
+        None => Recorder::None,
+    }
 }
 
 /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.

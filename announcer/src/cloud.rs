@@ -10,7 +10,7 @@ use crate::config::cloud::{ApiConfig, CloudConfig};
 use announcer_core::cloud::api_file::FileCloud;
 use announcer_core::cloud::mover::{self, Mover};
 use announcer_core::cloud::notifier::{self, Notifier, NotifyState};
-use announcer_core::cloud::{self, Assignments, CloudApi, Limits};
+use announcer_core::cloud::{self, Assignments, CloudApi, Limits, Recorder};
 use announcer_core::election::InterfaceInputs;
 use announcer_core::owner_leases::RecordedOwners;
 use announcer_core::state::Event;
@@ -60,6 +60,7 @@ impl CloudMetrics {
 pub(crate) struct CloudChannels {
     pub(crate) interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
     pub(crate) ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    pub(crate) recorder: Recorder,
     pub(crate) records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
     /// `spec.providerID` of this Node, once it is known.
     pub(crate) provider_id_rx: watch::Receiver<Option<String>>,
@@ -176,7 +177,8 @@ impl Driver {
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !is_shutting_down => is_shutting_down = true,
                 Ok(permit) = events_tx.reserve(), if is_unsent => {
                     is_unsent = false;
-                    permit.send(Event::CloudAssignmentsChanged(self.reported.0.clone()));
+                    let (assignments, api_problem) = &self.reported;
+                    permit.send(Event::CloudStateChanged { assignments: assignments.clone(), is_api_failing: api_problem.is_some() });
                 }
                 Some(completion) = self.running.next() => match completion {
                     Completion::Request(id, reply) => self.drive_mover(Some(mover::Input::Replied(id, reply))),
@@ -194,7 +196,12 @@ impl Driver {
         let interfaces = Arc::clone(&channels.interfaces_rx.borrow_and_update());
         let ownership = Arc::clone(&channels.ownership_rx.borrow_and_update());
         let records = channels.records_rx.borrow_and_update().clone();
-        let claims = cloud::claims(&self.node, &interfaces, &ownership, records.as_deref());
+        let claims = cloud::claims(
+            &self.node,
+            &interfaces,
+            &ownership,
+            (channels.recorder, records.as_deref()),
+        );
         self.drive_mover(Some(mover::Input::ClaimsChanged(claims.clone())));
         self.drive_notifier(Some(notifier::Input::ClaimsChanged(claims)));
     }
@@ -245,14 +252,13 @@ impl Driver {
         assignments
     }
 
-    /// Updates the log, the metrics and the notes. Returns whether the assignments have changed.
+    /// Updates the log, the metrics and the notes. Returns whether anything has changed.
     fn report(&mut self) -> bool {
         let assignments = self.assignments();
         let api_problem =
             self.api.as_ref().and_then(|(mover, _)| mover.problem()).map(str::to_owned);
         let (before, problem_before) = &self.reported;
-        let has_changed = assignments != *before;
-        if !has_changed && api_problem == *problem_before {
+        if assignments == *before && api_problem == *problem_before {
             return false;
         }
         if let Some(error) = api_problem.as_ref().filter(|_| api_problem != *problem_before) {
@@ -282,6 +288,6 @@ impl Driver {
             (api_problem.is_some() || assignments.values().any(|it| it.problem.is_some())).into(),
         );
         self.reported = (assignments, api_problem);
-        has_changed
+        true
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tests::cloud_api::{CloudServer, ready_file};
 use tests::cluster::{SOON, wait};
 use tests::l2_cluster::BareSegment;
+use tests::l2_cluster::api_uplink::Way;
 use tests::process::output;
 use tests::routers::{Program, Router, neighbour};
 use tests::scratch::ScratchFolder;
@@ -97,7 +98,9 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     ensure!(metal.assigned(CONTROL_PLANE, "", SOON).await? == "n1");
     let warning = unknown.event("CloudAssignmentFailed", SOON).await?;
     ensure!(
-        warning.message.is_some_and(|it| it.starts_with("cannot assign 192.0.2.1 to this node: "))
+        warning
+            .message
+            .is_some_and(|it| it.starts_with("cannot assign 192.0.2.1 to the node that owns it: "))
     );
     unknown.delete().await?;
     for address in [SERVICE, CONTROL_PLANE] {
@@ -106,12 +109,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
 
     // A node that starts beside an owner leaves the addresses where they are.
     segment.start_announcer("n2", &settings)?;
-    wait::answer("n2 to be ready", SOON, || {
-        let mut curl = segment.on("n2", "curl");
-        curl.args(["--silent", "--fail", "--noproxy", "*", "http://127.0.0.1:2112/readyz"]);
-        output(curl)
-    })
-    .await?;
+    page_with(segment, "n2", "readyz", "").await?;
     ensure!(metal.state().writes() == ["POST ips", "POST ips"], "{:?}", metal.state().writes());
 
     // n2 dies between the two requests of its moves, so that both addresses are on no device.
@@ -141,6 +139,59 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
         "it was written to"
     );
     Ok(())
+}
+
+#[tokio::test]
+async fn nothing_moves_while_the_api_server_is_away_and_a_node_without_a_device_takes_nothing()
+-> Result<()> {
+    let mut segment = BareSegment::make(3).await?;
+    outage(&mut segment).await.with_context(|| segment.last_lines())
+}
+
+async fn outage(segment: &mut BareSegment) -> Result<()> {
+    let _no_hellos = drop_hellos(segment).await?;
+    let metal = CloudServer::on_router(segment, double(&["n1", "n2"]))?;
+    let config = provider_config(&metal, &json!({}))?;
+    let path = config.path().to_string_lossy();
+    let settings = [("vip_metal", "true"), ("provider_config", &path)];
+    let web = segment.expose("web", &[SERVICE.into()], segment.nodes()).await?;
+    segment.start_announcer("n1", &settings)?;
+    web.addresses().await?;
+    segment.start_announcer("n2", &settings)?;
+    segment.start_announcer("n3", &settings)?;
+    for node in ["n2", "n3"] {
+        page_with(segment, node, "readyz", "").await?;
+    }
+    logs(segment.announcer("n3")?, "cannot use the cloud API").await?;
+
+    segment.api_way_of_all(Way::Refused);
+    page_with(segment, "n2", "status", "does not confirm that this node is the owner").await?;
+    ensure!(metal.state().writes() == ["POST ips"], "{:?}", metal.state().writes());
+    ensure!(segment.addresses("n1").await?.contains(&SERVICE.into()));
+    ensure!(!segment.addresses("n3").await?.contains(&SERVICE.into()));
+
+    segment.announcer("n1")?.kill().await?;
+    segment.api_way_of_all(Way::Open);
+    ensure!(metal.assigned(SERVICE, "n1", FAILOVER).await? == "n2");
+    Ok(())
+}
+
+/// Waits until the announcer on `node` serves `path` with `text` in it.
+async fn page_with(segment: &BareSegment, node: &str, path: &str, text: &str) -> Result<()> {
+    wait::answer(&format!("/{path} of {node}"), FAILOVER, || async {
+        let mut curl = segment.on(node, "curl");
+        curl.args([
+            "--silent",
+            "--fail",
+            "--noproxy",
+            "*",
+            &format!("http://127.0.0.1:2112/{path}"),
+        ]);
+        let page = output(curl).await?;
+        ensure!(page.contains(text), "{page}");
+        Ok(())
+    })
+    .await
 }
 
 #[tokio::test]

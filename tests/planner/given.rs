@@ -286,7 +286,8 @@ impl<'a> Given<'a> {
             Fact::LookedUp(answers) => self.looked_up(answers),
             Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(addresses),
             Fact::Cloud(states) => {
-                Event::CloudAssignmentsChanged(states.into_iter().map(assignment).collect())
+                let assignments = states.into_iter().map(assignment).collect();
+                Event::CloudStateChanged { assignments, is_api_failing: false }
             }
             Fact::Router(answers) => super::port_mapping::event(answers)?,
             Fact::Shutdown(asked) => {

@@ -151,6 +151,8 @@ struct World {
     fault_rate: u64,
     /// Users also do what the finalizer cannot catch.
     has_bypasses: bool,
+    /// The Services to which they have done that.
+    bypassed: BTreeSet<ServiceKey>,
     free_unused: bool,
     last_write_at: Duration,
     outcome: Outcome,
@@ -189,6 +191,7 @@ impl World {
         Self {
             fault_rate: if chance.one_in(2) { 4 } else { 15 },
             has_bypasses: chance.one_in(3),
+            bypassed: BTreeSet::new(),
             free_unused: chance.one_in(2),
             circumstances,
             chance,
@@ -326,6 +329,7 @@ impl World {
             if is_bypass { &UserAction::BYPASSING } else { &UserAction::ORDERLY };
         let action = actions.get(self.chance.between(0, actions.len() - 1));
         let event = action.and_then(|it| self.services.act(&key, *it));
+        self.bypassed.extend((is_bypass && event.is_some()).then_some(key));
         self.publish(event);
         let longest_pause = if self.chance.one_in(2) { 1 } else { 20 };
         self.plan(Duration::from_secs(longest_pause), Happening::User);
@@ -488,6 +492,7 @@ impl World {
             epoch: self.epoch,
             role: if role == 0 { Role::ControlPlane } else { Role::Services },
             recorded_until: None,
+            needs_record: false,
         };
         self.set_claim(id, role, |_| Some(claim));
     }

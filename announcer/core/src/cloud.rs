@@ -15,8 +15,8 @@ pub mod notifier;
 mod template;
 
 use crate::election::InterfaceInputs;
-use crate::owner_leases::{GroupHolder, RecordedOwners};
-use crate::vip_groups::OwnershipByInterface;
+use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::vip_groups::{OwnershipByInterface, TakeoverReason};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -34,8 +34,29 @@ pub struct Claim {
     pub epoch: Epoch,
     /// Services or control plane.
     pub role: Role,
-    /// Time until which the Lease or the raft log names this node as the owner; `None` if there is no record.
+    /// Time until which the Lease or the raft log names this node as the owner; `None` if they do not matter.
     pub recorded_until: Option<Time>,
+    /// The address must not be moved before the Lease names this node. A node that cannot reach the API server sees the
+    /// Lease of a healthy owner expire, and takes over, too.
+    pub needs_record: bool,
+}
+
+impl Claim {
+    /// Returns whether the record names another owner, has expired, or is unknown.
+    fn lacks_record(&self, now: Time) -> bool {
+        self.recorded_until.is_some_and(|until| now >= until)
+    }
+}
+
+/// What records the owners beside the hellos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Recorder {
+    /// Nothing that matters here: there is no other node, ARP moves the addresses, or the Lease is the election itself.
+    None,
+    /// The raft log. A takeover does not wait for it, because one of two peers is no majority.
+    Raft,
+    /// Leases.
+    Leases,
 }
 
 /// The addresses that this node owns.
@@ -47,21 +68,26 @@ pub fn claims(
     node: &NodeName,
     interfaces: &InterfaceInputs,
     ownership: &OwnershipByInterface,
-    records: Option<&RecordedOwners>,
+    (recorder, records): (Recorder, Option<&RecordedOwners>),
 ) -> Claims {
     let mut claims = Claims::new();
     for (interface, ownership) in ownership {
         let Some(input) = interfaces.get(interface) else { continue };
         for (id, owned) in &ownership.groups {
             let Some(group) = input.desired.groups.get(id) else { continue };
-            let recorded_until =
-                records.and_then(|it| it.get(id)).map(|record| match &record.holder {
-                    GroupHolder::HelloNode { node: holder, .. } if holder == node => {
-                        record.expires_at
-                    }
-                    _ => Time::START,
-                });
-            let claim = Claim { epoch: owned.epoch, role: group.role, recorded_until };
+            let is_ours = |record: &&RecordedOwner| matches!(&record.holder, GroupHolder::HelloNode { node: holder, .. } if holder == node);
+            let record = records.and_then(|it| it.get(id)).filter(is_ours);
+            let recorded_until = record.map_or(Time::START, |it| it.expires_at);
+            let is_unheard =
+                matches!(owned.reason, TakeoverReason::Unowned | TakeoverReason::LeaseExpired);
+            // `kubeadm init` needs the address before it grants access to Leases.
+            let is_bootstrap = records.is_none() && group.role == Role::ControlPlane;
+            let claim = Claim {
+                epoch: owned.epoch,
+                role: group.role,
+                recorded_until: (recorder != Recorder::None).then_some(recorded_until),
+                needs_record: recorder == Recorder::Leases && is_unheard && !is_bootstrap,
+            };
             let vips = if group.routed { &group.vips } else { &owned.vips };
             claims.extend(vips.iter().map(|vip| (*vip, claim)));
         }

@@ -368,9 +368,9 @@ pub struct ElectionPolicy {
     /// Hellos of candidates for another control-plane group count as frames of any host. IDs of peers are free text, so other
     /// groups on the segment have the same ones.
     pub ignore_other_groups: bool,
-    /// The control-plane address is not taken before its record was read, or could not be read in time. In a cloud, hellos
-    /// do not reveal an owner, and a takeover by mistake moves the address away from it.
-    pub await_record: bool,
+    /// Hellos may not pass, and a takeover by mistake moves an address away from its owner. So the control-plane address is
+    /// not taken before its record was read or that has timed out, and a failing node leaves groups to other nodes.
+    pub in_cloud: bool,
 }
 
 impl ElectionPolicy {
@@ -382,7 +382,7 @@ impl ElectionPolicy {
             first_claim_delay: if preferred { Duration::ZERO } else { Duration::from_secs(1) },
             respect_unheard_holder: true,
             ignore_other_groups: true,
-            await_record: false,
+            in_cloud: false,
         }
     }
 }

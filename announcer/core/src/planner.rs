@@ -286,11 +286,12 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
     }
-    plan.health = NodeHealthByRole {
+    let health = NodeHealthByRole {
         services: health_checks::kube_proxy_health(state)
             .max(state.node(&config.node).map(|node| node.health).unwrap_or_default()),
         control_plane: control_plane::health(state, config),
     };
+    plan.health = cloud::health(health, state);
     if !config.arp {
         plan.unhealthy_nodes = state.other_unhealthy_nodes(&config.node);
     }

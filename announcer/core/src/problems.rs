@@ -184,7 +184,7 @@ impl fmt::Display for ServiceWarning {
             }
             Self::PortMappingFailed(detail) => f.write_str(detail),
             Self::CloudAssignmentFailed(vip, reason) => {
-                write!(f, "cannot assign {vip} to this node: {reason}")
+                write!(f, "cannot assign {vip} to the node that owns it: {reason}")
             }
             Self::NodeUnknown(name) => write!(
                 f,

@@ -57,6 +57,7 @@ struct HostHealth {
     api_server_health: ApiServerHealth,
     health_check: Option<bool>,
     kube_proxy_failed: bool,
+    is_cloud_api_failing: bool,
 }
 
 /// Nodes of the cluster.
@@ -146,7 +147,10 @@ impl ClusterState {
             Event::OwnershipChanged(ownership) => self.ownership != *ownership,
             Event::AnnouncedVipsChanged(vips) => self.announced_vips != *vips,
             Event::PortMappingsChanged(outcomes) => self.port_mappings != *outcomes,
-            Event::CloudAssignmentsChanged(assignments) => self.cloud_assignments != *assignments,
+            Event::CloudStateChanged { assignments, is_api_failing } => {
+                self.cloud_assignments != *assignments
+                    || self.is_cloud_api_failing() != *is_api_failing
+            }
             _ => true,
         }
     }
@@ -228,7 +232,10 @@ impl ClusterState {
             Event::OwnershipChanged(ownership) => self.ownership = ownership,
             Event::AnnouncedVipsChanged(announced_vips) => self.announced_vips = announced_vips,
             Event::PortMappingsChanged(outcomes) => self.port_mappings = outcomes,
-            Event::CloudAssignmentsChanged(assignments) => self.cloud_assignments = assignments,
+            Event::CloudStateChanged { assignments, is_api_failing } => {
+                self.cloud_assignments = assignments;
+                self.host_health.is_cloud_api_failing = is_api_failing;
+            }
             Event::ApiServerHealthChanged(health) => self.host_health.api_server_health = health,
             Event::ControlPlaneHealthChecked(healthy) => {
                 self.host_health.health_check = Some(healthy)
@@ -278,6 +285,11 @@ impl ClusterState {
     /// Returns the state of the owned addresses in the cloud.
     pub(crate) const fn cloud_assignments(&self) -> &Assignments {
         &self.cloud_assignments
+    }
+
+    /// Returns whether this node cannot move any address by the API of its cloud.
+    pub(crate) const fn is_cloud_api_failing(&self) -> bool {
+        self.host_health.is_cloud_api_failing
     }
 
     /// Returns the DHCP leases.
@@ -667,7 +679,7 @@ impl AffectedServices {
             Event::PortMappingsChanged(outcomes) => {
                 self.vips.extend(port_mapping::changed_vips(&state.port_mappings, outcomes));
             }
-            Event::CloudAssignmentsChanged(assignments) => {
+            Event::CloudStateChanged { assignments, .. } => {
                 self.vips.extend(cloud::changed_vips(&state.cloud_assignments, assignments));
             }
             // An owner gets one of these for each of its VIPs.
@@ -811,8 +823,13 @@ pub enum Event {
     AnnouncedVipsChanged(BTreeSet<(InterfaceName, Vip)>),
     /// Complete set of what routers have answered to the port mappings of this node.
     PortMappingsChanged(Outcomes),
-    /// Complete set of the owned addresses with their state in the cloud.
-    CloudAssignmentsChanged(Assignments),
+    /// What the cloud says has changed.
+    CloudStateChanged {
+        /// Complete set of the owned addresses with their state.
+        assignments: Assignments,
+        /// This node cannot move any address.
+        is_api_failing: bool,
+    },
     /// Health of the API server on this host; down until the first event.
     ApiServerHealthChanged(ApiServerHealth),
     /// Result of the health check URL for the control plane; replaces the health of the API server on this host.

@@ -218,11 +218,10 @@ fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>,
     });
     let Some(url) = url.or_else(|| settings.as_ref().ok()?.url.clone()) else {
         // Manifests of kube-vip have no URL, and must not end the program.
-        let cause = settings.err().map(|error| format!(" ({error})")).unwrap_or_default();
-        options.warnings.push(format!(
-            "metal (vip_metal) has no effect: the Equinix Metal API has no default URL, because the service has ended; set \
-             metalURL (vip_metal_url), or base-url in the file of provider-config{cause}"
-        ));
+        let no_url = "the Equinix Metal API has no default URL, because the service has ended; set metalURL (vip_metal_url), \
+                      or base-url in the file of provider-config";
+        let cause = settings.err().unwrap_or_else(|| no_url.to_owned());
+        options.warnings.push(format!("metal (vip_metal) has no effect: {cause}"));
         return (None, CloudMode::MetalWithoutUrl);
     };
     options.warnings.extend(plain_http_warning(&url));

@@ -210,6 +210,11 @@ impl<'de> Visitor<'de> for OrderedMapVisitor {
         Ok(OrderedMap(Vec::new()))
     }
 
+    /// The usual message quotes the text, which is a secret if the wrong file was named.
+    fn visit_str<E: serde::de::Error>(self, _text: &str) -> Result<OrderedMap, E> {
+        Err(E::invalid_type(serde::de::Unexpected::Other("plain text"), &self))
+    }
+
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<OrderedMap, A::Error> {
         let mut pairs = Vec::new();
         while let Some((key, value)) = map.next_entry()? {

@@ -60,10 +60,12 @@ async fn send(request: &Request) -> Reply {
 
 #[tokio::test]
 async fn a_key_that_the_api_quotes_is_hidden() {
-    let server = Server::start(vec![response(401, "", r#"{"error": "s3cret is invalid"}"#)]).await;
+    let server =
+        Server::start(vec![response(401, "", r#"{"error": "s3cret or s\u0033cret is invalid"}"#)])
+            .await;
     let request = request(&server.url);
     let message = request.read(&send(&request).await).unwrap_err().message;
-    assert!(message.contains("status 401: (hidden) is invalid"), "{message}");
+    assert!(message.contains("status 401: (hidden) or (hidden) is invalid"), "{message}");
     assert!(server.requests()[0].contains("authorization: Bearer s3cret\r\n"));
 }
 

@@ -1,4 +1,4 @@
-//! Requests to the API of a cloud and their replies, as plain data. A request names its secrets and never contains them.
+//! Requests to the API of a cloud and their replies, as plain data. A request names its API key and never contains it.
 
 use serde_json::Value;
 use std::fmt::{self, Write};
@@ -235,10 +235,13 @@ pub fn check_url(url: &str) -> Result<bool, String> {
         return Err("a URL must not contain a user name or password".to_owned());
     }
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "-._:[]".contains(it);
+    let port = authority.rsplit_once(':').map(|(_, port)| port).filter(|it| !it.ends_with(']'));
     if !["https", "http"].contains(&scheme) || authority.is_empty() {
         Err(format!("{url:?} is not a URL such as https://api.example.com/v1"))
     } else if !authority.chars().all(is_plain) {
         Err(format!("{authority:?} is not a host name or address"))
+    } else if port.is_some_and(|it| it.parse::<u16>().is_err()) {
+        Err(format!("{authority:?} has an invalid port"))
     } else if !url.chars().all(|it| it.is_ascii_graphic() && it != '#' && it != '\\') {
         Err(format!("{url:?} has a space or another character that a URL cannot have"))
     } else {

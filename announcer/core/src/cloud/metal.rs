@@ -146,8 +146,10 @@ impl CloudApi for MetalNode {
             None if page.has_next => return Ok(Observation::NextPage),
             None => return Err("the project has no reservation with this address".to_owned()),
         };
-        if reservation.assignments.iter().any(|it| it.block.is_none()) {
-            return Err("the response does not show the addresses of assignments".to_owned());
+        if reservation.assignments.iter().any(|it| it.block.is_none() || it.device.is_empty()) {
+            return Err(
+                "the response does not show the addresses and devices of assignments".to_owned()
+            );
         }
         let assignments =
             reservation.assignments.iter().filter(|it| it.block.is_some_and(|it| it.contains(&ip)));

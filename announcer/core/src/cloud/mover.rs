@@ -34,6 +34,13 @@ const MAX_MOVING_INTERVAL: Duration = Duration::from_secs(10);
 /// Failed checks in a row after which an assigned address has a problem. One failure does not affect its traffic.
 const FAILED_CHECKS_TO_REPORT: u32 = 3;
 
+/// Time after which it is a problem that the Lease does not confirm a takeover.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Times that an address is taken back at once. Late requests of former owners explain no more.
+const QUICK_TAKE_BACKS: u32 = 3;
+/// Time for which an address has to stay until earlier take-backs are forgotten.
+const STABLE_TIME: Duration = Duration::from_secs(600);
+
 /// Input of the [`Mover`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
@@ -89,6 +96,10 @@ struct Address {
     claim: Claim,
     phase: Phase,
     assignment: Assignment,
+    /// When the current epoch began here.
+    claimed_at: Time,
+    /// How often it was found elsewhere after it had been assigned to this node.
+    take_backs: u32,
     /// Since when it is assigned to this node, in the current epoch.
     assigned_at: Option<Time>,
     /// Since when it is moving.
@@ -151,7 +162,14 @@ impl Mover {
         for (vip, claim) in claims {
             let known = self.addresses.get_mut(&vip);
             if let Some(address) = known.filter(|it| it.claim.epoch == claim.epoch) {
+                let was_waiting = address.may_have_other_owner(now);
                 address.claim = claim;
+                if let Phase::Waiting(due_at) = &mut address.phase
+                    && was_waiting
+                    && !claim.lacks_record(now)
+                {
+                    *due_at = now.max(address.retry_at);
+                }
                 continue;
             }
             // After a change of the epoch another node may have been the owner.
@@ -338,6 +356,8 @@ impl Address {
             claim,
             phase: Phase::Waiting(now),
             assignment,
+            claimed_at: now,
+            take_backs: 0,
             assigned_at: None,
             moving_since: None,
             accepted_at: None,
@@ -346,10 +366,10 @@ impl Address {
         }
     }
 
-    /// Returns whether the address was here and the record of its owner has expired or changed since. A node that is cut off
-    /// from the cluster may still reach the cloud, and must not take the address back from its successor.
+    /// Returns whether this node must leave the address alone until the record names it. A node that is cut off from the
+    /// cluster may still reach the cloud, and must not take the address from its owner, or back from its successor.
     fn may_have_other_owner(&self, now: Time) -> bool {
-        self.assigned_at.is_some() && self.claim.recorded_until.is_some_and(|until| now >= until)
+        (self.assigned_at.is_some() || self.claim.needs_record) && self.claim.lacks_record(now)
     }
 
     const fn has_request(&self) -> bool {
@@ -359,6 +379,11 @@ impl Address {
     fn start_due_look(&mut self, now: Time) {
         if matches!(self.phase, Phase::Waiting(due_at) if now >= due_at) {
             self.phase = if self.may_have_other_owner(now) {
+                if !self.assignment.is_assigned && now >= self.claimed_at + RECORD_TIMEOUT {
+                    let problem =
+                        "the Lease or the raft log does not confirm that this node is the owner";
+                    self.assignment.problem = Some(problem.to_owned());
+                }
                 Phase::Waiting(now + MIN_LOOK_INTERVAL)
             } else {
                 Phase::Looking(1, None)
@@ -390,7 +415,9 @@ impl Address {
             Observation::Moving => self.wait_for_move(now, limits),
             Observation::NotAssigned(_) if is_accepted => self.wait_for_move(now, limits),
             Observation::NotAssigned(requests) => {
-                self.assignment.is_assigned = false;
+                if std::mem::take(&mut self.assignment.is_assigned) {
+                    self.count_take_back(now, limits);
+                }
                 self.moving_since = None;
                 if self.accepted_at.take().is_some() {
                     return Err("the cloud has accepted the move, but the address is not assigned to this node".to_owned());
@@ -405,6 +432,17 @@ impl Address {
             }
         }
         Ok(())
+    }
+
+    /// Slows down a fight with another cluster, or with the owner of another address in the same block.
+    fn count_take_back(&mut self, now: Time, limits: Limits) {
+        let was_stable = self.assigned_at.is_some_and(|at| now >= at + STABLE_TIME);
+        self.take_backs = if was_stable { 1 } else { self.take_backs.saturating_add(1) };
+        if self.take_backs > QUICK_TAKE_BACKS {
+            self.retry_at = now + limits.max_retry_delay;
+            let problem = "it keeps being moved to another server; check for another cluster or script that uses it";
+            self.assignment.problem = Some(problem.to_owned());
+        }
     }
 
     fn wait_for_move(&mut self, now: Time, limits: Limits) {

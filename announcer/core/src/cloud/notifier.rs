@@ -2,7 +2,7 @@
 //!
 //! Commands for one address never overlap, and the last one that runs has the current state.
 
-use crate::cloud::{Assignment, Assignments, Claims};
+use crate::cloud::{Assignment, Assignments, Claim, Claims};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::address::Vip;
@@ -130,7 +130,8 @@ impl StateMachine for Notifier {
                 for (vip, role) in lost.map(|(vip, it)| (*vip, it.role)).collect::<Vec<_>>() {
                     self.set_wanted(vip, NotifyState::Backup, role);
                 }
-                for (vip, claim) in claims {
+                let is_confirmed = |claim: &Claim| !(claim.needs_record && claim.lacks_record(now));
+                for (vip, claim) in claims.into_iter().filter(|(_, claim)| is_confirmed(claim)) {
                     self.set_wanted(vip, NotifyState::Master(claim.epoch), claim.role);
                 }
             }

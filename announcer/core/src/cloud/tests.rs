@@ -14,7 +14,8 @@ fn at(millis: u64) -> Time {
     Time::at(Duration::from_millis(millis))
 }
 
-const CLAIM: Claim = Claim { epoch: Epoch(1), role: Role::Services, recorded_until: None };
+const CLAIM: Claim =
+    Claim { epoch: Epoch(1), role: Role::Services, recorded_until: None, needs_record: false };
 
 fn claims_of(vips: impl IntoIterator<Item = u8>) -> Claims {
     vips.into_iter().map(|last| (vip(last), CLAIM)).collect()

@@ -20,6 +20,8 @@ const RELEASE_GRACE: Duration = Duration::from_millis(100);
 /// Time that an unhealthy owner on another segment has to hand a group over to a member there, and to update the Lease,
 /// before a node of this segment takes it.
 const REMOTE_HANDOVER_DELAY: Duration = Duration::from_secs(2);
+/// In a cloud: time that a failing node leaves to healthy ones for a group that never had an owner.
+const FAILING_NODE_DELAY: Duration = Duration::from_secs(3);
 /// Longest age of a sign of life of another host: idle members send a hello every second, and answer a request at once.
 const WITNESS_MAX_AGE: Duration = Duration::from_millis(1_500);
 /// Time in which a hello that was requested arrives.
@@ -157,9 +159,14 @@ impl HelloElection {
             self.members.all().any(|(_, it)| !it.is_silent(now) && !it.has_all_claims());
         // The control-plane address must not wait for the API server behind it.
         let is_unread = self.recorded_owners.is_none()
-            && (group.role == Role::Services || self.settings.policy.await_record);
+            && (group.role == Role::Services || self.settings.policy.in_cloud);
         if (is_incomplete || is_unread) && now < settled_at + LEASE_READ_TIMEOUT {
             return TakeoverDecision::WaitUntil(now + RECHECK_INTERVAL.min(self.settings.interval));
+        }
+        // Without hellos it would not learn of a healthier node, and keep addresses that it cannot serve or move.
+        let is_failing = self.is_failing_in_cloud(group.role, rank_key.health);
+        if is_failing && self.had_other_owner(group_id) {
+            return TakeoverDecision::DoNothing;
         }
         let unhealthy_owner = self.unhealthy_remote_owner(now, group_id).cloned();
         let state = self.groups.entry(group_id).or_default();
@@ -175,6 +182,7 @@ impl HelloElection {
         let (since, reason) = state.unowned_since.get_or_insert((now + wait, reason)).clone();
         let rank = self.rank(now, group_id, group, rank_key, None);
         let earliest = since.max(settled_at).max(Time::at(self.settings.policy.first_claim_delay));
+        let earliest = if is_failing { earliest + FAILING_NODE_DELAY } else { earliest };
         let first_turn = earliest + self.delay_per_rank() * rank;
         let our_turn = self.next_turn(now, first_turn, (group_id, group), None);
         if now < our_turn {
@@ -190,6 +198,11 @@ impl HelloElection {
             reason,
             Duration::ZERO,
         )
+    }
+
+    fn is_failing_in_cloud(&self, role: Role, health: NodeHealth) -> bool {
+        let worst = if role == Role::Services { NodeHealth::FAILING } else { NodeHealth::DOWN };
+        self.settings.policy.in_cloud && !self.desired.is_single_node && health >= worst
     }
 
     /// Decides on a takeover only if another host was heard after `since`; otherwise the Lease decides. Without a Lease

@@ -7,7 +7,16 @@ use crate::problems::{NodeError, ServiceWarning};
 use crate::state::ClusterState;
 use std::collections::BTreeMap;
 use types::address::Vip;
-use types::kubernetes::ServiceKey;
+use types::kubernetes::{NodeHealth, NodeHealthByRole, ServiceKey};
+
+/// Returns `health`, or the worst one if this node cannot move addresses, so that other nodes are preferred.
+pub(super) const fn health(health: NodeHealthByRole, state: &ClusterState) -> NodeHealthByRole {
+    if state.is_cloud_api_failing() {
+        NodeHealthByRole { services: NodeHealth::FAILING, control_plane: NodeHealth::DOWN }
+    } else {
+        health
+    }
+}
 
 /// Returns `true` if clients cannot reach the Service yet, because the cloud has not assigned all its VIPs to this node.
 pub(super) fn is_awaited(

@@ -10,6 +10,9 @@ use types::settings::ParsedSettings;
 /// Path of the settings of Equinix Metal, as in the manifests of kube-vip.
 pub(super) const METAL_CONFIG_PATH: &str = "/etc/cloud-sa/cloud-sa.json";
 
+/// Directory of the certificate authorities in the image.
+const CA_DIRECTORY: &str = "/etc/ssl/certs";
+
 /// The file of `provider-config` or `cloudAPIFile`, whose directory the pod mounts.
 pub(super) struct CloudMount {
     is_metal: bool,
@@ -39,6 +42,13 @@ impl CloudMount {
             ));
             return None;
         };
+        if Path::new(CA_DIRECTORY).starts_with(directory) {
+            errors.push(format!(
+                "{}: a mount at {directory} would hide the certificates of the image; use a directory of its own, such as /etc/kube-vip-cloud",
+                setting.name()
+            ));
+            return None;
+        }
         Some(Self {
             is_metal,
             directory: directory.to_owned(),
@@ -67,7 +77,7 @@ impl CloudMount {
         };
         if from_host {
             return format!(
-                "the pod reads {file} {contents} from the host; put that into {directory} on each node"
+                "the pod reads {file} {contents} from the directory {directory} of its host; fill it on each node"
             );
         }
         format!(

@@ -208,3 +208,11 @@ fn a_manifest_that_would_not_start_is_not_printed() {
         assert!(error.to_string().contains(part), "{part} is missing in {error}");
     }
 }
+
+#[test]
+fn no_secret_is_mounted_over_the_certificates_of_the_image() {
+    for path in ["/etc/api.yaml", "/etc/ssl/api.yaml"] {
+        let error = print(&format!("manifest daemonset --cloudAPIFile {path}")).unwrap_err();
+        assert!(error.to_string().contains("would hide the certificates"), "{error}");
+    }
+}

@@ -83,7 +83,7 @@ fn metal_without_a_url_sends_nothing_and_does_not_end_the_program() {
     );
     assert!(warns(&alone, "no default URL"));
     let beside_arp = read("--services --arp --metal --provider-config=/sa.json", "{").unwrap();
-    assert!(beside_arp.config.arp && warns(&beside_arp, "/sa.json: not valid JSON"));
+    assert!(beside_arp.config.arp && warns(&beside_arp, "has no effect: /sa.json: not valid JSON"));
     let errors = read("--services --metal --metalURL=https://a.example", "").unwrap_err();
     assert!(
         errors.contains("an API key is required") && errors.contains("a project is required"),
@@ -143,4 +143,10 @@ fn manifests_mount_the_files_of_a_cloud_and_never_print_its_key() {
     );
     assert!(manifest("daemonset --services --notifyCommand=/bin/x").is_err());
     assert!(manifest("daemonset --services --cloudAPIFile=api.yaml").is_err());
+}
+
+#[test]
+fn a_token_in_the_place_of_the_file_is_not_printed() {
+    let errors = read("--services --cloudAPIFile=/etc/api.yaml", "s3cret\n").unwrap_err();
+    assert!(errors.contains("expected a mapping") && !errors.contains("s3cret"), "{errors}");
 }

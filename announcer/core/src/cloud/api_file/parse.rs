@@ -211,6 +211,12 @@ impl Parser {
         } else {
             Some(self.optional(object, "method", Self::method).unwrap_or(Method::Get))
         };
+        if !is_move && !matches!(method, None | Some(Method::Get | Method::Post)) {
+            self.error::<()>(
+                &object.path_of("method"),
+                "this request must not change anything; use GET or POST",
+            );
+        }
         let url = self.required(object, "url", Self::url);
         let own_headers = self.optional(object, "headers", Self::headers).unwrap_or_default();
         let body = self.optional(object, "body", Self::body);
@@ -467,6 +473,9 @@ impl Parser {
         for (pointer, values) in object.fields {
             self.check_pointer(entry.path, pointer);
             let path = object.path_of(pointer);
+            if one_or_many(values).is_empty() {
+                return self.error(&path, "expected at least one value");
+            }
             let values = one_or_many(values)
                 .iter()
                 .filter_map(|value| self.template(Entry { path: &path, value }, Usage::Other));

@@ -77,6 +77,13 @@ fn each_mistake_is_one_error_with_its_key() {
     for (place, value, expected) in [
         ("/url", json!("http://cloud.example"), "url: use https, or set allowHTTP"),
         ("/url", json!("https://{node}.example"), "url: \"{node}.example\" is not a host name"),
+        (
+            "/url",
+            json!("https://cloud.example:99999"),
+            "url: \"cloud.example:99999\" has an invalid port",
+        ),
+        ("/look/done", json!({"/server": []}), "look.done./server: expected at least one value"),
+        ("/look/method", json!("DELETE"), "look.method: this request must not change anything"),
         ("/move/0/url", json!("http://other.example/x"), "move[0].url: use https"),
         (
             "/move/0/url",

@@ -142,7 +142,44 @@ fn an_owner_whose_lease_has_expired_does_not_take_the_address_back() {
     while let Some(now) = mover.next_timeout().filter(|it| *it < at(300_000)) {
         assert_eq!(mover.handle_timeout(now), []);
     }
-    mover.handle_input(at(300_000), recorded(305_000));
+    let (now, elsewhere) = (at(300_000), list(Some("n2"), ""));
+    let look = mover.handle_input(now, recorded(305_000));
+    assert_eq!(names(&reply(&mut mover, now, look[0].0, 200, &elsewhere)), ["detach"]);
+}
+
+#[test]
+fn a_takeover_without_hellos_waits_for_the_lease_and_goes_on_at_once() {
+    let claims = |until| {
+        let claim = Claim { recorded_until: Some(at(until)), needs_record: true, ..CLAIM };
+        Input::ClaimsChanged([(vip(1), claim)].into())
+    };
+    let mut mover = mover();
+    assert_eq!(mover.handle_input(at(1), claims(0)), []);
+    while let Some(now) = mover.next_timeout().filter(|it| *it < at(20_000)) {
+        assert_eq!(mover.handle_timeout(now), []);
+    }
+    assert!(mover.assignments()[&vip(1)].problem.as_ref().unwrap().contains("does not confirm"));
+    assert_eq!(names(&mover.handle_input(at(20_000), claims(24_000))), ["list"]);
+}
+
+#[test]
+fn an_address_that_is_moved_away_again_and_again_is_reported_and_taken_back_slowly() {
+    let mut mover = mover();
+    let mut look = (at(0), mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1])))[0].0);
+    let mut moves = 0;
+    let moved_away_at = loop {
+        reply(&mut mover, look.0, look.1, 200, &list(Some("n1"), ""));
+        let (now, id) = next_look(&mut mover);
+        let Some((attach, _)) = reply(&mut mover, now, id, 200, &list(None, "")).pop() else {
+            break now;
+        };
+        moves += 1;
+        assert!(moves <= 3);
+        reply(&mut mover, now, attach, 200, &json!({}));
+        look = next_look(&mut mover);
+    };
+    assert!(mover.assignments()[&vip(1)].problem.as_ref().unwrap().contains("keeps being moved"));
     let (now, id) = next_look(&mut mover);
-    assert_eq!(names(&reply(&mut mover, now, id, 200, &list(Some("n2"), ""))), ["detach"]);
+    assert_eq!((moves, now.since(moved_away_at)), (3, Duration::from_secs(30)));
+    assert_eq!(names(&reply(&mut mover, now, id, 200, &list(None, ""))), ["attach"]);
 }

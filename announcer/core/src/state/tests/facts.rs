@@ -90,7 +90,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::KubeProxyHealthChanged(_) => Subject::Proxy,
         Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
         Event::PortMappingsChanged(_) => Subject::PortMappings,
-        Event::CloudAssignmentsChanged(_) => Subject::CloudAssignments,
+        Event::CloudStateChanged { .. } => Subject::CloudAssignments,
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
         Event::NodePeersRead(_) | Event::NodePeersUnavailable(_) => Subject::Peers,
@@ -137,7 +137,7 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
         1 => "[a-z]{4}".prop_map(Event::NodePeersUnavailable),
         2 => port_mappings().prop_map(Event::PortMappingsChanged),
-        2 => cloud_assignments().prop_map(Event::CloudAssignmentsChanged),
+        2 => (cloud_assignments(), any::<bool>()).prop_map(|(assignments, is_api_failing)| Event::CloudStateChanged { assignments, is_api_failing }),
         1 => select(final_events()),
     ]
 }
