@@ -378,6 +378,7 @@ fn owner_recorder(daemon_config: &DaemonConfig) -> Recorder {
     match &daemon_config.standalone {
         _ if !daemon_config.config.cloud => Recorder::None,
         Some(standalone) if standalone.remote_peers.is_empty() => Recorder::None,
+        Some(standalone) if standalone.remote_peers.len() == 1 => Recorder::RaftOfTwo,
         Some(_) => Recorder::Raft,
         None if daemon_config.hello.interval.is_some() => Recorder::Leases,
         None => Recorder::None,

@@ -90,6 +90,12 @@ async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() 
     crate::fixture::logs(&mut arp, "listening on eth0").await?;
     peers.start_all(&format!("gratuitousARP: true\n{line}"))?;
     let owner = agreed_owner(&peers, &server, &["n1", "n2", "n3"]).await?;
+    // All three take over at start, and only the one that the raft log names may move it.
+    ensure!(
+        server.state().writes() == ["POST detach", "POST attach"],
+        "{:?}",
+        server.state().writes()
+    );
     let others: Vec<_> = ["n1", "n2", "n3"].into_iter().filter(|it| *it != owner).collect();
     let _cable = peers.lan.cut(&owner).await?;
     ensure!(agreed_owner(&peers, &server, &others).await? != owner);

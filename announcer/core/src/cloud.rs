@@ -36,8 +36,8 @@ pub struct Claim {
     pub role: Role,
     /// Time until which the Lease or the raft log names this node as the owner; `None` if they do not matter.
     pub recorded_until: Option<Time>,
-    /// The address must not be moved before the Lease names this node. A node that cannot reach the API server sees the
-    /// Lease of a healthy owner expire, and takes over, too.
+    /// The address must not be moved before the record names this node. A node that cannot reach the API server or its
+    /// peers sees the record of a healthy owner expire, and takes over, too.
     pub needs_record: bool,
 }
 
@@ -53,7 +53,9 @@ impl Claim {
 pub enum Recorder {
     /// Nothing that matters here: there is no other node, ARP moves the addresses, or the Lease is the election itself.
     None,
-    /// The raft log. A takeover does not wait for it, because one of two peers is no majority.
+    /// The raft log of two peers. A takeover cannot wait for it, because one of them is no majority.
+    RaftOfTwo,
+    /// The raft log of more peers.
     Raft,
     /// Leases.
     Leases,
@@ -80,13 +82,17 @@ pub fn claims(
             let recorded_until = record.map_or(Time::START, |it| it.expires_at);
             let is_unheard =
                 matches!(owned.reason, TakeoverReason::Unowned | TakeoverReason::LeaseExpired);
-            // `kubeadm init` needs the address before it grants access to Leases.
-            let is_bootstrap = records.is_none() && group.role == Role::ControlPlane;
+            let can_wait = match recorder {
+                Recorder::None | Recorder::RaftOfTwo => false,
+                Recorder::Raft => true,
+                // `kubeadm init` needs the address before it grants access to Leases.
+                Recorder::Leases => records.is_some() || group.role == Role::Services,
+            };
             let claim = Claim {
                 epoch: owned.epoch,
                 role: group.role,
                 recorded_until: (recorder != Recorder::None).then_some(recorded_until),
-                needs_record: recorder == Recorder::Leases && is_unheard && !is_bootstrap,
+                needs_record: is_unheard && can_wait,
             };
             let vips = if group.routed { &group.vips } else { &owned.vips };
             claims.extend(vips.iter().map(|vip| (*vip, claim)));

@@ -291,7 +291,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
             .max(state.node(&config.node).map(|node| node.health).unwrap_or_default()),
         control_plane: control_plane::health(state, config),
     };
-    plan.health = cloud::health(health, state);
+    plan.health = cloud::health(health, state, config);
     if !config.arp {
         plan.unhealthy_nodes = state.other_unhealthy_nodes(&config.node);
     }

@@ -10,12 +10,17 @@ use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, ServiceKey};
 
 /// Returns `health`, or the worst one if this node cannot move addresses, so that other nodes are preferred.
-pub(super) const fn health(health: NodeHealthByRole, state: &ClusterState) -> NodeHealthByRole {
-    if state.is_cloud_api_failing() {
-        NodeHealthByRole { services: NodeHealth::FAILING, control_plane: NodeHealth::DOWN }
-    } else {
-        health
+pub(super) const fn health(
+    health: NodeHealthByRole,
+    state: &ClusterState,
+    config: &Config,
+) -> NodeHealthByRole {
+    if !state.is_cloud_api_failing() {
+        return health;
     }
+    let control_plane =
+        if config.control_plane.is_some() { NodeHealth::DOWN } else { health.control_plane };
+    NodeHealthByRole { services: NodeHealth::FAILING, control_plane }
 }
 
 /// Returns `true` if clients cannot reach the Service yet, because the cloud has not assigned all its VIPs to this node.
