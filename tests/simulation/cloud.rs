@@ -329,6 +329,9 @@ impl World {
             if is_bypass { &UserAction::BYPASSING } else { &UserAction::ORDERLY };
         let action = actions.get(self.chance.between(0, actions.len() - 1));
         let event = action.and_then(|it| self.services.act(&key, *it));
+        if let Some(trace) = self.trace.as_mut().filter(|_| event.is_some()) {
+            trace.push(format!("    {key}: {action:?}"));
+        }
         self.bypassed.extend((is_bypass && event.is_some()).then_some(key));
         self.publish(event);
         let longest_pause = if self.chance.one_in(2) { 1 } else { 20 };

@@ -269,7 +269,8 @@ fn a_seed_always_plays_the_same_sessions() -> Result<()> {
 fn no_cloud_address_is_leaked_doubled_or_left_on_a_dead_device() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         let (trace, outcome) = cloud::tell(seed, cloud::Circumstances::USUAL);
-        println!("{}\nseed {seed}: {:?}", trace.join("\n"), outcome?);
+        println!("{}", trace.join("\n"));
+        println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS).div_ceil(CLOUD_SHARE);

@@ -53,8 +53,8 @@ pub(crate) struct CloudNeeds {
     open: BTreeSet<ServiceKey>,
     /// Services that had the finalizer and no address when the term began: a former leader may have asked for one.
     inherited: BTreeSet<ServiceKey>,
-    /// A Service has stopped using an address since the last audit.
-    pub(crate) has_freed_address: bool,
+    /// A Service has got or lost an address since the last audit. Either can leave a reservation unused.
+    pub(crate) has_changed_addresses: bool,
 }
 
 impl CloudNeeds {

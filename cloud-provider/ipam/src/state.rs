@@ -293,7 +293,7 @@ impl IpamState {
             self.add_ports(key);
         }
         if let Some(cloud) = &mut self.cloud {
-            cloud.has_freed_address |= !released.is_empty();
+            cloud.has_changed_addresses |= !released.is_empty() || !added.is_empty();
         }
         let mut freed = false;
         for vip in released {

@@ -383,7 +383,7 @@ impl Reservations {
                 Some(_) if listing.started_at < safe_at => Ok(Step::List(safe_at)),
                 Some(vip) => Ok(Step::Answer(Answer::Reserved(vip))),
                 None => Err(format!(
-                    "its reservation {} cannot be used, the state is {:?}; delete it to have another one requested",
+                    "its reservation {} cannot be used, the state is {:?}; delete the reservation, and a new one is requested",
                     found.id, found.state
                 )),
             };
@@ -496,11 +496,11 @@ impl Reservations {
 
     /// Finds the unused reservations again if they may have changed, or one is about to be given back.
     fn audit(&mut self, now: Time, ipam: &mut IpamState) {
-        let has_freed_address =
-            ipam.cloud.as_mut().is_some_and(|it| std::mem::take(&mut it.has_freed_address));
+        let has_changed_addresses =
+            ipam.cloud.as_mut().is_some_and(|it| std::mem::take(&mut it.has_changed_addresses));
         let is_due = self.unused.values().any(|job| job.free_at.is_some_and(|at| now >= at));
         let Some(listing) = &self.listing else { return };
-        if !(std::mem::take(&mut self.needs_audit) || has_freed_address || is_due) {
+        if !(std::mem::take(&mut self.needs_audit) || has_changed_addresses || is_due) {
             return;
         }
         let is_scheduled = listing.started_at >= self.audit_at;

@@ -191,6 +191,17 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
 }
 
 #[test]
+fn a_replaced_service_that_gets_another_address_has_its_reservation_reported_at_once() {
+    let mut cloud = Cloud::new(Api::Works, false);
+    let web = cloud.create(service("shop", "web"));
+    cloud.fixture.edit(&web, |it| *it = Service { uid: it.uid.clone(), ..service("shop", "web") });
+    cloud.reservations.advance(cloud.now, &mut cloud.fixture.ipam);
+    cloud.fixture.edit(&web, |it| it.loadbalancer_ips = Some("198.51.100.1".to_owned()));
+    cloud.run(1);
+    assert_eq!(cloud.reservations.counts(), (1, 1));
+}
+
+#[test]
 fn an_api_that_drops_tags_costs_one_address_in_a_term() {
     let mut cloud = Cloud::new(Api::DropsTags, false);
     let web = cloud.create(service("shop", "web"));
