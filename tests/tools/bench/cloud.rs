@@ -30,8 +30,11 @@ type Round = (Duration, Duration);
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     println!("\nthree nodes with the file for Hetzner Cloud, {ROUNDS} takeovers in each line");
     let unit = Unit::Milliseconds;
-    let columns = ["look: worst", "median", "move: worst", "median"];
-    let mut table = Table::new("Cloud API: from a takeover until a request arrives", &columns);
+    let columns = ["move", "median", "look", "median"];
+    let mut table = Table::new(
+        "Cloud API: from a takeover until a request arrives, worst and median",
+        &columns,
+    );
     for (network, passes_hellos) in [("with hellos", true), ("without hellos", false)] {
         for (nodes, rounds) in [
             ("cluster", in_cluster(passes_hellos).await?),
@@ -39,7 +42,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         ] {
             let (looks, moves): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
             let values =
-                [looks, moves].map(|times| [100, 50].map(|it| unit.of(percentile(&times, it))));
+                [moves, looks].map(|times| [100, 50].map(|it| unit.of(percentile(&times, it))));
             table.bounded_line(format!("{nodes}, {network}"), unit, values.as_flattened(), LONGEST);
         }
     }
