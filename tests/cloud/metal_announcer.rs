@@ -173,6 +173,11 @@ async fn outage(segment: &mut BareSegment) -> Result<()> {
     segment.announcer("n1")?.kill().await?;
     segment.api_way_of_all(Way::Open);
     ensure!(metal.assigned(SERVICE, "n1", FAILOVER).await? == "n2");
+
+    // A released address that no healthy node takes gets an owner all the same, which reports its problem.
+    segment.announcer("n2")?.signal("TERM").await?;
+    web.event("CloudAssignmentFailed", FAILOVER).await?;
+    page_with(segment, "n3", "status", r#""ours":true"#).await?;
     Ok(())
 }
 

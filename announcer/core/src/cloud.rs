@@ -34,7 +34,8 @@ pub struct Claim {
     pub epoch: Epoch,
     /// Services or control plane.
     pub role: Role,
-    /// Time until which the Lease or the raft log names this node as the owner; `None` if they do not matter.
+    /// Time until which the Lease or the raft log names this node as the owner: `Time::START` if they do not, `None` with
+    /// [`Recorder::None`].
     pub recorded_until: Option<Time>,
     /// The address must not be moved before the record names this node. A node that cannot reach the API server or its
     /// peers sees the record of a healthy owner expire, and takes over, too.

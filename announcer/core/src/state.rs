@@ -823,7 +823,7 @@ pub enum Event {
     AnnouncedVipsChanged(BTreeSet<(InterfaceName, Vip)>),
     /// Complete set of what routers have answered to the port mappings of this node.
     PortMappingsChanged(Outcomes),
-    /// What the cloud says has changed.
+    /// The assignments, or the state of the cloud API, have changed.
     CloudStateChanged {
         /// Complete set of the owned addresses with their state.
         assignments: Assignments,

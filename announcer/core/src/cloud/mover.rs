@@ -36,7 +36,7 @@ const FAILED_CHECKS_TO_REPORT: u32 = 3;
 
 /// Time after which it is a problem that the Lease does not confirm a takeover.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
-/// Times that an address is taken back at once. Late requests of former owners explain no more.
+/// Number of times that an address is taken back without a pause. Late requests of former owners cause no more than these.
 const QUICK_TAKE_BACKS: u32 = 3;
 /// Time for which an address has to stay until earlier take-backs are forgotten.
 const STABLE_TIME: Duration = Duration::from_secs(600);

@@ -138,12 +138,6 @@ impl HelloElection {
         Some(ours || now >= record.expires_at)
     }
 
-    /// Returns whether the group has a record that does not name this node.
-    pub(super) fn had_other_owner(&self, group_id: GroupId) -> bool {
-        let record = self.recorded_owners.as_ref().and_then(|it| it.get(&group_id));
-        record.is_some_and(|it| !matches!(&it.holder, GroupHolder::HelloNode { node, .. } if *node == self.settings.sender.node))
-    }
-
     /// Returns the time until which the Lease blocks a takeover of the group: it is held by a legacy kube-vip node, or
     /// was released for a holder that is alive where this node hears no member.
     pub(super) fn blocked_by_lease_until(&self, now: Time, group_id: GroupId) -> Option<Time> {

@@ -3,6 +3,7 @@
 use crate::election::members::Member;
 use crate::election::probe::{ANSWER_CUTOFF, KernelStatus, PROBING_RANKS};
 use crate::election::{ElectionEvent, HelloElection, OurRole, OwnerState, ReleaseReason};
+use crate::owner_leases::GroupHolder;
 use crate::vip_groups::{OwnedGroup, TakeoverReason, VipGroup};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -22,6 +23,8 @@ const RELEASE_GRACE: Duration = Duration::from_millis(100);
 const REMOTE_HANDOVER_DELAY: Duration = Duration::from_secs(2);
 /// In a cloud: time that a failing node leaves to healthy ones for a group that never had an owner.
 const FAILING_NODE_DELAY: Duration = Duration::from_secs(3);
+/// The same for a group that was released. It is longer than the restart of a healthy node.
+const FAILING_NODE_DELAY_AFTER_RELEASE: Duration = Duration::from_secs(15);
 /// Longest age of a sign of life of another host: idle members send a hello every second, and answer a request at once.
 const WITNESS_MAX_AGE: Duration = Duration::from_millis(1_500);
 /// Time in which a hello that was requested arrives.
@@ -163,11 +166,10 @@ impl HelloElection {
         if (is_incomplete || is_unread) && now < settled_at + LEASE_READ_TIMEOUT {
             return TakeoverDecision::WaitUntil(now + RECHECK_INTERVAL.min(self.settings.interval));
         }
-        // Without hellos it would not learn of a healthier node, and keep addresses that it cannot serve or move.
-        let is_failing = self.is_failing_in_cloud(group.role, rank_key.health);
-        if is_failing && self.had_other_owner(group_id) {
+        let Some(failing_delay) = self.delay_of_failing_node(group_id, group.role, rank_key.health)
+        else {
             return TakeoverDecision::DoNothing;
-        }
+        };
         let unhealthy_owner = self.unhealthy_remote_owner(now, group_id).cloned();
         let state = self.groups.entry(group_id).or_default();
         let (wait, reason) = match unhealthy_owner {
@@ -182,7 +184,7 @@ impl HelloElection {
         let (since, reason) = state.unowned_since.get_or_insert((now + wait, reason)).clone();
         let rank = self.rank(now, group_id, group, rank_key, None);
         let earliest = since.max(settled_at).max(Time::at(self.settings.policy.first_claim_delay));
-        let earliest = if is_failing { earliest + FAILING_NODE_DELAY } else { earliest };
+        let earliest = earliest + failing_delay;
         let first_turn = earliest + self.delay_per_rank() * rank;
         let our_turn = self.next_turn(now, first_turn, (group_id, group), None);
         if now < our_turn {
@@ -200,9 +202,27 @@ impl HelloElection {
         )
     }
 
-    fn is_failing_in_cloud(&self, role: Role, health: NodeHealth) -> bool {
+    /// Returns how long this node leaves an unowned group to healthier ones; `None` if it does not take it at all. In a cloud, a
+    /// failing owner may never hear of a healthier node to hand over to.
+    fn delay_of_failing_node(
+        &self,
+        group_id: GroupId,
+        role: Role,
+        health: NodeHealth,
+    ) -> Option<Duration> {
         let worst = if role == Role::Services { NodeHealth::FAILING } else { NodeHealth::DOWN };
-        self.settings.policy.in_cloud && !self.desired.is_single_node && health >= worst
+        if !self.settings.policy.in_cloud || self.desired.is_single_node || health < worst {
+            return Some(Duration::ZERO);
+        }
+        match self.recorded_owners.as_ref().and_then(|it| it.get(&group_id)).map(|it| &it.holder) {
+            None => Some(FAILING_NODE_DELAY),
+            Some(GroupHolder::HelloNode { node, .. }) if *node == self.settings.sender.node => {
+                Some(FAILING_NODE_DELAY)
+            }
+            // The cloud may still route the address to this node, which has released it for a restart.
+            Some(GroupHolder::Released { .. }) => Some(FAILING_NODE_DELAY_AFTER_RELEASE),
+            Some(GroupHolder::HelloNode { .. } | GroupHolder::LegacyKubeVip(_)) => None,
+        }
     }
 
     /// Decides on a takeover only if another host was heard after `since`; otherwise the Lease decides. Without a Lease

@@ -77,7 +77,7 @@ impl CloudMount {
         };
         if from_host {
             return format!(
-                "the pod reads {file} {contents} from the directory {directory} of its host; fill it on each node"
+                "the pod reads {file} {contents} from the directory {directory} of its host; put them there on each node"
             );
         }
         format!(
