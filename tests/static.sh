@@ -50,7 +50,7 @@ esac
 FLAGS="-C target-feature=+crt-static"
 # For this target Rust links with lld, which can pack relocations and fold equal functions: a megabyte of the image.
 [[ $PLATFORM != linux/amd64 ]] || FLAGS+=" -C link-arg=-Wl,-z,pack-relative-relocs,--icf=all,-O2"
-# Messages of panics have the path of their source file; that of a dependency begins with the name of its crate then.
+# Panic messages contain source paths. Removing the registry directory from them makes the binary smaller.
 if [[ $PROFILE == release ]]; then
   cargo fetch --locked --target "$TARGET"
   for sources in "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/; do FLAGS+=" --remap-path-prefix=$sources="; done

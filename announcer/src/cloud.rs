@@ -1,4 +1,4 @@
-//! Has a cloud route the owned addresses to this node: sends the requests of the [`Mover`], runs the commands of the
+//! Assigns the owned addresses to this node in a cloud: sends the requests of the [`Mover`], runs the commands of the
 //! [`Notifier`], and tells the planner the result.
 //!
 //! It follows the election directly, so that the first request of a takeover does not wait for a plan.

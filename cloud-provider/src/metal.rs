@@ -75,7 +75,7 @@ impl MetalDriver {
             let (client, clock, leadership_rx) =
                 (self.client.clone(), self.clock, self.leadership_rx.clone());
             let send = async move {
-                // The process may have been paused since the decision, and another leader may be deciding the same.
+                // Check leadership again: the process may have been paused, and a new leader may send the same request.
                 if !leadership_rx.borrow().leads(clock.now()) {
                     return Reply::NotSent("this process is not the leader any more".to_owned());
                 }

@@ -179,7 +179,7 @@ impl CloudClient {
         let mut body = String::from_utf8_lossy(&body).into_owned();
         if status >= 300 {
             // Error texts go into logs and Events, and some APIs quote a key that they reject.
-            // JSON has several ways to escape a character; this leaves one.
+            // Normalize JSON escapes, so that an escaped key is found, too.
             body = serde_json::from_str(&body)
                 .map_or(body, |json: serde_json::Value| json.to_string());
             body = secrets.iter().fold(body, |body, secret| body.replace(secret, "(hidden)"));

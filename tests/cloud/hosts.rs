@@ -99,7 +99,7 @@ async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() 
     let others: Vec<_> = ["n1", "n2", "n3"].into_iter().filter(|it| *it != owner).collect();
     let _cable = peers.lan.cut(&owner).await?;
     ensure!(agreed_owner(&peers, &server, &others).await? != owner);
-    // The nodes ask for the router, so the capture works.
+    // An ARP request for the router proves that the capture works.
     crate::fixture::logs(&mut arp, &format!("who-has {ROUTER} ")).await?;
     ensure!(
         arp.lines().iter().all(|line| !line.contains(&VIP.to_string())),

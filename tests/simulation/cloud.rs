@@ -473,7 +473,7 @@ impl World {
         if let Some(former) =
             self.owners.get(role).filter(|it| **it != next).and_then(|it| self.process_on(*it))
         {
-            // Until it learns of the takeover, its Lease is the only sign.
+            // Until the former owner learns of the takeover, only the expiry of its Lease stops it.
             let recorded_until = Some(Time::at(self.now + self.chance.time(LEASE_DURATION)));
             self.set_claim(former, role, |claim| claim.map(|it| Claim { recorded_until, ..it }));
             let is_cut_off = self.chance.one_in(3);

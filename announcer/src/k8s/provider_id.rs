@@ -21,7 +21,7 @@ pub async fn read_provider_id(
     provider_id_tx: watch::Sender<Option<String>>,
 ) {
     let api: Api<NodeObject> = Api::all(client);
-    // A list, because the role has no `get`.
+    // The RBAC role allows `list` on Nodes, but not `get`.
     let own = ListParams::default().fields(&format!("metadata.name={node}"));
     let mut errors = LogOnce::new();
     for attempt in 0.. {

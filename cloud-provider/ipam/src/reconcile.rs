@@ -54,7 +54,7 @@ impl IpamState {
         if self.is_managed(service) && !service.deleting {
             return self.assign_addresses(record).unwrap_or_else(ServiceDecision::Refused);
         }
-        // The finalizer on the control-plane Service of a cloud's controller is that controller's, unless our label is there.
+        // A cloud controller puts the same finalizer on its control-plane Service; it is ours only together with our label.
         if service.options.is_cloud_control_plane && !(service.deleting && service.is_managed) {
             return ServiceDecision::UpToDate(Vec::new());
         }

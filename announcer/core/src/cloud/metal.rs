@@ -165,7 +165,7 @@ impl CloudApi for MetalNode {
         }
         let mut requests = Vec::new();
         for assignment in elsewhere {
-            // Removing these would take other addresses, or its own, from the device.
+            // Deleting these assignments would also remove other addresses, or the management address, from the device.
             if assignment.is_management
                 || assignment.block.is_some_and(|it| it.prefix_len() < it.max_prefix_len())
             {

@@ -1,4 +1,4 @@
-//! Has the owned addresses assigned to this node, and keeps them there.
+//! Asks the cloud to assign the owned addresses to this node, and checks that they stay assigned.
 //!
 //! ```text
 //!   takeover --> look --assigned--> wait --> look

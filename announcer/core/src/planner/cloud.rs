@@ -1,4 +1,4 @@
-//! What follows for Services and this node from the state of their addresses in a cloud.
+//! Service status, warnings and node health that depend on the cloud assignments.
 
 use crate::config::Config;
 use crate::planner::WarningEvent;

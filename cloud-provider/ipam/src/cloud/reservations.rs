@@ -220,7 +220,7 @@ impl Reservations {
     pub fn advance(&mut self, now: Time, ipam: &mut IpamState) -> Option<Request> {
         ipam.plan();
         self.next_timeout = None;
-        // Before that, a Service may have or get an address that is not known here.
+        // Until the watches are synced and old writes are fenced off, a Service may have an address that is not known here.
         if !ipam.ready() || !ipam.is_fenced() {
             return None;
         }
@@ -312,7 +312,7 @@ impl Reservations {
         };
         let step = match &job.need {
             _ if is_open => Ok(Step::Wait),
-            // A reservation that appears for it is one for the audit.
+            // The Service needs nothing any more. List once more, so that the audit finds a reservation that was created late.
             None => return Step::List(job.late_reserve_until.max(job.attempts.ended_at)),
             Some((Need::Address(location), since)) => {
                 self.step_of_address(now, key, job, (location.as_ref(), *since), ipam)
@@ -365,7 +365,7 @@ impl Reservations {
         let Some(listing) = self.listing_since(since.max(job.attempts.ended_at)) else {
             return Ok(Step::List(now));
         };
-        // One that a user has given to another Service is not this one's any more.
+        // Skip reservations whose address a user has given to another Service.
         let is_available =
             |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.is_used(vip, Some(key)));
         let available = listing.of_service(&job.tag).iter().filter(is_available);
@@ -392,7 +392,7 @@ impl Reservations {
             return Ok(Step::List(job.late_reserve_until.min(listing.started_at + POLL_INTERVAL)));
         }
         if let Some(address) = job.pending.as_ref().and_then(|it| it.confirmed.as_ref()) {
-            // Going on would buy one address after the other.
+            // A retry would reserve another address each time.
             return Err(format!(
                 "{address} was reserved, but the API does not list it with its tags; delete it, and create the Service again"
             ));

@@ -26,7 +26,7 @@ pub struct MetalSettings {
     pub is_key_in_file: bool,
     /// ID of the project.
     pub project_id: Option<String>,
-    /// Base URL of the API. There is no default: the service has ended, and its name may get another owner.
+    /// Base URL of the API. There is no default: the service has ended, and its domain may change owner.
     pub url: Option<String>,
     /// URL of the metadata of this host.
     pub metadata_url: Option<String>,

@@ -178,7 +178,7 @@ impl Parser {
         entry: Entry<'_>,
     ) -> Option<(RequestTemplate, Condition, Option<Condition>)> {
         let object = self.object(entry, &[&REQUEST_KEYS, LOOK_KEYS].concat())?;
-        // Before the request: the values that it saves are for the requests in `move`.
+        // Parse the conditions first: they must not use the placeholders that this request saves.
         let done = self.required(&object, "done", Self::condition);
         let moving = self.optional(&object, "moving", Self::condition);
         Some((self.request(&object, false)?, done?, moving))
