@@ -13,6 +13,7 @@ PROGRAMS=(kube-vip kube-vip-cloud-provider)
 # The commits that versions were released from.
 case ${1:-} in
   0.1.0) COMMIT=152c5d9 ;;
+  0.2.0) COMMIT=3012ec5 ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2

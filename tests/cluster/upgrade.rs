@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Service};
+use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,19 +11,24 @@ use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER, MANIFESTS, root};
 use tests::cluster::service::{ECHO, NewService, TestService, reported};
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, SYSTEM, apply, wait};
+use tests::dhcp_servers::DhcpServer;
 use tests::failover::Verdict;
 use tests::failover::client_probes::{Mark, Watch};
 use tests::failover::e2e::ClusterScenario;
 use tests::failover::planned::{cordon, rest};
+use tests::home_router::{HomeRouter, PUBLIC};
+use tests::local::ScratchFile;
 use tests::process::{kubectl, output, put_back};
-use tokio::process::Command;
+use tests::released::{self, LONGEST_GAP, LONGEST_OVERLAP};
+use tests::segment::reachability::Reach;
+use types::annotations::{DHCP_LEASE, FORWARD_UPNP, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST};
+use types::dhcp::LeaseRecord;
+use types::port_mapping::Method;
 
-/// The version that clusters are rolled from.
-const RELEASED: &str = "0.1.0";
-/// Versions that do not understand each other both answer for longer, and until somebody ends it.
-const LONGEST_OVERLAP: Duration = Duration::from_secs(1);
-/// Longer than any move takes; a lost address does not come back at all.
-const LONGEST_GAP: Duration = Duration::from_secs(3);
+/// The version that clusters are rolled from: the last one, or that in `UPGRADE_FROM`.
+fn version() -> String {
+    std::env::var("UPGRADE_FROM").unwrap_or_else(|_| released::LAST.to_owned())
+}
 
 /// A cluster that knows the images of both versions; this version's manifests are applied when it is dropped.
 struct Upgrade {
@@ -32,9 +38,7 @@ struct Upgrade {
 impl Upgrade {
     async fn prepare() -> Result<Self> {
         let cluster = Cluster::ready().await?;
-        let mut released = Command::new(root().join("tests/released.sh"));
-        released.arg(RELEASED);
-        let folder = PathBuf::from(output(released).await?.trim());
+        let folder = released::folder(&version()).await?;
         let images = ["kube-vip.tar", "kube-vip-cloud-provider.tar"].map(|it| folder.join(it));
         let [announcer, provider] = images.each_ref().map(|it| it.to_string_lossy());
         cluster.bed.script(&["load", &announcer, &provider]).await?;
@@ -43,7 +47,12 @@ impl Upgrade {
 
     /// Applies the announcer's manifest of one version, and waits until all nodes run it.
     async fn roll_announcers(&self, manifests: &Path) -> Result<()> {
-        apply(&manifests.join("announcer.yaml")).await?;
+        let mut manifest = std::fs::read_to_string(manifests.join("announcer.yaml"))?;
+        if has_home_features() {
+            let variable = "        env:\n        - {name: enable_upnp, value: \"true\"}\n";
+            manifest = manifest.replace("        env:\n", variable);
+        }
+        apply(ScratchFile::with(&manifest)?.path()).await?;
         let set = format!("daemonset/{ANNOUNCER}");
         output(kubectl(&["-n", SYSTEM, "rollout", "status", &set, "--timeout=120s"])).await?;
         self.cluster.await_announcers().await
@@ -77,7 +86,7 @@ fn today() -> PathBuf {
 }
 
 fn released() -> PathBuf {
-    root().join("tests/compatibility").join(RELEASED)
+    root().join("tests/compatibility").join(version())
 }
 
 fn image_of(pod: &Pod) -> &str {
@@ -99,8 +108,79 @@ fn judge(what: &str, verdict: &Verdict) -> Result<()> {
     Ok(())
 }
 
-async fn judge_since(what: &str, watch: &mut Watch, mark: &Mark) -> Result<()> {
+/// DHCP and port mapping came with 0.2.0.
+fn has_home_features() -> bool {
+    version() != "0.1.0"
+}
+
+/// A Service whose address is leased from the router, which also forwards its port.
+struct LeasedService {
+    service: TestService,
+    ping: Reach,
+    /// The Service and the mappings of the router, as they were at first.
+    before: Value,
+    server: DhcpServer,
+    router: HomeRouter,
+}
+
+impl LeasedService {
+    async fn create(workspace: &Workspace) -> Result<Self> {
+        let bed = &workspace.cluster.bed;
+        let mut router = HomeRouter::make(bed).await?;
+        router.start_router(Method::Pcp, true).await?;
+        let server = DhcpServer::dnsmasq(bed, 60..=69, "--no-ping").await?;
+        let wanted = NewService::called("leased").annotated(LOADBALANCER_IPS, "0.0.0.0");
+        let service = workspace.create(wanted.annotated(FORWARD_UPNP, "true")).await?;
+        let mapped = |service: &Service| match reported(service)[..] {
+            [leased, PUBLIC] if service.annotations().contains_key(PORT_MAPPINGS) => Some(leased),
+            _ => None,
+        };
+        let mut ping = Reach::ping(bed, service.becomes("a mapping", LATER, mapped).await?)?;
+        ping.first_answer(LATER).await?;
+        let mut leased = Self { service, ping, before: Value::Null, server, router };
+        leased.before = leased.state().await?;
+        Ok(leased)
+    }
+
+    /// All that has to stay: not the owner, nor the times of the lease.
+    async fn state(&self) -> Result<Value> {
+        let mut service = self.service.now().await?;
+        service.annotations_mut().remove(VIP_HOST);
+        let record = service.annotations_mut().remove(DHCP_LEASE).context("no lease")?;
+        let lease = LeaseRecord::parse(&record).context(record)?;
+        let addresses: Vec<_> = lease.addresses.values().map(|it| it.address.ip()).collect();
+        let rules = self.router.run("router", "nft", "list chain inet filter prerouting_miniupnpd");
+        Ok(json!([
+            allocation(&service),
+            lease.mac.to_string(),
+            lease.macvlan,
+            addresses,
+            rules.await?
+        ]))
+    }
+
+    async fn is_unchanged(&self) -> Result<()> {
+        let now = self.state().await?;
+        ensure!(now == self.before, "it was {}, and is {now}", self.before);
+        self.router.fetch(PUBLIC, 80).await?;
+        ensure!(self.ping.worst(0) < LONGEST_GAP, "{:?}", self.ping.gaps());
+        let log = self.server.log().join("\n");
+        ensure!(["RELEASE", "DECLINE", "NAK"].iter().all(|word| !log.contains(word)), "{log}");
+        ensure!(self.router.logged("mapping removed") == 0, "{}", self.router.last_lines());
+        Ok(())
+    }
+}
+
+async fn judge_since(
+    what: &str,
+    watch: &mut Watch,
+    mark: &Mark,
+    leased: Option<&LeasedService>,
+) -> Result<()> {
     rest(watch, Duration::ZERO).await.with_context(|| what.to_owned())?;
+    if let Some(leased) = leased {
+        leased.is_unchanged().await.with_context(|| what.to_owned())?;
+    }
     judge(what, &watch.since(mark))
 }
 
@@ -109,17 +189,18 @@ async fn addresses_stay_while_announcers_are_rolled_there_and_back_and_while_bot
 -> Result<()> {
     let upgrade = Upgrade::prepare().await?;
     let cluster = &upgrade.cluster;
+    let new = image_of(&cluster.announcer_pod("n1").await?).to_owned();
+    upgrade.roll_announcers(&released()).await?;
+    let old = image_of(&cluster.announcer_pod("n1").await?).to_owned();
+    ensure!(old != new, "both versions are {new}: nothing was rolled");
     let scene =
         ClusterScenario::set(cluster, "versions", "198.18.0.146/32,fd98:18::1146/128").await?;
     let mut watch = scene.watch().await?;
     watch.visit(80, ECHO).await?;
-    let new = image_of(&cluster.announcer_pod("n1").await?).to_owned();
-
-    let mark = watch.mark();
-    upgrade.roll_announcers(&released()).await?;
-    judge_since("back to the released version", &mut watch, &mark).await?;
-    let old = image_of(&cluster.announcer_pod("n1").await?).to_owned();
-    ensure!(old != new, "both versions are {new}: nothing was rolled");
+    let mut leased = None;
+    if has_home_features() {
+        leased = Some(LeasedService::create(&scene.workspace).await?);
+    }
 
     // From here on nodes change one by one, and the owner hands over to the other version each time.
     let set = format!("daemonset/{ANNOUNCER}");
@@ -129,7 +210,8 @@ async fn addresses_stay_while_announcers_are_rolled_there_and_back_and_while_bot
     for node in ["n3", "n2"] {
         let mark = watch.mark();
         upgrade.replace_on(node, &new).await?;
-        judge_since(&format!("{node} is of this version"), &mut watch, &mark).await?;
+        let what = format!("{node} is of this version");
+        judge_since(&what, &mut watch, &mark, leased.as_ref()).await?;
         for _ in 0..2 {
             let verdict = cordon(&mut watch).await?;
             judge("handed over between versions", &verdict)?;
@@ -137,10 +219,18 @@ async fn addresses_stay_while_announcers_are_rolled_there_and_back_and_while_bot
         }
     }
 
-    let mark = watch.mark();
-    upgrade.roll_announcers(&today()).await?;
-    judge_since("on to this version", &mut watch, &mark).await?;
-    ensure!(scene.service.addresses().await? == scene.addresses, "the addresses have changed");
+    for (manifests, what) in [(today(), "on to this version"), (released(), "and back")] {
+        let mark = watch.mark();
+        upgrade.roll_announcers(&manifests).await?;
+        judge_since(what, &mut watch, &mark, leased.as_ref()).await?;
+        ensure!(scene.service.addresses().await? == scene.addresses, "the addresses have changed");
+    }
+    // While server and router are there to be told.
+    if let Some(leased) = leased {
+        leased.service.delete().await?;
+        leased.router.await_open_ports(0).await?;
+        leased.server.logs(&["DHCPRELEASE"], 1).await?;
+    }
     Ok(())
 }
 

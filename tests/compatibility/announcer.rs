@@ -13,7 +13,9 @@ use tests::cluster::service::{TestService, reported};
 use tests::cluster::{ANNOUNCER_LEASE, LATER, wait};
 use tests::e2e_hosts::{ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
+use tests::l2_cluster::objects::NAMESPACE;
 use tests::process::output;
+use types::dhcp::derived_mac;
 
 /// Adds the labels of Nodes that are ours, once there is one for each of `services`.
 async fn add_labels(
@@ -128,6 +130,8 @@ async fn announcers_of_services_on_a_segment() -> Result<()> {
     for reason in ["AddressInvalid", "AwaitsDHCP", "AddressTaken"] {
         await_event(&segment, reason).await?;
     }
+    let leased = segment.api.services(NAMESPACE).get("by-dhcp").await?.uid().context("no UID")?;
+    facts.replace(&derived_mac(&leased).to_string(), "<MAC address derived from the UID>");
     let cluster = told(&segment, "n1", "status").await?.to_string();
     let cluster = cluster.split("plndr-svcs-lock#").nth(1).and_then(|rest| rest.get(..8));
     let cluster = cluster.context("no group of all Services")?.to_owned();

@@ -45,7 +45,7 @@ async fn run_apart(program: &str, words: &[&str], variables: &[(&str, &str)]) ->
 }
 
 /// The announcer, told `words` and `variables`.
-async fn kube_vip(words: &[&str], variables: &[(&str, &str)]) -> Result<Ended> {
+pub(crate) async fn kube_vip(words: &[&str], variables: &[(&str, &str)]) -> Result<Ended> {
     run_apart("kube-vip", words, &[&[("HOME", "/nowhere")], variables].concat()).await
 }
 
@@ -55,7 +55,7 @@ async fn cloud_provider(words: &[&str]) -> Result<Ended> {
 }
 
 /// Facts whose lines name the version by a placeholder, for a test whose programs run apart from every network.
-async fn facts_about(subject: &'static str) -> Result<Facts> {
+pub(crate) async fn facts_about(subject: &'static str) -> Result<Facts> {
     go_apart()?;
     let mut facts = Facts::about(subject);
     let version = kube_vip(&["version"], &[]).await?.stdout;
@@ -133,14 +133,14 @@ async fn flags_variables_and_defaults() -> Result<()> {
 
 /// A setting as `manager --dry-run` prints it.
 #[derive(Debug)]
-struct Setting {
-    name: String,
-    value: String,
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    pub(crate) value: String,
     /// `flag`, `variable` or `file`, and the name that was understood there.
-    said: Option<(String, String)>,
+    pub(crate) said: Option<(String, String)>,
 }
 
-fn settings(ended: &Ended) -> Result<Vec<Setting>> {
+pub(crate) fn settings(ended: &Ended) -> Result<Vec<Setting>> {
     let printed: Value =
         serde_json::from_str(&ended.stdout).with_context(|| ended.stderr.clone())?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -164,7 +164,7 @@ enum Place {
 }
 
 /// What settings are set to, until one is taken. (The file is one that is there, and long enough for a key.)
-const SAMPLES: [&str; 15] = [
+const SAMPLES: [&str; 17] = [
     "true",
     "false",
     "4",
@@ -180,20 +180,30 @@ const SAMPLES: [&str; 15] = [
     "192.0.2.0/24",
     "192.0.2.1:65001",
     "{\"a\": \"b\"}",
+    "n1:192.0.2.1:10000",
+    "tcp",
 ];
 
 /// What else is said, so that nothing is missing.
-const AROUND: [&[(&str, &str)]; 3] = [
+const AROUND: [&[(&str, &str)]; 4] = [
     &[("svc_enable", "true")],
     &[("svc_enable", "true"), ("bgp_enable", "true"), ("bgp_peers", "192.0.2.1:65001")],
     &[("cp_enable", "true"), ("address", "192.0.2.7")],
+    &[
+        ("address", "192.0.2.7"),
+        ("vip_localpeer", "n2:192.0.2.2:10000"),
+        ("lb_port", "8443"),
+        ("lb_backends", "192.0.2.1:6443"),
+    ],
 ];
 
 /// All names that were ever recorded; for a recording also those that the documentation lists in tables of settings.
 fn names() -> Result<BTreeSet<(Place, String)>> {
     let mut names = BTreeSet::new();
     if recording() {
-        let page = fs::read_to_string(root().join("docs/reference/kube-vip.md"))?;
+        let pages =
+            ["kube-vip.md", "standalone.md"].map(|name| root().join("docs/reference").join(name));
+        let page = pages.iter().map(fs::read_to_string).collect::<Result<String, _>>()?;
         let rows = page.lines().filter(|line| line.starts_with("| `-") || line.starts_with("|  |"));
         let words = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
         for word in words.filter(|it| !it.contains([' ', '/']) && !NO_SETTINGS.contains(it)) {

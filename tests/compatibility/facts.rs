@@ -128,6 +128,12 @@ impl Facts {
     }
 }
 
+impl Extend<String> for Facts {
+    fn extend<T: IntoIterator<Item = String>>(&mut self, facts: T) {
+        facts.into_iter().for_each(|fact| self.add(fact));
+    }
+}
+
 /// The variable that asks for a recording, and names its version.
 const RECORD: &str = "RECORD";
 
@@ -144,9 +150,26 @@ pub(crate) fn write(name: &str, text: &str) -> Result<()> {
     fs::write(folder.join(name), text).with_context(|| format!("cannot write {name}"))
 }
 
-/// A file of `version` that is no list of facts.
-pub(crate) fn read_json(version: &str, name: &str) -> Result<Value> {
-    Ok(serde_json::from_str(&text(&recordings().join(version).join(name))?)?)
+/// The file `name` of each version that has it, or the files in the folder `name`; each with its path from the recordings.
+pub(crate) fn files(name: &str) -> Result<Vec<(String, PathBuf)>> {
+    let mut paths = Vec::new();
+    for path in versions()?.iter().map(|version| recordings().join(version).join(name)) {
+        if path.is_dir() {
+            for entry in fs::read_dir(path)? {
+                paths.push(entry?.path());
+            }
+        } else if path.exists() {
+            paths.push(path);
+        }
+    }
+    ensure!(!paths.is_empty(), "no version has {name}");
+    let named = |path: PathBuf| Ok((path.strip_prefix(recordings())?.display().to_string(), path));
+    paths.into_iter().map(named).collect()
+}
+
+/// A recording that is no list of facts.
+pub(crate) fn read_json(path: &Path) -> Result<Value> {
+    Ok(serde_json::from_str(&text(path)?)?)
 }
 
 /// Where the recordings are: a folder for each version.

@@ -1,7 +1,7 @@
 //! What announcers tell on the wire, keep in the kernel and say about themselves: hellos, tables, marks, routes, metrics, JSON. The control
 //! plane's address needs no API server, so hosts on a segment are enough; needs root.
 
-use crate::facts::{Facts, read_json, recording, versions, write};
+use crate::facts::{Facts, files, read_json, recording, write};
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns};
@@ -358,8 +358,8 @@ async fn recorded_hellos_are_understood() -> Result<()> {
     if recording() {
         return record().await;
     }
-    for version in versions()? {
-        let hellos = read_json(&version, "hellos.json")?;
+    for (version, path) in files("hellos.json")? {
+        let hellos = read_json(&path)?;
         let hellos = hellos.as_array().context("no hellos")?;
         ensure!(hellos.len() > 3, "{} hellos of {version}", hellos.len());
         for hello in hellos {

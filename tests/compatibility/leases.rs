@@ -1,6 +1,6 @@
 //! The announcer of today goes on from the Leases that a released version has left.
 
-use crate::facts::{read_json, recording, versions, write};
+use crate::facts::{files, read_json, recording, write};
 use crate::host::told;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -93,8 +93,8 @@ async fn an_announcer_goes_on_from_recorded_leases() -> Result<()> {
     if recording() {
         return record().await;
     }
-    for version in versions()? {
-        let recorded = read_json(&version, "leases.json")?;
+    for (version, path) in files("leases.json")? {
+        let recorded = read_json(&path)?;
         let mut segment = BareSegment::make(1).await?;
         let leases: Api<Lease> = Api::namespaced(segment.api.client.clone(), SYSTEM);
         for lease in recorded["leases"].as_array().context("no Leases")? {

@@ -1,12 +1,15 @@
 //! Compatibility with released versions: names of flags, variables, keys, objects, metrics, JSON fields, nftables tables and so on,
-//! one fact a line in `tests/compatibility/VERSION/SUBJECT.txt`. Needs the programs (`KUBE_VIP_BIN_DIR`), root, frr, etcd
-//! and kube-apiserver.
+//! one fact a line in `tests/compatibility/VERSION/SUBJECT.txt`. Needs the programs (`KUBE_VIP_BIN_DIR`), root, BIRD, dnsmasq,
+//! miniupnpd, etcd and kube-apiserver.
 //!
 //! ```text
 //!   facts.rs          facts about one subject: recorded, or compared with every recording
 //!   command_line.rs   flags, variables, keys, values, exit statuses, manifests
 //!   host.rs           hellos, kernel objects, metrics and JSON of announcers on a network of their own
 //!   allocation.rs     what the cloud provider writes to an API server
+//!   files.rs          files of peers, load balancers and cloud APIs; tags of reservations; the notify command
+//!   home_network.rs   identities and annotations of DHCP leases and port mappings
+//!   raft.rs           messages between raft peers
 //! ```
 //!
 //! `RECORD=VERSION cargo test --workspace --test compatibility` records the programs in `KUBE_VIP_BIN_DIR` instead.
@@ -24,6 +27,9 @@ mod allocation;
 mod announcer;
 mod command_line;
 mod facts;
+mod files;
+mod home_network;
 mod host;
 mod leases;
 mod objects;
+mod raft;

@@ -33,15 +33,27 @@ const TLS_NAME: &str = "kubernetes";
 /// # Errors
 /// It cannot be read, or its URL is not the one that would be replaced.
 pub fn ready_file(cloud: Cloud, origin: &str) -> Result<String> {
-    let (name, real_origin) = match cloud {
+    let path = root().join(format!("manifests/cloud-api/{}.yaml", name_and_origin(cloud).0));
+    with_origin(&std::fs::read_to_string(path)?, cloud, origin)
+}
+
+/// Returns the cloud API file `text` with `origin` for that of `cloud`.
+///
+/// # Errors
+/// Its URL is not the one that would be replaced.
+pub fn with_origin(text: &str, cloud: Cloud, origin: &str) -> Result<String> {
+    let (name, real_origin) = name_and_origin(cloud);
+    ensure!(text.contains(&format!("\nurl: {real_origin}")), "{name}.yaml has another URL");
+    Ok(text.replace(real_origin, origin))
+}
+
+const fn name_and_origin(cloud: Cloud) -> (&'static str, &'static str) {
+    match cloud {
         Cloud::Hetzner => ("hetzner", "https://api.hetzner.cloud"),
         Cloud::DigitalOcean => ("digitalocean", "https://api.digitalocean.com"),
         Cloud::Vultr => ("vultr", "https://api.vultr.com"),
         Cloud::Latitude => ("latitude", "https://api.latitude.sh"),
-    };
-    let text = std::fs::read_to_string(root().join(format!("manifests/cloud-api/{name}.yaml")))?;
-    ensure!(text.contains(&format!("\nurl: {real_origin}")), "{name}.yaml has another URL");
-    Ok(text.replace(real_origin, origin))
+    }
 }
 
 /// Serves a double of `cloud` by TLS, with `other_addresses` and the VIP of `peers`. Returns it with the line for the file of a peer.

@@ -21,14 +21,17 @@ use std::path::PathBuf;
 pub const VIP: IpAddr = IpAddr::V4(VIP_V4);
 /// The same as an IPv4 address.
 pub const VIP_V4: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 100);
-/// Lets a program see its first argument as /etc/hosts.
-const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec setpriv --pdeathsig KILL -- "$@""#;
+/// Lets a program see the files `hosts` and, if it is there, `resolv.conf` of the folder in its first argument as those of /etc.
+const WITH_HOSTS: &str = r#"mount --bind "$0/hosts" /etc/hosts &&
+    { [ ! -e "$0/resolv.conf" ] || mount --bind "$0/resolv.conf" /etc/resolv.conf; } && exec setpriv --pdeathsig KILL -- "$@""#;
 
 /// A segment with a configuration file for each node, and the processes that were started with them.
 #[derive(Debug)]
 pub struct Peers {
     running: BTreeMap<String, Running>,
     folder: ScratchFolder,
+    /// What is started from now on; at first the program under test.
+    pub program: PathBuf,
     /// Environment variables of the processes that are started from now on, beside `PATH`.
     pub variables: Vec<(String, String)>,
     /// The segment.
@@ -49,7 +52,8 @@ impl Peers {
     /// It takes root.
     pub async fn make(count: usize) -> Result<Self> {
         let (lan, folder) = (MadeLan::make(count).await?, ScratchFolder::new()?);
-        let peers = Self { running: BTreeMap::new(), folder, variables: Vec::new(), lan };
+        let program = binary("kube-vip")?;
+        let peers = Self { running: BTreeMap::new(), folder, program, variables: Vec::new(), lan };
         let line = |number| format!("fd98:18::{} n{number}.example\n", number + 10);
         peers.set_hosts(&(1..=count).map(line).collect::<String>())?;
         Ok(peers)
@@ -61,6 +65,14 @@ impl Peers {
     /// It cannot be written.
     pub fn set_hosts(&self, lines: &str) -> Result<()> {
         Ok(std::fs::write(self.path("hosts"), format!("127.0.0.1 localhost\n{lines}"))?)
+    }
+
+    /// Has processes that are started from now on ask the router for DNS names.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn use_router_for_dns(&self) -> Result<()> {
+        Ok(std::fs::write(self.path("resolv.conf"), "nameserver 198.18.0.1\n")?)
     }
 
     /// Where a file of this name lies.
@@ -114,8 +126,8 @@ impl Peers {
     fn start_again(&mut self, node: &str) -> Result<()> {
         self.stop(node);
         let mut command = self.lan.on(node, "unshare");
-        command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.path("hosts"));
-        command.arg(binary("kube-vip")?).args(["start", "-c"]);
+        command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.folder.path());
+        command.arg(&self.program).args(["start", "-c"]);
         command.arg(self.path(&format!("{node}.yaml")));
         command
             .env_clear()

@@ -11,3 +11,4 @@ mod listeners;
 mod package;
 mod raft;
 mod reload;
+mod upgrade;

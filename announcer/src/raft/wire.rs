@@ -93,3 +93,48 @@ pub(super) async fn receive<T: DeserializeOwned>(stream: &mut Stream) -> io::Res
     stream.read_exact(&mut json).await?;
     serde_json::from_slice(&json).map_err(|_| invalid("its message cannot be decoded"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+    use std::collections::BTreeMap;
+
+    /// Whether `value` has all of `recorded`. Fields may be added: peers ignore those that they do not know.
+    fn contains(value: &Value, recorded: &Value) -> bool {
+        match (value, recorded) {
+            (Value::Object(fields), Value::Object(old)) => {
+                old.iter().all(|(name, old)| fields.get(name).is_some_and(|new| contains(new, old)))
+            }
+            (Value::Array(items), Value::Array(old)) => {
+                items.len() == old.len()
+                    && items.iter().zip(old).all(|(new, old)| contains(new, old))
+            }
+            _ => value == recorded,
+        }
+    }
+
+    fn encoded_again<T: Serialize + DeserializeOwned>(message: &Value) -> Value {
+        serde_json::to_value(serde_json::from_str::<T>(&message.to_string()).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn messages_of_released_versions_are_encoded_as_they_are_decoded() {
+        let versions =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compatibility"));
+        let paths = versions.unwrap().map(|version| version.unwrap().path().join("raft.json"));
+        let recordings: Vec<_> =
+            paths.filter_map(|path| std::fs::read_to_string(path).ok()).collect();
+        assert!(!recordings.is_empty());
+        for text in recordings {
+            for (kind, message) in serde_json::from_str::<BTreeMap<String, Value>>(&text).unwrap() {
+                let again = if kind.starts_with("request") {
+                    encoded_again::<Envelope>(&message)
+                } else {
+                    encoded_again::<Response>(&message)
+                };
+                assert!(contains(&again, &message), "{kind}: {message} became {again}");
+            }
+        }
+    }
+}

@@ -1,0 +1,32 @@
+# Vultr: Reserved IPs (IPv4). Guide: docs/guides/cloud-api.md
+# Source: Vultr's Go client, github.com/vultr/govultr v3.35.1; reference at https://www.vultr.com/api/#tag/reserved-ip
+# Tested against a double, not against Vultr.
+#
+# The file "token" beside this one has an API key whose access control allows the addresses of all nodes.
+url: https://api.vultr.com/v2
+headers:
+  Authorization: "Bearer {secret:token}"
+prepare:
+- name: find instance
+  url: "/instances?label={node}"
+  select:
+    list: /instances
+    where: {/label: "{node}"}
+  save: {instance: /id}
+look:
+  name: list reserved IPs
+  url: /reserved-ips?per_page=500
+  select:
+    list: /reserved_ips
+    where: {/subnet: "{address}"}
+  done: {/instance_id: "{instance}"}
+  save: {id: /id}
+move:
+- name: detach
+  unless: {/instance_id: ""}
+  method: POST
+  url: "/reserved-ips/{id}/detach"
+- name: attach
+  method: POST
+  url: "/reserved-ips/{id}/attach"
+  body: {instance_id: "{instance}"}
