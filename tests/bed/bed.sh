@@ -8,8 +8,8 @@
 # and the cluster is made through vip.mycluster.local:8443.
 #
 #   need                      install (as root) or name what is missing on this machine
-#   build [COMMAND...]        compile Kubernetes, etcd and containerd into the cache, once: minutes. COMMAND, a build of
-#                             something else, runs at the same time
+#   build [COMMAND...]        put Kubernetes, etcd and containerd into the cache, once: from packages in seconds, or else
+#                             compiled in minutes. COMMAND, a build of something else, runs at the same time
 #   up                        start the bed: less than a minute
 #   down                      remove all of it but the cache
 #   run COMMAND...            up, COMMAND on the host admin, down; KEEP_BED=1 leaves the bed up, as does one up before
@@ -31,11 +31,11 @@
 #
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a standing bed in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another bed, beside the first.
-# BED_DEMO=1 needs and compiles less, for a demo.
+# KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for part in common need progress build image network nodes cluster control-planes commands; do
+for part in common need packages progress build compile image network nodes cluster control-planes commands; do
   # shellcheck source=/dev/null
   . "$HERE/$part.sh"
 done

@@ -13,6 +13,7 @@ up() {
     [[ $CONTROL_PLANES == "${BED_CONTROL_PLANES:-1}" ]] ||
       die "a bed stands whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
     [[ $PEERS == "${BED_PEERS:-}" ]] || die "a bed stands with another BED_PEERS; \"$0 down\" removes it"
+    [[ $KUBERNETES == "$WANTED_KUBERNETES" ]] || die "a bed stands with Kubernetes $KUBERNETES; \"$0 down\" removes it"
     is_healthy || die "a bed stands, but its cluster does not answer; \"$0 down\" removes it"
     say 'the bed is up already'
     next_one
@@ -25,7 +26,7 @@ up() {
   mkdir -p "$BED_STATE" "$BED_CHANGES"
   echo "$CONTROL_PLANES" >"$BED_STATE/control-planes"
   echo "$PEERS" >"$BED_STATE/peers"
-  [[ $BED_VERSIONS != *-demo ]] || touch "$BED_STATE/demo"
+  echo "$KUBERNETES" >"$BED_STATE/kubernetes"
   raise_limits
   make_segment
   for node in "${NODES[@]}"; do start_node "$node"; done

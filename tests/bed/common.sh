@@ -4,13 +4,6 @@
 export LC_ALL=C
 umask 022
 
-KUBERNETES=1.36.3
-KUBERNETES_MODULES=0.${KUBERNETES#1.} # the k8s.io/* libraries carry the same number one level down
-ETCD=3.6.8
-CONTAINERD=2.4.2
-PAUSE=3.10.2     # only a name: kubeadm of this Kubernetes asks for a sandbox image so called
-GO_AT_LEAST=1.26 # what the go.mod of this Kubernetes asks for
-
 BED_CACHE=${KUBE_VIP_BED_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/kube-vip-bed}
 # Several beds may stand at once: all but the first have a name.
 BED_NAME=${BED_NAME:-}
@@ -19,14 +12,17 @@ BED_NAME=${BED_NAME:-}
   exit 2
 }
 BED_STATE=${KUBE_VIP_BED_STATE:-/var/tmp/kube-vip-bed}$BED_NAME
-BED_VERSIONS=$BED_CACHE/kubernetes-$KUBERNETES-etcd-$ETCD-containerd-$CONTAINERD
-# With BED_DEMO=1 programs are compiled with fewer optimisations, in less time, unless the others are there. A standing bed goes on with
-# those that it was started with.
-if [[ -e $BED_STATE/up ]]; then
-  [[ ! -e $BED_STATE/demo ]] || BED_VERSIONS+=-demo
-elif [[ -n ${BED_DEMO:-} && ! -e $BED_VERSIONS/complete ]]; then
-  BED_VERSIONS+=-demo
-fi
+
+# The newest that conda-forge has. A standing bed goes on with the version that it was started with.
+KUBERNETES=${KUBERNETES_VERSION:-1.34.3}
+KUBERNETES=${KUBERNETES#v}
+[[ $KUBERNETES =~ ^1\.[0-9]+\.[0-9]+$ ]] || {
+  echo "bed: KUBERNETES_VERSION has three numbers, such as 1.34.3, not \"$KUBERNETES\"" >&2
+  exit 2
+}
+WANTED_KUBERNETES=$KUBERNETES
+[[ ! -e $BED_STATE/up ]] || KUBERNETES=$(<"$BED_STATE/kubernetes")
+BED_VERSIONS=$BED_CACHE/kubernetes-$KUBERNETES
 BED_BIN=$BED_VERSIONS/bin
 BED_IMG=$BED_VERSIONS/img
 

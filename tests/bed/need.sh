@@ -38,18 +38,10 @@ missing_packages() {
 
 # The compilers are the developer's choice (a package, rustup, a tarball): they are named, never installed.
 missing_compilers() {
-  local program version
+  local program
   for program in cargo make; do
     type -P "$program" >/dev/null || echo "$program"
   done
-  if ! type -P go >/dev/null; then
-    echo "Go $GO_AT_LEAST or later"
-    return
-  fi
-  version=$(GOTOOLCHAIN=local go env GOVERSION)
-  if [[ $(printf '%s\n' "$GO_AT_LEAST" "${version#go}" | sort -V | head -n 1) != "$GO_AT_LEAST" ]]; then
-    echo "Go $GO_AT_LEAST or later (this is $version)"
-  fi
 }
 
 need() {

@@ -9,7 +9,7 @@ cgroup_roots() { awk '$(NF-2) ~ /^cgroup2?$/ && $5 ~ "^/sys/fs/cgroup" {print $5
 # render FILE NODE: one of the bed's configuration files with its values in it.
 render() {
   sed -e "s/@NODE@/$2/g; s/@INDEX@/${HOSTS[$2]}/g; s/@IPV4@/$(ipv4 "$2")/g; s/@IPV6@/$(ipv6 "$2")/g" \
-    -e "s/@ENDPOINT@/$(endpoint)/g; s/@VIP4@/$VIP4/g; s/@VIP6@/$VIP6/g; s/@KUBERNETES@/$KUBERNETES/g; s/@PAUSE@/$PAUSE/g" \
+    -e "s/@ENDPOINT@/$(endpoint)/g; s/@VIP4@/$VIP4/g; s/@VIP6@/$VIP6/g; s/@KUBERNETES@/$KUBERNETES/g; s/@ETCD@/$(etcd_tag)/g" \
     "$HERE/config/$1"
 }
 
@@ -18,7 +18,7 @@ may_control() { [[ $CONTROL_PLANES == 3 || $1 == n1 ]]; }
 
 prepare_node() {
   local node=$1 folder=$BED_STATE/$1 other image images=(pause busybox)
-  mkdir -p "$folder"/{img,etc/cni/net.d,etc/kubernetes/{audit,manifests},var/log/kubernetes}
+  mkdir -p "$folder"/{img,etc/cni/net.d,etc/kubernetes/{audit,manifests,patches},var/log/kubernetes}
   render containerd.toml "$node" >"$folder/containerd.toml"
   # routed pods (ptp), not bridged ones: a bridge hands answers from pod to pod past the rules of kube-proxy
   render cni.conflist "$node" >"$folder/etc/cni/net.d/10-bed.conflist"
@@ -29,6 +29,7 @@ prepare_node() {
     render kubeadm.yaml "$node" >"$folder/kubeadm.yaml"
     render join-control-plane.yaml "$node" >"$folder/join-control-plane.yaml"
     cp "$HERE/config/audit-policy.yaml" "$folder/etc/kubernetes/audit/policy.yaml"
+    cp "$HERE/config/etcd-probes.yaml" "$folder/etc/kubernetes/patches/etcd.yaml"
     images+=(etcd kube-apiserver kube-controller-manager kube-scheduler)
   fi
   for image in "${images[@]}"; do

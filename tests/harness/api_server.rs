@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   test ---- admin's token ----+
-//!                               +--> kube-apiserver --> etcd        each on a port of its own: any number may run at once
+//!                               +--> kube-apiserver --> etcd        each on a socket of its own: any number may run at once
 //!   program - its own token ----+         |
 //!                                     audit log
 //! ```
@@ -24,7 +24,7 @@ use anyhow::{Context, Result, bail};
 use hyper::Request;
 use kube::Client;
 use ports::Port;
-use programs::{AUDIT_LOG, CERTIFICATE, Programs, TOKEN_FILE};
+use programs::{AUDIT_LOG, CERTIFICATE, ETCD_SOCKET, Programs, TOKEN_FILE};
 
 use serde_json::json;
 use std::net::SocketAddr;
@@ -67,7 +67,7 @@ pub struct Bare {
     // Dropped in this order: whoever uses a thing goes before it.
     api_server: Running,
     etcd: Running,
-    _ports: [Port; 3],
+    _port: Port,
     scratch: ScratchFolder,
 }
 
@@ -89,11 +89,15 @@ impl Bare {
         drop(rustls::crypto::ring::default_provider().install_default());
         let programs = Programs::built().await?;
         let scratch = ScratchFolder::new()?;
-        let ports = [Port::free()?, Port::free()?, Port::free()?];
-        let [client_port, peer_port, secure_port] = &ports;
+        let secure_port = Port::free()?;
         std::fs::write(scratch.join(TOKEN_FILE), TOKENS).context("cannot write the tokens")?;
-        let mut etcd = Running::start(programs.etcd(&scratch, client_port, peer_port))?;
-        let api_server = programs.api_server(&scratch, client_port, secure_port, stack);
+        let mut etcd = Running::start(programs.etcd(&scratch))?;
+        // An API server that finds no etcd tries again only a second later.
+        wait::answer("the socket of etcd", LATER, || async {
+            scratch.join(ETCD_SOCKET).exists().then_some(()).with_context(|| etcd.last_lines())
+        })
+        .await?;
+        let api_server = programs.api_server(&scratch, &secure_port, stack);
         let mut api_server = Running::start(api_server)?;
         let user = |token: &str| {
             let cluster = json!({
@@ -104,7 +108,7 @@ impl Bare {
         };
         let [admin, provider, announcer] = [user("admin")?, user("provider")?, user("announcer")?];
         let client = tokio::select! {
-            ready = ready(secure_port, admin.path()) => {
+            ready = ready(&secure_port, admin.path()) => {
                 ready.with_context(|| format!("the API server said:\n{}", api_server.last_lines()))?
             }
             ended = api_server.ended(LATER * 2) => {
@@ -125,7 +129,7 @@ impl Bare {
             kubectl: programs.kubectl(),
             api_server,
             etcd,
-            _ports: ports,
+            _port: secure_port,
             scratch,
         };
         bare.apply(&root().join("manifests/cloud-provider.yaml")).await?;

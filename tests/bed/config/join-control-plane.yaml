@@ -9,6 +9,7 @@ discovery:
 controlPlane:
   localAPIEndpoint: {advertiseAddress: "@IPV4@", bindPort: 6443}
   certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+patches: {directory: /etc/kubernetes/patches}
 nodeRegistration:
   name: "@NODE@"
   criSocket: unix:///run/containerd/containerd.sock

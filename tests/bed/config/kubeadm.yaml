@@ -5,6 +5,7 @@ bootstrapTokens:
 - token: abcdef.0123456789abcdef # a test bed has no secrets
 certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 localAPIEndpoint: {advertiseAddress: "@IPV4@", bindPort: 6443}
+patches: {directory: /etc/kubernetes/patches}
 nodeRegistration:
   name: "@NODE@"
   criSocket: unix:///run/containerd/containerd.sock
@@ -19,7 +20,7 @@ kubernetesVersion: v@KUBERNETES@
 controlPlaneEndpoint: "@ENDPOINT@"
 networking: {podSubnet: "10.244.0.0/16,fd44::/48", serviceSubnet: "10.96.0.0/16,fd96::/112"}
 # Memory for processor time: they collect garbage less often.
-etcd: {local: {extraEnvs: [{name: GOGC, value: "400"}]}}
+etcd: {local: {imageTag: "@ETCD@", extraEnvs: [{name: GOGC, value: "400"}]}}
 apiServer:
   extraEnvs: [{name: GOGC, value: "400"}]
   certSANs: ["@VIP4@", "@VIP6@"]
@@ -56,4 +57,5 @@ localStorageCapacityIsolation: false
 imageGCHighThresholdPercent: 100
 evictionHard: {memory.available: 1Mi}
 # a container that a test kills again and again comes back soon: not after 10 s, 20 s, 40 s
+featureGates: {KubeletCrashLoopBackOffMax: true}
 crashLoopBackOff: {maxContainerRestartPeriod: 2s}

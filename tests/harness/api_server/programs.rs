@@ -15,6 +15,8 @@ pub(super) const TOKEN_FILE: &str = "tokens.csv";
 pub(super) const CERTIFICATE: &str = "certs/apiserver.crt";
 /// In the scratch folder: what the two programs asked for.
 pub(super) const AUDIT_LOG: &str = "audit.log";
+/// In the scratch folder: where etcd listens.
+pub(super) const ETCD_SOCKET: &str = "client:0";
 /// ClusterIPs for a million Services.
 const CLUSTER_IPS_V4: &str = "10.96.0.0/12";
 /// As many as the API server can count.
@@ -65,14 +67,14 @@ impl Programs {
         self.folder.join("kubectl")
     }
 
-    /// etcd; what it writes need not outlive the machine.
-    pub(super) fn etcd(&self, scratch: &ScratchFolder, client: &Port, peer: &Port) -> Command {
-        let [client, peer] = [client, peer].map(|port| format!("http://{}", port.address()));
+    /// etcd; what it writes need not outlive the machine. It listens on Unix sockets: version 3.4 cannot share a port with whoever
+    /// holds it, and takes their names in the form of host and port.
+    pub(super) fn etcd(&self, scratch: &ScratchFolder) -> Command {
+        let [client, peer] = [ETCD_SOCKET, "peer:0"].map(|name| format!("unix://{name}"));
         let mut command = dies_with_us(&self.folder.join("etcd"));
         command
-            .arg("--data-dir")
-            .arg(scratch.join("etcd"))
-            .args(["--unsafe-no-fsync", "--socket-reuse-port", "--log-level=warn"])
+            .current_dir(scratch.path())
+            .args(["--data-dir=etcd", "--unsafe-no-fsync", "--logger=zap", "--log-level=warn"])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &format!("default={peer}")]);
@@ -80,13 +82,7 @@ impl Programs {
     }
 
     /// The API server.
-    pub(super) fn api_server(
-        &self,
-        scratch: &ScratchFolder,
-        etcd: &Port,
-        own: &Port,
-        stack: Stack,
-    ) -> Command {
+    pub(super) fn api_server(&self, scratch: &ScratchFolder, own: &Port, stack: Stack) -> Command {
         let certificates = scratch.join("certs");
         // The key that it makes for its certificate serves for the tokens of ServiceAccounts, too.
         let key = certificates.join("apiserver.key");
@@ -103,7 +99,7 @@ impl Programs {
         file("audit-policy-file", &root().join("tests/bed/config/audit-policy.yaml"));
         file("audit-log-path", &scratch.join(AUDIT_LOG));
         command.args([
-            &format!("--etcd-servers=http://{}", etcd.address()),
+            &format!("--etcd-servers=unix://{}", scratch.join(ETCD_SOCKET).display()),
             "--bind-address=127.0.0.1",
             &format!("--secure-port={}", own.address().port()),
             "--permit-port-sharing",

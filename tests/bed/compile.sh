@@ -1,0 +1,78 @@
+# shellcheck shell=bash
+# Compiles Kubernetes, etcd and containerd from their Go modules, where packages are not to be had (sourced by bed.sh).
+#
+# Modules and compiled packages go where the user's Go keeps them anyway, so an interrupted build goes on where it was.
+
+ETCD_MODULE=3.6.8
+CONTAINERD_MODULE=2.4.2
+GO_AT_LEAST=1.26 # what the go.mod of this containerd asks for
+
+KUBERNETES_PACKAGES=("${KUBERNETES_PROGRAMS[@]/#/k8s.io/kubernetes/cmd/}" go.etcd.io/etcd/server/v3)
+CONTAINERD_PACKAGES=("${CONTAINERD_PROGRAMS[@]/#/github.com/containerd/containerd/v2/cmd/}")
+
+# Nobody debugs these programs, so they get no tables for debuggers; and a compiler collects no garbage before it has used a gigabyte.
+GO_FLAGS=(-trimpath '-gcflags=all=-dwarf=false -d=gcstart=1000')
+CONTAINERD_FLAGS=(-tags 'no_btrfs no_zfs no_devmapper')
+
+# The compiler is the developer's choice (a package, a tarball): it is named, never installed.
+need_go() {
+  local version
+  version=$(GOTOOLCHAIN=local go env GOVERSION 2>/dev/null) || version=none
+  [[ $version != none && $(printf '%s\n' "$GO_AT_LEAST" "${version#go}" | sort -V | head -n 1) == "$GO_AT_LEAST" ]] ||
+    die "Kubernetes $KUBERNETES needs micromamba, mamba or conda and a package of conda-forge, or Go $GO_AT_LEAST or later (found: $version)"
+}
+
+# One `go build` for all programs of a module: what they share is compiled once, and they are linked side by side.
+compile() {
+  local new=$BED_BIN/.new
+  local -x GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=0
+  rm -rf "$new"
+  make_modules
+  list_packages >"$BED_VERSIONS/src/.packages"
+  mv "$BED_VERSIONS/src/.packages" "$BED_VERSIONS/src/packages"
+  go -C "$BED_VERSIONS/src/kubernetes" build -v "${GO_FLAGS[@]}" -ldflags "$(kubernetes_ldflags)" -o "$new/" "${KUBERNETES_PACKAGES[@]}"
+  go -C "$BED_VERSIONS/src/containerd" build -v "${GO_FLAGS[@]}" "${CONTAINERD_FLAGS[@]}" -ldflags '-s -w' -o "$new/" \
+    "${CONTAINERD_PACKAGES[@]}"
+  mv "$new/server" "$new/etcd"
+  mv "$new"/* "$BED_BIN/"
+  rmdir "$new"
+}
+
+# Two Go modules whose only purpose is to require the programs at their versions. etcd shares that of Kubernetes, which requires it
+# anyway; containerd would lift libraries of Kubernetes to versions that it was not released with.
+make_modules() {
+  local src=$BED_VERSIONS/src
+  mkdir -p "$src"/{kubernetes,containerd}
+  printf 'module bed\n\ngo %s\n' "$GO_AT_LEAST" | tee "$src/kubernetes/go.mod" >"$src/containerd/go.mod"
+  require_kubernetes "$src/kubernetes"
+  go -C "$src/kubernetes" get "go.etcd.io/etcd/server/v3@v$ETCD_MODULE"
+  go -C "$src/containerd" get "github.com/containerd/containerd/v2@v$CONTAINERD_MODULE"
+}
+
+# k8s.io/kubernetes names its libraries by relative paths, which do not exist in the module cache: each is replaced with
+# its published version, which has the same number one level down.
+require_kubernetes() {
+  local go_mod
+  go_mod=$(cd "$1" && go mod download -json "k8s.io/kubernetes@v$KUBERNETES" | sed -n 's/.*"GoMod": "\(.*\)".*/\1/p')
+  [[ -n $go_mod ]] || die "there is no Go module k8s.io/kubernetes v$KUBERNETES; check KUBERNETES_VERSION"
+  {
+    printf '\nrequire k8s.io/kubernetes v%s\n\nreplace (\n' "$KUBERNETES"
+    sed -n "s#^[[:space:]]*\(k8s\.io/[a-z-]*\) => \./staging.*#\t\1 => \1 v0.${KUBERNETES#1.}#p" "$go_mod"
+    printf ')\n'
+  } >>"$1/go.mod"
+}
+
+# list_packages: those that have to be compiled, each once. Their sources are downloaded by this.
+list_packages() {
+  local each='{{if .Stale}}{{.ImportPath}}{{with .Module}} {{.Version}}{{end}}{{end}}'
+  {
+    go -C "$BED_VERSIONS/src/kubernetes" list -deps "${GO_FLAGS[@]}" -f "$each" "${KUBERNETES_PACKAGES[@]}"
+    go -C "$BED_VERSIONS/src/containerd" list -deps "${GO_FLAGS[@]}" "${CONTAINERD_FLAGS[@]}" -f "$each" "${CONTAINERD_PACKAGES[@]}"
+  } | sort -u
+}
+
+# The version that kubelets report, and that kubeadm compares.
+kubernetes_ldflags() {
+  local at=k8s.io/component-base/version minor=${KUBERNETES#1.}
+  echo "-s -w -X $at.gitVersion=v$KUBERNETES -X $at.gitMajor=1 -X $at.gitMinor=${minor%%.*}"
+}
