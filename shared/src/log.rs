@@ -10,10 +10,10 @@ use std::time::Duration;
 use tracing::callsite::Identifier;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
-use tracing_subscriber::Layer;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::ParseError;
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Layer};
 use types::state_machine::Time;
 
 /// Log level.
@@ -68,24 +68,29 @@ pub enum LogRateLimit {
 pub fn start(level: LogLevel, rate_limit: LogRateLimit) {
     let rate_limit_layer =
         if rate_limit == LogRateLimit::Limited { RateLimitLayer::start() } else { None };
-    let filter = parse_filter(&std::env::var("RUST_LOG").unwrap_or_default());
-    let filter = filter.or_else(|| parse_filter(level.default_filter())).unwrap_or_default();
+    let directives = std::env::var("RUST_LOG").unwrap_or_default();
+    let parsed = parse_filter(&directives);
+    let error = parsed.as_ref().err().map(ToString::to_string);
+    let filter = parsed.ok().flatten().unwrap_or_else(|| EnvFilter::new(level.default_filter()));
     let builder = tracing_subscriber::fmt()
-        .with_max_level(Level::TRACE)
+        .with_env_filter(filter)
         .with_target(false)
         .with_writer(std::io::stderr);
     if std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json") {
-        builder.json().finish().with(filter).with(rate_limit_layer).init();
+        builder.json().finish().with(rate_limit_layer).init();
     } else {
-        builder.with_ansi(false).finish().with(filter).with(rate_limit_layer).init();
+        builder.with_ansi(false).finish().with(rate_limit_layer).init();
+    }
+    if let Some(error) = error {
+        tracing::warn!(%error, value = ?directives, "ignoring RUST_LOG; write it like warn,announcer::bgp=debug");
     }
 }
 
-/// Parses `LEVEL` and `TARGET=LEVEL`, separated by commas; `None` if there are none, or one is invalid. `EnvFilter` would add
-/// filters by span, which the programs do not have, and a regular-expression compiler to the image.
-fn parse_filter(text: &str) -> Option<Targets> {
-    let directives: Vec<_> = text.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
-    directives.join(",").parse().ok().filter(|_| !directives.is_empty())
+/// Parses the directives of `RUST_LOG`, with blanks around its commas; `None` if there are none.
+fn parse_filter(text: &str) -> Result<Option<EnvFilter>, ParseError> {
+    let directives: Vec<_> =
+        text.split(',').map(str::trim).filter(|directive| !directive.is_empty()).collect();
+    (!directives.is_empty()).then(|| EnvFilter::try_new(directives.join(","))).transpose()
 }
 
 /// Logs a warning about the configuration. There may be many at once, and none is suppressed.
@@ -250,18 +255,27 @@ mod tests {
     use tracing::subscriber::Interest;
 
     #[test]
-    fn a_filter_has_a_level_and_levels_of_targets() {
-        let filter = parse_filter("WARN, announcer::bgp=debug,kube_client=off,").unwrap();
-        assert!(filter.would_enable("announcer::bgp::peer", &Level::DEBUG));
-        assert!(filter.would_enable("announcer::vip", &Level::WARN));
-        assert!(!filter.would_enable("announcer::vip", &Level::INFO));
-        assert!(!filter.would_enable("kube_client::client", &Level::ERROR));
-        assert!(parse_filter("").is_none() && parse_filter("announcer=loud").is_none());
+    fn a_filter_selects_by_level_module_span_and_field() {
+        let text = "WARN, announcer::bgp=debug,kube_client=off, [peer{asn=65001}]=trace,";
+        let filter = parse_filter(text).unwrap().unwrap();
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            assert!(tracing::enabled!(target: "announcer::bgp::peer", Level::DEBUG));
+            assert!(tracing::enabled!(target: "announcer::vip", Level::WARN));
+            assert!(!tracing::enabled!(target: "announcer::vip", Level::INFO));
+            assert!(!tracing::enabled!(target: "kube_client::client", Level::ERROR));
+            let traces = |asn: u64| {
+                tracing::info_span!("peer", asn).in_scope(|| tracing::enabled!(Level::TRACE))
+            };
+            assert_eq!([traces(65001), traces(65002)], [true, false]);
+        });
+    }
+
+    #[test]
+    fn an_empty_filter_is_none_and_a_misspelt_one_an_error() {
+        assert!(parse_filter(" , ").unwrap().is_none());
+        assert!(parse_filter("announcer=loud").is_err());
         for level in [LogLevel::Debug, LogLevel::Info, LogLevel::Warn, LogLevel::Error] {
-            assert!(
-                parse_filter(level.default_filter())
-                    .is_some_and(|it| it.would_enable("announcer", &Level::ERROR))
-            );
+            assert!(parse_filter(level.default_filter()).unwrap().is_some());
         }
     }
 
