@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # on-bed.sh COMMAND...: gives both images to all nodes, then runs COMMAND. For `bed.sh run`. Where COMMAND fails, the last words of
-# our programs follow. The images are those in $KUBE_VIP_IMAGES (default target/images).
+# our programs follow. The images are those in $KUBE_VIP_IMAGES (default target/test/images).
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-IMAGES=${KUBE_VIP_IMAGES:-$HERE/../target/images}
+IMAGES=${KUBE_VIP_IMAGES:-$HERE/../target/test/images}
 
 # As users do it, but for ssh.
 load_images() {

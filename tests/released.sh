@@ -6,26 +6,28 @@
 # shared/released/COMMIT beside this repository. Where there is none they are built from the commit, once: minutes. What is printed is
 # kept in $KUBE_VIP_RELEASED_CACHE (default ~/.cache/kube-vip-released).
 set -euo pipefail
-REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-CACHE=${KUBE_VIP_RELEASED_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/kube-vip-released}
-PROGRAMS=(kube-vip kube-vip-cloud-provider)
+# shellcheck source-path=SCRIPTDIR source=../packaging/common.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../packaging/common.sh"
+CACHE=${KUBE_VIP_RELEASED_CACHE:-$USER_CACHE/kube-vip-released}
 
 # The commits that versions were released from.
 case ${1:-} in
   0.1.0) COMMIT=152c5d9 ;;
-  0.2.0) COMMIT=3012ec5 ;;
+  0.2.0 | last) COMMIT=3012ec5 ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2
     ;;
 esac
 
-# build FOLDER: the images of the commit, as it makes them itself.
+# build FOLDER: the images of the commit, as it makes them itself, but with little optimisation and so without its limit of their size.
 build() {
   local source=$1/source
   echo "released.sh: building $COMMIT; this takes minutes" >&2
   mkdir "$source"
-  git -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$source"
+  git -c safe.directory="$REPOSITORY" -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$source"
+  sed -i 's/^SMALLER_THAN=.*/SMALLER_THAN=1000000000/' "$source/tests/images.sh"
+  sed -i -E 's/opt-level = "[sz]"/opt-level = 1/; s/^lto = .*/lto = "off"/; s/^codegen-units = 1$/codegen-units = 16/' "$source/Cargo.toml"
   env -u CARGO_TARGET_DIR -u RUSTC_BOOTSTRAP make --no-print-directory -C "$source" images >&2
   mv "$source"/target/images/*.tar "$1"
   rm -rf "$source"
@@ -46,7 +48,7 @@ if [[ ! -e $CACHE/$COMMIT ]]; then
   fi
   for program in "${PROGRAMS[@]}"; do
     # a layer is an archive in the archive
-    tar -xOf "$NEW/$program.tar" --wildcards '*.tar' | tar -x -C "$NEW" "$program"
+    tar -xOf "$NEW/$program.tar" --wildcards '*.tar' | tar -x --ignore-zeros -C "$NEW" "$program"
   done
   mv "$NEW" "$CACHE/$COMMIT"
 fi

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# demo.sh PROGRAM: builds what the demo needs, and runs it on the bed. The programs are built quickly, not as they are released.
+# demo.sh PROGRAM: builds what the demo needs, and runs it on the bed. The programs are not optimised, so that they are built in minutes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-FOLDER=$PWD/target/demo
+FOLDER=$PWD/target/build
 export BED_DEMO=1
+unset REGISTRY # the manifests name localhost
 
-tests/bed/bed.sh build tests/static.sh native quick "$FOLDER" kube-vip kube-vip-cloud-provider probe "$1"
-IMAGE_SMALLER_THAN=$((60 * 1000 * 1000)) tests/images.sh "$FOLDER" "$FOLDER/images"
+tests/bed/bed.sh build packaging/static.sh native demo "$FOLDER" kube-vip kube-vip-cloud-provider probe "$1"
+packaging/images.sh "$FOLDER/images" "$FOLDER"
 export KUBE_VIP_BIN_DIR=$FOLDER KUBE_VIP_IMAGES=$FOLDER/images
 exec tests/bed/bed.sh run tests/on-bed.sh "$FOLDER/$1"

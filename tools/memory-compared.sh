@@ -6,7 +6,6 @@
 # are objects without anything behind them. Needs root, `make static`, and Go's module proxy for the two other programs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source-path=SCRIPTDIR source=bed/common.sh
 . tests/bed/common.sh
 
 SETTLING=60 # seconds from the last announcement to the first reading, and a third of that between readings
@@ -28,7 +27,7 @@ main() {
     mkdir "$WORK/$name"
     # in the background, because bash acts on a signal during `wait` only
     env -i PATH="$PATH" HOME="$WORK/$name" KUBE_VIP_BED_CACHE="$BED_CACHE" PROGRAM="$PROGRAM" METALLB="$(metallb_crds "$name")" \
-      unshare --net --mount --pid --fork --mount-proc tests/memory-compared.sh --inside "$count" "$name" &
+      unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" &
     INSIDE=$!
     wait "$INSIDE"
     INSIDE=''
@@ -50,8 +49,8 @@ clean_up() {
 program() {
   case $1 in
     this) realpath -e "${KUBE_VIP_BIN_DIR:-target/release}/kube-vip" ;;
-    original) tests/go-program.sh kube-vip ;;
-    speaker) tests/go-program.sh speaker ;;
+    original) tools/program.sh kube-vip ;;
+    speaker) tools/program.sh speaker ;;
     *) die "there is no program \"$1\" to compare" ;;
   esac
 }
@@ -107,7 +106,7 @@ make_link() {
 start_api_server() {
   local key=certs/apiserver.key
   echo 'admin,admin,admin,system:masters' >tokens
-  "$BED_BIN/etcd" --data-dir etcd --unsafe-no-fsync --log-level=warn >etcd.log 2>&1 &
+  "$BED_BIN/etcd" --data-dir etcd --unsafe-no-fsync --logger=zap --log-level=warn >etcd.log 2>&1 &
   "$BED_BIN/kube-apiserver" --cert-dir=certs --service-account-key-file=$key --service-account-signing-key-file=$key \
     --token-auth-file=tokens --etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=198.18.0.11 \
     --authorization-mode=RBAC --service-account-issuer=https://kubernetes.default.svc --service-cluster-ip-range=10.96.0.0/12 \

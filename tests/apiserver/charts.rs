@@ -301,7 +301,7 @@ async fn the_page_of_installation_is_typed_as_it_stands() -> Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = [kubectl.to_owned(), helm.folder().to_owned()].into_iter();
     let path = std::env::join_paths(folders.chain(std::env::split_paths(&path)))?;
-    for command in commands(PAGE)? {
+    for command in commands(PAGE)?.into_iter().filter(|command| !command.not_run) {
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", &command.text]).current_dir(root());
         bash.env("PATH", &path).env("KUBECONFIG", bare.admin());

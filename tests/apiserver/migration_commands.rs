@@ -1,5 +1,5 @@
 //! docs/guides/migrate-from-kube-vip.md, typed as it stands, on what `kube-vip manifest` and the manifest of kube-vip's cloud provider
-//! make. No pod starts here; that both programs work in such pods is tested in tests/cluster/upstream_manifests.rs.
+//! make. No pod starts here; that both programs work in such pods is tested in tests/cluster/disruptive/upstream_manifests.rs.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};

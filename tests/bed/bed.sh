@@ -10,7 +10,7 @@
 #   need                      install (as root) or name what is missing on this machine
 #   build [COMMAND...]        put Kubernetes, etcd and containerd into the cache, once: from packages in seconds, or else
 #                             compiled in minutes. COMMAND, a build of something else, runs at the same time
-#   up                        start the bed: less than a minute
+#   up                        start the bed: half a minute
 #   down                      remove all of it but the cache
 #   run COMMAND...            up, COMMAND on the host admin, down; KEEP_BED=1 leaves the bed up, as does one up before
 #   status                    whether it stands
@@ -35,7 +35,7 @@
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for part in common need packages progress build compile image network nodes cluster control-planes commands; do
+for part in common ../../tools/packages need progress build compile image network nodes cluster control-planes commands; do
   # shellcheck source=/dev/null
   . "$HERE/$part.sh"
 done

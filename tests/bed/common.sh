@@ -1,10 +1,10 @@
 # shellcheck shell=bash disable=SC2034 # the settings are read by the other parts
 # Settings and small helpers shared by the parts of the test bed (sourced, never run).
 
-export LC_ALL=C
-umask 022
+# shellcheck source-path=SCRIPTDIR source=../../packaging/common.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../packaging/common.sh"
 
-BED_CACHE=${KUBE_VIP_BED_CACHE:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/kube-vip-bed}
+BED_CACHE=${KUBE_VIP_BED_CACHE:-$USER_CACHE/kube-vip-bed}
 # Several beds may stand at once: all but the first have a name.
 BED_NAME=${BED_NAME:-}
 [[ $BED_NAME =~ ^[a-z0-9]{0,4}$ ]] || {
@@ -21,7 +21,7 @@ KUBERNETES=${KUBERNETES#v}
   exit 2
 }
 WANTED_KUBERNETES=$KUBERNETES
-[[ ! -e $BED_STATE/up ]] || KUBERNETES=$(<"$BED_STATE/kubernetes")
+[[ ! -e $BED_STATE/up || ! -e $BED_STATE/kubernetes ]] || KUBERNETES=$(<"$BED_STATE/kubernetes")
 BED_VERSIONS=$BED_CACHE/kubernetes-$KUBERNETES
 BED_BIN=$BED_VERSIONS/bin
 BED_IMG=$BED_VERSIONS/img
@@ -39,15 +39,7 @@ PREFIX=kvb$BED_NAME
 BED_CHANGES=/run/kube-vip-bed
 
 # How often each stage of the tests has passed in a row; outside the checkout, so that a fresh clone goes on.
-PASSED_IN_A_ROW=${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/kube-vip-tests/passed-in-a-row
-
-# say TEXT: a line of progress with the seconds since the start; on stderr, so that stdout stays the command's.
-say() { printf '%4ds  %s\n' "$SECONDS" "$*" >&2; }
-
-die() {
-  printf 'bed: %s\n' "$*" >&2
-  exit 1
-}
+PASSED_IN_A_ROW=$USER_CACHE/kube-vip-tests/passed-in-a-row
 
 # one_at_a_time NAME: waits until no other bed.sh is inside the same section. The lock is fd 9, which everything that is
 # started to run beside the script has to close: it would hold the lock too.
@@ -84,31 +76,4 @@ until_true() {
 in_background() {
   "$@" 9>&- &
   wait $!
-}
-
-# elf_number FILE OFFSET BYTES: a little-endian number in a binary's header.
-elf_number() { od -An -t"u$3" -j"$2" -N"$3" "$1" | tr -d ' '; }
-
-# is_static FILE: whether an ELF binary asks for no dynamic loader (PT_INTERP, 3, among its program headers).
-# ldd will not do: it calls every binary of another architecture static.
-is_static() {
-  local table size count i
-  case $(head -c 5 "$1" 2>/dev/null | od -An -tx1) in
-    ' 7f 45 4c 46 01') table=$(elf_number "$1" 28 4) size=$(elf_number "$1" 42 2) count=$(elf_number "$1" 44 2) ;; # 32 bits
-    ' 7f 45 4c 46 02') table=$(elf_number "$1" 32 8) size=$(elf_number "$1" 54 2) count=$(elf_number "$1" 56 2) ;;
-    *) return 1 ;;
-  esac
-  for ((i = 0; i < count; i++)); do
-    [[ $(elf_number "$1" $((table + i * size)) 4) != 3 ]] || return 1
-  done
-}
-
-# platform_of BINARY: by the machine in its ELF header, so that an image never names another one than it holds.
-platform_of() {
-  case $(elf_number "$1" 18 2) in
-    62) echo linux/amd64 ;;
-    183) echo linux/arm64 ;;
-    40) echo linux/arm/v7 ;;
-    *) die "$1 is for a machine that has no image" ;;
-  esac
 }

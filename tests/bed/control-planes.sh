@@ -1,11 +1,11 @@
 # shellcheck shell=bash
 # Three control planes behind a VIP, made as the documents tell users to do it (sourced by bed.sh).
 
-VIP_IMAGE_TAR=${KUBE_VIP_IMAGES:-$HERE/../../target/images}/kube-vip.tar
+VIP_IMAGE_TAR=${KUBE_VIP_IMAGES:-$HERE/../../target/test/images}/kube-vip.tar
 
 start_control_planes() {
   local node
-  [[ -r $VIP_IMAGE_TAR ]] || die "no image of kube-vip in $VIP_IMAGE_TAR: run \"make images\""
+  [[ -r $VIP_IMAGE_TAR ]] || die "no image of kube-vip in $VIP_IMAGE_TAR: run \"tests/test.sh images\""
   load "$VIP_IMAGE_TAR"
   write_manifest n1
   say "n1: kubeadm init --control-plane-endpoint $(endpoint) --upload-certs"

@@ -10,7 +10,7 @@ declare -A PACKAGE=(
 )
 # What tests and benchmarks use, and no demo.
 declare -A TEST_PACKAGE=(
-  [keepalived]=keepalived [haproxy]=haproxy ["systemd-analyze"]=systemd
+  [keepalived]=keepalived [haproxy]=haproxy ["systemd-analyze"]=systemd ["docker-registry"]=docker-registry [openssl]=openssl [skopeo]=skopeo
   [shellcheck]=shellcheck [valgrind]=valgrind [/usr/lib/frr/bgpd]=frr [bird]=bird2 [gobgpd]=gobgpd
   [qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [ipvsadm]=ipvsadm
   [dnsmasq]=dnsmasq-base [dhcpd]=isc-dhcp-server [named]=bind9 [dig]=bind9-dnsutils
@@ -19,7 +19,7 @@ declare -A TEST_PACKAGE=(
 )
 # Routers and servers run on hosts of the tests alone. What their packages would start on this machine, now and after a boot:
 declare -A SERVICE=(
-  [haproxy]=haproxy [frr]=frr [bird2]=bird [gobgpd]=gobgpd [bind9]=named ["isc-dhcp-server"]=isc-dhcp-server
+  [haproxy]=haproxy ["docker-registry"]=docker-registry [frr]=frr [bird2]=bird [gobgpd]=gobgpd [bind9]=named ["isc-dhcp-server"]=isc-dhcp-server
   ["kea-dhcp4-server"]=kea-dhcp4-server ["kea-dhcp6-server"]=kea-dhcp6-server ["kea-dhcp-ddns-server"]=kea-dhcp-ddns-server
 )
 

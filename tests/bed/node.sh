@@ -131,8 +131,18 @@ run_kubelet() {
     --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf $KUBELET_KUBEADM_ARGS
 }
 
+# kube-proxy empties the chain of an endpoint that is gone, and deletes it with a later sync. If version 1.34 is restarted between the two,
+# it takes the empty chain for a complete one, and an endpoint that comes back never gets traffic.
+delete_empty_endpoint_chains() {
+  nft list ruleset | awk '
+    $1 == "table" { table = $2 " " $3 }
+    $1 == "}" && chain ~ /^endpoint-/ { print "delete chain", table, chain }
+    { chain = $1 == "chain" ? $2 : "" }' | nft -f -
+}
+
 run_kube_proxy() {
   until [[ -s /etc/kubernetes/kube-proxy.conf ]]; do sleep 0.1; done
+  delete_empty_endpoint_chains
   kube-proxy --config "$folder/kube-proxy.yaml" --hostname-override "$name"
 }
 

@@ -87,10 +87,10 @@ make_cgroups() {
 }
 
 # outweigh_the_tester CGROUP: the nodes share their processors with those who test them, which no real node does. They count for
-# as much as ten busy threads of these.
+# as much as ten busy threads of these, or BED_WEIGHT.
 outweigh_the_tester() {
-  [[ ! -e $1/cpu.shares ]] || echo 10240 >"$1/cpu.shares"
-  [[ ! -e $1/cpu.weight ]] || echo 1000 >"$1/cpu.weight"
+  [[ ! -e $1/cpu.shares ]] || echo $((${BED_WEIGHT:-10} * 1024)) >"$1/cpu.shares"
+  [[ ! -e $1/cpu.weight ]] || echo $((${BED_WEIGHT:-10} * 100)) >"$1/cpu.weight"
 }
 
 # hand_down CGROUP: gives the groups below it (version 2) all controllers that it has itself.

@@ -1,7 +1,6 @@
 //! The two programs in a real cluster: what addresses survive. Each test breaks something that all others need.
 //!
-//! Runs inside the bed, one test after the other: `make test`, or
-//! `tests/bed/bed.sh run cargo test --workspace --test cluster -- --test-threads=1`.
+//! Runs inside the bed, one test after the other.
 
 mod announcer_faults;
 mod api_server_outage;

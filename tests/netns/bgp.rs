@@ -1,4 +1,4 @@
-//! The announcer beside real routers: FRR, BIRD 2 and GoBGP, each on a host of its own. Needs root, `make static`,
+//! The announcer beside real routers: FRR, BIRD 2 and GoBGP, each on a host of its own. Needs root, the programs,
 //! `tests/bed/bed.sh build`, and the Debian packages frr, bird2 and gobgpd.
 
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]

@@ -1,4 +1,4 @@
-//! Announcers that lease addresses from real DHCP servers. Needs root, `make static` and `tests/bed/bed.sh build`.
+//! Announcers that lease addresses from real DHCP servers. Needs root, the programs and `tests/bed/bed.sh build`.
 
 mod annotations;
 mod control_plane;

@@ -1,5 +1,5 @@
 //! Announcers on a segment alone: cables, processes and frames fail, and one node owns each address before and after.
-//! Needs root, `make static` and `tests/bed/bed.sh build`.
+//! Needs root, the programs and `tests/bed/bed.sh build`.
 
 #![allow(clippy::print_stdout, reason = "what clients saw, for whoever asks with --nocapture")]
 

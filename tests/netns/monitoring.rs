@@ -1,5 +1,5 @@
 //! manifests/monitoring/ in a real Prometheus that scrapes both programs: each panel has data, and each fault raises its alert.
-//! Needs root, `make release`, `tests/bed/bed.sh build`, nftables and the Debian package frr; Prometheus and promtool are built once.
+//! Needs root, the programs, `tests/bed/bed.sh build`, nftables and the Debian package frr.
 
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
 

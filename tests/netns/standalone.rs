@@ -1,4 +1,4 @@
-//! Hosts outside a cluster: a VIP by hellos and raft, load balancers on it, and the Debian package. Needs root and `make static`.
+//! Hosts outside a cluster: a VIP by hellos and raft, load balancers on it, and the Debian package. Needs root and the programs.
 
 #![allow(clippy::print_stdout, reason = "tests print measured outages, shown with --nocapture")]
 

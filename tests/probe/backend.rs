@@ -59,10 +59,8 @@ pub(crate) async fn serve(address: SocketAddr, name: &str) -> Result<()> {
 }
 
 fn tls() -> Result<TlsAcceptor> {
-    let chain =
-        CertificateDer::from_pem_slice(include_bytes!("../../../shared/testdata/server.pem"));
-    let key =
-        PrivateKeyDer::from_pem_slice(include_bytes!("../../../shared/testdata/server-key.pem"));
+    let chain = CertificateDer::from_pem_slice(include_bytes!("../../shared/testdata/server.pem"));
+    let key = PrivateKeyDer::from_pem_slice(include_bytes!("../../shared/testdata/server-key.pem"));
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider);
     let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();

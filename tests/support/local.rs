@@ -1,5 +1,6 @@
 //! Our two programs as processes of this machine, where a test can kill them between two of their requests.
 
+use crate::cluster::programs::root;
 use crate::lan::Lan;
 use crate::process::{Running, dies_with_us};
 use anyhow::{Context, Result};
@@ -8,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::process::Command;
 
-/// Where `make` put the programs.
+/// Names the folder with the programs under test, if that is not the one of `make test`.
 const FOLDER: &str = "KUBE_VIP_BIN_DIR";
 
 /// The variables of an announcer of Services by ARP, with kube-vip's own patience (5, 3 and 1 s).
@@ -26,12 +27,12 @@ pub const ANNOUNCER_SETTINGS: [(&str, &str); 8] = [
 /// The binary of `program`.
 ///
 /// # Errors
-/// It is not built, or nobody said where.
+/// It is not built.
 pub fn binary(program: &str) -> Result<PathBuf> {
-    let folder = std::env::var_os(FOLDER).map(PathBuf::from);
-    let folder = folder.with_context(|| format!("{FOLDER} is not set: run `make test`"))?;
+    let folder =
+        std::env::var_os(FOLDER).map_or_else(|| root().join("target/test/bin"), PathBuf::from);
     let path = folder.join(program);
-    anyhow::ensure!(path.exists(), "{} is not there: run `make test`", path.display());
+    anyhow::ensure!(path.exists(), "{} is not there: run `tests/test.sh programs`", path.display());
     std::path::absolute(path).context("the current folder is gone")
 }
 

@@ -1,4 +1,4 @@
-//! Cases of the planner, one file each: `tests/planner_cases/<sentence>.yaml`.
+//! Cases of the planner, one file each: `tests/unit/planner/cases/<sentence>.yaml`.
 //!
 //! ```yaml
 //! why: Why the result is right.
@@ -109,7 +109,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::state_machine::{StateMachine, Time};
 
-const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/planner_cases");
+const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/unit/planner/cases");
 /// Tables of `plan` that name some fields of an entry.
 const PARTIAL: [&str; 3] = ["peers", "statuses", "warnings"];
 /// Tables of `plan` by Service.

@@ -5,7 +5,6 @@ mod charts;
 mod docs_annotations;
 mod docs_commands;
 mod docs_links;
-mod release;
 
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,7 +89,7 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
         let text = read(&path)?;
         let product = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
         let used = uses.entry(module.clone()).or_default();
-        for rest in product.split("crate::").skip(1) {
+        for rest in product.split("crate::repo_checks::").skip(1) {
             let group = rest.strip_prefix('{').and_then(|it| it.split_once('}')).map(|it| it.0);
             let names = group.map_or(vec![rest], |group| group.split(',').map(str::trim).collect());
             let name = |it: &str| {
@@ -230,8 +229,8 @@ fn every_package_uses_the_lints_of_the_workspace() -> Result<()> {
 }
 
 #[test]
-fn the_beds_scripts_name_no_folder_of_one_machine() -> Result<()> {
-    let scripts = files(&root().join("tests"), "sh")?;
+fn scripts_name_no_folder_of_one_machine() -> Result<()> {
+    let scripts = files(&root(), "sh")?;
     ensure!(scripts.len() >= 5, "{} scripts: the guard looks at the wrong place", scripts.len());
     for path in scripts {
         for (line, number) in read(&path)?.lines().zip(1..) {

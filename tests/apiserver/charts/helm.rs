@@ -1,4 +1,4 @@
-//! Helm, built from its Go module.
+//! Helm, as tools/program.sh provides it.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -20,7 +20,7 @@ pub(super) struct Helm {
 impl Helm {
     /// Builds it where that was not done before.
     pub(super) async fn built() -> Result<Self> {
-        let mut build = Command::new(root().join("tests/go-program.sh"));
+        let mut build = Command::new(root().join("tools/program.sh"));
         build.arg("helm");
         Ok(Self { program: output(build).await?.trim().into(), home: ScratchFolder::new()? })
     }

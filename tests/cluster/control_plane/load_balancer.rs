@@ -1,6 +1,6 @@
 //! `lb_enable`: connections to the VIP reach all API servers.
 
-use crate::pod_and_daemonset::as_at_first;
+use crate::control_plane::pod_and_daemonset::as_at_first;
 use anyhow::{Result, ensure};
 use tests::cluster::wait;
 use tests::control_planes::load_balancers::{balances, healthy, status};

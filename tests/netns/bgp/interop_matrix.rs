@@ -46,7 +46,7 @@ fn the_documentation_has_the_table_of_what_is_tried() -> Result<()> {
     }
     assert!(
         std::fs::read_to_string(&path)? == expected,
-        "run UPDATE=1 cargo test --workspace --test bgp table"
+        "run UPDATE=1 cargo test --workspace --test netns bgp::interop_matrix"
     );
     Ok(())
 }

@@ -5,7 +5,7 @@
 //! file is written only from facts that the document confirms:
 //!
 //! ```text
-//! METAL_OPENAPI=openapi.yaml cargo test --workspace --test cloud contract
+//! METAL_OPENAPI=openapi.yaml cargo test --workspace --test netns cloud::contract
 //! ```
 
 use anyhow::{Context, Result, bail, ensure};
@@ -278,7 +278,7 @@ fn client_and_double_keep_to_the_contract() -> Result<()> {
         Some((_, reason)) => format!("{fact}   # not in the document: {reason}\n"),
         None => fact + "\n",
     };
-    let head = "# What the client and the double use of the Equinix Metal API. Written by tests/cloud/contract.rs, after a check against\n\
+    let head = "# What the client and the double use of the Equinix Metal API. Written by tests/netns/cloud/contract.rs, after a check against\n\
                 # its OpenAPI document (github.com/equinix-labs/metal-go, spec/oas3.patched, commit c497ae5e).\n";
     let text = head.to_owned() + &facts(&exchanges).into_iter().map(line).collect::<String>();
     if let Some(document) = std::env::var_os("METAL_OPENAPI") {

@@ -1,6 +1,6 @@
 //! Hosts outside a cluster: the ready files of four clouds, and the notify command.
 
-use crate::fixture::{check_key_is_not_logged, drop_hellos};
+use crate::cloud::fixture::{check_key_is_not_logged, drop_hellos};
 use anyhow::{Context, Result, ensure};
 use simulation::cloud::double::{Double, Fault};
 use simulation::cloud::other_doubles::{Cloud, CloudDouble};
@@ -87,7 +87,7 @@ async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() 
     let mut tcpdump = peers.lan.on("client", "tcpdump");
     tcpdump.args(["-lni", "eth0", "arp"]);
     let mut arp = tests::process::Running::start(tcpdump)?;
-    crate::fixture::logs(&mut arp, "listening on eth0").await?;
+    crate::cloud::fixture::logs(&mut arp, "listening on eth0").await?;
     peers.start_all(&format!("gratuitousARP: true\n{line}"))?;
     let owner = agreed_owner(&peers, &server, &["n1", "n2", "n3"]).await?;
     // All three take over at start, and only the one that the raft log names may move it.
@@ -100,7 +100,7 @@ async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() 
     let _cable = peers.lan.cut(&owner).await?;
     ensure!(agreed_owner(&peers, &server, &others).await? != owner);
     // An ARP request for the router proves that the capture works.
-    crate::fixture::logs(&mut arp, &format!("who-has {ROUTER} ")).await?;
+    crate::cloud::fixture::logs(&mut arp, &format!("who-has {ROUTER} ")).await?;
     ensure!(
         arp.lines().iter().all(|line| !line.contains(&VIP.to_string())),
         "{}",

@@ -1,6 +1,6 @@
 //! Announcers in a cluster whose nodes do not hear each other's hellos, as in a cloud.
 
-use crate::fixture::{check_key_is_not_logged, drop_hellos, logs, provider_config};
+use crate::cloud::fixture::{check_key_is_not_logged, drop_hellos, logs, provider_config};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use simulation::cloud::double::{API_KEY, Double, Fault};

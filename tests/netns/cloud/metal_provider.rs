@@ -1,6 +1,6 @@
 //! The cloud provider reserves addresses, against a real API server.
 
-use crate::fixture::{check_key_is_not_logged, logs, provider_config};
+use crate::cloud::fixture::{check_key_is_not_logged, logs, provider_config};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Api, DeleteParams};

@@ -1,6 +1,6 @@
 //! The annotations of kube-vip, and what is refused.
 
-use crate::fixture::{
+use crate::dhcp::fixture::{
     BOTH, IPV4, annotated, expose, leased, record, served_at, shell, start, succeeds, warns,
 };
 use anyhow::Result;

@@ -1,6 +1,6 @@
 //! The control-plane address by dynamic DNS, without any API server.
 
-use crate::fixture::{served_at, succeeds};
+use crate::dhcp::fixture::{served_at, succeeds};
 use anyhow::{Result, ensure};
 use tests::cluster::{LATER, wait};
 use tests::dhcp_servers::{DhcpServer, resolve};

@@ -1,6 +1,6 @@
 //! Servers that are away, forget, refuse, or give addresses that are in use.
 
-use crate::fixture::{
+use crate::dhcp::fixture::{
     BOTH, IPV4, IPV6, expose, leased, record, renewed, served_at, shell, start, succeeds, warns,
 };
 use anyhow::Result;

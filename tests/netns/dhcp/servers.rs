@@ -1,6 +1,6 @@
 //! The life of a lease with each server: obtained, published in DNS, moved, renewed, released.
 
-use crate::fixture::{
+use crate::dhcp::fixture::{
     BOTH, IPV4, expose, leased, record, renewed, served_at, shell, start, succeeds,
 };
 use anyhow::{Result, ensure};

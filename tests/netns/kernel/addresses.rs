@@ -1,6 +1,6 @@
 //! Addresses put on a link and taken off it.
 
-use crate::link_monitor_model::{View, shown};
+use crate::kernel::link_monitor_model::{View, shown};
 use announcer::net::addresses::{AddressClient, AddressMark};
 use announcer_core::interface;
 use announcer_core::interface::InterfaceAddress;

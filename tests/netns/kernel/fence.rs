@@ -1,9 +1,9 @@
 //! The fence, as a neighbour sees it who asks for addresses, and as `nft` shows it.
 
-use crate::arp_replies::{
+use crate::kernel::arp_replies::{
     Datagram, NODE_MAC, OURS, PEER_MAC, Questions, SecondInterface, VIPS, socket, solicitation,
 };
-use crate::vm::passes_in_vm;
+use crate::kernel::vm::passes_in_vm;
 use announcer::net::nftables::TableCondition;
 use announcer::net::self_fencing::{Fence, InstallFenceError};
 use protocols::arp::ArpMessage;

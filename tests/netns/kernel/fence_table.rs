@@ -1,7 +1,7 @@
 //! The fence's table, as `nft` shows it and as others change it.
 
-use crate::arp_replies::{Datagram, OURS, Questions, VIPS, nft};
-use crate::fence::{ENDLESS, NONE, all, name, raise, try_raise};
+use crate::kernel::arp_replies::{Datagram, OURS, Questions, VIPS, nft};
+use crate::kernel::fence::{ENDLESS, NONE, all, name, raise, try_raise};
 use announcer::net::nftables::TableCondition;
 use announcer::net::self_fencing::{
     ChangeFenceError, Fence, InstallFenceError, uninstall_stale_fences,

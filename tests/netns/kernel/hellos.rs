@@ -1,7 +1,7 @@
 //! Hellos between two kernels: who hears whom, what tcpdump thinks of them, and what is not believed.
 
-use crate::arp_replies::{NODE_MAC, PEER_MAC, socket};
-use crate::hello_thread_fixture::{PORT, Speaker, eth0, facts};
+use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
+use crate::kernel::hello_thread_fixture::{PORT, Speaker, eth0, facts};
 use announcer::election::ElectionReports;
 use protocols::hello;
 use protocols::hello::HelloKey;

@@ -1,10 +1,10 @@
 //! kube-proxy in mode ipvs: it has the addresses of all Services on an interface of every node, and the kernel forwards their
 //! connections.
 
-use crate::arp_replies::{Questions, VIPS};
-use crate::fence::{ENDLESS, NONE, hello, raise};
-use crate::port_filter::inside;
-use crate::vm::passes_in_vm;
+use crate::kernel::arp_replies::{Questions, VIPS};
+use crate::kernel::fence::{ENDLESS, NONE, hello, raise};
+use crate::kernel::port_filter::inside;
+use crate::kernel::vm::passes_in_vm;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::{SocketAddr, TcpListener, TcpStream};

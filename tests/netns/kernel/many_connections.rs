@@ -1,7 +1,7 @@
 //! 20,000 connections through the load balancer at once. They take more open files than a container may allow, so the test runs in
 //! a virtual machine where this one does not.
 
-use crate::vm::passes_in_vm;
+use crate::kernel::vm::passes_in_vm;
 use nix::sys::resource::{Resource, setrlimit};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,6 +1,6 @@
 //! Links, addresses and default routes as the monitor tells them.
 
-use crate::link_monitor_model::{View, shown};
+use crate::kernel::link_monitor_model::{View, shown};
 use announcer_core::interface::InterfaceName;
 use std::fmt::Write;
 use tests::netns::Segment;

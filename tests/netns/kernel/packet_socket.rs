@@ -1,6 +1,6 @@
 //! What a packet socket that listens gets from the kernel, and what it leaves as it was.
 
-use crate::arp_replies::{NODE_MAC, PEER_MAC, socket};
+use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
 use announcer::net::packet_socket::{
     PacketSocket, ReceiveFrameError, ReceivedFrame, SendFrameError,
 };

@@ -1,6 +1,6 @@
 //! The guard, as somebody meets it who connects to a guarded address, and as `nft` shows it.
 
-use crate::arp_replies::nft;
+use crate::kernel::arp_replies::nft;
 use announcer::net::nftables::TableCondition;
 use announcer::net::port_filter::{PortFilter, uninstall_stale_port_filters};
 use protocols::nftables::port_filter::AllowedPorts;

@@ -1,8 +1,8 @@
 //! The thread that keeps what is owned, told how traffic is to be treated: ports are shut before an address is there and
 //! until it is gone, and connections are forgotten when it is taken.
 
-use crate::arp_replies::{OURS, PEER_MAC, Questions, VIPS, nft};
-use crate::fence::{ENDLESS, NONE, all};
+use crate::kernel::arp_replies::{OURS, PEER_MAC, Questions, VIPS, nft};
+use crate::kernel::fence::{ENDLESS, NONE, all};
 use announcer::heartbeat::Heartbeat;
 use announcer::net::link_monitor::LinkMonitorMetrics;
 use announcer::net::self_fencing::vips_left_to_kernel;

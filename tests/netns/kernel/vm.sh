@@ -2,7 +2,7 @@
 # vm.sh PROGRAM [ARGUMENT...]: runs a test program as root in a virtual machine with the oldest kernel that Debian offers. It has
 # modules that the kernel of this machine may lack, such as 8021q and ip_vs, and faults that newer kernels do not have. Needs the Debian
 # packages busybox-static, cpio, iproute2, ipvsadm, kmod, nftables, qemu-system-x86 and tcpdump. That of the kernel is unpacked into a cache,
-# and not installed. IN_VM is set for PROGRAM, and kube-vip is there if KUBE_VIP_BIN_DIR names its folder.
+# and not installed. IN_VM is set for PROGRAM, and the kube-vip under test is there, too.
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 PROGRAM=$1
@@ -43,7 +43,7 @@ with_libraries() {
 strip -o "$WORK/program" "$PROGRAM"
 with_libraries "$WORK/program" program
 for tool in ip ipvsadm nft tcpdump; do with_libraries "$(command -v "$tool")" "$tool"; done
-[[ -z ${KUBE_VIP_BIN_DIR:-} ]] || with_libraries "$KUBE_VIP_BIN_DIR/kube-vip" kube-vip
+with_libraries "${KUBE_VIP_BIN_DIR:-$(dirname "$0")/../../../target/test/bin}/kube-vip" kube-vip
 cp /bin/busybox "$ROOT/bin/busybox"
 printf 'root:x:0:0:root:/:/bin/sh\n' >"$ROOT/etc/passwd"
 

@@ -1,7 +1,7 @@
 //! Two announcers on each node, told apart by the class of their Services alone, as people have them for public and private
 //! addresses.
 
-use crate::observability::status;
+use crate::l2_failover::observability::status;
 use anyhow::{Result, bail, ensure};
 use serde_json::json;
 use std::net::IpAddr;

@@ -78,7 +78,7 @@ fn the_prometheus_rule_has_the_rules_of_the_file() -> Result<()> {
     } else {
         ensure!(
             old == expected,
-            "run UPDATE=1 cargo test --workspace --test monitoring prometheus_rule"
+            "run UPDATE=1 cargo test --workspace --test netns prometheus_rule"
         );
     }
     let rule = documents("operator.yaml")?.pop().context("empty")?;

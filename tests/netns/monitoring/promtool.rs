@@ -10,9 +10,9 @@ use tests::local::ScratchFile;
 use tests::process::output;
 use tokio::process::Command;
 
-/// Returns the path of a program of Prometheus, which is built if it is not there.
+/// Returns the path of a program of Prometheus, which is fetched if it is not there.
 pub(crate) async fn program(name: &str) -> Result<String> {
-    let mut command = Command::new(root().join("tests/go-program.sh"));
+    let mut command = Command::new(root().join("tools/program.sh"));
     command.arg(name);
     Ok(output(command).await?.trim().to_owned())
 }

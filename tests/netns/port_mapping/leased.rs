@@ -1,6 +1,6 @@
 //! One router that leases the address and forwards its port.
 
-use crate::fixture::{ENABLED, Home, PUBLIC, await_record};
+use crate::port_mapping::fixture::{ENABLED, Home, PUBLIC, await_record};
 use anyhow::Result;
 use serde_json::json;
 use tests::dhcp_servers::DhcpServer;

@@ -1,6 +1,6 @@
 //! Mappings from creation to deletion, on miniupnpd in secure mode and with the port filter on.
 
-use crate::fixture::{
+use crate::port_mapping::fixture::{
     ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress, with_ports,
 };
 use anyhow::{Context, Result, ensure};

@@ -1,7 +1,9 @@
 //! Routers that do not grant what is asked for.
 
-use crate::fixture::{ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress};
-use crate::router_double::{self, RouterDouble};
+use crate::port_mapping::fixture::{
+    ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress,
+};
+use crate::port_mapping::router_double::{self, RouterDouble};
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::cluster::{SOON, wait};

@@ -1,6 +1,6 @@
 //! Which backend gets a connection, and what reaches it.
 
-use crate::fixture::{BOTH, FRONT, Single, file, shares};
+use crate::standalone::fixture::{BOTH, FRONT, Single, file, shares};
 use anyhow::{Context, Result, ensure};
 use std::io::ErrorKind;
 use std::time::Duration;

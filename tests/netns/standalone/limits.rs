@@ -1,6 +1,6 @@
 //! Clients that flood, do not read or fall silent cost a bounded amount, and nobody else.
 
-use crate::fixture::{BOTH, FRONT, Single};
+use crate::standalone::fixture::{BOTH, FRONT, Single};
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use tests::footprint::PodProcess;

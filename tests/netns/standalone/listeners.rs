@@ -1,6 +1,6 @@
 //! Where a load balancer listens, and which ports it leaves to others.
 
-use crate::fixture::{BOTH, FRONT, Single};
+use crate::standalone::fixture::{BOTH, FRONT, Single};
 use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};

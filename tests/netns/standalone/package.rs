@@ -11,7 +11,7 @@ use tokio::process::Command;
 #[tokio::test]
 async fn the_package_enables_a_service_that_works_with_its_capabilities_alone() -> Result<()> {
     let peers = Peers::make(1).await?;
-    let mut pack = Command::new(root().join("tests/deb.sh"));
+    let mut pack = Command::new(root().join("packaging/deb.sh"));
     pack.arg(binary("kube-vip")?.with_file_name("")).arg(peers.path("dist"));
     let (package, host) = (output(pack).await?, peers.path("host"));
     std::fs::create_dir_all(host.join("var/lib/dpkg/updates"))?;
@@ -39,7 +39,10 @@ async fn the_package_enables_a_service_that_works_with_its_capabilities_alone() 
     let capabilities =
         value("CapabilityBoundingSet=")?.to_lowercase().replace("cap_", "+").replace(' ', ",");
     let config = host.join("etc/kube-vip/config.yaml");
-    std::fs::write(&config, crate::fixture::file("backends: [{address: 198.18.0.11, port: 80}]"))?;
+    std::fs::write(
+        &config,
+        crate::standalone::fixture::file("backends: [{address: 198.18.0.11, port: 80}]"),
+    )?;
     let mut service = peers.lan.on("n1", "setpriv");
     service.args([
         "--pdeathsig",

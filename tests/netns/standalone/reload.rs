@@ -1,6 +1,6 @@
 //! A changed file takes effect without a lost connection; a faulty one changes nothing.
 
-use crate::fixture::{BOTH, Single, file, shares};
+use crate::standalone::fixture::{BOTH, Single, file, shares};
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +17,7 @@ async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
     let mut load = Load::start(
         &single.peers.lan,
         "requests",
-        crate::fixture::FRONT,
+        crate::standalone::fixture::FRONT,
         200,
         Duration::from_secs(5),
     )?;
@@ -33,7 +33,9 @@ async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
     ensure!(load.failures().is_empty(), "{:?}", load.failures());
     // This replaces the socket, so it comes after the load: attempts are refused between the two.
     single.peers.write("n1", &file(&format!("bindToVip: true, {BOTH}")))?;
-    single.balancer("a socket on the VIP", |it| it.listeners == [crate::fixture::FRONT]).await?;
+    single
+        .balancer("a socket on the VIP", |it| it.listeners == [crate::standalone::fixture::FRONT])
+        .await?;
     sessions.extend(single.open(1).await?);
     for session in &mut sessions {
         session.echo().await?;

@@ -1,4 +1,4 @@
-//! A double of the Equinix Metal API, written from its OpenAPI document. `tests/cloud/contract.rs` compares the two.
+//! A double of the Equinix Metal API, written from its OpenAPI document. `tests/netns/cloud/contract.rs` compares the two.
 
 use super::double::{API_KEY, Call, Double, respond};
 use serde_json::{Value, json};

@@ -67,14 +67,23 @@ impl Programs {
         self.folder.join("kubectl")
     }
 
+    /// An API server that starts takes a processor for seconds. The announcers of other tests come first.
+    fn command(&self, program: &str) -> Command {
+        let mut command = dies_with_us(Path::new("nice"));
+        command.arg("--adjustment=5").arg(self.folder.join(program));
+        command
+    }
+
     /// etcd; what it writes need not outlive the machine. It listens on Unix sockets: version 3.4 cannot share a port with whoever
     /// holds it, and takes their names in the form of host and port.
     pub(super) fn etcd(&self, scratch: &ScratchFolder) -> Command {
         let [client, peer] = [ETCD_SOCKET, "peer:0"].map(|name| format!("unix://{name}"));
-        let mut command = dies_with_us(&self.folder.join("etcd"));
+        let mut command = self.command("etcd");
         command
             .current_dir(scratch.path())
             .args(["--data-dir=etcd", "--unsafe-no-fsync", "--logger=zap", "--log-level=warn"])
+            // Alone, it would wait up to a second to elect itself.
+            .args(["--heartbeat-interval=20", "--election-timeout=100"])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &format!("default={peer}")]);
@@ -86,7 +95,7 @@ impl Programs {
         let certificates = scratch.join("certs");
         // The key that it makes for its certificate serves for the tokens of ServiceAccounts, too.
         let key = certificates.join("apiserver.key");
-        let mut command = dies_with_us(&self.folder.join("kube-apiserver"));
+        let mut command = self.command("kube-apiserver");
         // Half of its start would go into collecting garbage.
         command.env("GOGC", "400");
         let mut file = |flag: &str, path: &Path| {

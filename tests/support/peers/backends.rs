@@ -1,4 +1,4 @@
-//! Backends of a load balancer, and their clients: the probe (tests/tools/vip_probe), and connections of this process.
+//! Backends of a load balancer, and their clients: the probe (tests/probe), and connections of this process.
 
 use crate::cluster::{LATER, SOON};
 use crate::e2e_hosts::CLIENT;

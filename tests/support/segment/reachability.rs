@@ -1,4 +1,4 @@
-//! Whether an address answers, looked at from the client many times a second: the probe (tests/tools/vip_probe/main.rs), listened to.
+//! Whether an address answers, looked at from the client many times a second: the probe (tests/probe/main.rs), listened to.
 
 use crate::e2e_hosts::CLIENT;
 use crate::lan::Lan;

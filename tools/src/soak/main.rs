@@ -1,8 +1,13 @@
-//! `make soak`: the long counts. What is done is kept in tests/soak-state, so that it goes on where it was stopped.
+//! `soak PART`: the parts of `make soak` that count rounds. What is done is kept in target/soak, so that a part goes on where it was
+//! stopped: after a violation with the very seed or round that showed it.
 //!
-//! SEEDS (100000) runs in modelled time, STOPS (300) of one of two cloud providers, FAULTS (300) of a segment alone, KILLS (200)
-//! rounds of kill -9, CUTS (100) pulled cables with the default hello and as many with one of 10 ms. At the first violation it stops; the next run begins with the very seed or round that showed
-//! it.
+//! | part | variable | what is counted |
+//! | --- | --- | --- |
+//! | `seeds` | SEEDS (100000) | runs in modelled time |
+//! | `providers` | STOPS (300) | stops of one of two cloud providers |
+//! | `faults` | FAULTS (300) | faults on a segment alone |
+//! | `kills` | KILLS (200) | rounds of kill -9 on the cluster |
+//! | `cuts` | CUTS (100) | pulled cables on the cluster with the default hello, and as many with one of 10 ms |
 
 #![allow(clippy::print_stdout, reason = "counts are printed on standard output")]
 
@@ -34,9 +39,7 @@ async fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("\nthe soak stops: {error:#}");
-            eprintln!(
-                "tests/soak-state has what was done; `make soak` goes on with this seed or round"
-            );
+            eprintln!("target/soak has what was done; this part goes on with this seed or round");
             ExitCode::FAILURE
         }
     }
@@ -53,34 +56,32 @@ async fn interrupted() -> Result<()> {
 }
 
 async fn play() -> Result<()> {
-    let (seeds, stops) = (number("SEEDS", 100_000)?, number("STOPS", 300)?);
-    let (kills, cuts) = (number("KILLS", 200)?, number("CUTS", 100)?);
-    let faults = number("FAULTS", 300)?;
+    const RECOVERY: &str = "all well again after";
+    const GAP: &str = "without an answer for";
     let start = Instant::now();
-    let elections = seeds::play(seeds).await?;
-    let stopped = providers::play(stops).await?;
-    let failed = faults::play(faults).await?;
-    let cluster = Cluster::ready().await?;
-    let killed = process_kill::play(&cluster, kills).await?;
-    let cut = link_down::play(&cluster, Hello::Default, cuts).await?;
-    let cut_fast = link_down::play(&cluster, Hello::Fast, cuts).await?;
-    println!("\n{:<12}{:>10}  {:<14}what", "soak", "done", "seed");
-    println!("{}", "-".repeat(110));
-    for (title, done, sentence) in [
-        ("elections", &elections, elections.told()),
-        ("providers", &stopped, stopped.told_with_times("all well again after")),
-        ("kill -9", &killed, killed.told_with_times("all well again after")),
-        ("faults", &failed, failed.told_with_times("without an answer for")),
-        ("cable cuts", &cut, cut.told_with_times("without an answer for")),
-        ("fast hellos", &cut_fast, cut_fast.told_with_times("without an answer for")),
-    ] {
-        println!("{title:<12}{:>10}  {:<14}{sentence}", done.done, done.seed);
-    }
-    println!("{} this time; no violation", written(start.elapsed()));
-    // The next soak begins anew.
-    for progress in [elections, stopped, failed, killed, cut, cut_fast] {
+    let played = match std::env::args().nth(1).unwrap_or_default().as_str() {
+        "seeds" => vec![(seeds::play(number("SEEDS", 100_000)?).await?, "")],
+        "providers" => vec![(providers::play(number("STOPS", 300)?).await?, RECOVERY)],
+        "faults" => vec![(faults::play(number("FAULTS", 300)?).await?, GAP)],
+        "kills" => {
+            let kills = number("KILLS", 200)?;
+            vec![(process_kill::play(&Cluster::ready().await?, kills).await?, RECOVERY)]
+        }
+        "cuts" => {
+            let (cuts, cluster) = (number("CUTS", 100)?, Cluster::ready().await?);
+            let usual = link_down::play(&cluster, Hello::Default, cuts).await?;
+            vec![(usual, GAP), (link_down::play(&cluster, Hello::Fast, cuts).await?, GAP)]
+        }
+        other => bail!("there is no part {other:?}"),
+    };
+    println!();
+    for (progress, times) in played {
+        let (kind, done, seed) = (&progress.kind, progress.done, progress.seed);
+        println!("{kind}: {done} done, seed {seed}: {}", progress.told_with_times(times));
+        // The next run begins anew.
         progress.forget()?;
     }
+    println!("{} this time; no violation", written(start.elapsed()));
     Ok(())
 }
 
@@ -111,7 +112,8 @@ async fn with_evidence(violation: anyhow::Error) -> anyhow::Error {
 
 /// Writes down what was seen at a violation.
 fn keep(evidence: &str) {
-    let path = folder().join("violation.txt");
+    let part = std::env::args().nth(1).unwrap_or_default();
+    let path = folder().join(format!("{part}-violation.txt"));
     match std::fs::create_dir_all(folder()).and_then(|()| std::fs::write(&path, evidence)) {
         Ok(()) => eprintln!("what was seen is in {}", path.display()),
         Err(error) => eprintln!("cannot write {}: {error}", path.display()),

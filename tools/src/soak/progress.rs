@@ -11,14 +11,14 @@ use tests::stats::{now, percentile, written};
 
 /// Where the files are.
 pub(crate) fn folder() -> PathBuf {
-    root().join("tests/soak-state")
+    root().join("target/soak")
 }
 
 /// One kind of trouble, done so many times.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Progress {
     /// Names the file.
-    kind: String,
+    pub(crate) kind: String,
     /// What the first round's chances come from; a later round adds its number.
     pub(crate) seed: u64,
     /// How many were done. The next one has this number.
@@ -96,7 +96,7 @@ impl Progress {
     }
 
     /// What was counted, in words.
-    pub(crate) fn told(&self) -> String {
+    fn told(&self) -> String {
         let counts: Vec<_> =
             self.counts.iter().map(|(what, count)| format!("{count} × {what}")).collect();
         if counts.is_empty() { "nothing".to_owned() } else { counts.join(", ") }

@@ -1,4 +1,4 @@
-//! Properties of every plan, for random events. Single cases are in tests/planner_cases.
+//! Properties of every plan, for random events. Single cases are in tests/unit/planner/cases.
 
 pub(super) mod bgp;
 pub(super) mod control_plane;

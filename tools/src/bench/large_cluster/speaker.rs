@@ -39,7 +39,7 @@ impl Speaker {
     /// Starts it on `node` with the account of the announcers, whose requests are counted, and waits until it announces
     /// all Services.
     pub(super) async fn start(segment: &BareSegment, node: &str) -> Result<Self> {
-        let mut build = Command::new(root().join("tests/go-program.sh"));
+        let mut build = Command::new(root().join("tools/program.sh"));
         build.arg("speaker");
         let program = PathBuf::from(output(build).await?.trim());
         let files = ScratchFolder::new()?;

@@ -1,4 +1,4 @@
-//! Properties of BGP routes, for random events. Single cases are in tests/planner_cases.
+//! Properties of BGP routes, for random events. Single cases are in tests/unit/planner/cases.
 
 use super::*;
 use crate::config::{

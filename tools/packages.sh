@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# Programs out of packages of conda-forge and Debian. They are unpacked into a folder; nothing is installed (sourced, never run).
+# Programs out of packages of conda-forge and Debian (sourced after packaging/common.sh, never run).
 
 # conda_client: prints the first one on the PATH; fails if there is none.
 conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 
-# from_conda FOLDER 'PACKAGE=VERSION...' PROGRAM...: moves these programs of the packages into FOLDER. Fails, and says why, if they cannot
+# from_conda FOLDER 'PACKAGE=VERSION...' PROGRAM...: unpacks these programs of the packages into FOLDER. Fails, and says why, if they cannot
 # be had.
 from_conda() {
   local folder=$1 client work packages program status=0
@@ -45,4 +45,33 @@ download_debs() (
   cd "$1" || return
   shift
   apt-get download --quiet "$@" || { apt-get update --quiet && apt-get download --quiet "$@"; }
+)
+
+as_root() { if ((EUID == 0)); then "$@"; else sudo "$@"; fi; }
+
+# install_debs PACKAGE...: installs them on this machine.
+install_debs() {
+  local apt=(as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+  say "installing with apt-get: $*"
+  { "${apt[@]}" update && "${apt[@]}" install --yes --no-install-recommends "$@"; } >/dev/null </dev/null || die "cannot install $*"
+}
+
+# open_foreign_apt FOLDER ARCHITECTURE...: reads the sources of this machine for these architectures, into lists of its own in FOLDER.
+open_foreign_apt() {
+  local architecture
+  FOREIGN_APT=(-o "Dir::State=$1" -o "Dir::State::status=$1/status" -o "Dir::Cache=$1" -o APT::Sandbox::User=root)
+  mkdir -p "$1/lists/partial"
+  touch "$1/status"
+  for architecture in "${@:2}"; do FOREIGN_APT+=(-o "APT::Architectures::=$architecture"); done
+  foreign_apt apt-get -qq update
+}
+
+# foreign_apt PROGRAM ARGUMENT...: apt-get or apt-cache with those lists.
+foreign_apt() { "$1" "${FOREIGN_APT[@]}" "${@:2}"; }
+
+# unpack_foreign FOLDER PACKAGE[:ARCHITECTURE]...
+unpack_foreign() (
+  cd "$1" || return
+  foreign_apt apt-get -qq download "${@:2}" || return
+  for package in *.deb; do dpkg-deb --extract "$package" . && rm "$package" || return; done
 )

@@ -1,0 +1,7 @@
+//! Tests on the test cluster (tests/bed). Each module needs a kind of cluster and an order of its own: tests/test.sh has them.
+
+mod control_plane;
+mod disruptive;
+mod kubeadm_guide;
+mod privilege;
+mod services;

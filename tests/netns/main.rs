@@ -1,0 +1,10 @@
+//! Tests in network namespaces, with real peers. They need root; most start an API server, too.
+
+mod bgp;
+mod cloud;
+mod dhcp;
+mod kernel;
+mod l2_failover;
+mod monitoring;
+mod port_mapping;
+mod standalone;

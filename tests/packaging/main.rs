@@ -1,0 +1,6 @@
+//! What is built for users, and how it is published. Needs root, buildah, Helm and the Debian package docker-registry.
+
+#![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
+
+mod publish;
+mod release;

@@ -1,0 +1,69 @@
+#!/usr/bin/env bash
+# program.sh NAME: prints the path of a program of others that tests, lints or a release use. It comes from a package of Debian or
+# conda-forge where one can be had, and is compiled otherwise; once, outside the checkout.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. packaging/common.sh
+. tools/packages.sh
+
+# from_go PACKAGE [FLAG...]: in a module that only requires the program, for `go install` refuses modules with replaced dependencies.
+from_go() (
+  type -P go >/dev/null || die "$NAME needs Go, or micromamba, mamba or conda where conda-forge has it"
+  say "compiling $NAME $RELEASE, once"
+  export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=0
+  cd "$NEW"
+  { go mod init tool && go get "${@:2}" "$1@v$RELEASE"; } >log 2>&1 || die "$(tail -n 30 log)"
+  go build -trimpath -ldflags '-s -w' "${@:2}" -o "$NAME" "$1"
+)
+
+# These have little to do, so they are not optimised.
+from_cargo() {
+  say "compiling $NAME $RELEASE, once"
+  env -u CARGO_TARGET_DIR cargo install --quiet --debug --locked --version "$RELEASE" --root "$NEW" "$NAME" && mv "$NEW/bin/$NAME" "$NEW/"
+}
+
+fetch() {
+  case $NAME in
+    helm) from_conda "$NEW" "kubernetes-helm=$RELEASE" helm || from_go helm.sh/helm/v4/cmd/helm ;;
+    actionlint) from_conda "$NEW" "actionlint=$RELEASE" actionlint || from_go github.com/rhysd/actionlint/cmd/actionlint ;;
+    cargo-deny) from_conda "$NEW" "cargo-deny=$RELEASE" cargo-deny || from_cargo ;;
+    cargo-cyclonedx) from_cargo ;;
+    # Debian's cannot discover the pods of Kubernetes. Without the other service discoveries it is compiled in half the time.
+    prometheus)
+      from_conda "$NEW" "prometheus=$RELEASE" prometheus ||
+        RELEASE=0.316.0 from_go github.com/prometheus/prometheus/cmd/prometheus -tags remove_all_sd,enable_kubernetes_sd
+      ;;
+    # conda-forge has none. It is a package of its own since Debian 13.
+    promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
+    kube-vip) from_go github.com/kube-vip/kube-vip ;;
+    speaker) from_go go.universe.tf/metallb/speaker ;;
+  esac
+}
+
+NAME=${1:-}
+case $NAME in
+  helm) RELEASE=4.2.0 ;;
+  actionlint) RELEASE=1.7.12 ;;
+  cargo-deny) RELEASE=0.19.0 ;;
+  cargo-cyclonedx) RELEASE=0.5.10 ;;
+  prometheus) RELEASE=2.34.0 ;;
+  promtool) RELEASE=debian ;;
+  kube-vip) RELEASE=1.2.2 ;; # the original
+  speaker) RELEASE=0.16.1 ;; # of MetalLB
+  *) die "there is no program \"$NAME\"" ;;
+esac
+PROGRAM=$TOOLS/$NAME-$RELEASE/$NAME
+
+if [[ ! -x $PROGRAM ]]; then
+  mkdir -p "$TOOLS"
+  exec 9>"$TOOLS/$NAME.lock"
+  flock 9 # one fetches, the others wait
+fi
+if [[ ! -x $PROGRAM ]]; then
+  NEW=$(mktemp -d "$TOOLS/.$NAME.XXXXXX")
+  trap 'rm -rf "$NEW"' EXIT
+  fetch >&2 || die "cannot get $NAME"
+  mkdir -p "${PROGRAM%/*}"
+  mv "$NEW/$NAME" "$PROGRAM"
+fi
+echo "$PROGRAM"
