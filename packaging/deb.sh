@@ -1,30 +1,23 @@
 #!/usr/bin/env bash
-# deb.sh BINARIES FOLDER: packs kube-vip and manifests/debian into a Debian package in FOLDER, named as the other files of a release are.
+# deb.sh BINARIES FOLDER: packs kube-vip and packaging/debian into a Debian package in FOLDER, named as the other files of a release are.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source-path=SCRIPTDIR source=bed/common.sh
-. tests/bed/common.sh
+. packaging/common.sh
 
 (($# == 2)) || die "deb.sh BINARIES FOLDER"
 BINARY=$1/kube-vip FOLDER=$2
-VERSION=$(cargo pkgid --package announcer | sed 's/.*[@#]//')
-PLATFORM=$(platform_of "$BINARY")
-case $PLATFORM in
-  linux/arm/v7) ARCHITECTURE=armhf ;;
-  *) ARCHITECTURE=${PLATFORM#linux/} ;;
-esac
+choose_platform "$(platform_of "$BINARY")"
 
-umask 022
 ROOT=$(mktemp -d)
 trap 'rm -rf "$ROOT"' EXIT
 chmod 755 "$ROOT"
 install -D -m 755 "$BINARY" "$ROOT/usr/bin/kube-vip"
-install -D -m 644 -t "$ROOT/lib/systemd/system" manifests/debian/kube-vip.service
+install -D -m 644 -t "$ROOT/lib/systemd/system" packaging/debian/kube-vip.service
 install -D -m 644 -t "$ROOT/usr/share/doc/kube-vip" docs/reference/{standalone,load-balancers,cloud-api-file}.md
 install -D -m 644 -t "$ROOT/usr/share/kube-vip/cloud-api" manifests/cloud-api/*.yaml
 install -m 644 LICENSE "$ROOT/usr/share/doc/kube-vip/copyright"
 install -d "$ROOT/etc/kube-vip"
-install -D -m 755 -t "$ROOT/DEBIAN" manifests/debian/{postinst,prerm,postrm}
+install -D -m 755 -t "$ROOT/DEBIAN" packaging/debian/{postinst,prerm,postrm}
 cat >"$ROOT/DEBIAN/control" <<CONTROL
 Package: kube-vip
 Version: $VERSION

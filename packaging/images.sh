@@ -1,77 +1,61 @@
 #!/usr/bin/env bash
-# images.sh [BINARIES [IMAGES [FORMAT]]]: builds both images from the static binaries in the folder BINARIES (default target/release)
-# and leaves them in the folder IMAGES (default target/images) as kube-vip.tar and kube-vip-cloud-provider.tar. FORMAT is
-# docker-archive, which also old versions of containerd and Docker read, or oci-archive.
+# images.sh IMAGES BINARIES...: builds both images from the static binaries in the folders BINARIES, one for each platform, and leaves them
+# in the folder IMAGES. They are called $REGISTRY/PROGRAM:vVERSION; REGISTRY is localhost by default.
 #
-# The build context is IMAGES/context: ca-certificates.crt, and each binary under its platform (linux/amd64/…).
-# buildah keeps its storage in IMAGES too, so that nothing of the user's is touched.
+# By default there is one platform, and PROGRAM.tar is a docker-archive, which also old versions of containerd and Docker read. With
+# FORMAT=oci-archive it has one image for all platforms.
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=common.sh
+. "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
-REPOSITORY=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source-path=SCRIPTDIR source=bed/common.sh
-. "$REPOSITORY/tests/bed/common.sh"
-
-BINARIES=${1:-$REPOSITORY/target/release}
-IMAGES=${2:-$REPOSITORY/target/images}
-FORMAT=${3:-docker-archive}
-CONTEXT=$IMAGES/context
+(($# >= 2)) || die "arguments are IMAGES BINARIES..."
+IMAGES=$1 FOLDERS=("${@:2}")
+FORMAT=${FORMAT:-docker-archive}
 AUTHORITIES=${CA_BUNDLE:-/etc/ssl/certs/ca-certificates.crt}
-# Images of release binaries; what is built quickly is larger.
-SMALLER_THAN=${IMAGE_SMALLER_THAN:-$((15 * 1000 * 1000))}
+[[ $FORMAT == oci-archive || ${#FOLDERS[@]} == 1 ]] || die "a $FORMAT holds one platform"
 
-# The version of the workspace: `version = "…"` under [workspace.package], or under [package] if there is none.
-workspace_version() {
-  local section version
-  for section in workspace.package package; do
-    version=$(awk -F '"' -v section="[$section]" '
-      /^[[:space:]]*\[/ { sub(/[[:space:]]*(#.*)?$/, ""); sub(/^[[:space:]]*/, ""); inside = ($0 == section) }
-      inside && /^[[:space:]]*version[[:space:]]*=/ { print $2; exit }' "$REPOSITORY/Cargo.toml")
-    if [[ -n $version ]]; then
-      echo "$version"
-      return
-    fi
-  done
-  die "no version in $REPOSITORY/Cargo.toml"
-}
+# With a storage of its own, so that nothing of the user's is touched.
+own_buildah() { buildah --root "$WORK/storage" --runroot "$WORK/run" --storage-driver vfs "$@"; }
 
-own_buildah() {
-  buildah --root "$IMAGES/storage" --runroot "$IMAGES/run" --storage-driver vfs "$@"
+# build BINARY DOCKERFILE: prints the ID of the image.
+build() {
+  local platform
+  [[ -f $1 ]] || die "no binary $1; build it first"
+  is_static "$1" || die "$1 is not a static binary"
+  platform=$(platform_of "$1")
+  install -D -m 755 -t "$WORK/context/$platform" "$1"
+  # a fixed time stamp, and a format that keeps no host name: the same binary makes the same image
+  own_buildah build --quiet --isolation chroot --platform "$platform" --timestamp 0 --format oci --target prebuilt --squash \
+    --build-arg TARGETPLATFORM="$platform" --file "$REPOSITORY/$2" "$WORK/context"
 }
 
 # image PROGRAM DOCKERFILE
 image() {
-  local program=$1 dockerfile=$2 binary=$BINARIES/$1 tag platform
-  [[ -f $binary ]] || die "no binary $binary; build it first"
-  is_static "$binary" || die "$binary is not a static binary"
-  platform=$(platform_of "$binary")
-  tag=localhost/$program:v$VERSION
-  mkdir -p "$CONTEXT/$platform"
-  install -m 755 "$binary" "$CONTEXT/$platform/$program"
-  # a fixed time stamp, and a format that keeps no host name: the same binary makes the same image
-  own_buildah build --quiet --isolation chroot --platform "$platform" --timestamp 0 --format oci \
-    --build-arg TARGETPLATFORM="$platform" --build-arg VERSION="$VERSION" \
-    --file "$REPOSITORY/$dockerfile" --tag "$tag" "$CONTEXT" >/dev/null
-  rm -f "$IMAGES/$program.tar"
-  own_buildah push --quiet --signature-policy "$IMAGES/policy.json" "$tag" "$FORMAT:$IMAGES/$program.tar:$tag"
-  describe "$tag" "$IMAGES/$program.tar"
+  local name=$IMAGE_REGISTRY/$1:v$VERSION archive=$IMAGES/$1.tar folder id push=(push) bytes
+  [[ $FORMAT != oci-archive ]] || own_buildah manifest create "$name" >/dev/null
+  for folder in "${FOLDERS[@]}"; do
+    id=$(build "$folder/$1" "$2" | tail -n 1)
+    if [[ $FORMAT == oci-archive ]]; then
+      own_buildah manifest add "$name" "containers-storage:$id" >/dev/null
+      push=(manifest push --all)
+    else
+      own_buildah tag "$id" "$name"
+    fi
+  done
+  rm -f "$archive"
+  own_buildah "${push[@]}" --quiet --signature-policy "$WORK/policy.json" "$name" "$FORMAT:$archive:$name"
+  bytes=$(stat -c %s "$archive")
+  printf '%-50s %3d.%d MB  %s\n' "$name" $((bytes / 1000000)) $((bytes / 100000 % 10)) "$archive"
 }
 
-describe() {
-  local bytes
-  bytes=$(stat -c %s "$2")
-  ((bytes < SMALLER_THAN)) || die "$2 has $bytes bytes; it has to stay below $SMALLER_THAN"
-  printf '%-36s %-10s %3d.%d MB\n' "${1%:*}" "${1##*:}" $((bytes / 1000000)) $((bytes / 100000 % 10))
-}
-
-type -P buildah >/dev/null || die "buildah is missing (Debian package buildah)"
+type -P buildah >/dev/null || die "buildah is missing (Debian package buildah). $WITH_DOCKER"
 [[ -r $AUTHORITIES ]] || die "no certificates in $AUTHORITIES (Debian package ca-certificates, or set CA_BUNDLE)"
-VERSION=$(workspace_version)
-rm -rf "$CONTEXT"
-mkdir -p "$CONTEXT"
-install -m 644 "$AUTHORITIES" "$CONTEXT/ca-certificates.crt"
-echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$IMAGES/policy.json" # images that were made a moment ago
+mkdir -p "$IMAGES"
+WORK=$(mktemp -d)
 [[ -e /var/lib/containers ]] || NOTES=/var/lib/containers # where root's buildah notes what it has copied, told or not
-trap 'rm -rf "$IMAGES/storage" "$IMAGES/run" "$IMAGES/policy.json" ${NOTES:+"$NOTES"}' EXIT
-printf '%-36s %-10s %s\n' image tag size
+# The folders of layers are read-only, which stops any user but root.
+trap 'chmod -R u+w "$WORK" && rm -rf "$WORK" ${NOTES:+"$NOTES"}' EXIT
+install -D -m 644 "$AUTHORITIES" "$WORK/context/ca-certificates.crt"
+echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$WORK/policy.json" # images that were made a moment ago
 image kube-vip Dockerfile.announcer
 image kube-vip-cloud-provider Dockerfile.ccm

@@ -1,27 +1,35 @@
 #!/usr/bin/env bash
-# release.sh BINARIES FOLDER: lays out FOLDER as a release page needs it: static binaries and images (OCI archives), named by version and
-# platform, and SHA256SUMS of everything there. Several platforms may follow each other; files of other versions are removed.
+# release.sh FOLDER BINARIES...: lays out FOLDER as a release page needs it, from folders with the static binaries of one platform each:
+# these binaries, a Debian package for each platform, one image of each program for all platforms (an OCI archive), the charts, the
+# manifests, and SHA256SUMS of everything there. Images, charts and manifests name $REGISTRY (localhost). Files of other versions go.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source-path=SCRIPTDIR source=bed/common.sh
-. tests/bed/common.sh
+. packaging/common.sh
 
-(($# == 2)) || die "release.sh BINARIES FOLDER"
-BINARIES=$1 FOLDER=$2
-PROGRAMS=(kube-vip kube-vip-cloud-provider)
-VERSION=v$(cargo pkgid --package announcer | sed 's/.*[@#]//')
+(($# >= 2)) || die "arguments are FOLDER BINARIES..."
+FOLDER=$1
+shift
+HELM=$(tools/program.sh helm)
+WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
 
 mkdir -p "$FOLDER"
-find "$FOLDER" -mindepth 1 -maxdepth 1 ! -name "*-${VERSION}[-.]*" -exec rm -r {} +
-WORK=$FOLDER/.images
-trap 'rm -rf "$WORK"' EXIT
-tests/images.sh "$BINARIES" "$WORK" oci-archive
-for program in "${PROGRAMS[@]}"; do
-  platform=$(platform_of "$BINARIES/$program")
-  name=$program-$VERSION-${platform//\//-}
-  install -m 755 "$BINARIES/$program" "$FOLDER/$name"
-  mv "$WORK/$program.tar" "$FOLDER/$name.oci.tar"
+find "$FOLDER" -mindepth 1 -maxdepth 1 ! -name "*-v${VERSION}[-.]*" -exec rm -r {} +
+manifests/print.sh "$IMAGE_REGISTRY" >"$FOLDER/manifests-v$VERSION.yaml"
+FORMAT=oci-archive packaging/images.sh "$WORK" "$@" | sed "s#  $WORK.*##"
+for binaries in "$@"; do
+  packaging/deb.sh "$binaries" "$FOLDER" >/dev/null
+  for program in "${PROGRAMS[@]}"; do
+    platform=$(platform_of "$binaries/$program")
+    install -m 755 "$binaries/$program" "$FOLDER/$program-v$VERSION-${platform//\//-}"
+  done
 done
-(cd "$FOLDER" && sha256sum -- *-"$VERSION"* >SHA256SUMS)
+for program in "${PROGRAMS[@]}"; do
+  mv "$WORK/$program.tar" "$FOLDER/$program-v$VERSION.oci.tar"
+  cp -r "manifests/charts/$program" "$WORK/"
+  sed -i "s#^\( *repository: \)localhost/.*#\1\"$IMAGE_REGISTRY/$program\"#" "$WORK/$program/values.yaml"
+  "$HELM" package --destination "$FOLDER" "$WORK/$program" >/dev/null
+done
+(cd "$FOLDER" && sha256sum -- *"$VERSION"* >SHA256SUMS)
 echo "for the release page, in $FOLDER:"
 ls "$FOLDER"

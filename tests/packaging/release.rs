@@ -3,23 +3,47 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use tests::cluster::programs::root;
 use tests::scratch::ScratchFolder;
 
-/// A static binary for 32-bit ARM: 32 bits, no program headers, machine 40.
-fn arm_program() -> Vec<u8> {
-    let mut header = b"\x7fELF\x01\x01\x01".to_vec();
+const PROGRAMS: [&str; 2] = ["kube-vip", "kube-vip-cloud-provider"];
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// Platforms as the names of files have them, with the class and the machine of ELF.
+const PLATFORMS: [(&str, u8, u8); 3] =
+    [("linux-amd64", 2, 62), ("linux-arm64", 2, 183), ("linux-arm-v7", 1, 40)];
+
+/// A static binary that is a header only.
+fn program(class: u8, machine: u8) -> Vec<u8> {
+    let mut header = vec![0x7f, b'E', b'L', b'F', class, 1, 1];
     header.resize(18, 0);
-    header.push(40);
-    header.resize(52, 0);
+    header.push(machine);
+    header.resize(64, 0);
     header
 }
 
+/// Makes a release for `registry` in the folder `page` below `folder`, where a file of another version lies.
+pub(crate) fn release(folder: &ScratchFolder, registry: &str) -> Result<PathBuf> {
+    let page = folder.join("page");
+    fs::create_dir(&page)?;
+    fs::write(page.join("kube-vip-v0.0.1-linux-amd64"), "of another version")?;
+    let mut command = Command::new(root().join("packaging/release.sh"));
+    command.env("REGISTRY", registry).arg(&page);
+    for (platform, class, machine) in PLATFORMS {
+        let binaries = folder.join(platform);
+        fs::create_dir(&binaries)?;
+        for name in PROGRAMS {
+            fs::write(binaries.join(name), program(class, machine))?;
+        }
+        command.arg(binaries);
+    }
+    stdout(&mut command)?;
+    Ok(page)
+}
+
 /// What `command` prints, where it ends well.
-fn stdout(command: &mut Command) -> Result<Vec<u8>> {
+pub(crate) fn stdout(command: &mut Command) -> Result<Vec<u8>> {
     let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
     let errors = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{command:?}: {errors}");
@@ -32,24 +56,47 @@ fn document(archive: &Path, name: &str) -> Result<Value> {
     Ok(serde_json::from_slice(&stdout(Command::new("tar").arg("-xOf").arg(archive).arg(path))?)?)
 }
 
-#[test]
-fn files_of_a_release_name_their_version_and_platform() -> Result<()> {
-    let folder = ScratchFolder::new()?;
-    let (binaries, page) = (folder.join("binaries"), folder.join("page"));
-    fs::create_dir(&binaries)?;
-    fs::create_dir(&page)?;
-    fs::write(page.join("kube-vip-v0.0.1-linux-amd64"), "of another version")?;
-    for program in ["kube-vip", "kube-vip-cloud-provider"] {
-        fs::write(binaries.join(program), arm_program())?;
+/// Checks the archive of `program`: one image under `name`, with each binary under its platform.
+fn check_image(archive: &Path, name: &str, program: &str) -> Result<()> {
+    let follow = |link: &Value| document(archive, link["digest"].as_str().unwrap_or_default());
+    let index = document(archive, "index.json")?;
+    let [image] = index["manifests"].as_array().context("no images")?.as_slice() else {
+        anyhow::bail!("not one image: {index}");
+    };
+    assert_eq!(image["annotations"]["org.opencontainers.image.ref.name"], name);
+    let list = follow(image)?;
+    let entries = list["manifests"].as_array().context("no platforms")?;
+    assert_eq!(entries.len(), PLATFORMS.len());
+    for (entry, (platform, class, machine)) in entries.iter().zip(PLATFORMS) {
+        let manifest = follow(entry)?;
+        let config = follow(&manifest["config"])?;
+        for described in [&entry["platform"], &config] {
+            let parts = ["os", "architecture", "variant"].map(|key| described[key].as_str());
+            let named = parts.into_iter().flatten().collect::<Vec<_>>().join("-");
+            assert_eq!(named.trim_end_matches("-v8"), platform);
+        }
+        assert_eq!(config["config"]["Labels"]["org.opencontainers.image.version"], VERSION);
+        assert_eq!(config["config"]["Entrypoint"][0], format!("/{program}"));
+        let layer = manifest["layers"][0]["digest"].as_str().context("no layer")?;
+        let mut extract = Command::new("sh");
+        extract.args(["-c", r#"tar -xOf "$0" "blobs/sha256/${1#sha256:}" | tar -xzO "$2""#]);
+        let binary = stdout(extract.arg(archive).args([layer, program]))?;
+        assert_eq!(binary, self::program(class, machine), "{platform}");
     }
-    stdout(Command::new(root().join("tests/release.sh")).args([&binaries, &page]))?;
+    Ok(())
+}
 
-    let version = env!("CARGO_PKG_VERSION");
-    let expected = ["kube-vip", "kube-vip-cloud-provider"].map(|program| {
-        let name = format!("{program}-v{version}-linux-arm-v7");
-        [name.clone(), format!("{name}.oci.tar")]
-    });
-    let mut expected = [expected.concat(), vec!["SHA256SUMS".to_owned()]].concat();
+#[test]
+fn a_release_has_one_image_of_each_program_for_all_platforms() -> Result<()> {
+    let folder = ScratchFolder::new()?;
+    let page = release(&folder, "registry.example.com/Team/")?;
+    let mut expected = vec!["SHA256SUMS".to_owned(), format!("manifests-v{VERSION}.yaml")];
+    for program in PROGRAMS {
+        expected.push(format!("{program}-{VERSION}.tgz"));
+        expected.push(format!("{program}-v{VERSION}.oci.tar"));
+        expected.extend(PLATFORMS.map(|(platform, ..)| format!("{program}-v{VERSION}-{platform}")));
+    }
+    expected.extend(PLATFORMS.map(|(platform, ..)| format!("kube-vip-v{VERSION}-{platform}.deb")));
     let names = fs::read_dir(&page)?.map(|entry| Ok(entry?.file_name().into_string().ok()));
     let mut names: Vec<_> = names.collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
     names.sort();
@@ -60,33 +107,47 @@ fn files_of_a_release_name_their_version_and_platform() -> Result<()> {
     let check = ["--check", "--strict", "--quiet", "SHA256SUMS"];
     stdout(Command::new("sha256sum").args(check).current_dir(&page))?;
 
-    for program in ["kube-vip", "kube-vip-cloud-provider"] {
-        let archive = page.join(format!("{program}-v{version}-linux-arm-v7.oci.tar"));
-        let index = document(&archive, "index.json")?;
-        let manifest = index.pointer("/manifests/0").context("the archive has no image")?;
-        let name = manifest.pointer("/annotations/org.opencontainers.image.ref.name");
-        assert_eq!(name, Some(&format!("localhost/{program}:v{version}").into()));
-        let digest = |it: &Value| it["digest"].as_str().unwrap_or_default().to_owned();
-        let manifest = document(&archive, &digest(manifest))?;
-        let config = document(&archive, &digest(&manifest["config"]))?;
-        let platform = ["os", "architecture", "variant"].map(|key| config[key].as_str());
-        assert_eq!(platform, [Some("linux"), Some("arm"), Some("v7")]);
-        let label = &config["config"]["Labels"]["org.opencontainers.image.version"];
-        assert_eq!(label, version);
+    let manifests = fs::read_to_string(page.join(format!("manifests-v{VERSION}.yaml")))?;
+    ensure!(!manifests.contains("localhost/"), "{manifests}");
+    for program in PROGRAMS {
+        let name = format!("registry.example.com/team/{program}:v{VERSION}");
+        check_image(&page.join(format!("{program}-v{VERSION}.oci.tar")), &name, program)?;
+        ensure!(manifests.contains(&format!("image: \"{name}\"\n")), "{name} is not named");
     }
     Ok(())
 }
 
-/// What `tests/static.sh` says where `rustc` has the standard library of a target in `library`, and there is no linker.
-fn refusal(platform: &str, library: &Path) -> Result<String> {
+/// What `make` would run.
+fn planned(arguments: &[&str]) -> Result<String> {
+    let mut make = Command::new("make");
+    make.arg("--dry-run").args(arguments).current_dir(root()).env_remove("MAKEFLAGS");
+    Ok(String::from_utf8(stdout(make.env_remove("PLATFORM"))?)?)
+}
+
+#[test]
+fn a_cross_build_leaves_the_native_programs_and_images_alone() -> Result<()> {
+    let native = planned(&["images"])?;
+    ensure!(native.contains(" target/release") && native.contains(" target/images"), "{native}");
+    for arguments in [&["images", "deb", "PLATFORM=linux/arm/v7"][..], &["release"]] {
+        let cross = planned(arguments)?;
+        ensure!(cross.contains(" target/linux-arm-v7"), "{cross}");
+        ensure!(!cross.contains(" target/release") && !cross.contains(" target/images"), "{cross}");
+    }
+    Ok(())
+}
+
+/// What `packaging/static.sh` says where `rustc` is one for `host`, has the standard library of a target in `library`, and there is no
+/// linker.
+fn refusal(platform: &str, host: &str, library: &Path) -> Result<String> {
     let folder = ScratchFolder::new()?;
-    let rustc = folder.join("rustc");
-    let answers = format!("#!/bin/sh\n[ $# = 2 ] && echo other || echo {}\n", library.display());
-    fs::write(&rustc, answers)?;
-    fs::set_permissions(&rustc, fs::Permissions::from_mode(0o755))?;
+    let answers = format!("#!/bin/sh\n[ $# = 2 ] && echo {host} || echo {}\n", library.display());
+    fs::write(folder.join("text"), answers)?;
+    // Written by another process: a child of this one could inherit the open file, which then cannot be run.
+    stdout(Command::new("install").args([folder.join("text"), folder.join("rustc")]))?;
     let path = format!("{}:{}", folder.path().display(), std::env::var("PATH")?);
-    let mut command = Command::new(root().join("tests/static.sh"));
+    let mut command = Command::new(root().join("packaging/static.sh"));
     command.args([platform, "release", "/nowhere", "kube-vip"]).env("PATH", path);
+    command.env("KUBE_VIP_TOOLS", folder.path());
     for target in ["AARCH64_UNKNOWN_LINUX_GNU", "ARMV7_UNKNOWN_LINUX_GNUEABIHF"] {
         command.env(format!("CARGO_TARGET_{target}_LINKER"), "/nowhere/gcc");
     }
@@ -98,14 +159,29 @@ fn refusal(platform: &str, library: &Path) -> Result<String> {
 #[test]
 fn a_missing_target_or_linker_is_named_with_the_command_that_installs_it() -> Result<()> {
     let here = ScratchFolder::new()?;
-    for (platform, target, package) in [
-        ("linux/arm64", "aarch64-unknown-linux-gnu", "gcc-aarch64-linux-gnu"),
-        ("linux/arm/v7", "armv7-unknown-linux-gnueabihf", "gcc-arm-linux-gnueabihf"),
-    ] {
-        let said = refusal(platform, Path::new("/nowhere"))?;
-        assert!(said.contains(&format!("rustup target add {target}\n")), "{said}");
-        let said = refusal(platform, here.path())?;
-        assert!(said.contains(&format!("apt-get install {package} ")), "{said}");
+    for platform in ["linux/arm64", "linux/arm/v7"] {
+        for (library, fault) in [(Path::new("/nowhere"), "Rust has no"), (here.path(), "no linker")]
+        {
+            let said = refusal(platform, "x86_64-unknown-linux-gnu", library)?;
+            let remedy = format!("make toolchain PLATFORM={platform}");
+            assert!(said.contains(fault) && said.contains(&remedy), "{said}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn the_native_platform_is_that_of_the_compiler_and_not_of_the_kernel() -> Result<()> {
+    let said = refusal("native", "armv7-unknown-linux-gnueabihf", Path::new("/nowhere"))?;
+    assert!(said.contains("PLATFORM=linux/arm/v7"), "{said}");
+    Ok(())
+}
+
+#[test]
+fn a_mac_is_told_to_use_docker() -> Result<()> {
+    for platform in ["native", "linux/arm64"] {
+        let said = refusal(platform, "aarch64-apple-darwin", Path::new("/nowhere"))?;
+        assert!(said.contains("docker build -f Dockerfile.announcer ."), "{said}");
     }
     Ok(())
 }

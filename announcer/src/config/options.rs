@@ -1000,11 +1000,17 @@ pub const DOCTOR_FLAGS: &[Setting] = &[OUTPUT_FLAG.setting, STRICT.setting];
 
 // Options of `kube-vip manifest` and `kube-vip kubeadm` themselves, besides those that become part of the manifest.
 
+/// A build that is published names its own image, so that the manifests that it prints can be applied as they are.
+const DEFAULT_IMAGE: &str = match option_env!("KUBE_VIP_IMAGE") {
+    Some(image) if !image.is_empty() => image,
+    _ => concat!("localhost/kube-vip:v", env!("CARGO_PKG_VERSION")),
+};
+
 pub(crate) const IMAGE: TypedSetting<String> = Setting::new(
     "image",
     "",
     Text,
-    concat!("localhost/kube-vip:v", env!("CARGO_PKG_VERSION")),
+    DEFAULT_IMAGE,
     "Container image; the default tag is this version.",
 )
 .parsed_by(|text| image_reference(text, concat!("v", env!("CARGO_PKG_VERSION"))));

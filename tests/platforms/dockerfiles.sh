@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# dockerfiles.sh [PLATFORM...]: builds both Dockerfiles from source with buildah, for this machine and for linux/arm64, and runs the programs
+# in the images. Needs root.
+#
+# With RUST_IMAGE=docker.io/library/rust:1.95-bookworm that image is pulled. Without it no registry is asked: the base is an image made
+# here, into which this machine's compilers are mounted, and target/ as a cache. That leaves out what toolchain.sh installs in the real one.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. packaging/common.sh
+. tools/packages.sh
+
+(($# > 0)) || set -- native linux/arm64
+BED_DEMO=1 tests/bed/bed.sh need
+type -P qemu-aarch64-static qemu-arm-static >/dev/null || install_debs qemu-user-static
+WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
+own_buildah() { buildah --root "$WORK/storage" --runroot "$WORK/run" --storage-driver vfs "$@"; }
+
+MOUNTS=()
+make_stand_in() {
+  local container root path cargo_home=${CARGO_HOME:-$HOME/.cargo} rustup_home=${RUSTUP_HOME:-$HOME/.rustup}
+  container=$(own_buildah from scratch)
+  root=$(own_buildah mount "$container")
+  cp -d /bin /lib* /sbin "$root/" # links into /usr
+  install -D -m 644 -t "$root/etc/ssl/certs" /etc/ssl/certs/ca-certificates.crt
+  install -d -m 1777 "$root/tmp"
+  mkdir -p target "$TOOLS"
+  for path in /usr /etc/alternatives "$cargo_home" "$rustup_home" "$TOOLS" "$PWD/target"; do MOUNTS+=(--volume "$path:$path"); done
+  own_buildah config --env "PATH=$cargo_home/bin:/usr/bin" --env "CARGO_HOME=$cargo_home" --env "RUSTUP_HOME=$rustup_home" \
+    --env "KUBE_VIP_TOOLS=$TOOLS" --env "CARGO_TARGET_DIR=$PWD/target" --env CARGO_NET_OFFLINE=true "$container"
+  RUST_IMAGE=localhost/rust-of-this-machine
+  own_buildah commit --quiet --rm "$container" "$RUST_IMAGE" >/dev/null
+}
+
+if [[ -z ${RUST_IMAGE:-} ]]; then
+  packaging/toolchain.sh "$@"
+  cargo fetch --locked
+  make_stand_in
+fi
+for platform in "$@"; do
+  choose_platform "$platform"
+  emulator=()
+  [[ $(rustc --print host-tuple) == "$TARGET" ]] || emulator=("qemu-${GNU%%-*}-static")
+  for pair in kube-vip:Dockerfile.announcer kube-vip-cloud-provider:Dockerfile.ccm; do
+    program=${pair%:*}
+    own_buildah build --isolation chroot --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
+      --file "${pair#*:}" --iidfile "$WORK/id" .
+    described=$(own_buildah inspect --type image --format '{{.OCIv1.Architecture}} {{.OCIv1.Config.Entrypoint}}' "$(<"$WORK/id")")
+    [[ $described == "$(cut -d / -f 2 <<<"$PLATFORM") [/$program]" ]] || die "$program for $PLATFORM is described as $described"
+    root=$(own_buildah mount "$(own_buildah from --pull-never --platform "$PLATFORM" "$(<"$WORK/id")")")
+    files=$(find "$root" -type f -printf '%P\n' | sort | xargs)
+    [[ $files == "etc/ssl/certs/ca-certificates.crt $program" ]] || die "the image of $program has $files"
+    is_static "$root/$program" || die "$program is no static binary"
+    [[ $(platform_of "$root/$program") == "$PLATFORM" ]] || die "$program is not for $PLATFORM"
+    [[ $("${emulator[@]}" "$root/$program" --version) == *"$VERSION"* ]] || die "$program for $PLATFORM does not tell its version"
+    say "${pair#*:} builds $program for $PLATFORM"
+  done
+done
