@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/bed/common.sh
 
 RUNS=${1:-10}
-STAGES=(segment routers cluster "control plane")
+STAGES=(segment peers cluster "control plane")
 
 passed() { cat "$PASSED_IN_A_ROW/$1" 2>/dev/null || echo 0; }
 

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # test.sh [STAGE...]: everything that is tested, or these stages ("segment", "control plane", …) and what they need.
 #
-# Stages follow each other: on a segment without processor time, addresses rightly move. Lints and simulations run beside them,
-# with the processor time that they leave. The run ends at the first stage that fails; it closes with the seconds of each stage
+# Stages with real peers follow each other: on a segment without processor time, addresses rightly move. Lints and what needs no clock run
+# beside them, with the processor time that they leave. The run ends at the first stage that fails; it closes with the seconds of each stage
 # and one line of what ran. The output of each stage is kept in target/test.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-# shellcheck source-path=SCRIPTDIR source=bed/common.sh
 . tests/bed/common.sh
 
-export KUBE_VIP_BIN_DIR=$PWD/target/release
+export KUBE_VIP_BIN_DIR=$PWD/target/test/bin KUBE_VIP_IMAGES=$PWD/target/test/images
+unset REGISTRY KUBE_VIP_IMAGE # the manifests name localhost
 # A stated share of the long counts; `make soak` runs all of them.
 export SIMULATION_SEEDS=${SIMULATION_SEEDS:-5000}
 # What has failed says where; a backtrace of each would hide the sentences.
@@ -27,44 +27,80 @@ IDLE_CGROUP=/sys/fs/cgroup/cpu/kube-vip-tests
 [[ -d ${IDLE_CGROUP%/*} ]] || IDLE_CGROUP=/sys/fs/cgroup/kube-vip-tests
 BACKGROUND=() # process groups
 
+# tests PROGRAM THREADS [FILTER...]
+tests() { "${TEST[@]}" --test "$1" -- "${TIMES[@]}" --test-threads="$2" "${@:3}"; }
+
+# unit_tests pure|acting: of the packages that have no clock, or of the others. Choosing packages would make cargo choose other features.
+unit_tests() {
+  local package program kind
+  "${TEST[@]}" --lib --no-run --message-format json-render-diagnostics |
+    sed -n 's/.*"manifest_path":"\([^"]*\)\/Cargo.toml".*"test":true},"features".*"executable":"\([^"]*\)".*/\1\t\2/p' >"$WORK/$1" || return
+  [[ -s $WORK/$1 ]] || die "cargo has named no test programs"
+  while IFS=$'\t' read -r package program; do
+    if [[ -e $package/clippy.toml ]]; then kind=pure; else kind=acting; fi
+    [[ $kind != "$1" ]] || (cd "$package" && RUSTC_BOOTSTRAP=1 "$program" "${TIMES[@]}" </dev/null) || return
+  done <"$WORK/$1"
+}
+
+# Before any test, because what is not packaged is compiled for minutes.
+fetch_programs() {
+  local program
+  tests/bed/bed.sh build || return
+  for program in helm prometheus promtool; do tools/program.sh "$program" || return; done
+  tests/released.sh last
+}
+
 # run STAGE
 run() {
   case $1 in
     "tools of this machine") tests/bed/bed.sh need ;;
+    "programs of others") fetch_programs ;;
+    "test programs") "${TEST[@]}" --no-run ;;
+    programs) packaging/static.sh native quick "$KUBE_VIP_BIN_DIR" "${PROGRAMS[@]}" ;;
+    images) packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR" ;;
     lints) tests/lint.sh ;;
+    rules) unit_tests pure ;;
     "unit tests")
-      "${TEST[@]}" --lib --test repo_checks --test planner --test documentation --test manifests --test metrics -- "${TIMES[@]}"
+      unit_tests acting || return
+      # The programs that cargo builds beside the tests will do for their command lines.
+      KUBE_VIP_BIN_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}/debug") \
+        "${TEST[@]}" --bin probe --test unit --test documentation --test manifests --test metrics -- "${TIMES[@]}"
       ;;
     simulation) "${TEST[@]}" --test simulation -- "${TIMES[@]}" ;;
-    "test programs") "${TEST[@]}" --no-run ;;
-    images) make --no-print-directory images ;;
-    "programs of the cluster")
-      tests/bed/bed.sh build
-      tests/go-program.sh
-      ;;
-    "command line") "${TEST[@]}" --test cli -- "${TIMES[@]}" ;;
-    kernel) "${TEST[@]}" --test kernel -- "${TIMES[@]}" ;;
-    "API server") "${TEST[@]}" --test apiserver -- "${TIMES[@]}" --test-threads=6 ;;
-    compatibility) "${TEST[@]}" --test compatibility -- "${TIMES[@]}" --test-threads=2 ;;
-    segment) "${TEST[@]}" --test l2_failover -- "${TIMES[@]}" --test-threads=3 ;;
-    standalone) "${TEST[@]}" --test standalone -- "${TIMES[@]}" --test-threads=4 ;;
-    routers) "${TEST[@]}" --test bgp -- "${TIMES[@]}" --test-threads=3 ;;
-    "port mapping") "${TEST[@]}" --test port_mapping -- "${TIMES[@]}" --test-threads=3 ;;
-    DHCP) "${TEST[@]}" --test dhcp -- "${TIMES[@]}" --test-threads=4 ;;
-    cloud) "${TEST[@]}" --test cloud -- "${TIMES[@]}" --test-threads=6 ;;
-    monitoring) "${TEST[@]}" --test monitoring -- "${TIMES[@]}" ;;
+    packaging) tests packaging 2 ;;
+    kernel) tests netns 2 kernel:: ;;
+    "API server") tests apiserver 6 ;;
+    compatibility) tests compatibility 3 ;;
+    segment) tests netns 4 l2_failover:: ;;
+    standalone) tests netns 5 standalone:: ;;
+    peers) tests netns 5 --skip kernel:: --skip l2_failover:: --skip standalone:: ;;
     cluster)
       # shellcheck disable=SC2016 # for the inner shell
       tests/bed/bed.sh run tests/on-bed.sh bash -ec '
-        cargo test --workspace --locked --test services -- "$@" --test-threads=3
-        cargo test --workspace --locked --test cluster --test privilege -- "$@" --test-threads=1' - "${TIMES[@]}"
+        "$@" --test-threads=3 services::
+        "$@" --test-threads=1 disruptive::
+        "$@" privilege::' - "${TEST[@]}" --test cluster -- "${TIMES[@]}"
       ;;
     "control plane")
-      BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test control_plane -- "${TIMES[@]}" --test-threads=1 \
-        documentation generated_manifests kubeadm lb_enable pod_and_daemonset
+      # These count no moves, so they can run beside the other cluster, and give way to it.
+      BED_NAME=cp BED_WEIGHT=2 BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh \
+        "${TEST[@]}" --test cluster -- "${TIMES[@]}" --test-threads=1 \
+        control_plane::{documentation,dynamic_dns,generated_manifests,load_balancer,node_membership::kubeadm,pod_and_daemonset}
       ;;
     "nothing left behind") tests/bed/leaves-nothing.sh ;;
     *) die "there is no stage \"$1\"" ;;
+  esac
+}
+
+# needs STAGE: the stages that come before it, one a line.
+needs() {
+  case $1 in
+    rules | "unit tests" | simulation | "test programs" | programs | "tools of this machine") ;;
+    lints | "programs of others") echo "tools of this machine" ;;
+    images | kernel) printf '%s\n' "tools of this machine" programs ;;
+    packaging | "nothing left behind") printf '%s\n' "tools of this machine" "programs of others" ;;
+    cluster | "control plane") needs peers && echo images ;;
+    *) needs images && echo "programs of others" ;;
   esac
 }
 
@@ -95,8 +131,10 @@ count_in_a_row() {
 # is_wanted STAGE: also if others need it.
 is_wanted() {
   local stage
-  if ((${#WANTED[@]} == 0)) || [[ $1 == images ]]; then return 0; fi
-  for stage in "${WANTED[@]}"; do [[ $stage != "$1" ]] || return 0; done
+  ((${#WANTED[@]} > 0)) || return 0
+  for stage in "${WANTED[@]}"; do
+    [[ $stage != "$1" && $'\n'$(needs "$stage")$'\n' != *$'\n'$1$'\n'* ]] || return 0
+  done
   return 1
 }
 
@@ -162,7 +200,7 @@ mkdir -p "$OUTPUT"
 if [[ -n ${IN_BACKGROUND_OF:-} ]]; then
   WORK=$IN_BACKGROUND_OF
   [[ $BACKGROUND_PRIORITY == normal ]] || yield_processors
-  stages "${WANTED[@]}"
+  for name in "${WANTED[@]}"; do stage "$name"; done
   exit
 fi
 
@@ -173,14 +211,18 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 trap closing_lines EXIT
 
-stage "tools of this machine"
-beside normal images # link-time optimisation leaves one processor idle
-stage "test programs"
+stages "tools of this machine"
+beside normal programs # two builds, because each leaves a processor idle at its end
+stages "programs of others" "test programs"
 await_background
-stages "unit tests"
-stage "programs of the cluster"
-stages "command line" kernel "API server" # these leave no processor time
-beside idle simulation lints
-stages compatibility segment standalone routers DHCP "port mapping" cloud monitoring cluster "control plane"
+stages images
+beside normal "unit tests" packaging # these wait most of the time
+stages kernel
+await_background
+stages "API server" # leaves no processor time
+beside idle rules simulation lints
+stages compatibility segment standalone peers
+beside normal "control plane"
+stages cluster
 await_background
 stages "nothing left behind"

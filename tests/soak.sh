@@ -1,0 +1,97 @@
+#!/usr/bin/env bash
+# soak.sh [PART...]: what repeats `make test` with more counts or on another platform, with the programs as they are released; or these
+# parts of it. A part builds what it needs. One that fails does not stop the others; the run ends with a list of all failures. The output
+# of each part is kept in target/soak.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. packaging/common.sh
+
+export KUBE_VIP_BIN_DIR=$PWD/target/release KUBE_VIP_IMAGES=$PWD/target/images RUST_BACKTRACE=0
+unset REGISTRY KUBE_VIP_IMAGE PLATFORM MAKEFLAGS # the programs are for this machine, and the manifests name localhost
+OUTPUT=target/soak
+BED=tests/bed/bed.sh
+PARTS=(
+  'seeds          SEEDS (100000) runs of the simulations'
+  'providers      STOPS (300) stops of one of two cloud providers'
+  'faults         FAULTS (300) faults on a segment alone'
+  'kills          KILLS (200) rounds of kill -9 on the cluster'
+  'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
+  'control-plane  all tests with three control planes, also those that count moves'
+  'kubeadm        a cluster that kubeadm makes through raft peers'
+  'upgrade        a cluster is rolled from 0.1.0 and back'
+  'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
+  'dockerfiles    both Dockerfiles compile from source, for this machine and across'
+)
+
+build() { make --no-print-directory "$@"; }
+
+# on_cluster COMMAND...
+on_cluster() {
+  "$BED" build
+  build images
+  "$BED" run tests/on-bed.sh "$@"
+}
+
+# cluster_tests MODULE
+cluster_tests() {
+  cargo test --workspace --locked --test cluster --no-run
+  on_cluster cargo test --workspace --locked --test cluster -- --test-threads=1 "$1::"
+}
+
+# run PART
+run() {
+  case $1 in
+    seeds)
+      build tools
+      target/release/soak "$1"
+      ;;
+    providers | faults)
+      "$BED" build
+      build static tools
+      target/release/soak "$1"
+      ;;
+    kills | cuts)
+      build tools
+      on_cluster target/release/soak "$1"
+      ;;
+    control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
+    kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
+    upgrade) UPGRADE_FROM=0.1.0 cluster_tests disruptive::upgrade ;;
+    arm) tests/platforms/arm.sh ;;
+    dockerfiles) tests/platforms/dockerfiles.sh ;;
+  esac
+}
+
+NAMES=("${PARTS[@]%% *}")
+read -ra WANTED <<<"${*//,/ }"
+((${#WANTED[@]} > 0)) || WANTED=("${NAMES[@]}")
+for part in "${WANTED[@]}"; do
+  [[ " ${NAMES[*]} " != *" $part "* ]] || continue
+  printf '%s\n' "${PARTS[@]}"
+  [[ $part != list ]] || exit 0
+  die "there is no part \"$part\""
+done
+
+mkdir -p "$OUTPUT"
+trap 'exit 130' INT
+trap 'exit 143' TERM
+SUMMARY=() FAILED=()
+for part in "${WANTED[@]}"; do
+  say "== $part"
+  since=$SECONDS
+  # Not as a condition, in which a part would go on after a command that fails.
+  set +e
+  (set -e; run "$part") 2>&1 | tee "$OUTPUT/$part.log"
+  status=$?
+  set -e
+  if ((status == 0)); then result=passed; else result=FAILED FAILED+=("$part"); fi
+  SUMMARY+=("$(printf '%6d s  %-15s%s' $((SECONDS - since)) "$part" "$result")")
+done
+
+printf '%s\n' '' "${SUMMARY[@]}"
+for part in "${FAILED[@]}"; do
+  printf '\n%s failed; again with "make soak PART=%s". From %s:\n' "$part" "$part" "$OUTPUT/$part.log"
+  grep -E '^test .* FAILED|^the soak stops' "$OUTPUT/$part.log" || tail -n 5 "$OUTPUT/$part.log"
+done
+echo "soak: $((${#WANTED[@]} - ${#FAILED[@]})) passed, ${#FAILED[@]} failed"
+((${#FAILED[@]} == 0))
