@@ -3,7 +3,6 @@
 #
 # Modules and compiled packages go where the user's Go keeps them anyway, so an interrupted build goes on where it was.
 
-ETCD_MODULE=3.6.8
 CONTAINERD_MODULE=2.4.2
 GO_AT_LEAST=1.26 # what the go.mod of this containerd asks for
 
@@ -38,14 +37,13 @@ compile() {
   rmdir "$new"
 }
 
-# Two Go modules whose only purpose is to require the programs at their versions. etcd shares that of Kubernetes, which requires it
-# anyway; containerd would lift libraries of Kubernetes to versions that it was not released with.
+# Two Go modules whose only purpose is to require the programs at their versions. etcd is the one that Kubernetes requires;
+# containerd would lift libraries of Kubernetes to versions that it was not released with.
 make_modules() {
   local src=$BED_VERSIONS/src
   mkdir -p "$src"/{kubernetes,containerd}
   printf 'module bed\n\ngo %s\n' "$GO_AT_LEAST" | tee "$src/kubernetes/go.mod" >"$src/containerd/go.mod"
   require_kubernetes "$src/kubernetes"
-  go -C "$src/kubernetes" get "go.etcd.io/etcd/server/v3@v$ETCD_MODULE"
   go -C "$src/containerd" get "github.com/containerd/containerd/v2@v$CONTAINERD_MODULE"
 }
 
