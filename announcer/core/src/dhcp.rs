@@ -287,19 +287,19 @@ impl DhcpServices {
     }
 
     /// Returns the leased address of a Service. Until the clients have seen a lease its record counts, so that a process that
-    /// restarts does not remove the address for a moment.
+    /// restarts does not remove the address for a moment. An address that a newer record has ended is gone before they have read that,
+    /// or this node would report it again.
     pub(crate) fn address(&self, service: &ServiceKey, family: Family) -> Option<Vip> {
         let spec = self.lease_of(service)?;
-        match self.status(spec.mac) {
-            Some(status) => status.addresses.iter().copied().find(|it| it.family() == family),
-            None => spec
-                .record
-                .as_ref()?
-                .addresses
-                .get(&family)
-                .filter(|it| it.expires_at > 0)
-                .map(|it| it.address),
-        }
+        let record = spec.record.as_deref();
+        let recorded = record.and_then(|record| record.addresses.get(&family));
+        let recorded = recorded.filter(|it| it.expires_at > 0).map(|it| it.address);
+        let Some(status) = self.status(spec.mac) else { return recorded };
+        let is_outdated = record.is_some_and(|record| {
+            record.mac == spec.mac && record.revision > status.record.revision
+        });
+        let leased = status.addresses.iter().copied().find(|it| it.family() == family);
+        if is_outdated && leased != recorded { None } else { leased }
     }
 
     /// Returns the control-plane addresses, given those in DNS. What the own client knows of a family is newer.
