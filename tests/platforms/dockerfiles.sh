@@ -37,6 +37,8 @@ if [[ -z ${RUST_IMAGE:-} ]]; then
   cargo fetch --locked
   make_stand_in
 fi
+choose_platform native
+BUILD_PLATFORM=$PLATFORM # buildah 1.28 does not set it in FROM, as BuildKit does
 for platform in "$@"; do
   choose_platform "$platform"
   emulator=()
@@ -44,7 +46,7 @@ for platform in "$@"; do
   for pair in kube-vip:Dockerfile.announcer kube-vip-cloud-provider:Dockerfile.ccm; do
     program=${pair%:*}
     own_buildah build --isolation chroot --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
-      --file "${pair#*:}" --iidfile "$WORK/id" .
+      --build-arg "BUILDPLATFORM=$BUILD_PLATFORM" --file "${pair#*:}" --iidfile "$WORK/id" .
     described=$(own_buildah inspect --type image --format '{{.OCIv1.Architecture}} {{.OCIv1.Config.Entrypoint}}' "$(<"$WORK/id")")
     [[ $described == "$(cut -d / -f 2 <<<"$PLATFORM") [/$program]" ]] || die "$program for $PLATFORM is described as $described"
     root=$(own_buildah mount "$(own_buildah from --pull-never --platform "$PLATFORM" "$(<"$WORK/id")")")
