@@ -74,8 +74,8 @@ impl Programs {
         command
     }
 
-    /// etcd; what it writes need not outlive the machine. It listens on Unix sockets: version 3.4 cannot share a port with whoever
-    /// holds it, and takes their names in the form of host and port.
+    /// etcd; what it writes need not outlive the machine. It listens on Unix sockets: version 3.4 cannot share the port that a test
+    /// holds, and takes their names in the form of host and port.
     pub(super) fn etcd(&self, scratch: &ScratchFolder) -> Command {
         let [client, peer] = [ETCD_SOCKET, "peer:0"].map(|name| format!("unix://{name}"));
         let mut command = self.command("etcd");
