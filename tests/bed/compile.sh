@@ -51,8 +51,9 @@ make_modules() {
 # its published version, which has the same number one level down.
 require_kubernetes() {
   local go_mod
-  go_mod=$(cd "$1" && go mod download -json "k8s.io/kubernetes@v$KUBERNETES" | sed -n 's/.*"GoMod": "\(.*\)".*/\1/p')
-  [[ -n $go_mod ]] || die "there is no Go module k8s.io/kubernetes v$KUBERNETES; check KUBERNETES_VERSION"
+  go -C "$1" mod download "k8s.io/kubernetes@v$KUBERNETES" ||
+    die "cannot download the Go module k8s.io/kubernetes v$KUBERNETES: check KUBERNETES_VERSION, or try again"
+  go_mod=$(go -C "$1" list -m -f '{{.GoMod}}' "k8s.io/kubernetes@v$KUBERNETES")
   {
     printf '\nrequire k8s.io/kubernetes v%s\n\nreplace (\n' "$KUBERNETES"
     sed -n "s#^[[:space:]]*\(k8s\.io/[a-z-]*\) => \./staging.*#\t\1 => \1 v0.${KUBERNETES#1.}#p" "$go_mod"
