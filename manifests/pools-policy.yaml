@@ -90,6 +90,10 @@ spec:
     expression: >-
       variables.changed.filter(key, key.startsWith('allow-share-') && key != 'allow-share-' && !(object.data[key].trim()
       in ['1', 't', 'T', 'TRUE', 'true', 'True', '0', 'f', 'F', 'FALSE', 'false', 'False']))
+  - name: features
+    expression: >-
+      variables.changed.filter(key, key.startsWith('allow-features-') && key != 'allow-features-' &&
+      !object.data[key].matches(r'^\s*((dhcp|mac-address|interface|port-mapping)\s*)?(,\s*((dhcp|mac-address|interface|port-mapping)\s*)?)*$'))
   validations:
   - expression: size(variables.empty) == 0
     message: a pool names no address; write some, or remove the key
@@ -122,6 +126,9 @@ spec:
   - expression: size(variables.shares) == 0
     messageExpression: >-
       variables.shares.map(key, key + ': ' + strings.quote(object.data[key])).join(', ') + ' is neither true nor false'
+  - expression: size(variables.features) == 0
+    messageExpression: >-
+      variables.features.join(', ') + ' has an unknown feature; write any of dhcp, mac-address, interface and port-mapping, separated by commas'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -9,15 +9,18 @@ use announcer_core::address_ownership::AddressOwnership;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::{InterfaceInput, InterfaceInputs};
+use announcer_core::host_network::HostNetwork;
 use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
 use announcer_core::vip_groups::OwnershipByInterface;
 use shared::cli::OutputFormat;
 use shared::clock::Clock;
-use shared::http_admin::{Handlers, MetricsUpdate, StatusHandler};
+use shared::http_admin::{AddressFilter, Handlers, MetricsUpdate, StatusHandler};
+use shared::log;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
-use std::io::Write;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -67,6 +70,7 @@ pub fn http_handlers(
     unready_rx: watch::Receiver<Option<String>>,
     collector: StatusCollector,
     bgp: StatusHandler,
+    shows_all_pages: AddressFilter,
 ) -> Handlers {
     let ready = move || unready_rx.borrow().clone().map_or(Ok(()), Err);
     let collector = Arc::new(collector);
@@ -84,7 +88,23 @@ pub fn http_handlers(
         ready: Arc::new(ready),
         status_handlers: [("/status", status), ("/bgp", bgp)].into(),
         metrics_update: Some(metrics_update),
+        shows_all_pages,
     }
+}
+
+/// Returns the filter for the addresses on which status and metrics answer: those of this host and of the control plane. Clients
+/// of a Service reach every port that this host listens on.
+#[must_use]
+pub fn own_addresses(
+    network_rx: watch::Receiver<Arc<HostNetwork>>,
+    control_plane_rx: watch::Receiver<Option<BTreeSet<IpAddr>>>,
+) -> AddressFilter {
+    Arc::new(move |ip| {
+        let is_control_plane =
+            control_plane_rx.borrow().as_ref().is_some_and(|it| it.contains(&ip));
+        is_control_plane
+            || network_rx.borrow().addresses().iter().any(|it| it.ip == ip && !it.may_be_vip())
+    })
 }
 
 // Collects the status from the hello thread and the controller loop, with a timeout of one second each.
@@ -259,8 +279,10 @@ pub fn dump_on_signal(
                     command.format(&answer, OutputFormat::Text).map_err(|error| error.to_string())
                 });
                 let text = text.unwrap_or_else(|error| error);
-                // A closed standard output leaves nowhere to report the error.
-                drop(writeln!(io::stdout(), "{}:\n{}", command.name, text.trim_end()));
+                log::write_lines(
+                    log::Stream::Output,
+                    &format!("{}:\n{}", command.name, text.trim_end()),
+                );
             }
         }
     })

@@ -26,6 +26,7 @@ use crate::ownership_events::OwnershipReporter;
 use crate::ownership_source::{OwnerRecord, OwnershipChannels, OwnershipSource};
 use crate::raft::RaftOptions;
 use crate::reload::{ConfigSources, Reloader};
+use crate::service_warnings::WarningReporter;
 use crate::vip::manager;
 use crate::vip::manager::LatestPortRules;
 use crate::{admin, bgp, election, ownership_source, port_mapping};
@@ -48,12 +49,12 @@ use anyhow::Context;
 use prometheus_client::registry::Registry;
 use protocols::hello::HelloKey;
 use shared::clock::Clock;
-use shared::events::{EventDeduplicator, EventRecorder};
+use shared::events::EventRecorder;
 use shared::http_admin::Handlers;
 use shared::tasks::AbortOnDrop;
 use shared::work_queue::PatchQueue;
 use shared::{http_admin, signals};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -137,7 +138,7 @@ pub async fn run(
     match (&cluster, &balancer) {
         (Some(cluster), _) => background_tasks.extend(cluster.spawn_tasks(
             &daemon_config,
-            &threads.ownership_source,
+            &threads,
             loaded_files.health_client,
             clock,
             (&events_tx, &senders),
@@ -241,8 +242,15 @@ async fn run_controller(
         (all_metrics.addresses, optional),
     );
     let bgp_status = bgp::status_provider(speaker.as_ref());
-    let handlers =
-        admin::http_handlers(threads.watchdogs(&heartbeat), unready_rx, collector, bgp_status);
+    let own_addresses =
+        admin::own_addresses(threads.network_rx.clone(), senders.balancer_vips_tx.subscribe());
+    let handlers = admin::http_handlers(
+        threads.watchdogs(&heartbeat),
+        unready_rx,
+        collector,
+        bgp_status,
+        own_addresses,
+    );
     let dump = admin::dump_on_signal(handlers.status_handlers.clone())
         .context("cannot install signal handlers")?;
     let _http_servers = spawn_http_servers(&daemon_config, registry, handlers);
@@ -668,8 +676,7 @@ fn plan_sinks(senders: PlanSenders, features: FeatureSinks, recorder: EventRecor
         status_patches: features.status_patches,
         balancer_vips_tx: senders.balancer_vips_tx,
         labels_tx: senders.labels_tx,
-        service_warnings: EventDeduplicator::new(recorder),
-        rejections: BTreeMap::new(),
+        service_warnings: WarningReporter::new(recorder),
         node_errors: LogOnce::new(),
     }
 }

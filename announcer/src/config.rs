@@ -33,6 +33,7 @@ use announcer_core::config::{
 };
 use protocols::hello::HelloKey;
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
+use shared::cloud_client::secrets::read_bytes;
 use shared::kube_client::local_api_server::HealthClient;
 use shared::kube_client::{KubeClientOptions, ServerOverrides};
 use shared::log::LogLevel;
@@ -139,6 +140,8 @@ pub struct Environment {
     pub variables: Vec<(String, String)>,
     /// The configuration file, if one is configured.
     pub config_file: Option<ConfigFile>,
+    /// Whether the command is `start`.
+    pub is_start: bool,
     /// Whether that file is named by `start -c`.
     pub file_of_start: bool,
     /// Host name.
@@ -223,12 +226,30 @@ fn parse_sources_and_format(
 ) -> (ParsedSettings, bool) {
     let mut options = ParsedSettings::parse(all_options, arguments, &env.variables);
     for argument in std::mem::take(&mut options.positional) {
-        options.errors.push(format!("unexpected argument {argument:?}"));
+        // The rest of a password with a space, or the value of a misspelt flag.
+        let follows_secret = arguments
+            .iter()
+            .take_while(|it| **it != argument)
+            .any(|it| may_take_secret(it, all_options));
+        options.errors.push(match follows_secret {
+            true => "unexpected argument, not shown because it may be part of a secret".to_owned(),
+            false => format!("unexpected argument {argument:?}"),
+        });
     }
     let file = env.config_file.as_ref().filter(|_| options.text(&CONFIG_FILE).is_some());
     let is_first_format =
         file.is_some_and(|it| file::apply_config_file(&mut options, all_options, it, env));
     (options, is_first_format)
+}
+
+fn may_take_secret(argument: &str, all_options: &[Setting]) -> bool {
+    let Some(flag) =
+        argument.strip_prefix('-').and_then(|it| it.trim_start_matches('-').split('=').next())
+    else {
+        return false;
+    };
+    let setting = all_options.iter().find(|it| it.flag == flag || it.aliases.contains(&flag));
+    setting.is_none_or(|it| it.kind == ValueKind::Secret)
 }
 
 /// Parses the comma-separated items of `setting`, whose flag may be repeated. Each invalid one is an error.
@@ -268,7 +289,8 @@ fn build_config(
     env: &Environment,
     is_first_format: bool,
 ) -> DaemonConfig {
-    let standalone = standalone::config(options, balancer::is_configured(options), is_first_format);
+    let standalone =
+        standalone::config(options, env, balancer::is_configured(options), is_first_format);
     let (cloud, cloud_mode) = cloud::config(options, env, standalone.is_some());
     let modes = AnnouncementModes::from_options(options, env, cloud_mode, standalone.is_some());
     let (services, control_plane) = match standalone {
@@ -334,6 +356,7 @@ fn build_config(
             control_plane,
             dns_mode,
             ownership_mode,
+            hellos: hello.interval.is_some(),
             ..config
         },
         election: ElectionConfig { lease, settings: lease_settings },
@@ -652,7 +675,7 @@ impl ParsedConfig {
 
 fn hello_key(path: &Path) -> Result<HelloKey, String> {
     let file = path.display();
-    let bytes = std::fs::read(path).map_err(|error| format!("cannot read {file}: {error}"))?;
+    let bytes = read_bytes(path).map_err(|error| election::unreadable_secret(path, &error))?;
     HelloKey::new(bytes.trim_ascii()).map_err(|error| format!("{file}: {error}"))
 }
 

@@ -10,6 +10,7 @@ use crate::k8s::service_status::StatusPatch;
 use crate::metrics::ControllerMetrics;
 use crate::net::route_table::RouteSyncHandle;
 use crate::ownership_events::OwnershipReporter;
+use crate::service_warnings::WarningReporter;
 use crate::vip::manager::LatestPortRules;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::InterfaceInput;
@@ -18,7 +19,7 @@ use announcer_core::election::{DesiredState, ElectionEvent, InterfaceState};
 use announcer_core::forwarding::ForwardingPlan;
 use announcer_core::interface::{AddressOwner, InterfaceName};
 use announcer_core::planner::node::LabelChanges;
-use announcer_core::planner::{Plan, Planner, VipHost, WarningEvent};
+use announcer_core::planner::{Plan, Planner, VipHost};
 use announcer_core::port_mapping::PlannedMappings;
 use announcer_core::problems::NodeError;
 use announcer_core::readiness::not_ready_reason;
@@ -31,7 +32,6 @@ use anyhow::Context;
 use futures::future::OptionFuture;
 use shared::clock::Clock;
 use shared::clock::sleep_until;
-use shared::events::{EventDeduplicator, EventRequest, Severity, Subject};
 use shared::service_writer::WriteResult;
 use shared::signals;
 use shared::tasks::AbortOnDrop;
@@ -44,11 +44,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
+use types::address::Vip;
 use types::forwarding::NodeAddresses;
 use types::hello_message::{CandidateGroups, GroupId};
-use types::kubernetes::{Role, ServiceKey};
+use types::kubernetes::Role;
 use types::log_once::LogOnce;
-use types::state_machine::StateMachine;
+use types::state_machine::{StateMachine, Time};
 
 /// Longest pause between two iterations, so that the liveness probe sees a running loop.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -120,7 +121,10 @@ impl Controller {
         let mut shutdown_at = None;
         loop {
             self.heartbeat.beat();
-            let next_timeout = self.planner.next_timeout().map(|time| self.clock.instant(time));
+            let timeouts =
+                [self.planner.next_timeout(), self.sinks.service_warnings.next_timeout()];
+            let next_timeout =
+                timeouts.into_iter().flatten().min().map(|time| self.clock.instant(time));
             tokio::select! {
                 event = inputs.events_rx.recv() => {
                     self.handle_events(event.context("all watchers stopped")?, &mut inputs.events_rx);
@@ -165,6 +169,7 @@ impl Controller {
                 () = bgp_speaker_stopped(&mut tasks.bgp_speaker) => anyhow::bail!("BGP speaker stopped"),
             }
             self.apply_due_plan();
+            self.sinks.service_warnings.report_due(self.clock.now());
         }
         self.shut_down(inputs, tasks).await;
         Ok(())
@@ -214,7 +219,7 @@ impl Controller {
             self.metrics.update(cluster);
             let reason = not_ready_reason(cluster, &plan);
             send_if_changed(&self.not_ready_tx, reason);
-            self.sinks.apply(plan, cluster);
+            self.sinks.apply(self.clock.now(), plan, cluster);
         }
     }
 
@@ -297,6 +302,9 @@ impl Controller {
     fn report_ownership_event(&mut self, event: &OwnershipEvent) {
         if let ElectionEvent::AddressConflict { ip, mac, is_confirmed: true } = event.event {
             self.sinks.dhcp.report_conflict(ip, mac);
+            if let Ok(vip) = Vip::new(ip) {
+                self.handle_event(Event::AddressConflictConfirmed(vip));
+            }
         }
         let find_group = |link: &_, group_id| self.sinks.vip_group(link, group_id);
         self.ownership_reporter.report(event, self.planner.state(), find_group);
@@ -318,7 +326,11 @@ impl Controller {
             }
             WriteResult::Rejected(error) => {
                 let uid = self.planner.state().service(&service).map(|known| known.uid.clone());
-                self.sinks.report_rejection(service, uid.unwrap_or_default(), &error);
+                self.sinks.service_warnings.report_rejection(
+                    service,
+                    uid.unwrap_or_default(),
+                    &error,
+                );
             }
             WriteResult::Failed(error) => {
                 self.ownership_reporter.status_update_failed(&service, error.to_string());
@@ -368,9 +380,7 @@ pub struct PlanSinks {
     /// Labels of this Node.
     pub labels_tx: watch::Sender<LabelChanges>,
     /// Events on Services.
-    pub service_warnings: EventDeduplicator,
-    /// Warnings about status updates that the API server rejects, as long as they are wanted.
-    pub rejections: BTreeMap<ServiceKey, EventRequest>,
+    pub service_warnings: WarningReporter,
     /// Errors of this node.
     pub node_errors: LogOnce<NodeError>,
 }
@@ -382,21 +392,8 @@ impl PlanSinks {
         self.interfaces_tx.borrow().get(link)?.desired.groups.get(&group_id).cloned()
     }
 
-    /// Reports that the API server does not accept the new status of `service`, such as one that breaks an admission
-    /// rule. That is one Event, although the update is tried again.
-    fn report_rejection(&mut self, service: ServiceKey, uid: String, error: &str) {
-        let event = EventRequest {
-            subject: Subject::Service { key: service.clone(), uid },
-            severity: Severity::Warning,
-            reason: "StatusRejected".to_owned(),
-            message: format!("the API server rejected the new status, trying again: {error}"),
-        };
-        self.service_warnings.set(&service, Some(event.clone()));
-        self.rejections.insert(service, event);
-    }
-
     /// Passes each part of `plan` to its sink.
-    pub fn apply(&mut self, plan: Plan, cluster: &ClusterState) {
+    pub fn apply(&mut self, now: Time, plan: Plan, cluster: &ClusterState) {
         let interface_inputs = interface_inputs(&plan, cluster);
         // Port rules first: they have to be in place before a VIP is owned.
         if cluster.is_synced() {
@@ -413,7 +410,7 @@ impl PlanSinks {
         self.dhcp.set_plan(plan.dhcp);
         let patches = plan.status_updates.into_iter().map(|(key, it)| (key, StatusPatch(it)));
         let patches: BTreeMap<_, _> = patches.collect();
-        self.rejections.retain(|service, _| patches.contains_key(service));
+        self.service_warnings.update(now, plan.warnings, |service| patches.contains_key(service));
         if let Some(status_patches) = &mut self.status_patches {
             status_patches.replace_all(patches);
         }
@@ -424,9 +421,6 @@ impl PlanSinks {
             );
         }
         send_if_changed(&self.labels_tx, plan.label_changes);
-        let mut warnings = self.rejections.clone();
-        warnings.extend(service_warnings(plan.warnings));
-        self.service_warnings.replace_all(warnings);
         for node_error in self.node_errors.update(plan.node_errors) {
             tracing::error!(error = %node_error, "problem on this node");
         }
@@ -497,16 +491,4 @@ fn next_hop_ipv6(cluster: &ClusterState, link: &InterfaceName) -> Option<Ipv6Add
         .filter(|it| !it.is_host_prefix() && !it.is_temporary && it.interface == *link);
     let ipv6 = stable.filter_map(|it| if let IpAddr::V6(ip) = it.ip { Some(ip) } else { None });
     ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
-}
-
-fn service_warnings(
-    service_warnings: BTreeMap<ServiceKey, WarningEvent>,
-) -> BTreeMap<ServiceKey, EventRequest> {
-    let warning = |service: ServiceKey, WarningEvent { uid, warning }| EventRequest {
-        subject: Subject::Service { key: service, uid },
-        severity: Severity::Warning,
-        reason: warning.reason().to_owned(),
-        message: warning.to_string(),
-    };
-    service_warnings.into_iter().map(|(key, it)| (key.clone(), warning(key, it))).collect()
 }

@@ -2,10 +2,10 @@
 
 pub mod cluster_id;
 pub mod leases;
-pub mod node_addresses;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;
 pub mod provider_id;
 pub mod service_status;
+pub mod unwatched_addresses;
 pub mod watch;

@@ -26,5 +26,6 @@ pub mod port_mapping;
 pub mod raft;
 pub mod receive_time;
 pub mod reload;
+pub mod service_warnings;
 pub mod timer;
 pub mod vip;

@@ -26,6 +26,7 @@ fn main() -> ExitCode {
     let status = runtime.block_on(run_command());
     // The process must not wait for a DNS server that does not answer.
     runtime.shutdown_background();
+    shared::log::flush();
     status
 }
 
@@ -44,7 +45,8 @@ async fn run_command() -> ExitCode {
     match action {
         Some(Action::Query(query)) => return query.run(rest, &environment_variables()).await,
         Some(Action::Diagnose) => {
-            return doctor::run(rest, || read_daemon_environment(rest, false)).await;
+            return doctor::run(rest, || read_daemon_environment(rest, read_environment(rest)))
+                .await;
         }
         _ => {}
     }
@@ -55,9 +57,10 @@ async fn run_command() -> ExitCode {
     match action {
         Some(Action::Announce) if name == "start" => {
             let (arguments, file_of_start) = standalone::start_arguments(rest);
-            run(arguments, file_of_start).await
+            let env = Environment { is_start: true, file_of_start, ..read_environment(&arguments) };
+            run(arguments, env).await
         }
-        Some(Action::Announce) => run(rest.to_vec(), false).await,
+        Some(Action::Announce) => run(rest.to_vec(), read_environment(rest)).await,
         Some(Action::PrintManifest) => {
             print(manifest::generate(name, rest, &read_environment(rest)))
         }
@@ -88,6 +91,7 @@ fn read_environment(arguments: &[String]) -> Environment {
     let environment = environment_variables();
     Environment {
         config_file: ConfigFile::load(arguments, &environment),
+        is_start: false,
         file_of_start: false,
         variables: environment,
         host_name: host_name(),
@@ -98,14 +102,13 @@ fn read_environment(arguments: &[String]) -> Environment {
 }
 
 /// Returns the environment of commands that use the options of the daemon, which may name files with secrets.
-fn read_daemon_environment(arguments: &[String], file_of_start: bool) -> Environment {
-    let env = Environment { file_of_start, ..read_environment(arguments) };
+fn read_daemon_environment(arguments: &[String], env: Environment) -> Environment {
     let cloud_files = Some(CloudFiles::read(arguments, &env));
     Environment { bgp_password: bgp::read_password_file(arguments, &env), cloud_files, ..env }
 }
 
-async fn run(arguments: Vec<String>, file_of_start: bool) -> ExitCode {
-    let env = read_daemon_environment(&arguments, file_of_start);
+async fn run(arguments: Vec<String>, env: Environment) -> ExitCode {
+    let env = read_daemon_environment(&arguments, env);
     let mut parsed_config = ParsedConfig::parse(&config::all_options(), &arguments, &env);
     let loaded_files = parsed_config.load_files();
     if parsed_config.daemon_config.is_err() {
@@ -120,6 +123,14 @@ async fn run(arguments: Vec<String>, file_of_start: bool) -> ExitCode {
     };
     shared::log::start(daemon_config.log_level, shared::log::LogRateLimit::Limited);
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
+    if daemon_config.hello_key.is_none()
+        && daemon_config.config.hellos
+        && daemon_config.standalone.is_none()
+    {
+        tracing::info!(
+            "hellos are not signed, so any host on the segment can take part in the election; see vip_hello_key"
+        );
+    }
     match app::run(daemon_config, loaded_files, ConfigSources { arguments, env }).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => exit_with_usage_error(&format!("{error:#}")),

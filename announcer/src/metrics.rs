@@ -63,6 +63,7 @@ impl AllMetrics {
         let build = Info::new(vec![("version", version), ("node", node.clone())]);
         let registry = registry.sub_registry_with_prefix("kube_vip");
         registry.register("build", "Version and node of this program", build);
+        shared::log::register_metrics(registry);
         let links = LinkMonitorMetrics::register(registry);
         Self {
             requests: ApiRequestMetrics::register(registry),

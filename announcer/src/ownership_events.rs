@@ -137,10 +137,7 @@ impl OwnershipReporter {
             let addresses: Vec<String> =
                 addresses.iter().filter_map(|it| it.vip()).map(|vip| vip.to_string()).collect();
             self.recorder.record(EventRequest {
-                subject: Subject::ServiceOwner {
-                    key: service.key.clone(),
-                    uid: service.uid.clone(),
-                },
+                subject: subject(service, "owner"),
                 severity: Severity::Normal,
                 reason: "AddressMoved".to_owned(),
                 message: format!(
@@ -178,7 +175,7 @@ impl OwnershipReporter {
         };
         for service in cluster.services().filter(has_address) {
             self.recorder.record(EventRequest {
-                subject: subject(service),
+                subject: subject(service, &ip.to_string()),
                 severity: Severity::Warning,
                 reason: "AddressConflict".to_owned(),
                 message: format!(
@@ -190,8 +187,12 @@ impl OwnershipReporter {
     }
 }
 
-fn subject(service: &Service) -> Subject {
-    Subject::Service { key: service.key.clone(), uid: service.uid.clone() }
+fn subject(service: &Service, topic: &str) -> Subject {
+    Subject::ServiceTopic {
+        key: service.key.clone(),
+        uid: service.uid.clone(),
+        topic: topic.to_owned(),
+    }
 }
 
 fn log_line(node: &NodeName, line: &LogLine<LogKind>) {

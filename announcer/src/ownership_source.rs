@@ -22,6 +22,7 @@ use announcer_core::election::ReleaseReason;
 use announcer_core::election::heard::HeardMembers;
 use announcer_core::interface::InterfaceName;
 use announcer_core::owner_leases::RecordedOwners;
+use announcer_core::state::Event;
 use announcer_core::vip_groups::OwnershipByInterface;
 use announcer_core::vip_groups::{
     LeadershipTerm, Ownership, ownership_events, ownership_of_leader,
@@ -62,6 +63,24 @@ pub(crate) struct OwnershipSource {
 }
 
 impl OwnershipSource {
+    /// Returns the task that tells the planner whose hellos arrive; it never ends.
+    pub(crate) fn report_heard_nodes(
+        &self,
+        events_tx: mpsc::Sender<Event>,
+    ) -> impl Future<Output = ()> + use<> {
+        let mut heard_rx = self.heard_rx.clone();
+        async move {
+            loop {
+                let nodes = heard_rx.borrow_and_update().nodes.clone();
+                if events_tx.send(Event::HeardNodesChanged(nodes)).await.is_err()
+                    || heard_rx.changed().await.is_err()
+                {
+                    return std::future::pending().await;
+                }
+            }
+        }
+    }
+
     /// Returns the task that identifies the cluster.
     pub(crate) fn cluster_id_task(
         &self,

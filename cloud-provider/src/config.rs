@@ -32,6 +32,8 @@ pub struct Config {
     pub kubeconfigs: KubeClientOptions,
     /// Equinix Metal, for Services without a pool; `None` without `--provider-config`.
     pub metal: Option<MetalConfig>,
+    /// Services get only addresses of their namespace's pool, and share none across namespaces.
+    pub tenant_isolation: bool,
     /// Log level.
     pub level: LogLevel,
     /// Warnings about the configuration, to be logged at start.
@@ -154,6 +156,15 @@ const FREE_UNUSED: TypedSetting<bool> = Setting::new(
     "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
 )
 .parsed_by(parse_go_bool);
+// One name for both programs.
+const TENANT_ISOLATION: TypedSetting<bool> = Setting::new(
+    "tenant-isolation",
+    "tenant_isolation",
+    ValueKind::Bool,
+    "false",
+    "Services get only addresses of their namespace's pool, and share none across namespaces. Set it for kube-vip, too.",
+)
+.parsed_by(parse_go_bool);
 const VERBOSITY: TypedSetting<u8> =
     value("v", "2", "Log level; 4 or higher enables debug messages.", |text| {
         parse_as(text, "a log level from 0 to 255, such as 2")
@@ -177,6 +188,7 @@ pub const SETTINGS: &[Setting] = &[
     KUBECONFIG.setting,
     PROVIDER_CONFIG.setting,
     FREE_UNUSED.setting,
+    TENANT_ISOLATION.setting,
     VERBOSITY.setting,
 ];
 
@@ -277,13 +289,21 @@ fn build_config(
     let port = parsed_settings.get(&SECURE_PORT);
     let address = parsed_settings.get(&BIND_ADDRESS);
     let verbosity = parsed_settings.get(&VERBOSITY);
+    let metal = metal::config(parsed_settings, environment);
+    let tenant_isolation = parsed_settings.get(&TENANT_ISOLATION);
+    if tenant_isolation && metal.is_some() {
+        let error = "--tenant-isolation allows only addresses of pools, and those of --provider-config are in none: \
+                     remove one of the two";
+        parsed_settings.errors.push(error.to_owned());
+    }
     Config {
         pools,
         class,
+        tenant_isolation,
         lease: leader_elect.then_some((lease_key, lease)),
         admin: (port != 0).then_some(SocketAddr::new(address, port)),
         kubeconfigs,
-        metal: metal::config(parsed_settings, environment),
+        metal,
         level: if verbosity >= 4 { LogLevel::Debug } else { LogLevel::Info },
         warnings: std::mem::take(&mut parsed_settings.warnings),
     }

@@ -17,7 +17,6 @@ use ipam::reconcile::Plan;
 use ipam::refusal::Refusal;
 use ipam::service_write::{Edit, ServiceWrite};
 use ipam::state::{Event, IpamState};
-use k8s_openapi::api::core::v1::ConfigMap;
 use kube::runtime::watcher;
 use kube::{Api, Client};
 use serde_json::{Map, Value, json};
@@ -28,6 +27,7 @@ use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, S
 use shared::leader_election::Leadership;
 use shared::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use shared::tasks::AbortOnDrop;
+use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
 use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch};
 use shared::{convert, signals, tasks};
@@ -155,7 +155,9 @@ impl<'a> Term<'a> {
         Self {
             context,
             metal,
-            ipam: ipam.with_config_map(Some(config.pools.clone())),
+            ipam: ipam
+                .with_config_map(Some(config.pools.clone()))
+                .with_tenant_isolation(config.tenant_isolation),
             config_map_missing: false,
             invalid_pools: LogOnce::new(),
             writes: PatchQueue::new(writer),
@@ -484,42 +486,11 @@ pub fn watch_pools(
     key: &ObjectKey,
     events_tx: mpsc::Sender<Event>,
 ) -> impl Future<Output = ()> + use<> {
-    let api: Api<ConfigMap> = Api::namespaced(client, &key.namespace);
-    let selected = watcher::Config::default().fields(&format!("metadata.name={}", key.name));
-    let (watch_events_tx, watch_events_rx) = mpsc::channel(1);
-    let config_map_data = |object: ConfigMap| Some(object.data.unwrap_or_default());
-    async move {
-        tokio::join!(
-            watch_objects(api, selected, config_map_data, Some, watch_events_tx),
-            forward_pools(watch_events_rx, events_tx)
-        );
-    }
-}
-
-/// Forwards changes of the ConfigMap. If the first list ends without it, it does not exist.
-async fn forward_pools(
-    mut watch_events_rx: mpsc::Receiver<WatchUpdate<BTreeMap<String, String>>>,
-    events_tx: mpsc::Sender<Event>,
-) {
-    let mut exists = false;
-    while let Some(watch_event) = watch_events_rx.recv().await {
-        let event = match watch_event {
-            WatchUpdate::Applied(data) => {
-                exists = true;
-                Event::PoolsChanged(Some(data))
-            }
-            WatchUpdate::Deleted(_) => {
-                exists = false;
-                Event::PoolsChanged(None)
-            }
-            WatchUpdate::Forbidden => continue,
-            WatchUpdate::Synced if exists => continue,
-            WatchUpdate::Synced => Event::PoolsChanged(None),
-        };
-        if events_tx.send(event).await.is_err() {
-            return;
-        }
-    }
+    let to_event = |update| match update {
+        ConfigMapUpdate::Data(data) => Some(Event::PoolsChanged(data)),
+        ConfigMapUpdate::Forbidden => None,
+    };
+    watch_config_map(client, key.clone(), to_event, events_tx)
 }
 
 #[cfg(test)]

@@ -28,8 +28,10 @@ async fn main() -> ExitCode {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    match app::run(config, &host).await {
+    let status = match app::run(config, &host).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => shared::cli::exit_with_usage_error(&format!("{error:#}")),
-    }
+    };
+    shared::log::flush();
+    status
 }

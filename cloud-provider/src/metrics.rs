@@ -65,6 +65,7 @@ impl Metrics {
     #[must_use]
     pub fn register(registry: &mut Registry) -> Self {
         let registry = registry.sub_registry_with_prefix(METRIC_PREFIX);
+        shared::log::register_metrics(registry);
         let metrics = Self {
             leader: Gauge::default(),
             write_errors: Counter::default(),

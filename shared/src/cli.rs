@@ -1,5 +1,6 @@
 //! `--help`, `--version`, usage errors, and the identity of the process.
 
+use crate::log;
 use serde::Serialize;
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -7,6 +8,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 use types::settings::{Setting, TypedSetting, ValueKind};
+use types::text::printable;
 
 /// Handles `--help` and `version`; returns `None` when neither was requested.
 #[must_use]
@@ -45,9 +47,12 @@ pub fn exit_with_usage_error(error: &dyn Display) -> ExitCode {
 
 /// Prints `message` to standard error.
 pub fn print_stderr(message: &dyn Display) {
-    // Nothing can be reported when standard error is closed.
-    drop(writeln!(std::io::stderr(), "{message}"));
+    log::write_lines(log::Stream::Error, &message.to_string());
 }
+
+/// Variables that may hold a secret. No child process gets them.
+pub const SECRET_VARIABLES: [&str; 5] =
+    ["bgp_peerpass", "bgp_peers", "PACKET_AUTH_TOKEN", "PACKET_API_KEY", "METAL_API_KEY"];
 
 /// The environment variables whose name and value are valid UTF-8.
 #[must_use]
@@ -112,6 +117,10 @@ pub fn to_json(value: &impl Serialize) -> String {
 
 /// Number of spaces between two columns.
 const COLUMN_SPACING: usize = 3;
+/// Limit of a cell in bytes.
+const MAX_CELL_LEN: usize = 1_024;
+/// Limit of the width of a column: a longer cell does not move the other rows.
+const MAX_COLUMN_WIDTH: usize = 200;
 
 /// Formats `rows` under a header. Each column is as wide as its widest cell; lines have no trailing spaces.
 #[must_use]
@@ -119,15 +128,17 @@ pub fn format_table<const COLUMNS: usize>(
     header: [&str; COLUMNS],
     rows: &[[String; COLUMNS]],
 ) -> String {
+    let rows: Vec<_> =
+        rows.iter().map(|row| row.each_ref().map(|cell| printable(cell, MAX_CELL_LEN))).collect();
     let mut widths = header.map(|cell| cell.chars().count());
-    for row in rows {
+    for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.chars().count());
+            *width = (*width).max(cell.chars().count()).min(MAX_COLUMN_WIDTH);
         }
     }
     let mut text = String::new();
-    let header = header.map(str::to_owned);
-    for row in std::iter::once(&header).chain(rows) {
+    let header = header.map(Into::into);
+    for row in std::iter::once(&header).chain(&rows) {
         let cells = row.iter().zip(widths);
         let line: String =
             cells.map(|(cell, width)| format!("{cell:<width$}{:COLUMN_SPACING$}", "")).collect();
@@ -167,6 +178,15 @@ a
 é             22
 ";
         assert_eq!(format_table(["POOL", "SIZE"], &rows), expected);
+    }
+
+    #[test]
+    fn a_cell_is_one_short_line() {
+        let rows =
+            [["a\nb\u{1b}".to_owned(), "1".to_owned()], ["x".repeat(250_000), "2".to_owned()]];
+        let table = format_table(["NAME", "SIZE"], &rows);
+        assert_eq!(table.lines().map(str::len).collect::<Vec<_>>(), [207, 204, 1_027]);
+        assert!(table.contains("a\\nb\\u{1b} "));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Converts API objects to the types of this project on arrival: a Service of 11 kB shrinks to a few hundred
 //! bytes.
 
+mod limits;
 pub mod reserved_addresses;
 pub mod service_without_managed_fields;
 
@@ -13,7 +14,7 @@ use kube::core::ClusterResourceScope;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
 use types::annotations::{
     EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL,
@@ -30,6 +31,7 @@ use types::kubernetes::{
 };
 use types::metal::Location;
 use types::port_mapping::PortMappingOptions;
+use types::status_conditions::StatusConditions;
 
 /// Namespace and name of an object.
 #[must_use]
@@ -40,15 +42,24 @@ pub fn object_key(metadata: &ObjectMeta) -> ObjectKey {
     )
 }
 
-/// Converts a Service. Invalid values are dropped.
+/// Returns the cluster IPs of a Service of any type.
 #[must_use]
-pub fn convert_service(object: ServiceObject) -> Service {
+pub fn cluster_ips(object: &ServiceObject) -> Box<[IpAddr]> {
+    let listed = object.spec.iter().flat_map(|spec| spec.cluster_ips.iter().flatten());
+    listed.flat_map(|text| text.parse()).collect()
+}
+
+/// Converts a Service. Invalid values are dropped, and so is what exceeds a limit.
+#[must_use]
+pub fn convert_service(mut object: ServiceObject) -> Service {
+    let exceeded_limit = limits::apply(&mut object);
     let metadata = object.metadata;
     let spec = object.spec.unwrap_or_default();
-    let status = object.status.and_then(|status| status.load_balancer).unwrap_or_default();
+    let status = object.status.unwrap_or_default();
+    let conditions = status.conditions.iter().flatten().flat_map(serde_json::to_value).collect();
     let annotations = metadata.annotations.unwrap_or_default();
     let labels = metadata.labels.unwrap_or_default();
-    let entries = status.ingress.unwrap_or_default();
+    let entries = status.load_balancer.and_then(|it| it.ingress).unwrap_or_default();
     let has_vip = entries.iter().any(|it| it.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
         entries.iter().partition(|it| has_vip && it.ip_mode.as_deref() == Some("Proxy"));
@@ -65,10 +76,7 @@ pub fn convert_service(object: ServiceObject) -> Service {
         },
         load_balancer_class: spec.load_balancer_class,
         interface: annotations.get(SERVICE_INTERFACE).cloned(),
-        options: service_options(
-            &annotations,
-            metadata.creation_timestamp.map_or(0, |it| it.0.as_second()),
-        ),
+        options: service_options(&annotations),
         ignored: is_true(&annotations, IGNORE),
         loadbalancer_ips: annotations.get(LOADBALANCER_IPS).cloned(),
         load_balancer_ip: spec.load_balancer_ip.filter(|text| !text.is_empty()),
@@ -101,10 +109,13 @@ pub fn convert_service(object: ServiceObject) -> Service {
         ingress: own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec(),
         proxy_ingress: proxies.into_iter().filter_map(parse_ingress).collect(),
         deleting: metadata.deletion_timestamp.is_some(),
+        created: metadata.creation_timestamp.map_or(0, |it| it.0.as_second()),
+        conditions: StatusConditions::parse(conditions).map(Box::new),
+        exceeded_limit: exceeded_limit.map(String::into_boxed_str),
     }
 }
 
-fn service_options(annotations: &BTreeMap<String, String>, created: i64) -> ServiceOptions {
+fn service_options(annotations: &BTreeMap<String, String>) -> ServiceOptions {
     let text = |name| annotations.get(name).filter(|text| !text.is_empty()).cloned();
     let location = text(METAL_METRO).map(Location::Metro);
     let location = location.or_else(|| text(METAL_FACILITY).map(Location::Facility));
@@ -118,7 +129,7 @@ fn service_options(annotations: &BTreeMap<String, String>, created: i64) -> Serv
         ignore_service_security: is_true(annotations, IGNORE_SERVICE_SECURITY),
         vip_host: text(VIP_HOST),
         unsupported: unsupported_features(annotations),
-        dhcp: DhcpAnnotations::read(annotations, created).map(Box::new),
+        dhcp: DhcpAnnotations::read(annotations).map(Box::new),
         bgp_attributes: ServiceBgpAttributes::parse(annotations).map(Box::new),
         port_mapping: PortMappingOptions::parse(annotations).map(Box::new),
         is_cloud_control_plane: text(METALLB_POOL)
@@ -266,6 +277,12 @@ impl NodeObject {
     pub fn provider_id(&self) -> Option<&str> {
         Some(self.spec.provider_id.as_str()).filter(|it| !it.is_empty())
     }
+
+    /// Returns the addresses of the type `kind` in its status, such as `InternalIP`.
+    pub fn addresses(&self, kind: &str) -> impl Iterator<Item = IpAddr> {
+        let listed = self.status.addresses.iter().filter(move |it| it.kind == kind);
+        listed.flat_map(|it| it.address.parse())
+    }
 }
 
 impl Resource for NodeObject {
@@ -300,15 +317,14 @@ impl Resource for NodeObject {
 /// Converts a Node.
 #[must_use]
 pub fn convert_node(object: NodeObject) -> Node {
-    let health = node_health(&object);
+    let (health, addresses) = (node_health(&object), object.addresses("InternalIP").collect());
     let labels = object.metadata.labels.unwrap_or_default();
     let is_ours = |label: &str| {
         label == HAS_IP_LABEL
             || label.split_once('/').is_some_and(|(it, _)| it == SERVICE_PROVIDED_LABEL)
     };
-    let internal = object.status.addresses.iter().filter(|it| it.kind == "InternalIP");
     Node {
-        addresses: internal.filter_map(|it| it.address.parse().ok()).collect(),
+        addresses,
         name: NodeName(object.metadata.name.unwrap_or_default()),
         health,
         service_labels: labels.into_iter().filter(|(label, _)| is_ours(label)).collect(),

@@ -31,7 +31,10 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use types::backoff::Backoff;
 use types::kubernetes::{NodeName, ServiceKey};
+use types::text::printable;
 
+/// Limit of a message in bytes, as in `events.k8s.io`.
+const MAX_MESSAGE_LEN: usize = 1_024;
 /// Minimum time between two log lines about dropped Events.
 const DROP_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -54,13 +57,14 @@ pub enum Subject {
         /// UID, required for `kubectl describe` to find the Event.
         uid: String,
     },
-    /// A Service, for Events about which node announces it. They do not replace a warning, which is still true after a
-    /// move and is not repeated.
-    ServiceOwner {
+    /// A Service, for Events that do not replace its others.
+    ServiceTopic {
         /// Namespace and name.
         key: ServiceKey,
         /// UID of the Service.
         uid: String,
+        /// Topic; one Event per Service and topic can be queued.
+        topic: String,
     },
     /// A Node.
     Node {
@@ -156,14 +160,21 @@ impl EventRecorder {
 
     /// Queues an Event and replaces a queued one with the same subject. If the queue is full, the Event is
     /// dropped and counted.
-    pub fn record(&self, request: EventRequest) {
+    pub fn record(&self, mut request: EventRequest) {
         let severity = request.severity;
+        request.message = printable(&request.message, MAX_MESSAGE_LEN).into_owned();
         let queued = QueuedEvent { request, time: Timestamp::now(), failures: 0 };
         let result = self.shared.queue().push(queued, Instant::now());
         match result {
             Ok(()) => self.shared.enqueued.notify_one(),
             Err(full) => self.shared.count_and_log_drop(severity, &full),
         }
+    }
+
+    /// Returns whether few warnings are queued. Those who can wait for that leave the rest of the queue to others.
+    #[must_use]
+    pub fn has_room_for_warnings(&self) -> bool {
+        self.shared.queue().warnings.len() < EVENT_QUEUE_CAPACITY / 8
     }
 }
 
@@ -433,7 +444,7 @@ fn build_event(source: EventSource, queued: &QueuedEvent) -> Event {
 
 fn object_reference(subject: &Subject) -> ObjectReference {
     let (kind, namespace, name, uid) = match subject {
-        Subject::Service { key, uid } | Subject::ServiceOwner { key, uid } => {
+        Subject::Service { key, uid } | Subject::ServiceTopic { key, uid, .. } => {
             ("Service", Some(&*key.namespace), &*key.name, uid)
         }
         // Like the kubelet, use the name of the Node as its UID.

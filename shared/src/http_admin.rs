@@ -1,5 +1,6 @@
 //! Admin HTTP server: `/livez`, `/readyz`, `/healthz`, `/metrics`, status as JSON, and an HTML index.
 
+use crate::tasks::AbortOnDrop;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Empty, Full, Limited};
 use hyper::body::{Bytes, Incoming};
@@ -16,7 +17,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Time limit for a client to send the request head.
@@ -25,7 +26,7 @@ const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 const BIND_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// EAFNOSUPPORT on Linux.
 const EAFNOSUPPORT: i32 = 97;
-/// Maximum number of concurrent connections; more wait in the backlog of the kernel.
+/// Maximum number of concurrent connections; one more closes another.
 const MAX_CONNECTIONS: usize = 32;
 const METRICS_CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const INDEX_HTML: &str = "<!doctype html><title>kube-vip</title><h1>kube-vip</h1><ul><li><a href=\"/metrics\">metrics</a>\
@@ -40,6 +41,9 @@ pub type StatusHandler = Arc<dyn Fn() -> BoxFuture<'static, Result<String, Strin
 /// Brings metrics up to date that are collected only when they are asked for. Implementations must limit the time this takes.
 pub type MetricsUpdate = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
+/// Decides by the address of this host that a client has connected to.
+pub type AddressFilter = Arc<dyn Fn(IpAddr) -> bool + Send + Sync>;
+
 /// Handlers of the admin server.
 #[derive(Clone)]
 pub struct Handlers {
@@ -51,6 +55,8 @@ pub struct Handlers {
     pub status_handlers: BTreeMap<&'static str, StatusHandler>,
     /// Runs before each answer to `/metrics`.
     pub metrics_update: Option<MetricsUpdate>,
+    /// Where a server that listens on all addresses answers more than health checks, beside loopback.
+    pub shows_all_pages: AddressFilter,
 }
 
 impl Handlers {
@@ -66,6 +72,7 @@ impl Handlers {
             ready: Arc::new(ready),
             status_handlers: BTreeMap::new(),
             metrics_update: None,
+            shows_all_pages: Arc::new(|_| true),
         }
     }
 }
@@ -83,33 +90,62 @@ pub async fn serve_probes(address: SocketAddr, handlers: Handlers) {
 
 /// Serves health checks only when `registry` is `None`.
 async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handlers: Handlers) {
-    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let is_bound = listener.local_addr().is_ok_and(|it| !it.ip().is_unspecified());
+    let mut connections: Vec<(Client, AbortOnDrop<()>)> = Vec::new();
     loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, peer)) = listener.accept().await else {
             // Most likely out of file descriptors: wait until other connections close.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
+        let Ok(local) = stream.local_addr().map(|it| it.ip().to_canonical()) else { continue };
+        connections.retain(|(_, task)| !task.is_finished());
+        if connections.len() >= MAX_CONNECTIONS {
+            let clients: Vec<Client> = connections.iter().map(|(client, _)| *client).collect();
+            connections.remove(index_to_close(&clients));
+        }
+        let shows_all = is_bound || local.is_loopback() || (handlers.shows_all_pages)(local);
+        let ip = peer.ip().to_canonical();
+        let task =
+            serve_connection(stream, registry.clone().filter(|_| shows_all), handlers.clone());
+        connections.push((
+            Client { ip, is_local: ip == local || ip.is_loopback() },
+            AbortOnDrop::spawn(task),
+        ));
+        // A request that has arrived is answered before a flood of connections can close this one.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// The other end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Client {
+    ip: IpAddr,
+    /// It is on this host, like the kubelet.
+    is_local: bool,
+}
+
+/// Returns which of the connections, oldest first, makes room for a new one: the oldest of the client that has most.
+fn index_to_close(clients: &[Client]) -> usize {
+    let count = |client: &Client| clients.iter().filter(|other| *other == client).count();
+    let ranked = clients
+        .iter()
+        .enumerate()
+        .min_by_key(|(_, it)| (std::cmp::Reverse(count(it)), it.is_local));
+    ranked.map_or(0, |(index, _)| index)
+}
+
+async fn serve_connection(stream: TcpStream, registry: Option<Arc<Registry>>, handlers: Handlers) {
+    let service = service_fn(move |request: Request<Incoming>| {
         let (registry, handlers) = (registry.clone(), handlers.clone());
-        tokio::spawn(async move {
-            let service = service_fn(move |request: Request<Incoming>| {
-                let (registry, handlers) = (registry.clone(), handlers.clone());
-                async move {
-                    let path = request.uri().path();
-                    Ok::<_, Infallible>(respond(path, registry.as_deref(), &handlers).await)
-                }
-            });
-            let mut builder = hyper::server::conn::http1::Builder::new();
-            builder
-                .timer(TokioTimer::new())
-                .header_read_timeout(REQUEST_HEAD_TIMEOUT)
-                .max_headers(64);
-            if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
-                tracing::debug!(%error, "admin connection ended");
-            }
-            drop(permit);
-        });
+        async move {
+            Ok::<_, Infallible>(respond(request.uri().path(), registry.as_deref(), &handlers).await)
+        }
+    });
+    let mut builder = hyper::server::conn::http1::Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_HEAD_TIMEOUT).max_headers(64);
+    if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
+        tracing::debug!(%error, "admin connection ended");
     }
 }
 

@@ -1,5 +1,9 @@
 //! Logging: constant messages with fields, as text or JSON.
 
+mod writer;
+
+pub use writer::{Stream, flush, register_metrics, write_lines};
+
 use crate::clock::Clock;
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -72,11 +76,14 @@ pub fn start(level: LogLevel, rate_limit: LogRateLimit) {
     let parsed = parse_filter(&directives);
     let error = parsed.as_ref().err().map(ToString::to_string);
     let filter = parsed.ok().flatten().unwrap_or_else(|| EnvFilter::new(level.default_filter()));
+    let is_json = std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json");
+    writer::start();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_target(false)
-        .with_writer(std::io::stderr);
-    if std::env::var("LOG_FORMAT").is_ok_and(|format| format == "json") {
+        .log_internal_errors(false)
+        .with_writer(move || writer::EntryWriter { is_json });
+    if is_json {
         builder.json().finish().with(rate_limit_layer).init();
     } else {
         builder.with_ansi(false).finish().with(rate_limit_layer).init();

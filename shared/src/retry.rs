@@ -22,7 +22,7 @@ const SHORT_OUTAGE: Duration = Duration::from_secs(20);
 /// Delays afterwards, and from the start if the API server is overloaded, with full jitter: a thousand nodes must not
 /// keep it from recovering.
 const SLOW_BACKOFF: Backoff =
-    Backoff { first: Duration::from_secs(1), max: Duration::from_secs(30) };
+    Backoff { first: Duration::from_secs(1), max: Duration::from_secs(20) };
 /// Longest `Retry-After` that is obeyed. API servers send one to a few seconds.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(120);
 /// Longest error message of a response with `Retry-After`.
@@ -187,15 +187,15 @@ mod tests {
             assert_eq!(delays[..5], [100, 200, 400, 800, 800]);
             let quick = delays.iter().take_while(|delay| **delay <= 800).count();
             assert!((25..30).contains(&quick), "{quick} quick retries");
-            assert_eq!(delays[quick..quick + 6], [999, 1999, 3999, 7999, 15_999, 29_999]);
-            assert_eq!(delays.last(), Some(&29_999));
+            assert_eq!(delays[quick..quick + 6], [999, 1999, 3999, 7999, 15_999, 19_999]);
+            assert_eq!(delays.last(), Some(&19_999));
         }
     }
 
     #[test]
     fn an_overloaded_server_is_spared_at_once() {
         let delays = delays(Some(&error(429)), u16::MAX, Duration::from_mins(2));
-        assert_eq!(delays[..6], [999, 1999, 3999, 7999, 15_999, 29_999]);
+        assert_eq!(delays[..6], [999, 1999, 3999, 7999, 15_999, 19_999]);
     }
 
     #[test]

@@ -103,9 +103,13 @@ impl ServiceWriter {
         key: &ServiceKey,
         version: &ResourceVersion,
         part: ServicePart,
-        change: Value,
+        mut change: Value,
     ) -> WriteResult {
-        let write = self.patch_or_update(key, version, part, change);
+        apply_merge_patch(&mut change, &json!({"metadata": {"resourceVersion": version.0}}));
+        // As text, a patch with thousands of ports needs a twentieth of the memory while it waits for the response.
+        let text = change.to_string();
+        drop(change);
+        let write = self.patch_or_update(key, version, part, &text);
         match tokio::time::timeout(self.time_limit(), write).await {
             Ok(Ok(result)) => {
                 if result == WriteResult::Written {
@@ -151,21 +155,16 @@ impl ServiceWriter {
         key: &ServiceKey,
         version: &ResourceVersion,
         part: ServicePart,
-        change: Value,
+        change: &str,
     ) -> Result<WriteResult, kube::Error> {
         if self.use_update.load(Ordering::Relaxed) {
-            return self.read_and_update(key, version, part, &change).await;
+            return self.read_and_update(key, version, part, change).await;
         }
         let can_patch = match part {
             ServicePart::Object => &self.can_patch_object,
             ServicePart::Status => &self.can_patch_status,
         };
-        let mut versioned_change = change.clone();
-        apply_merge_patch(
-            &mut versioned_change,
-            &json!({"metadata": {"resourceVersion": version.0}}),
-        );
-        let patch_error = match self.send("PATCH", key, part, &versioned_change).await {
+        let patch_error = match self.send("PATCH", key, part, change.into()).await {
             // A role that allowed `patch` before still does: an admission rule rejects this object, or an API server
             // that has just started does not know the roles yet.
             Err(kube::Error::Api(status))
@@ -179,7 +178,7 @@ impl ServiceWriter {
             }
         };
         // Either the role does not allow `patch`, or one of the above: `update` tells which.
-        match self.read_and_update(key, version, part, &change).await {
+        match self.read_and_update(key, version, part, change).await {
             Ok(WriteResult::Written) => {
                 self.use_update.store(true, Ordering::Relaxed);
                 tracing::info!("role does not allow patch on services, using update instead");
@@ -195,7 +194,7 @@ impl ServiceWriter {
         key: &ServiceKey,
         version: &ResourceVersion,
         part: ServicePart,
-        change: &Value,
+        change: &str,
     ) -> Result<WriteResult, kube::Error> {
         let request = build_request("GET", &service_path(key, ServicePart::Object), Vec::new())?;
         if !self.leads() {
@@ -205,8 +204,13 @@ impl ServiceWriter {
         if object.pointer("/metadata/resourceVersion").and_then(Value::as_str) != Some(&version.0) {
             return Ok(WriteResult::Conflict);
         }
-        apply_merge_patch(&mut object, change);
-        self.send("PUT", key, part, &object).await
+        apply_merge_patch(
+            &mut object,
+            &serde_json::from_str(change).map_err(kube::Error::SerdeError)?,
+        );
+        let body = object.to_string().into_bytes();
+        drop(object);
+        self.send("PUT", key, part, body).await
     }
 
     async fn send(
@@ -214,15 +218,16 @@ impl ServiceWriter {
         method: &str,
         key: &ServiceKey,
         part: ServicePart,
-        body: &Value,
+        body: Vec<u8>,
     ) -> Result<WriteResult, kube::Error> {
-        let body = serde_json::to_vec(body).map_err(kube::Error::SerdeError)?;
         let request = build_request(method, &service_path(key, part), body)?;
         if !self.leads() {
             return Ok(WriteResult::NotLeader);
         }
-        // The watch delivers the new version; no need to parse the response.
-        self.client.request_text(request).await?;
+        // The watch delivers the new version. The response is read only so that the connection can be used again.
+        let response = self.client.request_stream(request).await?;
+        let read = futures::io::copy_buf(response, &mut futures::io::sink()).await;
+        read.map_err(kube::Error::ReadEvents)?;
         Ok(WriteResult::Written)
     }
 

@@ -1,6 +1,12 @@
 //! Kubernetes watches as streams of updates. Objects deleted while the watch was interrupted are reported as
 //! deleted.
 
+pub mod config_map;
+mod list;
+mod stream;
+
+pub use list::ObjectList;
+
 use crate::retry::RequestBackoff;
 use futures::{Stream, StreamExt, pin_mut};
 use kube::core::Status;
@@ -16,11 +22,6 @@ use tokio::time::timeout;
 use types::backoff::Backoff;
 use types::kubernetes::ObjectKey;
 
-/// Page size of lists. Objects need many times more memory in the response than afterwards.
-const PAGE_SIZE: u32 = 200;
-/// Duration in seconds after which the API server ends a watch: as long as the client library allows. Each end costs a
-/// request, and the connection notices by itself when the server is gone.
-const WATCH_TIMEOUT_SECONDS: u32 = 290;
 /// Delay while RBAC denies the list, after the first [`FAST_FORBIDDEN_RETRIES`] attempts: roles change rarely.
 const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// Number of denied lists with the usual delay. An API server that has just started denies everything for some
@@ -45,25 +46,25 @@ pub enum WatchUpdate<T> {
 }
 
 /// Watches the objects selected by `config`. `convert` converts an object; `None` counts as deleted. `to_event`
-/// converts each update to an event, or `None` to skip it. Events are sent to `events_tx`, waiting while it is
+/// converts each update to any number of events. Events are sent to `events_tx`, waiting while it is
 /// full. Returns when the receiver is dropped.
-pub async fn watch_objects<K, T, E>(
+pub async fn watch_objects<K, T, E, I>(
     api: Api<K>,
     config: watcher::Config,
     convert: impl Fn(K) -> Option<T> + Send,
-    to_event: impl Fn(WatchUpdate<T>) -> Option<E> + Send,
+    mut to_event: impl FnMut(WatchUpdate<T>) -> I + Send,
     events_tx: mpsc::Sender<E>,
 ) where
     K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Send,
     E: Send,
+    I: IntoIterator<Item = E>,
 {
-    let config = config.timeout(WATCH_TIMEOUT_SECONDS).page_size(PAGE_SIZE);
     let mut state = WatchState::new(convert, K::kind(&()).into_owned());
     while !events_tx.is_closed() {
-        let stream = watcher::watcher(api.clone(), config.clone());
+        let stream = stream::list_and_watch(api.clone(), config.clone());
         pin_mut!(stream);
-        state.forward(stream, &to_event, &events_tx).await;
+        state.forward(stream, &mut to_event, &events_tx).await;
     }
 }
 
@@ -91,10 +92,10 @@ impl<S> WatchState<S> {
 
     /// Forwards events until the receiver is dropped, the stream ends, or a list times out: an API server may
     /// accept a request and never respond.
-    async fn forward<K, T, E>(
+    async fn forward<K, T, E, I: IntoIterator<Item = E>>(
         &mut self,
         mut stream: impl Stream<Item = watcher::Result<Event<K>>> + Unpin,
-        to_event: impl Fn(WatchUpdate<T>) -> Option<E>,
+        mut to_event: impl FnMut(WatchUpdate<T>) -> I,
         events_tx: &mpsc::Sender<E>,
     ) where
         K: Resource<DynamicType = ()>,
@@ -129,7 +130,8 @@ impl<S> WatchState<S> {
                     if is_forbidden(&error) { vec![WatchUpdate::Forbidden] } else { Vec::new() }
                 }
             };
-            for event in updates.into_iter().filter_map(&to_event) {
+            let events: Vec<E> = updates.into_iter().flat_map(&mut to_event).collect();
+            for event in events {
                 if events_tx.send(event).await.is_err() {
                     return;
                 }

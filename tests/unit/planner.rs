@@ -13,7 +13,7 @@
 //! ```
 //!
 //! This node is `n1`. Its interface `eth0` has the default route, and the lists of Services, EndpointSlices, Nodes and
-//! interfaces are complete. With `start: empty`, nothing of this is known yet.
+//! interfaces are complete. Hellos of `n2` and `n3` arrive. With `start: empty`, nothing of this is known yet.
 //!
 //! **`given`**: Services, EndpointSlices and Nodes as `kubectl get -o yaml` prints them, with the fields that matter, or
 //! one of these; each replaces what was known of its subject:
@@ -23,7 +23,7 @@
 //! | `endpoints: {shop/web: [n1, n2]}` | an EndpointSlice for each Service, with a ready endpoint on each of these nodes |
 //! | `deleted: {kind: Service, namespace: shop, name: web}` | a Kubernetes object is deleted |
 //! | `listed: [Services, EndpointSlices, Nodes, interfaces]` | these initial lists are complete |
-//! | `forbidden: [EndpointSlices, Nodes]` | RBAC forbids to read these |
+//! | `forbidden: [EndpointSlices, Nodes, pools]` | RBAC forbids to read these |
 //! | `link: {name: eth0, up: true, ethernet: true}` | an interface; both are `true` by default |
 //! | `linkRemoved: eth0` | an interface is removed |
 //! | `defaultRoute: eth0` | interface of the default route; `null`: none |
@@ -37,7 +37,12 @@
 //! | `kubeProxy: healthy` | kube-proxy of this host: `healthy` or `failing` |
 //! | `controlPlaneAddresses: [192.0.2.40]` | the control-plane addresses, after DNS lookup |
 //! | `lookedUp: {web.example.com: [192.0.2.10]}` | answers to DNS lookups for Services; a text is an error |
-//! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes, which are only read with `disable_service_updates` |
+//! | `nodeAddresses: [192.0.2.1]` | the addresses of all Nodes |
+//! | `apiServerAddresses: [192.0.2.1]` | the addresses of all API servers |
+//! | `clusterIps: {default/kubernetes: [10.96.0.1]}` | cluster IPs of Services of any type |
+//! | `heard: [n2]` | other nodes whose hellos arrive |
+//! | `conflict: 192.0.2.10` | another host keeps answering for this address |
+//! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap, with `tenant_isolation`; `null`: it does not exist |
 //! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
 //! | `leased: {UID: [192.0.2.10]}` | what the DHCP clients of this node have, by Service UID or control-plane name; a text is a problem |
 //! | `cloud: {192.0.2.10: assigned}` | state of owned addresses in the cloud; another text is a problem |
@@ -74,12 +79,14 @@
 //! | `statuses: {shop/web: {ingress: [192.0.2.10]}}` | Services to update; of each, only the fields named here are compared |
 //! | `labels: {example.com/label: null}` | labels of this Node to change; `null`: remove |
 //! | `warnings: {shop/web: {reason: AddressTaken, mentions: shop/b}}` | Events of Services; compared like `statuses` |
+//! | `delayedWarnings: {shop/web: {reason: NoEndpoints}}` | the same for those that are reported after ten seconds |
+//! | `requestedInterfaces: [eth1]` | interfaces that only Services need |
 //! | `problems: [no default route]` | problems of this node |
 //!
-//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
+//! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is
 //! a field that stays as it is. Fields of a peer: `port`, `localAS`, `peerAS`, `routerID`, `password`, `source`,
 //! `families`, `nextHops`, `holdSeconds`, `keepaliveSeconds`, `maxHops`, `bfd`, `role`, `gracefulNotification` and
-//! `attributes`. Fields of a warning: `reason`, `uid` and `mentions`, a part of its text.
+//! `attributes`. Fields of a warning: `reason`, `uid` and `mentions`, a part of its text; several reasons are separated by spaces.
 
 #![allow(
     clippy::expect_used,
@@ -111,9 +118,9 @@ use types::state_machine::{StateMachine, Time};
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/unit/planner/cases");
 /// Tables of `plan` that name some fields of an entry.
-const PARTIAL: [&str; 3] = ["peers", "statuses", "warnings"];
+const PARTIAL: [&str; 4] = ["peers", "statuses", "warnings", "delayedWarnings"];
 /// Tables of `plan` by Service.
-const BY_SERVICE: [&str; 2] = ["statuses", "warnings"];
+const BY_SERVICE: [&str; 3] = ["statuses", "warnings", "delayedWarnings"];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -186,6 +186,9 @@ fn service(number: u32) -> Service {
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        created: 0,
+        conditions: None,
+        exceeded_limit: None,
         deleting: false,
     }
 }

@@ -57,6 +57,10 @@ pub struct Config {
     pub port_mapping: bool,
     /// Forwards established connections to the former owner of a VIP (`vip_keep_connections`).
     pub keep_connections: bool,
+    /// Nodes send hellos; otherwise the holder of the Lease owns everything (`vip_hello_interval=0`).
+    pub hellos: bool,
+    /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
+    pub tenant_pools: Option<ObjectKey>,
 }
 
 impl Config {
@@ -84,6 +88,8 @@ impl Config {
             port_filter: false,
             port_mapping: false,
             keep_connections: true,
+            hellos: true,
+            tenant_pools: None,
         }
     }
 }

@@ -7,6 +7,7 @@
 
 use crate::config::{ClassRule, Config, ControlPlaneAddress};
 use crate::state::Event;
+use crate::tenants::TenantRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use types::address::{
@@ -93,6 +94,8 @@ fn client_name(hostname: Option<&String>) -> Option<String> {
 struct Request {
     uid: String,
     created: i64,
+    /// Its status, which users cannot write, confirms an address of its record.
+    is_confirmed: bool,
     has_macvlan_name: bool,
     /// What is wrong with annotations that were replaced by those of its running lease.
     ignored: Option<String>,
@@ -120,6 +123,7 @@ pub(crate) struct DhcpServices {
     config: DhcpConfig,
     class: Option<ClassRule>,
     control_plane: Option<ClientSpec>,
+    tenant_rules: TenantRules,
     requests: BTreeMap<ServiceKey, Request>,
     /// Computed when it is needed, so that a burst of changes costs one pass.
     assignment: OnceLock<Assignment>,
@@ -156,8 +160,10 @@ impl DhcpServices {
         if !is_ours || service.deleting {
             return None;
         }
-        let Ok(sources) = service.address_sources() else {
-            // A typing error must not release the lease.
+        let is_refused =
+            service.exceeded_limit.is_some() || self.tenant_rules.check_features(service).is_err();
+        let Some(sources) = service.address_sources().ok().filter(|_| !is_refused) else {
+            // A mistake must not release the lease.
             return recorded_lease(service)
                 .map(|_| Request { uid: service.uid.clone(), ..Request::default() });
         };
@@ -194,10 +200,25 @@ impl DhcpServices {
         Some(Request {
             ignored,
             uid: service.uid.clone(),
-            created: annotations.created,
+            created: service.created,
+            is_confirmed: spec
+                .iter()
+                .flat_map(|it| &it.record)
+                .any(|record| record.addresses.values().any(|it| service.had_first(it.address))),
             has_macvlan_name: annotations.macvlan_name.is_some(),
             spec: (!service.ignored).then(|| spec.map(Arc::new)),
         })
+    }
+
+    /// Applies other rules to all `services`.
+    pub(crate) fn set_tenant_rules<'a>(
+        &mut self,
+        rules: TenantRules,
+        services: impl Iterator<Item = &'a Service>,
+    ) {
+        self.tenant_rules = rules;
+        self.assignment.take();
+        services.for_each(|service| self.update_service(&service.key, Some(service)));
     }
 
     /// Takes over a Service that was added or changed, or with `None` deleted.
@@ -274,7 +295,9 @@ impl DhcpServices {
     }
 
     fn assignment(&self) -> &Assignment {
-        self.assignment.get_or_init(|| assign(&self.requests, self.control_plane.as_ref()))
+        let is_isolated = self.tenant_rules.is_on();
+        self.assignment
+            .get_or_init(|| assign(&self.requests, self.control_plane.as_ref(), is_isolated))
     }
 
     pub(crate) fn leases(&self) -> impl Iterator<Item = &SharedLease> {
@@ -440,10 +463,11 @@ pub fn default_macvlan(uid: &str) -> String {
 }
 
 /// Gives each request a lease. Services with the same interface name share one, and so do those with the same host name and no
-/// interface name: kube-vip sends that as client identifier.
+/// interface name: kube-vip sends that as client identifier. If tenants are isolated, only within a namespace.
 fn assign(
     requests: &BTreeMap<ServiceKey, Request>,
     control_plane: Option<&ClientSpec>,
+    is_isolated: bool,
 ) -> Assignment {
     let mut assignment = Assignment::default();
     let mut valid = Vec::new();
@@ -456,10 +480,19 @@ fn assign(
     }
     let is_established =
         |spec: &ClientSpec| spec.record.as_ref().is_some_and(|it| it.macvlan == spec.macvlan);
-    // A lease that runs is not taken by a Service that comes later or is edited.
-    valid.sort_by_key(|(_, request, spec)| {
+    // A lease that runs is not taken by a Service that comes later, is edited, or has a copy of its annotations.
+    valid.sort_by_cached_key(|(_, request, spec)| {
         let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
-        (!is_established(spec), spec.record.is_none(), has_no_identity, request.created)
+        let is_own = [spec.macvlan == default_macvlan(&request.uid), !spec.is_mac_preset];
+        let is_chosen = is_own.map(|it| !(it && is_established(spec)));
+        (
+            !is_established(spec),
+            !request.is_confirmed,
+            is_chosen,
+            spec.record.is_none(),
+            has_no_identity,
+            request.created,
+        )
     });
     let (mut by_macvlan, mut by_hostname, mut client_names) =
         (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
@@ -480,6 +513,13 @@ fn assign(
             .or(same_name)
             .and_then(|mac| assignment.leases.get_mut(mac));
         let result = match shared {
+            Some(lease)
+                if is_isolated && lease.services.iter().any(|it| it.namespace != key.namespace) =>
+            {
+                Err(format!(
+                    "a Service of another namespace has the same {MACVLAN_NAME} or {HOSTNAME}, use another"
+                ))
+            }
             Some(lease) => Ok(lease.join(key, spec)),
             None => assignment.check(spec, control_plane).map(|()| {
                 by_macvlan.insert(&spec.macvlan, spec.mac);

@@ -130,11 +130,14 @@ pub struct Permission {
     pub verb: String,
     /// Namespace; `None` for the whole cluster.
     pub namespace: Option<String>,
+    /// Name of the object; `None` for all.
+    pub name: Option<String>,
 }
 
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.resource)?;
+        self.name.iter().try_for_each(|name| write!(f, " {name}"))?;
         self.namespace.as_ref().map_or(Ok(()), |namespace| write!(f, " in {namespace}"))
     }
 }

@@ -91,6 +91,13 @@ impl HostAddress {
             == (&other.interface, other.ip, other.prefix_len)
     }
 
+    /// Returns whether it looks like the address of a Service: ours, that of another instance, or kube-proxy's copy of one.
+    #[must_use]
+    pub fn may_be_vip(&self) -> bool {
+        let is_marked = self.owner == AddressOwner::ThisProgram || self.is_temporary;
+        self.is_host_prefix() && (is_marked || self.interface.0 == "kube-ipvs0")
+    }
+
     /// Returns whether the prefix contains this address only, as for all our addresses.
     #[must_use]
     pub const fn is_host_prefix(&self) -> bool {

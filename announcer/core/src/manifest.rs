@@ -5,6 +5,7 @@ pub mod image;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
+use types::kubernetes::ObjectKey;
 
 /// Environment variable of the container: name and value.
 pub type Variable = (String, String);
@@ -42,6 +43,14 @@ impl ObjectNames {
         match self {
             Self::Services => ("system:kube-vip-role", "system:kube-vip-binding"),
             Self::ControlPlane => ("system:kube-vip-cp-role", "system:kube-vip-cp-binding"),
+        }
+    }
+
+    /// Returns the name of the Role or RoleBinding that stands for these in one namespace.
+    const fn namespaced_role(self) -> &'static str {
+        match self {
+            Self::Services => "kube-vip",
+            Self::ControlPlane => "kube-vip-cp",
         }
     }
 
@@ -508,6 +517,21 @@ pub struct RbacOptions {
     pub read_own_node: bool,
     /// Labels its Node.
     pub label_node: bool,
+    /// Reads this ConfigMap, to isolate tenants.
+    pub tenant_pools: Option<ObjectKey>,
+    /// Where the rights for Services hold.
+    pub scope: RbacScope,
+}
+
+/// Where the rights for Services hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RbacScope {
+    /// In the whole cluster.
+    Cluster,
+    /// In this namespace, by a Role (`--role`).
+    Role(String),
+    /// In this namespace, by a RoleBinding of the ClusterRole (`--rolebinding`).
+    RoleBinding(String),
 }
 
 /// Returns the ServiceAccount in `namespace` with its roles and role bindings.
@@ -522,17 +546,44 @@ metadata:
   namespace: {namespace}
 "
     );
-    let lease_roles = options
-        .lease_namespaces
-        .iter()
-        .map(|lease_namespace| lease_role(object_names, &namespace, lease_namespace));
-    let objects =
-        [account, cluster_role(object_names, &namespace, options)].into_iter().chain(lease_roles);
+    let role = |name: &str, role_namespace: &str, rules: &str| {
+        let role_namespace = Some(role_namespace);
+        role_and_binding((name, role_namespace), (name, role_namespace), rules, &namespace)
+    };
+    let (cluster_role, cluster_binding) = object_names.cluster_role();
+    let rules = main_rules(options);
+    let main_role = match &options.scope {
+        RbacScope::Cluster => {
+            role_and_binding((cluster_role, None), (cluster_binding, None), &rules, &namespace)
+        }
+        RbacScope::Role(name) => role(object_names.namespaced_role(), name, &rules),
+        RbacScope::RoleBinding(name) => role_and_binding(
+            (cluster_role, None),
+            (object_names.namespaced_role(), Some(name)),
+            &rules,
+            &namespace,
+        ),
+    };
+    // It cannot list the names of Leases: nodes have one each.
+    let more_verbs = if options.scope == RbacScope::Cluster { "" } else { ", list, watch" };
+    let lease_rules = format!(
+        "- apiGroups: [coordination.k8s.io]   # one for Services, one for the control plane, one per node
+  resources: [leases]
+  verbs: [get, create, update{more_verbs}]
+"
+    );
+    let lease_roles =
+        options.lease_namespaces.iter().map(|it| role(object_names.lease_role(), it, &lease_rules));
+    let pools_role = options.tenant_pools.iter().map(|key| {
+        let name = yaml_string(&key.name);
+        let rules = format!("- apiGroups: [\"\"]\n  resources: [configmaps]\n  resourceNames: [{name}]\n  verbs: [list, watch]\n");
+        role("kube-vip-pools", &key.namespace, &rules)
+    });
+    let objects = [account, main_role].into_iter().chain(lease_roles).chain(pools_role);
     objects.collect::<Vec<_>>().join("---\n")
 }
 
-fn cluster_role(object_names: ObjectNames, namespace: &str, options: &RbacOptions) -> String {
-    let (role, binding) = object_names.cluster_role();
+fn main_rules(options: &RbacOptions) -> Lines {
     let services = if options.services {
         "- apiGroups: [\"\"]
   resources: [services]
@@ -545,17 +596,14 @@ fn cluster_role(object_names: ObjectNames, namespace: &str, options: &RbacOption
         ""
     };
     let nodes = match (options.services || options.read_own_node, options.label_node) {
+        // A Role cannot grant rights for Nodes.
+        _ if matches!(options.scope, RbacScope::Role(_)) => "",
         (false, false) => "",
         (true, false) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch]\n",
         (_, true) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch, patch]\n",
     };
     format!(
-        "apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata:
-  name: {role}
-rules:
-{services}- apiGroups: [discovery.k8s.io]
+        "{services}- apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
 {nodes}- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
@@ -564,51 +612,44 @@ rules:
 - apiGroups: [\"\"]
   resources: [events]
   verbs: [create]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  name: {binding}
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: {role}
-subjects:
-- kind: ServiceAccount
-  name: {SERVICE_ACCOUNT}
-  namespace: {namespace}
 "
     )
 }
 
-/// Returns the Role for Leases in `lease_namespace`. It cannot list Lease names: nodes have a Lease each, and Services
-/// may name others.
-fn lease_role(object_names: ObjectNames, namespace: &str, lease_namespace: &str) -> String {
-    let (role, lease_namespace) = (object_names.lease_role(), yaml_string(lease_namespace));
+/// Name and namespace of a role or a binding; without a namespace it is cluster-wide.
+type RbacName<'a> = (&'a str, Option<&'a str>);
+
+/// Returns a role with `rules`, and its binding to the ServiceAccount in `account_namespace`.
+fn role_and_binding(
+    role: RbacName<'_>,
+    binding: RbacName<'_>,
+    rules: &str,
+    account_namespace: &str,
+) -> String {
+    let prefix = |(_, namespace): RbacName<'_>| if namespace.is_some() { "" } else { "Cluster" };
+    let head = |kind: &str, object @ (name, namespace): RbacName<'_>| {
+        let namespace =
+            namespace.map(|it| format!("  namespace: {}\n", yaml_string(it))).unwrap_or_default();
+        format!(
+            "apiVersion: rbac.authorization.k8s.io/v1\nkind: {}{kind}\nmetadata:\n  name: {name}\n{namespace}",
+            prefix(object)
+        )
+    };
     format!(
-        "apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: {role}
-  namespace: {lease_namespace}
-rules:
-- apiGroups: [coordination.k8s.io]   # one per group, one per node, and those named by Services
-  resources: [leases]
-  verbs: [get, create, update]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: {role}
-  namespace: {lease_namespace}
-roleRef:
+        "{}rules:
+{rules}---
+{}roleRef:
   apiGroup: rbac.authorization.k8s.io
-  kind: Role
-  name: {role}
+  kind: {}Role
+  name: {}
 subjects:
 - kind: ServiceAccount
   name: {SERVICE_ACCOUNT}
-  namespace: {namespace}
-"
+  namespace: {account_namespace}
+",
+        head("Role", role),
+        head("RoleBinding", binding),
+        prefix(role),
+        role.0
     )
 }

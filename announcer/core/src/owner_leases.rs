@@ -3,11 +3,14 @@
 //!
 //! ```text
 //!                   groups owned here                     written by
-//!   election --------------------------> LeaseSync -----> lease:NAMESPACE/NAME   a group: its owner
+//!   election --------------------------> LeaseSync -----> NAME                   default group, control plane: its owner
 //!      ^                                 |   ^            NAME-NODE              all other groups: their node
 //!      |   owners according to Leases    |   |
-//!      +---------------------------------+   +----------- read only: kubevip-SERVICE, of legacy kube-vip nodes
+//!      +---------------------------------+   +----------- read only: kubevip-SERVICE, of legacy kube-vip nodes,
+//!                                                                   and Leases that Services name
 //! ```
+//!
+//! Only the configuration decides which Leases are written. A Service may name any, also that of the scheduler.
 //!
 //! The election decides about ownership, and the Lease is written afterwards, at once if the epoch is higher than the
 //! recorded one. Every write carries the resourceVersion it was decided on, so of two writers one is refused and reads
@@ -27,7 +30,8 @@ use crate::owner_leases::tracked_lease::{
     lease_contents,
 };
 use crate::owner_leases::view::{
-    LeaseSources, NodeGroups, WatchedLeases, dedicated_lease, is_named_by_lease, legacy_lease,
+    LeaseSources, NodeGroups, WatchedLeases, dedicated_lease, is_named_by_lease, is_node_lease,
+    legacy_lease,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -170,7 +174,10 @@ impl LeaseSync {
     /// Returns whether some groups are listed in Leases of nodes.
     fn has_listed_groups(&self) -> bool {
         let is_listed = |node_groups: &Arc<NodeGroups>| {
-            node_groups.candidates.keys().any(|it| dedicated_lease(it).is_none())
+            node_groups
+                .candidates
+                .keys()
+                .any(|it| dedicated_lease(it, &self.config.lease).is_none())
         };
         self.node_groups.as_ref().filter(|_| !self.is_shutting_down).is_some_and(is_listed)
     }
@@ -225,6 +232,9 @@ impl LeaseSync {
         if has_new_conflict && self.legacy_search_until.is_some() {
             self.legacy_search_until = Some(now + LEGACY_SEARCH_TIME);
         }
+        if has_new_conflict {
+            self.leases.values_mut().for_each(TrackedLease::check_for_new_holder);
+        }
         self.heard = heard;
         self.update_heard_owners(now);
     }
@@ -235,7 +245,8 @@ impl LeaseSync {
         let heard = candidates
             .filter(|name| is_named_by_lease(name))
             .filter(|name| self.heard.owned_groups.contains(&GroupId::from(*name)));
-        let heard: BTreeSet<ObjectKey> = heard.filter_map(dedicated_lease).collect();
+        let heard: BTreeSet<ObjectKey> =
+            heard.filter_map(|name| dedicated_lease(name, &self.config.lease)).collect();
         for (lease, lease_state) in &mut self.leases {
             let is_heard = heard.contains(lease);
             let change = lease_state.set_owner_heard(now, is_heard, &self.config.settings);
@@ -245,7 +256,16 @@ impl LeaseSync {
 
     /// Returns the Leases that this node keeps track of, each with whether it owns a group in it.
     pub fn tracked_leases(&self) -> impl Iterator<Item = (&ObjectKey, bool)> {
-        self.leases.keys().map(|lease| (lease, self.contents.contains_key(lease)))
+        let owned = self
+            .node_groups
+            .iter()
+            .filter(|_| !self.is_shutting_down)
+            .flat_map(|it| it.owned.keys());
+        let named: BTreeSet<ObjectKey> =
+            owned.filter(|name| !name.0.contains('@')).filter_map(legacy_lease).collect();
+        self.leases
+            .keys()
+            .map(move |lease| (lease, self.contents.contains_key(lease) || named.contains(lease)))
     }
 
     /// Returns whether the process is shutting down and every held Lease is released, or given up.
@@ -262,19 +282,37 @@ impl LeaseSync {
         if self.is_shutting_down {
             return;
         }
-        let before =
-            std::mem::replace(&mut self.contents, lease_contents(&node_groups, &self.own_lease));
+        let before = std::mem::replace(
+            &mut self.contents,
+            lease_contents(&node_groups, &self.config.lease, &self.own_lease),
+        );
         for (lease, lease_state) in &mut self.leases {
             if before.get(lease) != self.contents.get(lease) {
                 lease_state.mark_changed();
             }
         }
         let names = || node_groups.candidates.keys().chain(node_groups.owned.keys());
-        self.wanted = names().filter_map(legacy_lease).chain([self.config.lease.clone()]).collect();
+        let services_lease = &self.config.lease;
+        let dedicated = names().filter_map(|name| dedicated_lease(name, services_lease));
+        self.wanted = dedicated.chain([services_lease.clone()]).collect();
         for lease in &self.wanted {
-            self.leases.entry(lease.clone()).or_insert_with(|| TrackedLease::new(LeaseKind::Group));
+            let tracked = self
+                .leases
+                .entry(lease.clone())
+                .or_insert_with(|| TrackedLease::new(LeaseKind::Group));
+            if tracked.is_read_only() {
+                *tracked = TrackedLease::new(LeaseKind::Group);
+            }
         }
-        if names().any(|name| dedicated_lease(name).is_none()) {
+        // No kube-vip holds the Lease of a kubelet, although its holder looks like one.
+        let may_be_of_group = |it: &ObjectKey| {
+            !is_node_lease(it, services_lease) && &*it.namespace != "kube-node-lease"
+        };
+        for lease in names().filter_map(legacy_lease).filter(may_be_of_group) {
+            self.leases.entry(lease.clone()).or_insert_with(|| TrackedLease::new(LeaseKind::Named));
+            self.wanted.insert(lease);
+        }
+        if names().any(|name| dedicated_lease(name, services_lease).is_none()) {
             self.leases
                 .entry(self.own_lease.clone())
                 .or_insert_with(|| TrackedLease::new(LeaseKind::Node));
@@ -289,8 +327,9 @@ impl LeaseSync {
     fn prune(&mut self) {
         let us = self.config.settings.identity.as_str();
         let wanted = &self.wanted;
-        let must_keep =
-            |lease_state: &TrackedLease| lease_state.is_busy() || lease_state.is_held_by(us);
+        let must_keep = |lease_state: &TrackedLease| {
+            lease_state.is_busy() || lease_state.is_held_by(us) && !lease_state.is_read_only()
+        };
         self.leases.retain(|lease, lease_state| wanted.contains(lease) || must_keep(lease_state));
     }
 

@@ -5,11 +5,13 @@
 //!   Event -> ClusterState -> plan() -> delays and limits, which need memory -> Plan
 //! ```
 
+mod admission;
 mod cloud;
 pub mod control_plane;
 mod dhcp;
 pub mod groups;
 pub mod node;
+mod ownerless;
 mod port_mapping_removal;
 mod port_mappings;
 mod route_delay;
@@ -18,6 +20,9 @@ pub mod routes;
 pub mod service_eligibility;
 mod service_plan;
 mod service_report;
+mod service_status;
+mod service_warnings;
+mod sharing;
 mod status_limiter;
 
 use crate::config::{Config, RouterIdSource};
@@ -29,11 +34,12 @@ use crate::planner::port_mapping_removal::MappingRemovals;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::status_limiter::{RewriteLimiter, StatusLimiter};
+use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::port_mapping::PlannedMappings;
-use crate::problems::{NodeError, ServiceWarning};
+use crate::problems::{NodeError, Warnings};
 use crate::state::{ClusterState, Event};
 use crate::status::ServiceReport;
+use crate::tenants::TenantRules;
 use crate::vip_groups::{InterfaceVip, VipGroups};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +52,7 @@ use types::kubernetes::{
     Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, Service, ServiceKey,
 };
 use types::state_machine::{StateMachine, Time};
+use types::status_conditions::StatusConditions;
 
 /// Delay of the plan after an event that only shows what announcers have written. While the statuses of 10,000 Services are
 /// written, a plan for each would take most of a processor.
@@ -65,6 +72,7 @@ pub struct Planner {
     stale_route_hold: StaleRouteHold,
     status_limiter: StatusLimiter,
     rewrite_limiter: RewriteLimiter,
+    removal_limiter: RemovalLimiter,
     mapping_removals: MappingRemovals,
 }
 
@@ -82,6 +90,7 @@ impl Planner {
             stale_route_hold: StaleRouteHold::default(),
             status_limiter: StatusLimiter::default(),
             rewrite_limiter: RewriteLimiter::default(),
+            removal_limiter: RemovalLimiter::default(),
             mapping_removals: MappingRemovals::default(),
         }
     }
@@ -146,6 +155,8 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.keep_router_id(&plan);
+        self.state.forget_ended_conflicts(&plan.vip_groups);
+        self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
         self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
@@ -164,6 +175,7 @@ impl StateMachine for Planner {
             self.stale_route_hold.next_timeout(),
             self.status_limiter.next_timeout(),
             self.rewrite_limiter.next_timeout(),
+            self.removal_limiter.next_timeout(),
             self.mapping_removals.next_timeout(),
         ];
         timeouts.into_iter().flatten().min()
@@ -177,6 +189,8 @@ pub struct Plan {
     /// VIP groups that this node is a candidate for, by interface. Kept during shutdown, so that they can be handed
     /// over.
     pub vip_groups: BTreeMap<InterfaceName, Arc<VipGroups>>,
+    /// Those of these interfaces that are used only because a Service requests them. Readiness does not depend on them.
+    pub requested_interfaces: BTreeSet<InterfaceName>,
     /// Health of this node, by role.
     pub health: NodeHealthByRole,
     /// Other nodes that are not healthy. Only set without ARP, where hellos do not reach every node.
@@ -219,7 +233,7 @@ pub struct Plan {
     /// Labels of this Node that need an update.
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
-    pub warnings: BTreeMap<ServiceKey, WarningEvent>,
+    pub warnings: Arc<Warnings>,
     /// Problems of this node.
     pub node_errors: BTreeSet<NodeError>,
 }
@@ -231,6 +245,8 @@ pub struct StatusUpdate {
     pub version: ResourceVersion,
     /// New value of `status.loadBalancer.ingress`; `None`: unchanged.
     pub ingress: Option<Vec<Ingress>>,
+    /// New value of `status.conditions`; `None`: unchanged.
+    pub conditions: Option<StatusConditions>,
     /// New value of the announcing node; `None`: unchanged or not known here.
     pub vip_host: Option<VipHost>,
     /// New value of [`types::annotations::PORT_MAPPINGS`]; `None`: unchanged; empty: removed.
@@ -256,17 +272,8 @@ pub struct VipHost {
     pub epoch: Epoch,
 }
 
-/// A problem and the Service it belongs to.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WarningEvent {
-    /// UID of the Service.
-    pub uid: String,
-    /// The problem.
-    pub warning: ServiceWarning,
-}
-
 fn dns_names(state: &ClusterState, config: &Config) -> Vec<String> {
-    state.dns_names(|service| service_eligibility::check_scope(service, config).is_ok())
+    state.dns_names(|service| admission::check_scope(service, config).is_ok())
 }
 
 /// Computes the plan from the state alone, without the delays and limits of [`Planner`]. Until all initial lists are
@@ -301,6 +308,10 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         if state.is_unknown_node(&config.node) && !state.shutting_down() {
             plan.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
         }
+        if let (TenantRules::WithoutPools, Some(key)) = (state.tenant_rules(), &config.tenant_pools)
+        {
+            plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
+        }
         plan.dns_names = dns_names(state, config);
         service_plan.update(state, config);
         vip_groups = service_plan.groups.planned(state, config);
@@ -310,7 +321,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         service_plan.routes.add_interface_vips(state, config, &mut plan);
         plan.port_mappings = Arc::clone(&service_plan.port_mappings);
         plan.status_updates = service_plan.status_updates.clone();
-        plan.warnings = service_plan.warnings.clone();
+        plan.warnings = Arc::clone(&service_plan.warnings);
     }
     control_plane::add(&mut vip_groups, state, config);
     dhcp::add(&mut plan, service_plan, &vip_groups, state, config);
@@ -322,6 +333,8 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         plan.node_errors.extend(vip_groups.node_errors);
         plan.node_errors.extend(cloud::control_plane_errors(state));
     }
+    let requested = vip_groups.by_interface.keys().filter(|it| !vip_groups.required.contains(it));
+    plan.requested_interfaces = requested.cloned().collect();
     plan.candidate_for = vip_groups.candidate_for;
     plan.vip_groups = vip_groups.by_interface;
     plan

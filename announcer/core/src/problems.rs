@@ -4,14 +4,18 @@
 use crate::config::{ClassRule, UnusableMode};
 use crate::dns::LookupError;
 use crate::service_names::UnresolvedName;
+use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use types::address::{InvalidVipError, Vip};
 use types::annotations::{
     EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
     WITHOUT_ENDPOINTS,
 };
 use types::dhcp::LeaseProblem;
-use types::kubernetes::{NodeName, Service, TrafficPolicy, UnsupportedFeature};
+use types::kubernetes::{
+    NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy, UnsupportedFeature,
+};
 
 /// Reason why no node announces a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,8 +34,18 @@ pub enum NotAnnouncedReason {
     NameNotResolved(UnresolvedName),
     /// It has no endpoint; with externalTrafficPolicy Local, no serving one.
     NoEndpoints,
-    /// Another Service or the control plane already uses its address, with details.
+    /// Another Service or the cluster already uses its address, with details.
     AddressTaken(String),
+    /// Its address has another purpose on this host, with details. Other nodes may not know that.
+    HostAddress(String),
+    /// It exceeds a limit, with details.
+    LimitExceeded(String),
+    /// The name of the interface that it requests is invalid, with details.
+    InterfaceInvalid(String),
+    /// Tenants are isolated, and its namespace may not have what it requests, with details.
+    NotAllowed(String),
+    /// Tenants are isolated, and this ConfigMap, which says what they may have, cannot be read.
+    PoolsUnreadable(ObjectKey),
     /// It requests addresses by DHCP only, and has no lease; with the problem, if this node knows one.
     AwaitsDhcp(Option<LeaseProblem>),
     /// The only enabled announcement mode is not supported.
@@ -54,7 +68,10 @@ impl NotAnnouncedReason {
             }) => "addressInvalid",
             Self::NameNotResolved(_) => "nameNotResolved",
             Self::NoEndpoints => "noEndpoints",
-            Self::AddressTaken(_) => "addressTaken",
+            Self::AddressTaken(_) | Self::HostAddress(_) => "addressTaken",
+            Self::LimitExceeded(_) => "limitExceeded",
+            Self::InterfaceInvalid(_) => "interfaceInvalid",
+            Self::NotAllowed(_) | Self::PoolsUnreadable(_) => "notAllowed",
             Self::AwaitsDhcp(_) => "dhcp",
             Self::ModeUnsupported(_) => "modeUnsupported",
         }
@@ -67,7 +84,9 @@ impl NotAnnouncedReason {
             Self::Ignored if service.options.is_cloud_control_plane => format!(
                 "annotation {METALLB_POOL} marks it as the control-plane Service of a cloud's controller, which moves its address"
             ),
-            Self::Ignored => format!("annotation {IGNORE} is set: remove it to announce the Service"),
+            Self::Ignored => {
+                format!("annotation {IGNORE} is set: remove it to announce the Service")
+            }
             Self::ForeignClass => match (&service.load_balancer_class, class.name.as_str()) {
                 (Some(foreign), "") => {
                     format!("loadBalancerClass {foreign} is left to another program")
@@ -96,20 +115,55 @@ impl NotAnnouncedReason {
                  the last lookup: {error}"
             ),
             Self::NameNotResolved(name) => name.to_string(),
-            Self::NoEndpoints if service.traffic_policy == TrafficPolicy::Local => {
-                "no node has a ready pod of it, which externalTrafficPolicy Local needs: check its pods and its selector"
-                    .to_owned()
-            }
-            Self::NoEndpoints => format!(
-                "no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"
+            Self::NoEndpoints => without_endpoints(service.traffic_policy),
+            Self::AddressTaken(detail)
+            | Self::HostAddress(detail)
+            | Self::LimitExceeded(detail)
+            | Self::InterfaceInvalid(detail)
+            | Self::NotAllowed(detail) => detail.clone(),
+            Self::PoolsUnreadable(key) => format!(
+                "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the administrator to allow it to \
+                 list and watch that"
             ),
-            Self::AddressTaken(detail) => detail.clone(),
             Self::AwaitsDhcp(Some(problem)) => problem.to_string(),
             Self::AwaitsDhcp(None) => {
                 "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned()
             }
             Self::ModeUnsupported(mode) => without_mode(*mode),
         }
+    }
+}
+
+fn without_endpoints(policy: TrafficPolicy) -> String {
+    match policy {
+        TrafficPolicy::Local => {
+            "no node has a ready pod of it, which externalTrafficPolicy Local needs: check its pods and its selector".to_owned()
+        }
+        TrafficPolicy::Cluster => {
+            format!("no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}")
+        }
+    }
+}
+
+/// Warnings by Service. Plans share those that have not changed.
+pub type Warnings = BTreeMap<ServiceKey, Arc<ServiceWarnings>>;
+
+/// All warnings of one Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceWarnings {
+    /// UID of the Service.
+    pub uid: String,
+    /// The warnings, each once.
+    pub warnings: Vec<ServiceWarning>,
+}
+
+/// Adds a warning about `service`.
+pub(crate) fn add_warning(all: &mut Warnings, service: &Service, warning: ServiceWarning) {
+    let none =
+        || Arc::new(ServiceWarnings { uid: service.uid.clone(), warnings: Vec::with_capacity(1) });
+    let of_service = all.entry(service.key.clone()).or_insert_with(none);
+    if !of_service.warnings.contains(&warning) {
+        Arc::make_mut(of_service).warnings.push(warning);
     }
 }
 
@@ -122,8 +176,22 @@ pub enum ServiceWarning {
     AddressInvalid(String),
     /// A DNS name gives it no address, with the reason.
     NameNotResolved(String),
-    /// Another Service or the control plane already uses its address, with details.
+    /// Another Service or the cluster already uses its address, with details.
     AddressTaken(String),
+    /// It exceeds a limit, with details.
+    LimitExceeded(String),
+    /// The name of the interface that it requests is invalid, with details.
+    InterfaceInvalid(String),
+    /// Its namespace may not have what it requests, with details.
+    NotAllowed(String),
+    /// An annotation is ignored, because another Service had its address first; with details.
+    AddressShared(String),
+    /// It has no address yet, with what it waits for.
+    NoAddress(String),
+    /// It has no endpoint that counts with this policy.
+    NoEndpoints(TrafficPolicy),
+    /// It has an address and endpoints, and no node announces it where clients reach them; with the reason.
+    NotAnnounced(String),
     /// The group that it requests is ignored, with the reason. It is announced without.
     LeaseNameIgnored(String),
     /// An annotation about its routes is ignored, with the reason. It is announced without.
@@ -143,6 +211,12 @@ pub enum ServiceWarning {
 }
 
 impl ServiceWarning {
+    /// Returns whether every Service may have this problem for a moment, so that it is reported only if it lasts.
+    #[must_use]
+    pub const fn is_delayed(&self) -> bool {
+        matches!(self, Self::NoAddress(_) | Self::NoEndpoints(_) | Self::NotAnnounced(_))
+    }
+
     /// Returns the `reason` of the Event.
     #[must_use]
     pub const fn reason(&self) -> &'static str {
@@ -152,6 +226,13 @@ impl ServiceWarning {
             Self::AddressInvalid(_) => "AddressInvalid",
             Self::NameNotResolved(_) => "NameNotResolved",
             Self::AddressTaken(_) => "AddressTaken",
+            Self::LimitExceeded(_) => "LimitExceeded",
+            Self::InterfaceInvalid(_) => "InterfaceInvalid",
+            Self::NotAllowed(_) => "NotAllowed",
+            Self::AddressShared(_) => "AddressShared",
+            Self::NoAddress(_) => "NoAddress",
+            Self::NoEndpoints(_) => "NoEndpoints",
+            Self::NotAnnounced(_) => "NotAnnounced",
             Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
             Self::RouteIgnored(_) => "RouteIgnored",
             Self::PortMappingIgnored(_) => "PortMappingIgnored",
@@ -173,13 +254,19 @@ impl fmt::Display for ServiceWarning {
                     "{detail}; correct the annotation {LOADBALANCER_IPS} or the records of the name"
                 )
             }
-            Self::AddressTaken(detail) => {
-                write!(f, "not announced: {detail}")
-            }
+            Self::AddressTaken(detail)
+            | Self::LimitExceeded(detail)
+            | Self::InterfaceInvalid(detail)
+            | Self::NotAllowed(detail)
+            | Self::NoAddress(detail)
+            | Self::NotAnnounced(detail) => write!(f, "not announced: {detail}"),
+            Self::NoEndpoints(policy) => write!(f, "not announced: {}", without_endpoints(*policy)),
             Self::LeaseNameIgnored(detail) => {
                 write!(f, "ignoring {LEASE_NAME}: {detail}")
             }
-            Self::RouteIgnored(detail) | Self::PortMappingIgnored(detail) => {
+            Self::RouteIgnored(detail)
+            | Self::PortMappingIgnored(detail)
+            | Self::AddressShared(detail) => {
                 write!(f, "ignoring {detail}")
             }
             Self::PortMappingFailed(detail) => f.write_str(detail),
@@ -230,6 +317,10 @@ pub enum NodeError {
     InterfaceMissing(String),
     /// An interface that Services request does not exist on this node.
     RequestedInterfaceMissing(String),
+    /// An interface that only Services request cannot be used, with the problem.
+    RequestedInterfaceUnusable(Box<Self>),
+    /// Tenants are isolated, and this ConfigMap with the pools does not exist.
+    TenantPoolsMissing(ObjectKey),
     /// The interface has no Ethernet address to announce.
     InterfaceWithoutMac(String),
     /// The interface is down or has no carrier.
@@ -269,6 +360,8 @@ impl NodeError {
             | Self::WaitingForPeers(..)
             | Self::WaitingForMetalPeers(_) => true,
             Self::RequestedInterfaceMissing(_)
+            | Self::RequestedInterfaceUnusable(_)
+            | Self::TenantPoolsMissing(_)
             | Self::LabelTooLong(_)
             | Self::NodeUnknown(_)
             | Self::CloudAssignmentFailed(..)
@@ -293,6 +386,12 @@ impl fmt::Display for NodeError {
                      on this node"
                 )
             }
+            Self::RequestedInterfaceUnusable(error) => error.fmt(f),
+            Self::TenantPoolsMissing(key) => write!(
+                f,
+                "tenant_isolation does not limit addresses, because the ConfigMap {key} with the pools does not exist: \
+                 create it, or set KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP"
+            ),
             Self::InterfaceWithoutMac(name) => {
                 write!(f, "cannot announce on {name}: it is not an Ethernet interface")
             }

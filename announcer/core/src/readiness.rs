@@ -30,19 +30,28 @@ pub fn not_ready_reason(world: &ClusterState, plan: &Plan) -> Option<String> {
     let interfaces = plan
         .vip_groups
         .iter()
-        .filter(|(_, claims)| needs_election(claims))
+        .filter(|(name, claims)| {
+            needs_election(claims) && !plan.requested_interfaces.contains(name)
+        })
         .map(|(interface, _)| interface);
     let unsettled = interfaces
         .filter(|interface| world.ownership().get(*interface).is_none_or(|it| !it.settled));
     let unsettled = unsettled.map(|interface| format!("still discovering nodes on {interface}"));
-    let missing: Vec<_> = errors.chain(unsettled).chain(missing_vips(world)).collect();
+    let missing: Vec<_> = errors.chain(unsettled).chain(missing_vips(world, plan)).collect();
     (!missing.is_empty()).then(|| missing.join("; "))
 }
 
-/// Returns the owned addresses that are not installed yet, as text.
-fn missing_vips(world: &ClusterState) -> Option<String> {
-    let owned = world.ownership().iter().flat_map(|(interface, owned)| {
-        let vips = owned.groups.values().flat_map(|claim| claim.vips.iter());
+/// Returns the owned addresses that are not installed yet, as text; without those that only the request of a Service makes
+/// impossible.
+fn missing_vips(world: &ClusterState, plan: &Plan) -> Option<String> {
+    let required =
+        world.ownership().iter().filter(|(name, _)| !plan.requested_interfaces.contains(name));
+    let owned = required.flat_map(|(interface, owned)| {
+        let has_ipv6 = world.has_ipv6(interface);
+        let vips = owned.groups.values().flat_map(move |claim| {
+            let is_control_plane = plan.candidate_for.get(&Role::ControlPlane) == Some(&claim.name);
+            claim.vips.iter().filter(move |vip| vip.ip().is_ipv4() || has_ipv6 || is_control_plane)
+        });
         vips.map(move |vip| (interface, *vip))
     });
     let mut missing_vips = owned.filter(|(interface, vip)| !world.is_announced(interface, *vip));

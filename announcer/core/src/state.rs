@@ -10,11 +10,14 @@ use crate::host_network::HostNetwork;
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::node_bgp_peers::NodePeers;
 use crate::port_mapping;
+use crate::reserved_addresses::{ClusterAddresses, NodeAddresses};
 use crate::service_names::{ServiceNames, UnresolvedName};
-use crate::vip_groups::{OwnedGroup, Ownership};
+use crate::tenants::TenantRules;
+use crate::vip_groups::{OwnedGroup, Ownership, VipGroups};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, Family, InvalidVipError, MacAddress, Vip};
 use types::dhcp::LeaseStatuses;
 use types::hello_message::{Epoch, GroupId};
@@ -35,7 +38,12 @@ pub struct ClusterState {
     endpoint_slices: EndpointSliceIndex,
     host_network: HostNetwork,
     nodes: KnownNodes,
-    node_addresses: Option<BTreeSet<IpAddr>>,
+    cluster_addresses: ClusterAddresses,
+    /// Other controllers write the status of Services (`disable_service_updates`).
+    follows_status: bool,
+    tenant_rules: TenantRules,
+    /// Owned addresses that another host keeps answering for.
+    conflicts: BTreeSet<Vip>,
     ownership: BTreeMap<InterfaceName, Ownership>,
     announced_vips: BTreeSet<(InterfaceName, Vip)>,
     port_mappings: Outcomes,
@@ -65,6 +73,8 @@ struct HostHealth {
 struct KnownNodes {
     by_name: BTreeMap<NodeName, Node>,
     synced: bool,
+    /// Other nodes whose hellos arrive.
+    heard: BTreeSet<NodeName>,
 }
 
 /// Initial lists that are not complete yet.
@@ -77,6 +87,7 @@ enum InitialList {
     EndpointSlices,
     KnownNodes,
     Interfaces,
+    Pools,
 }
 
 impl InitialList {
@@ -86,6 +97,7 @@ impl InitialList {
             Self::EndpointSlices => "EndpointSlices",
             Self::KnownNodes => "Nodes",
             Self::Interfaces => "network interfaces",
+            Self::Pools => "address pools",
         }
     }
 }
@@ -118,7 +130,13 @@ impl ClusterState {
     /// Creates an empty state for a process with `config`.
     #[must_use]
     pub fn for_config(config: &Config) -> Self {
-        Self { dhcp: DhcpServices::new(config), ..Self::new(config.services, config.dns_mode) }
+        let mut state = Self::new(config.services, config.dns_mode);
+        (state.dhcp, state.follows_status) = (DhcpServices::new(config), !config.update_status);
+        if let Some(key) = config.tenant_pools.clone().filter(|_| config.services) {
+            state.pending_lists.0.insert(InitialList::Pools);
+            state.set_tenant_rules(TenantRules::Unreadable(key));
+        }
+        state
     }
 
     /// Returns `false` if `event` makes no difference to the plan: it repeats what is known, or it is about endpoints on
@@ -143,6 +161,11 @@ impl ClusterState {
             }
             Event::NodeUpdated(node) => self.node(&node.name) != Some(node),
             Event::NodeDeleted(name) => self.node(name).is_some(),
+            Event::HeardNodesChanged(nodes) => self.nodes.heard != *nodes,
+            Event::NodeAddressesChanged(new) => self.cluster_addresses.nodes() != Some(new),
+            Event::ApiServerAddressesChanged(_)
+            | Event::ControlPlaneLeaseRead(_)
+            | Event::ClusterIpsChanged(..) => !self.cluster_addresses.changed_by(event).is_empty(),
             Event::ServiceNamesResolved(resolved) => self.service_names.resolved() != resolved,
             Event::OwnershipChanged(ownership) => self.ownership != *ownership,
             Event::AnnouncedVipsChanged(vips) => self.announced_vips != *vips,
@@ -221,7 +244,17 @@ impl ClusterState {
                 self.pending_lists.0.remove(&InitialList::KnownNodes);
             }
             Event::NodesForbidden => drop(self.pending_lists.0.remove(&InitialList::KnownNodes)),
-            Event::NodeAddressesChanged(addresses) => self.node_addresses = Some(addresses),
+            Event::HeardNodesChanged(nodes) => self.nodes.heard = nodes,
+            event @ (Event::NodeAddressesChanged(_)
+            | Event::ApiServerAddressesChanged(_)
+            | Event::ControlPlaneLeaseRead(_)
+            | Event::ClusterIpsChanged(..)) => self.cluster_addresses.apply(event),
+            Event::TenantPoolsChanged(data) => {
+                self.pending_lists.0.remove(&InitialList::Pools);
+                self.set_tenant_rules(TenantRules::parse(data.as_ref()));
+            }
+            Event::TenantPoolsForbidden => drop(self.pending_lists.0.remove(&InitialList::Pools)),
+            Event::AddressConflictConfirmed(vip) => drop(self.conflicts.insert(vip)),
             event @ (Event::InterfaceUpdated(_)
             | Event::InterfaceRemoved(_)
             | Event::AddressUpdated(_)
@@ -259,6 +292,53 @@ impl ClusterState {
             Event::NodePeersUnavailable(error) => self.peers_error = Some(error),
             Event::ShutdownRequested => self.shutting_down = true,
         }
+    }
+
+    fn set_tenant_rules(&mut self, rules: TenantRules) {
+        self.dhcp.set_tenant_rules(rules.clone(), self.services.values().map(Box::as_ref));
+        self.tenant_rules = rules;
+    }
+
+    /// Returns what namespaces may have.
+    pub(crate) const fn tenant_rules(&self) -> &TenantRules {
+        &self.tenant_rules
+    }
+
+    /// Returns the addresses of the cluster itself.
+    pub(crate) const fn cluster_addresses(&self) -> &ClusterAddresses {
+        &self.cluster_addresses
+    }
+
+    /// Returns `true` if another host was found to answer for `vip` while this node probed it.
+    pub(crate) fn has_conflict(&self, vip: Vip) -> bool {
+        self.conflicts.contains(&vip)
+    }
+
+    /// Forgets the conflicts of addresses that this node does not probe any more; `groups` are those of the last plan.
+    pub(crate) fn forget_ended_conflicts(
+        &mut self,
+        groups: &BTreeMap<InterfaceName, Arc<VipGroups>>,
+    ) {
+        let is_probed = |vip: &Vip| {
+            self.ownership.iter().any(|(interface, ownership)| {
+                let is_wanted = |id| {
+                    groups
+                        .get(interface)
+                        .and_then(|it| it.get(id))
+                        .is_some_and(|it| it.vips.contains(vip))
+                };
+                ownership
+                    .groups
+                    .iter()
+                    .any(|(id, owned)| is_wanted(id) && !owned.vips.contains(vip))
+            })
+        };
+        self.conflicts.retain(is_probed);
+    }
+
+    /// Returns `true` if hellos of the other node `name` arrive.
+    pub(crate) fn is_heard(&self, name: &NodeName) -> bool {
+        self.nodes.heard.contains(name)
     }
 
     fn update_control_plane_vips(&mut self) {
@@ -323,10 +403,9 @@ impl ClusterState {
     pub fn addresses_of(&self, service: &Service) -> Result<Vec<AddressRequest>, InvalidVipError> {
         let sources = self.dhcp.leased_sources(service)?;
         let requested: Option<Vec<_>> = sources.iter().map(AddressSource::request).collect();
+        let follows_status = self.follows_status && self.cluster_addresses.nodes().is_some();
         match requested {
-            Some(requested) if !requested.is_empty() || self.node_addresses.is_none() => {
-                Ok(requested)
-            }
+            Some(requested) if !requested.is_empty() || !follows_status => Ok(requested),
             Some(_) => Ok(self.reported_vips(service).map(AddressRequest::Vip).collect()),
             None => {
                 let reported: Vec<Vip> = self.reported_vips(service).collect();
@@ -337,7 +416,8 @@ impl ClusterState {
 
     /// Returns the addresses in the status of `service`, without those that are known to belong to a Node.
     fn reported_vips(&self, service: &Service) -> impl Iterator<Item = Vip> {
-        let is_node = |ip| self.node_addresses.as_ref().is_some_and(|all| all.contains(&ip));
+        let nodes = self.cluster_addresses.nodes().filter(|_| self.follows_status);
+        let is_node = move |ip| nodes.is_some_and(|all| all.contains_key(&ip));
         let reported = service.ingress.iter().filter(move |it| !is_node(it.ip));
         reported.filter_map(|it| Vip::new(it.ip).ok())
     }
@@ -360,22 +440,27 @@ impl ClusterState {
         self.service_names.of_service(service)
     }
 
-    /// Returns the DNS names of all Services that are `in_scope`. Those of Services with an address come first: if there are
-    /// too many names, a new one does not take the place of one that is in use, and all nodes resolve the same.
+    /// Returns the DNS names of all Services that are `in_scope`, the most important first, so that all nodes resolve the same
+    /// if there are too many. Namespaces take turns. In each, a new name does not take the place of one that is in use.
     #[must_use]
     pub fn dns_names(&self, in_scope: impl Fn(&Service) -> bool) -> Vec<String> {
-        let mut without_address: BTreeMap<&String, bool> = BTreeMap::new();
+        let mut by_namespace: BTreeMap<&str, BTreeSet<(bool, &String)>> = BTreeMap::new();
         for (key, names) in self.service_names.by_service() {
             let Some(service) = self.service(key).filter(|service| in_scope(service)) else {
                 continue;
             };
-            for name in names {
-                *without_address.entry(name).or_insert(true) &= service.ingress.is_empty();
-            }
+            let of_namespace = by_namespace.entry(&key.namespace).or_default();
+            of_namespace.extend(names.iter().map(|name| (service.ingress.is_empty(), name)));
         }
-        let (new, in_use): (Vec<_>, Vec<_>) =
-            without_address.into_iter().partition(|(_, without_address)| *without_address);
-        in_use.into_iter().chain(new).map(|(name, _)| name.clone()).collect()
+        let turns: BTreeSet<_> =
+            by_namespace.values().flat_map(|names| names.iter().enumerate()).collect();
+        let mut seen = BTreeSet::new();
+        turns
+            .into_iter()
+            .map(|(_, (_, name))| *name)
+            .filter(|name| seen.insert(*name))
+            .cloned()
+            .collect()
     }
 
     /// Returns the epoch in which this process last wrote the announcing node to `service`.
@@ -452,6 +537,18 @@ impl ClusterState {
     /// Returns `true` if `ip` is on `interface` as a host address (/32 or /128), no matter who added it.
     #[must_use]
     pub fn has_host_address(&self, interface: &InterfaceName, ip: IpAddr) -> bool {
+        self.host_addresses(interface, ip).next().is_some()
+    }
+
+    fn has_foreign_host_address(&self, interface: &InterfaceName, ip: IpAddr) -> bool {
+        self.host_addresses(interface, ip).any(|it| it.owner == AddressOwner::OtherProgram)
+    }
+
+    fn host_addresses(
+        &self,
+        interface: &InterfaceName,
+        ip: IpAddr,
+    ) -> impl Iterator<Item = &HostAddress> {
         let length = if ip.is_ipv4() { 32 } else { 128 };
         let (us, other) = (AddressOwner::ThisProgram, AddressOwner::OtherProgram);
         let host_address = |owner, is_temporary| HostAddress {
@@ -461,7 +558,22 @@ impl ClusterState {
             owner,
             is_temporary,
         };
-        self.addresses().range(host_address(us, false)..=host_address(other, true)).next().is_some()
+        self.addresses().range(host_address(us, false)..=host_address(other, true))
+    }
+
+    /// Returns `true` if `interface` has IPv6, which gives it a link-local address at least.
+    #[must_use]
+    pub fn has_ipv6(&self, interface: &InterfaceName) -> bool {
+        let lowest = HostAddress {
+            interface: interface.clone(),
+            ip: std::net::Ipv6Addr::UNSPECIFIED.into(),
+            prefix_len: 0,
+            owner: AddressOwner::ThisProgram,
+            is_temporary: false,
+        };
+        let on_interface =
+            self.addresses().range(lowest..).take_while(|it| it.interface == *interface);
+        on_interface.into_iter().any(|it| !it.is_host_prefix())
     }
 
     /// Returns the Node `name`.
@@ -684,8 +796,29 @@ impl AffectedServices {
             }
             // An owner gets one of these for each of its VIPs.
             Event::AddressUpdated(address) | Event::AddressRemoved(address)
-                if address.is_host_prefix() => {}
-            Event::NodeUpdated(node) if state.node(&node.name).is_some() => {}
+                if address.is_host_prefix() =>
+            {
+                let is_foreign = address.owner == AddressOwner::OtherProgram;
+                let was_foreign = state.has_foreign_host_address(&address.interface, address.ip);
+                self.vips.extend(Vip::new(address.ip).ok().filter(|_| is_foreign || was_foreign));
+            }
+            // Addresses in a status count or not, depending on these.
+            Event::NodeAddressesChanged(_) if state.follows_status => return None,
+            Event::NodeAddressesChanged(_)
+            | Event::ApiServerAddressesChanged(_)
+            | Event::ControlPlaneLeaseRead(_)
+            | Event::ClusterIpsChanged(..) => {
+                self.vips.extend(state.cluster_addresses.changed_by(event))
+            }
+            Event::AddressConflictConfirmed(vip) => drop(self.vips.insert(*vip)),
+            Event::HeardNodesChanged(_) => {
+                let needs_node = |it: &&Service| {
+                    it.traffic_policy == TrafficPolicy::Local || it.interface.is_some()
+                };
+                self.services.extend(state.services().filter(needs_node).map(|it| it.key.clone()));
+            }
+            Event::NodeUpdated(node)
+                if state.node(&node.name).is_some_and(|it| it.addresses == node.addresses) => {}
             Event::ApiServerHealthChanged(_)
             | Event::ControlPlaneHealthChecked(_)
             | Event::KubeProxyHealthChanged(_)
@@ -800,9 +933,22 @@ pub enum Event {
     NodesSynced,
     /// RBAC forbids access to Nodes.
     NodesForbidden,
-    /// Complete set of the addresses of all Nodes. Sent only where other controllers write the status of Services
-    /// (`disable_service_updates`).
-    NodeAddressesChanged(BTreeSet<IpAddr>),
+    /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
+    HeardNodesChanged(BTreeSet<NodeName>),
+    /// Complete set of the addresses of all Nodes.
+    NodeAddressesChanged(NodeAddresses),
+    /// Complete set of the addresses of the API servers.
+    ApiServerAddressesChanged(BTreeSet<IpAddr>),
+    /// The control-plane addresses that another process has recorded on their Lease.
+    ControlPlaneLeaseRead(BTreeSet<IpAddr>),
+    /// The cluster IPs of a Service of any type; none if it was deleted.
+    ClusterIpsChanged(ServiceKey, Box<[IpAddr]>),
+    /// The `data` of the ConfigMap with the pools, if tenants are isolated; `None`: it does not exist.
+    TenantPoolsChanged(Option<BTreeMap<String, String>>),
+    /// RBAC forbids access to that ConfigMap. What was read before stays in use.
+    TenantPoolsForbidden,
+    /// Another host keeps answering for an address of a group that this node owns.
+    AddressConflictConfirmed(Vip),
     /// An interface was added or changed.
     InterfaceUpdated(Interface),
     /// An interface was removed.

@@ -358,7 +358,13 @@ async fn readiness_reports_what_is_missing() {
     let (unready_tx, unready_rx) = watch::channel(Some("a list is missing".to_owned()));
     let (segment, services) = (mpsc::channel(1).0, mpsc::channel(1).0);
     let nothing: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
-    let answers = http_handlers(watchdogs, unready_rx, collector(segment, services), nothing);
+    let answers = http_handlers(
+        watchdogs,
+        unready_rx,
+        collector(segment, services),
+        nothing,
+        Arc::new(|_| true),
+    );
     assert_eq!((answers.ready)(), Err("a list is missing".to_owned()));
     unready_tx.send_replace(None);
     assert_eq!((answers.ready)(), Ok(()));

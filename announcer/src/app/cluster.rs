@@ -1,13 +1,13 @@
 //! In a cluster: the connection to the API server, and the tasks that use it.
 
-use crate::app::PlanSenders;
+use crate::app::{PlanSenders, Threads};
 use crate::config::DaemonConfig;
 use crate::k8s::nodes::NodeScope;
 use crate::k8s::service_status::StatusPatch;
+use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::watch_cluster;
-use crate::k8s::{node_addresses, node_labels, node_name, provider_id};
+use crate::k8s::{node_labels, node_name, provider_id};
 use crate::metrics::AllMetrics;
-use crate::ownership_source::OwnershipSource;
 use crate::{dns, health_probes};
 use announcer_core::config::{Config, PeerSource};
 use announcer_core::state::Event;
@@ -82,15 +82,16 @@ impl Cluster {
     pub(super) fn spawn_tasks(
         &self,
         daemon_config: &DaemonConfig,
-        ownership_source: &OwnershipSource,
+        threads: &Threads,
         health_client: Option<HealthClient>,
         clock: Clock,
         (events_tx, senders): (&mpsc::Sender<Event>, &PlanSenders),
     ) -> Vec<AbortOnDrop<()>> {
         let (KubeConnection { client, servers, local }, config) = (&self.0, &daemon_config.config);
-        let (nodes, cluster_id) = (
+        let cluster_id = threads.ownership_source.cluster_id_task(client, daemon_config);
+        let nodes = (
             NodeScope::for_config(config),
-            ownership_source.cluster_id_task(client, daemon_config),
+            UnwatchedAddresses::new(client, config, threads.installed_rx.clone()),
         );
         let mut tasks =
             watch_cluster(client, daemon_config, nodes, servers.clone(), cluster_id, events_tx);
@@ -103,7 +104,9 @@ impl Cluster {
             channels,
         ));
         tasks.extend(spawn_peer_watch(client, config, events_tx));
-        tasks.extend(spawn_node_address_watch(client, config, events_tx));
+        tasks.push(AbortOnDrop::spawn(
+            threads.ownership_source.report_heard_nodes(events_tx.clone()),
+        ));
         let labeler = node_labels::run_node_labeler(
             client.clone(),
             config.node.clone(),
@@ -194,16 +197,4 @@ fn spawn_peer_watch(
         prefix.clone(),
         events_tx,
     )))
-}
-
-/// Starts the watch for addresses of Nodes, if other controllers write the status of Services.
-fn spawn_node_address_watch(
-    client: &kube::Client,
-    config: &Config,
-    events_tx: &mpsc::Sender<Event>,
-) -> Option<AbortOnDrop<()>> {
-    let needed = config.services && !config.update_status;
-    needed.then(|| {
-        AbortOnDrop::spawn(node_addresses::watch_node_addresses(client.clone(), events_tx.clone()))
-    })
 }

@@ -1,11 +1,15 @@
 //! Runs the notify command, with the arguments that keepalived passes to its notify scripts. No shell is involved.
 
+use crate::config::bgp::contains_password;
 use announcer_core::cloud::notifier::NotifyState;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
+use shared::cli::SECRET_VARIABLES;
+use shared::log::{Stream, write_lines};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 use types::address::Vip;
@@ -13,6 +17,8 @@ use types::kubernetes::NodeName;
 
 /// Time after which the command and its children are killed.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+/// Bytes after which a line of its output is split.
+const MAX_LINE_LEN: u64 = 2_048;
 
 /// Runs `path INSTANCE ADDRESS MASTER|BACKUP`, and logs the result. Its output goes to the log of this process.
 pub(super) async fn run(
@@ -38,8 +44,22 @@ async fn execute(
 ) -> Result<(), String> {
     let mut command = Command::new(path);
     command.args(["INSTANCE", &vip.to_string(), state.name()]).env("KUBE_VIP_NODE", &node.0);
-    let child = command.stdin(Stdio::null()).process_group(0).spawn();
+    for name in SECRET_VARIABLES {
+        let is_harmless =
+            name == "bgp_peers" && std::env::var(name).is_ok_and(|it| !contains_password(&it));
+        if !is_harmless {
+            command.env_remove(name);
+        }
+    }
+    let child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .process_group(0)
+        .spawn();
     let mut child = child.map_err(|error| format!("cannot start it: {error}"))?;
+    child.stdout.take().map(|output| tokio::spawn(forward(output, Stream::Output)));
+    child.stderr.take().map(|output| tokio::spawn(forward(output, Stream::Error)));
     let mut group = KillOnDrop(child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw));
     let status =
         timeout(limit, child.wait()).await.map_err(|_| format!("killed after {limit:?}"))?;
@@ -49,6 +69,20 @@ async fn execute(
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(status.to_string()),
         Err(error) => Err(format!("cannot wait for it: {error}")),
+    }
+}
+
+/// Passes the lines of `output` on until its last writer has ended. A blocked log must not block the command.
+async fn forward(output: impl AsyncRead + Unpin, stream: Stream) {
+    let (mut reader, mut line) = (BufReader::new(output), Vec::new());
+    while (&mut reader)
+        .take(MAX_LINE_LEN)
+        .read_until(b'\n', &mut line)
+        .await
+        .is_ok_and(|length| length > 0)
+    {
+        write_lines(stream, String::from_utf8_lossy(&line).trim_end());
+        line.clear();
     }
 }
 
@@ -67,7 +101,6 @@ impl Drop for KillOnDrop {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::AsyncReadExt;
     use tokio::net::unix::pipe;
 
     /// Writes an executable shell script.

@@ -29,7 +29,10 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
 use types::settings::{Setting, help_table};
+use types::text::printable;
 
+/// Limit of a sentence of a finding, in bytes.
+const MAX_SENTENCE_LEN: usize = 1_024;
 /// Name of the subcommand.
 pub(super) const NAME: &str = "doctor";
 
@@ -174,9 +177,10 @@ fn render(findings: &[Finding]) -> String {
             Level::Warning => "warning",
             Level::Ok => "ok",
         };
-        text.push_str(&format!("{level:<7}   {}\n", finding.message));
+        text.push_str(&format!("{level:<7}   {}\n", printable(&finding.message, MAX_SENTENCE_LEN)));
         for (name, sentence) in [("effect", &finding.effect), ("remedy", &finding.remedy)] {
             if !sentence.is_empty() {
+                let sentence = printable(sentence, MAX_SENTENCE_LEN);
                 text.push_str(&format!("{:10}{name}: {sentence}\n", ""));
             }
         }

@@ -10,6 +10,7 @@ use shared::cli::{
 };
 use std::process::ExitCode;
 use types::settings::{ParsedSettings, Setting, SettingSource, ValueKind, parse_go_bool};
+use types::text::without_url_passwords;
 
 /// Printed instead of a secret.
 const HIDDEN: &str = "(hidden)";
@@ -72,7 +73,7 @@ impl OptionRow {
             ValueKind::Bool => parse_go_bool(text).map_or(text.to_owned(), |on| on.to_string()),
             ValueKind::Text | ValueKind::Object | ValueKind::Secret => text.to_owned(),
         };
-        let value = effective_value(name, daemon_config).unwrap_or(value);
+        let value = without_url_passwords(&effective_value(name, daemon_config).unwrap_or(value));
         Self { setting: name, value, from, name: source_name.to_owned(), file: file.to_owned() }
     }
 

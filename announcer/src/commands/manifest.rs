@@ -10,8 +10,8 @@ use crate::config::options::{
     HTTP_ADDRESS, IMAGE, IN_CLUSTER, INTERFACE, JOIN_KUBECONFIG, KUBECONFIG, LB_CLASS_NAME,
     LEADER_ELECTION, LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD,
     LOAD_BALANCERS, LOCAL_PEER, MANIFEST_FLAGS, METAL, METAL_KEY, NAMESPACE, NODE_NAME,
-    PEER_PASSWORD_FILE, PORT, PROVIDER_CONFIG, PROVIDER_ID, REJECTED_FLAGS, REMOTE_PEERS,
-    ROUTING_TABLE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
+    PEER_PASSWORD_FILE, PORT, PROVIDER_CONFIG, PROVIDER_ID, REMOTE_PEERS, ROLE, ROLE_BINDING,
+    ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
 };
 use crate::config::{
     ADMIN_CONF, ConfigErrors, DaemonConfig, Environment, ParsedConfig, http_address, is_enabled,
@@ -19,11 +19,12 @@ use crate::config::{
 };
 use announcer_core::config::{BgpConfig, PeerSource};
 use announcer_core::manifest::{
-    BGP_SECRET, Credentials, NodeSelection, ObjectNames, PodOptions, RbacOptions, SecretDir,
-    Variable, daemonset, pod, rbac,
+    BGP_SECRET, Credentials, NodeSelection, ObjectNames, PodOptions, RbacOptions, RbacScope,
+    SecretDir, Variable, daemonset, pod, rbac,
 };
 use std::path::Path;
 use types::settings::{ParsedSettings, Setting, ValueKind, parse_go_bool};
+use types::text::without_url_passwords;
 
 /// Kind of manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,6 +87,7 @@ pub fn generate(
     let post_install_hint = post_install_hint(&parsed_config.options, manifest_kind, &credentials);
     let post_install_hint = post_install_hint.map_err(|error| errors.push(error)).ok().flatten();
     let taint = parsed_config.options.get(&TAINT);
+    let rbac_scope = rbac_scope(&mut parsed_config.options);
     let image = parsed_config.options.get(&IMAGE);
     let secrets = SecretOptions::from_options(&accepted_options, &parsed_config.options);
     errors.extend(
@@ -106,6 +108,7 @@ pub fn generate(
         kind: manifest_kind,
         credentials,
         taint,
+        rbac_scope: rbac_scope.clone(),
         image,
         cloud_dir: cloud_files.as_ref().map(CloudMount::secret_dir),
     };
@@ -122,6 +125,14 @@ pub fn generate(
     );
     let mut warnings = daemon_config.warnings;
     warnings.extend(post_install_hint);
+    if let (RbacScope::Role(name) | RbacScope::RoleBinding(name), ManifestKind::Rbac) =
+        (rbac_scope, manifest_kind)
+    {
+        warnings.push(format!(
+            "these rights hold in namespace {name} only: run kube-vip with svc_namespace={name}. It cannot read Nodes, so it \
+             does not notice a cordon, and knows no addresses of other nodes"
+        ));
+    }
     warnings.extend(cloud_hint);
     warnings.extend(secrets.warnings(namespace));
     Ok(GeneratedManifest { yaml, warnings })
@@ -130,13 +141,7 @@ pub fn generate(
 /// Returns every option that the manifest generator accepts.
 #[must_use]
 pub fn accepted_options() -> Vec<Setting> {
-    SETTINGS
-        .iter()
-        .chain(MANIFEST_FLAGS)
-        .chain(REJECTED_FLAGS)
-        .chain(other_options())
-        .copied()
-        .collect()
+    SETTINGS.iter().chain(MANIFEST_FLAGS).chain(other_options()).copied().collect()
 }
 
 fn unknown_kind(command: &str, name: &str) -> String {
@@ -170,14 +175,6 @@ fn check_combinations(
     kind: ManifestKind,
     join: bool,
 ) {
-    for setting in REJECTED_FLAGS {
-        if options.bool_value(setting) == Some(true) {
-            errors.push(format!(
-                "--{}: not supported: watching Services in all namespaces needs a ClusterRole; the rights for Leases are always a Role",
-                setting.flag
-            ));
-        }
-    }
     for (setting, feature, _) in UNSUPPORTED {
         if is_enabled(options, setting) {
             errors.push(format!("{}: {feature} is not supported yet; remove it", setting.name()));
@@ -311,6 +308,7 @@ struct Target {
     kind: ManifestKind,
     credentials: Credentials,
     taint: bool,
+    rbac_scope: RbacScope,
     image: String,
     /// Directory with the files of a cloud.
     cloud_dir: Option<SecretDir>,
@@ -325,7 +323,10 @@ fn render_manifest(
 ) -> String {
     let namespace = options.text(&NAMESPACE).unwrap_or("kube-system");
     if target.kind == ManifestKind::Rbac {
-        return rbac(namespace, &rbac_options(daemon_config));
+        return rbac(
+            namespace,
+            &RbacOptions { scope: target.rbac_scope, ..rbac_options(daemon_config) },
+        );
     }
     let parent_dir = |path: &Path| path.parent().map(|it| it.to_string_lossy().into_owned());
     let hello_key =
@@ -373,6 +374,22 @@ pub(super) fn rbac_options(daemon_config: &DaemonConfig) -> RbacOptions {
         read_own_node: config.bgp.as_ref().is_some_and(annotations)
             || daemon_config.cloud.may_read_node,
         label_node: config.label_node,
+        tenant_pools: config.tenant_pools.clone().filter(|_| config.services),
+        scope: RbacScope::Cluster,
+    }
+}
+
+/// Returns where the rights hold. As in kube-vip, a Role implies a RoleBinding.
+fn rbac_scope(options: &mut ParsedSettings) -> RbacScope {
+    let namespace = options
+        .text(&SERVICE_NAMESPACE)
+        .or(options.text(&NAMESPACE))
+        .unwrap_or("kube-system")
+        .to_owned();
+    match (options.get(&ROLE), options.get(&ROLE_BINDING)) {
+        (true, _) => RbacScope::Role(namespace),
+        (false, true) => RbacScope::RoleBinding(namespace),
+        (false, false) => RbacScope::Cluster,
     }
 }
 
@@ -529,7 +546,8 @@ fn pod_variables(
     let value = |setting: &Setting| {
         // Only `lb_class_name` has a meaning when empty: no class.
         let is_empty = *setting == LB_CLASS_NAME.setting && options.is_explicitly_empty(setting);
-        let text = options.text(setting).map(str::to_owned);
+        // No request has the user and password of its URL.
+        let text = options.text(setting).map(without_url_passwords);
         text.or_else(|| is_empty.then(String::new))
     };
     let secrets = SecretOptions::from_options(table, options);

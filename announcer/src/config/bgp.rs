@@ -1,6 +1,7 @@
 //! Options of BGP.
 
 use crate::config::Environment;
+use crate::config::election::unreadable_secret;
 use crate::config::options::{
     ANNOTATIONS, BGP, BGP_AGGREGATE, BGP_ATTACH_VIPS, BGP_LISTEN, BGP_PEERS, HOLD_TIME,
     KEEPALIVE_INTERVAL, LOCAL_AS, MPBGP_IPV4, MPBGP_IPV6, MPBGP_NEXT_HOP, MULTIHOP, PEER_ADDRESS,
@@ -14,6 +15,7 @@ use announcer_core::interface::InterfaceName;
 use announcer_core::node_bgp_peers::MULTIHOP_DISTANCE;
 use ipnet::IpNet;
 use serde_json::{Map, Value};
+use shared::cloud_client::secrets::read_bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::Ipv4Addr;
@@ -73,8 +75,12 @@ pub fn read_password_file(
 ) -> Option<Result<String, String>> {
     let options = super::parse_sources(&super::all_options(), arguments, env);
     let path = options.text(&PEER_PASSWORD_FILE)?;
-    let read = std::fs::read_to_string(path).map(|text| text.trim_end().to_owned());
-    Some(read.map_err(|error| format!("cannot read {path}: {error}")))
+    let text = read_bytes(path.as_ref())
+        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
+    Some(
+        text.map(|text| text.trim_end().to_owned())
+            .map_err(|error| unreadable_secret(path.as_ref(), &error)),
+    )
 }
 
 /// Returns the password of peers that have none of their own.

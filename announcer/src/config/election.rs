@@ -41,11 +41,24 @@ pub(super) fn hello_config(
 /// Parses the path of a secret file, whose directory a manifest can mount.
 pub(super) fn parse_secret_path(text: &str) -> Result<PathBuf, String> {
     let message = || {
-        format!(
-            "{text:?} is not an absolute path to a file below a directory, without \"..\" and colons"
-        )
+        // The value is not shown: it may be the secret itself.
+        "the value is not an absolute path to a file below a directory, without \"..\" and colons; put the secret into a file"
+            .to_owned()
     };
     mountable_parent_dir(text).map(|_| PathBuf::from(text)).ok_or_else(message)
+}
+
+/// Says that the secret file at `path` cannot be read. What may be the secret itself, such as a key in Base64, is not shown.
+pub(super) fn unreadable_secret(path: &Path, error: &std::io::Error) -> String {
+    let text = path.to_string_lossy();
+    let is_base64 =
+        text.len() >= 16 && text.chars().all(|it| it.is_ascii_alphanumeric() || "+/=".contains(it));
+    let is_real = path.ancestors().any(|it| it.parent().is_some() && it.exists());
+    if is_real || path.is_absolute() && !is_base64 {
+        format!("cannot read {}: {error}", path.display())
+    } else {
+        format!("cannot read the file that it names: {error}")
+    }
 }
 
 /// Returns the directory of the file at `path` if a pod can mount it: the API server accepts absolute paths without

@@ -74,6 +74,9 @@ pub const SETTINGS: &[Setting] = &[
     ENABLE_NODE_LABELING.setting,
     ENABLE_SERVICE_SECURITY.setting,
     ENABLE_UPNP.setting,
+    TENANT_ISOLATION.setting,
+    POOLS_NAMESPACE.setting,
+    POOLS_CONFIG_MAP.setting,
     KEEP_CONNECTIONS.setting,
     LOG_LEVEL.setting,
     KUBECONFIG.setting,
@@ -484,6 +487,34 @@ pub(crate) const ENABLE_UPNP: TypedSetting<bool> = Setting::new(
 .with_aliases(&["enableUPNP"])
 .since("0.2.0")
 .parsed_by(parse_go_bool);
+pub(crate) const TENANT_ISOLATION: TypedSetting<bool> = Setting::new(
+    "tenantIsolation",
+    "tenant_isolation",
+    Bool,
+    "false",
+    "Announce only addresses of a namespace's own pool, share none across namespaces, and allow DHCP, hardware addresses, interfaces and port mappings only by allow-features-NAMESPACE in the ConfigMap. Set it for the cloud provider, too.",
+)
+.since("0.3.0")
+.parsed_by(parse_go_bool);
+// The names of the cloud provider, so that both programs can have the same variables.
+pub(crate) const POOLS_NAMESPACE: TypedSetting<String> = Setting::new(
+    "poolsNamespace",
+    "KUBEVIP_NAMESPACE",
+    Text,
+    "kube-system",
+    "Namespace of the ConfigMap with the address pools, for tenant_isolation.",
+)
+.since("0.3.0")
+.parsed_by(parse_text);
+pub(crate) const POOLS_CONFIG_MAP: TypedSetting<String> = Setting::new(
+    "poolsConfigMap",
+    "KUBEVIP_CONFIG_MAP",
+    Text,
+    "kubevip",
+    "Name of the ConfigMap with the address pools, for tenant_isolation.",
+)
+.since("0.3.0")
+.parsed_by(parse_text);
 pub(crate) const KEEP_CONNECTIONS: TypedSetting<bool> = Setting::new(
     "keepConnections",
     "vip_keep_connections",
@@ -1039,13 +1070,34 @@ pub(crate) const JOIN_KUBECONFIG: TypedSetting<String> = Setting::new(
 )
 .parsed_by(parse_text);
 
-/// Options of the manifest generator.
-pub const MANIFEST_FLAGS: &[Setting] =
-    &[IMAGE.setting, IN_CLUSTER.setting, TAINT.setting, JOIN_KUBECONFIG.setting];
+pub(crate) const ROLE: TypedSetting<bool> = Setting::new(
+    "role",
+    "",
+    Bool,
+    "false",
+    "manifest rbac: print a Role and a RoleBinding for svc_namespace, or else for the namespace of the pod, instead of cluster-wide rights.",
+)
+.since("0.3.0")
+.parsed_by(parse_go_bool);
+pub(crate) const ROLE_BINDING: TypedSetting<bool> = Setting::new(
+    "rolebinding",
+    "",
+    Bool,
+    "false",
+    "manifest rbac: bind the ClusterRole in that namespace only.",
+)
+.since("0.3.0")
+.parsed_by(parse_go_bool);
 
-/// Options of kube-vip's `manifest rbac` that are rejected; `check_combinations` has the reason.
-pub const REJECTED_FLAGS: &[Setting] =
-    &[Setting::new("role", "", Bool, "", ""), Setting::new("rolebinding", "", Bool, "", "")];
+/// Options of the manifest generator.
+pub const MANIFEST_FLAGS: &[Setting] = &[
+    IMAGE.setting,
+    IN_CLUSTER.setting,
+    TAINT.setting,
+    JOIN_KUBECONFIG.setting,
+    ROLE.setting,
+    ROLE_BINDING.setting,
+];
 
 // Options of kube-vip that are accepted but not supported.
 

@@ -3,8 +3,8 @@
 use crate::config::options::{
     CLEAN_ROUTING_TABLE, DISABLE_SERVICE_UPDATES, ENABLE_NODE_LABELING, ENABLE_SERVICE_SECURITY,
     ENABLE_UPNP, KEEP_CONNECTIONS, LB_CLASS_LEGACY_HANDLING, LB_CLASS_NAME, LB_CLASS_ONLY,
-    PER_SERVICE_ELECTION_ON_DEMAND, ROUTE_PROTOCOL, ROUTE_TYPE, ROUTING_TABLE_ID,
-    SERVICES_ELECTION, SERVICES_INTERFACE,
+    PER_SERVICE_ELECTION_ON_DEMAND, POOLS_CONFIG_MAP, POOLS_NAMESPACE, ROUTE_PROTOCOL, ROUTE_TYPE,
+    ROUTING_TABLE_ID, SERVICES_ELECTION, SERVICES_INTERFACE, TENANT_ISOLATION,
 };
 use crate::net::addresses::AddressMark;
 use announcer_core::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
@@ -30,7 +30,9 @@ pub(super) fn config(
         );
     }
     let per_service = options.get(&SERVICES_ELECTION);
+    let pools = ObjectKey::new(options.get(&POOLS_NAMESPACE), options.get(&POOLS_CONFIG_MAP));
     Config {
+        tenant_pools: options.get(&TENANT_ISOLATION).then_some(pools),
         services_interface: services_link,
         interface_by_subnet: by_subnet,
         class: class_rule(options),

@@ -91,6 +91,7 @@ pub(super) fn is_set(options: &ParsedSettings, setting: &Setting) -> bool {
 /// Returns the settings of a host outside a cluster, or `None` if this process belongs to one.
 pub(super) fn config(
     options: &mut ParsedSettings,
+    env: &Environment,
     has_balancers: bool,
     is_first_format: bool,
 ) -> Option<StandaloneConfig> {
@@ -102,6 +103,7 @@ pub(super) fn config(
     let is_single = single_node && (is_flag || is_first_format || has_balancers);
     if !(has_peers || is_single || disable_vip)
         || options.configured(&LEADER_ELECTION) == Some(true)
+        || has_peers && !env.is_start && needs_cluster(options, disable_vip)
     {
         let unused = [
             LOCAL_PEER,
@@ -130,6 +132,14 @@ pub(super) fn config(
     check_peers(options, &config);
     check_other_options(options, disable_vip, has_balancers);
     Some(config)
+}
+
+/// Returns whether the other settings cannot work with peers. kube-vip 0.3 wrote `vip_localpeer` into manifests for clusters, and
+/// its `manager` ignored that.
+fn needs_cluster(options: &mut ParsedSettings, disable_vip: bool) -> bool {
+    let lacks_address = !disable_vip && options.text(&ADDRESS).is_none();
+    let is_alone = !is_set(options, &REMOTE_PEERS);
+    options.get(&SERVICES) || is_alone && (lacks_address || options.get(&HELLO_INTERVAL).is_none())
 }
 
 fn local_peer(options: &mut ParsedSettings) -> Option<Peer> {

@@ -1,7 +1,9 @@
 //! Watches Nodes. Each kubelet updates its Node every few minutes, with up to 15 kB. If every node watched all others,
 //! this would load the API servers with the square of their number, so a large cluster is watched in part.
 
+use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::config::{Config, OwnershipMode};
+use announcer_core::reserved_addresses::{NodeAddressKind, NodeAddresses};
 use announcer_core::state::Event;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
@@ -12,8 +14,7 @@ use shared::convert::NodeObject;
 use shared::kube_client::REQUEST_TIMEOUT;
 use shared::retry::RequestBackoff;
 use shared::watch::{WatchUpdate, watch_objects};
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use types::kubernetes::{Node, NodeHealth, NodeName};
@@ -33,10 +34,10 @@ pub enum NodeScope {
 
 impl NodeScope {
     /// Returns the Nodes that the planner needs. Hellos tell the health of the others, unless some of them are on other
-    /// segments; with `AllNodes`, `kube-vip status` lists them.
+    /// segments; with `AllNodes`, `kube-vip status` lists them. Other controllers may write the address of any Node into a status.
     #[must_use]
     pub fn for_config(config: &Config) -> Self {
-        if config.arp && config.ownership_mode != OwnershipMode::AllNodes {
+        if config.arp && config.update_status && config.ownership_mode != OwnershipMode::AllNodes {
             Self::OwnOfMany(config.node.clone())
         } else {
             Self::All
@@ -44,9 +45,14 @@ impl NodeScope {
     }
 }
 
-/// Reports Nodes and their changes as events.
-pub async fn watch_nodes(client: Client, scope: NodeScope, events_tx: mpsc::Sender<Event>) {
-    let mut selector = watcher::Config::default();
+/// Reports Nodes, their addresses and their changes as events. Nothing is announced before the Nodes are complete, so the
+/// `unwatched` addresses are read first.
+pub async fn watch_nodes(
+    scope: NodeScope,
+    unwatched: UnwatchedAddresses,
+    events_tx: mpsc::Sender<Event>,
+) {
+    let (client, mut selector) = (unwatched.client.clone(), watcher::Config::default());
     if let NodeScope::OwnOfMany(own) = scope
         && let Some(name) = other_of_many(&client, &own, &events_tx).await
     {
@@ -61,7 +67,12 @@ pub async fn watch_nodes(client: Client, scope: NodeScope, events_tx: mpsc::Send
         let _ = events_tx.send(Event::NodeUpdated(other)).await;
         selector = selector.fields(&format!("metadata.name={own}"));
     }
-    watch_selected(client, selector, events_tx).await;
+    let is_partial = selector.field_selector.is_some();
+    let has_worked = unwatched.read(is_partial, &events_tx).await;
+    tokio::select! {
+        () = watch_selected(client, selector, events_tx.clone()) => {}
+        () = unwatched.follow(is_partial, has_worked, &events_tx) => {}
+    }
 }
 
 /// Returns the name of another Node than `own` if there are more than [`MAX_WATCHED`]. Waits until the API server answers.
@@ -93,22 +104,56 @@ async fn other_of_many(
 
 async fn watch_selected(client: Client, selector: watcher::Config, events_tx: mpsc::Sender<Event>) {
     let api: Api<NodeObject> = Api::all(client);
-    let reported = Mutex::new(BTreeMap::new());
-    let to_event = move |observed| {
-        let mut reported = reported.lock().unwrap_or_else(PoisonError::into_inner);
-        match observed {
-            WatchUpdate::Applied(node) => if_changed(node, &mut reported).map(Event::NodeUpdated),
+    let (mut reported, mut by_node) = (BTreeMap::new(), AddressesByNode::default());
+    let (has_all, mut is_synced) = (selector.field_selector.is_none(), false);
+    let to_event = move |observed: WatchUpdate<(Node, NodeAddresses)>| {
+        let (event, has_other_addresses) = match observed {
+            WatchUpdate::Applied((node, addresses)) => {
+                let before = by_node.0.insert(node.name.0.clone(), addresses.clone());
+                (if_changed(node, &mut reported).map(Event::NodeUpdated), before != Some(addresses))
+            }
             WatchUpdate::Deleted(key) => {
                 let name = NodeName(key.name.to_string());
                 reported.remove(&name);
-                Some(Event::NodeDeleted(name))
+                (Some(Event::NodeDeleted(name)), by_node.0.remove(&*key.name).is_some())
             }
-            WatchUpdate::Synced => Some(Event::NodesSynced),
-            WatchUpdate::Forbidden => Some(Event::NodesForbidden),
-        }
+            WatchUpdate::Synced => {
+                (Some(Event::NodesSynced), !std::mem::replace(&mut is_synced, true))
+            }
+            WatchUpdate::Forbidden => (Some(Event::NodesForbidden), false),
+        };
+        let addresses = (has_all && is_synced && has_other_addresses)
+            .then(|| Event::NodeAddressesChanged(by_node.all()));
+        addresses.into_iter().chain(event)
     };
-    let trim = |object| Some(convert::convert_node(object));
+    let trim = |object| {
+        let addresses = node_addresses(&object);
+        Some((convert::convert_node(object), addresses))
+    };
     watch_objects(api, selector, trim, to_event, events_tx).await;
+}
+
+/// Addresses by the name of their Node.
+#[derive(Default)]
+pub(super) struct AddressesByNode(pub(super) BTreeMap<String, NodeAddresses>);
+
+impl AddressesByNode {
+    pub(super) fn all(&self) -> NodeAddresses {
+        let mut all = NodeAddresses::new();
+        for (ip, kind) in self.0.values().flatten() {
+            all.entry(*ip).and_modify(|known| *known = (*known).min(*kind)).or_insert(*kind);
+        }
+        all
+    }
+}
+
+pub(super) fn node_addresses(node: &NodeObject) -> NodeAddresses {
+    let all = node.addresses("InternalIP").chain(node.addresses("ExternalIP"));
+    let mut families = BTreeSet::new();
+    let primary = node.addresses("InternalIP").filter(|ip| families.insert(ip.is_ipv4()));
+    all.map(|ip| (ip, NodeAddressKind::Additional))
+        .chain(primary.map(|ip| (ip, NodeAddressKind::Primary)))
+        .collect()
 }
 
 /// Returns `node` if it differs from what was reported last.
@@ -167,7 +212,9 @@ mod tests {
         let (client, server) = mock_client();
         let (events_tx, events_rx) = mpsc::channel(16);
         let scope = NodeScope::OwnOfMany(name("n1"));
-        let task = AbortOnDrop::spawn(watch_nodes(client, scope, events_tx));
+        let installed_rx = tokio::sync::watch::channel(Default::default()).1;
+        let unwatched = UnwatchedAddresses { client, control_plane_lease: None, installed_rx };
+        let task = AbortOnDrop::spawn(watch_nodes(scope, unwatched, events_tx));
         (server, events_rx, task)
     }
 
@@ -179,6 +226,24 @@ mod tests {
             events_rx.recv().await,
             Some(Event::NodeUpdated(node("n2", NodeHealth::HEALTHY)))
         );
+        let status = json!({"addresses": [
+            {"type": "InternalIP", "address": "192.0.2.1"},
+            {"type": "InternalIP", "address": "192.0.2.2"},
+            {"type": "InternalIP", "address": "2001:db8::1"},
+            {"type": "ExternalIP", "address": "198.51.100.1"},
+        ]});
+        let mut all = list(&["n1", "n2"], "");
+        all["items"][1]["status"] = status;
+        server.next_request().await.respond(200, &all);
+        let (primary, additional) = (NodeAddressKind::Primary, NodeAddressKind::Additional);
+        let expected = [
+            ("192.0.2.1", primary),
+            ("192.0.2.2", additional),
+            ("2001:db8::1", primary),
+            ("198.51.100.1", additional),
+        ];
+        let expected = expected.map(|(ip, kind)| (ip.parse().unwrap(), kind)).into();
+        assert_eq!(events_rx.recv().await, Some(Event::NodeAddressesChanged(expected)));
         let request = server.next_request().await;
         assert!(request.uri.contains("fieldSelector=metadata.name%3Dn1"), "{}", request.uri);
     }
@@ -194,6 +259,7 @@ mod tests {
             let expected = Event::NodeUpdated(node(name, NodeHealth::HEALTHY));
             assert_eq!(events_rx.recv().await, Some(expected));
         }
+        assert_eq!(events_rx.recv().await, Some(Event::NodeAddressesChanged(NodeAddresses::new())));
         assert_eq!(events_rx.recv().await, Some(Event::NodesSynced));
     }
 

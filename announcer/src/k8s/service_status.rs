@@ -5,7 +5,8 @@
 //! conflict with each other's resourceVersion, and no permission to change Services is needed.
 
 use announcer_core::planner::StatusUpdate;
-use serde_json::{Value, json};
+use k8s_openapi::jiff::Timestamp;
+use serde_json::{Map, Value, json};
 use shared::service_writer::ServicePart;
 use shared::work_queue::VersionedPatch;
 use std::collections::BTreeMap;
@@ -28,10 +29,22 @@ impl VersionedPatch for StatusPatch {
     }
 
     fn merge_patch(&self) -> Value {
-        let status = self.0.ingress.as_ref().map(|ingress| {
-            let ingress: Vec<_> = ingress.iter().map(ingress_json).collect();
-            ("status".to_owned(), json!({"loadBalancer": {"ingress": ingress}}))
+        // Objects are moved into each other: the macro would copy them, and a status may have thousands of ports.
+        let object = |name: &str, value| (name.to_owned(), Value::Object(value));
+        let ingress = self.0.ingress.as_ref().map(|ingress| {
+            object(
+                "loadBalancer",
+                Map::from_iter([(
+                    "ingress".to_owned(),
+                    ingress.iter().map(ingress_json).collect(),
+                )]),
+            )
         });
+        let now = || Timestamp::now().strftime("%FT%TZ").to_string();
+        let conditions =
+            self.0.conditions.as_ref().map(|it| ("conditions".to_owned(), it.to_json(&now())));
+        let status: Map<_, _> = ingress.into_iter().chain(conditions).collect();
+        let status = (!status.is_empty()).then(|| object("status", status));
         let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));
         let mappings = self
             .0
@@ -50,6 +63,7 @@ impl VersionedPatch for StatusPatch {
 impl Display for StatusPatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.0.ingress, &self.0.vip_host) {
+            (Some(ingress), _) if ingress.is_empty() => f.write_str("no address"),
             (Some(ingress), _) => {
                 let addresses: Vec<_> = ingress.iter().map(|it| it.ip.to_string()).collect();
                 f.write_str(&addresses.join(", "))

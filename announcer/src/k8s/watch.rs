@@ -4,6 +4,7 @@ use crate::config::DaemonConfig;
 use crate::k8s::cluster_id;
 use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::{NodeScope, watch_nodes};
+use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::node_bgp_peers::{NodePeers, read};
 use announcer_core::state::Event;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -14,9 +15,11 @@ use shared::convert::NodeObject;
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::kube_client::connector::ApiServers;
 use shared::tasks::AbortOnDrop;
+use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
+use std::net::{IpAddr, SocketAddr};
 use tokio::sync::mpsc;
-use types::kubernetes::NodeName;
+use types::kubernetes::{NodeName, ObjectKey, Service, ServiceType};
 
 // Watches Services, EndpointSlices and Nodes.
 
@@ -26,7 +29,7 @@ use types::kubernetes::NodeName;
 pub fn watch_cluster(
     client: &Client,
     options: &DaemonConfig,
-    nodes: NodeScope,
+    (nodes, unwatched): (NodeScope, UnwatchedAddresses),
     servers: Option<ApiServers>,
     cluster_id: ClusterIdTask,
     events_tx: &mpsc::Sender<Event>,
@@ -35,18 +38,33 @@ pub fn watch_cluster(
     let (client, events_tx) = (|| client.clone(), || events_tx.clone());
     if !options.config.services {
         let api_server_watch =
-            servers.map(|servers| watch_api_server_endpoints(client(), servers, events_tx()));
+            servers.map(|servers| watch_api_server_endpoints(client(), Some(servers), events_tx()));
         return api_server_watch.map(AbortOnDrop::spawn).into_iter().collect();
     }
-    vec![
+    let mut tasks = vec![
         AbortOnDrop::spawn(watch_services(client(), namespace.clone(), cluster_id, events_tx())),
         AbortOnDrop::spawn(watch_endpoint_slices(client(), namespace, servers, events_tx())),
-        AbortOnDrop::spawn(watch_nodes(client(), nodes, events_tx())),
-    ]
+        AbortOnDrop::spawn(watch_nodes(nodes, unwatched, events_tx())),
+    ];
+    let pools = options.config.tenant_pools.clone();
+    tasks.extend(
+        pools.map(|key| AbortOnDrop::spawn(watch_tenant_pools(client(), key, events_tx()))),
+    );
+    tasks
 }
 
-/// Watches Services of type LoadBalancer, in `namespace` or in all, once the cluster is identified. The API server
-/// filters them; one that changes its type is reported as deleted, and so released.
+async fn watch_tenant_pools(client: Client, key: ObjectKey, events_tx: mpsc::Sender<Event>) {
+    let to_event = |update| {
+        Some(match update {
+            ConfigMapUpdate::Data(data) => Event::TenantPoolsChanged(data),
+            ConfigMapUpdate::Forbidden => Event::TenantPoolsForbidden,
+        })
+    };
+    watch_config_map(client, key, to_event, events_tx).await;
+}
+
+/// Watches Services, in `namespace` or in all, once the cluster is identified. Of those of another type than LoadBalancer only
+/// the cluster IPs count.
 async fn watch_services(
     client: Client,
     namespace: Option<String>,
@@ -70,21 +88,25 @@ async fn watch_load_balancer_services(
         Some(namespace) => Api::namespaced(client, namespace),
         None => Api::all(client),
     };
-    let selector = watcher::Config::default().fields("spec.type=LoadBalancer");
-    let to_event = |observed| match observed {
-        WatchUpdate::Applied(service) => Some(Event::ServiceUpdated(service)),
-        WatchUpdate::Deleted(key) => Some(Event::ServiceDeleted(key)),
-        WatchUpdate::Synced => Some(Event::ServicesSynced),
-        WatchUpdate::Forbidden => None,
+    let to_events = |observed: WatchUpdate<(Service, Box<[IpAddr]>)>| {
+        let (key, ips, event) = match observed {
+            WatchUpdate::Applied((service, ips)) if service.kind == ServiceType::LoadBalancer => {
+                (service.key.clone(), ips, Event::ServiceUpdated(service))
+            }
+            WatchUpdate::Applied((Service { key, .. }, ips)) => {
+                (key.clone(), ips, Event::ServiceDeleted(key))
+            }
+            WatchUpdate::Deleted(key) => (key.clone(), Box::default(), Event::ServiceDeleted(key)),
+            WatchUpdate::Synced => return vec![Event::ServicesSynced],
+            WatchUpdate::Forbidden => return Vec::new(),
+        };
+        vec![Event::ClusterIpsChanged(key, ips), event]
     };
-    watch_objects(
-        api,
-        selector,
-        |object| Some(convert::convert_service(object)),
-        to_event,
-        events_tx,
-    )
-    .await;
+    let trim = |object| {
+        let ips = convert::cluster_ips(&object);
+        Some((convert::convert_service(object), ips))
+    };
+    watch_objects(api, watcher::Config::default(), trim, to_events, events_tx).await;
 }
 
 /// Watches EndpointSlices of Services that have a cluster IP, in `namespace` or in all. Those of the Service
@@ -95,11 +117,9 @@ async fn watch_endpoint_slices(
     servers: Option<ApiServers>,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let unwatched_servers =
-        servers.clone().filter(|_| namespace.as_deref().is_some_and(|it| it != "default"));
     let api_server_endpoints = async {
-        if let Some(servers) = unwatched_servers {
-            watch_api_server_endpoints(client.clone(), servers, events_tx.clone()).await;
+        if namespace.as_deref().is_some_and(|it| it != "default") {
+            watch_api_server_endpoints(client.clone(), servers.clone(), events_tx.clone()).await;
         }
     };
     let api: Api<EndpointSlice> = match &namespace {
@@ -109,20 +129,27 @@ async fn watch_endpoint_slices(
     // A headless Service cannot be of type LoadBalancer.
     let selector = watcher::Config::default()
         .labels("kubernetes.io/service-name,!service.kubernetes.io/headless");
-    let to_event = |observed| match observed {
-        WatchUpdate::Applied(slice) => Some(Event::EndpointSliceUpdated(slice)),
-        WatchUpdate::Deleted(key) => Some(Event::EndpointSliceDeleted(key)),
-        WatchUpdate::Synced => Some(Event::EndpointSlicesSynced),
-        WatchUpdate::Forbidden => Some(Event::EndpointSlicesForbidden),
+    let to_events = |observed| match observed {
+        WatchUpdate::Applied((slice, addresses)) => [
+            Some(Event::EndpointSliceUpdated(slice)),
+            report_api_servers(addresses, servers.as_ref()),
+        ],
+        WatchUpdate::Deleted(key) => [Some(Event::EndpointSliceDeleted(key)), None],
+        WatchUpdate::Synced => [Some(Event::EndpointSlicesSynced), None],
+        WatchUpdate::Forbidden => [Some(Event::EndpointSlicesForbidden), None],
     };
-    let trim = move |object| {
-        if let (Some(servers), Some(own)) = (&servers, convert::api_server_addresses(&object)) {
-            servers.set(own);
-        }
-        convert::convert_endpoint_slice(object)
+    let trim = |object| {
+        let addresses = convert::api_server_addresses(&object);
+        Some((convert::convert_endpoint_slice(object)?, addresses))
     };
     tokio::join!(
-        watch_objects(api, selector, trim, to_event, events_tx.clone()),
+        watch_objects(
+            api,
+            selector,
+            trim,
+            |it| to_events(it).into_iter().flatten(),
+            events_tx.clone()
+        ),
         api_server_endpoints
     );
 }
@@ -130,18 +157,34 @@ async fn watch_endpoint_slices(
 /// Watches the EndpointSlices of the Service `default/kubernetes`, if the main watch does not cover its namespace.
 async fn watch_api_server_endpoints(
     client: Client,
-    servers: ApiServers,
+    servers: Option<ApiServers>,
     events_tx: mpsc::Sender<Event>,
 ) {
     let api: Api<EndpointSlice> = Api::namespaced(client, "default");
     let selector = watcher::Config::default().labels("kubernetes.io/service-name=kubernetes");
-    let trim = move |object| {
-        if let Some(own) = convert::api_server_addresses(&object) {
-            servers.set(own);
-        }
-        convert::convert_endpoint_slice(object)
+    let to_event = |observed| match observed {
+        WatchUpdate::Applied(addresses) => report_api_servers(Some(addresses), servers.as_ref()),
+        _ => None,
     };
-    watch_objects(api, selector, trim, |_| None, events_tx).await;
+    watch_objects(
+        api,
+        selector,
+        |object| convert::api_server_addresses(&object),
+        to_event,
+        events_tx,
+    )
+    .await;
+}
+
+/// Tells the client the addresses of the API servers, and returns the event for the planner.
+fn report_api_servers(
+    addresses: Option<Vec<SocketAddr>>,
+    servers: Option<&ApiServers>,
+) -> Option<Event> {
+    let addresses = addresses?;
+    let event = Event::ApiServerAddressesChanged(addresses.iter().map(SocketAddr::ip).collect());
+    servers.into_iter().for_each(|servers| servers.set(addresses.clone()));
+    Some(event)
 }
 
 // Watches the annotations of this Node that configure BGP peers.

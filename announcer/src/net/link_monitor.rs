@@ -507,9 +507,10 @@ impl KernelState {
     }
 
     fn host_address(&self, address: KernelAddress) -> Option<HostAddress> {
-        let KernelAddress { index, ip, length, protocol, temporary: passing } = address;
+        let KernelAddress { index, ip, length, protocol, temporary: passing, permanent } = address;
         let link = self.name(index)?;
-        let owner = if protocol == Some(self.mark.0) {
+        // The original kube-vip uses the same mark, and its addresses have no lifetime.
+        let owner = if protocol == Some(self.mark.0) && !permanent {
             AddressOwner::ThisProgram
         } else {
             AddressOwner::OtherProgram

@@ -70,6 +70,8 @@ pub(super) struct KernelAddress {
     pub(super) protocol: Option<u8>,
     /// Whether it is temporary or deprecated.
     pub(super) temporary: bool,
+    /// Whether it has no lifetime.
+    pub(super) permanent: bool,
 }
 
 impl KernelAddress {
@@ -167,10 +169,20 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     // On a point-to-point interface IFA_ADDRESS is the other end.
     let ip = local.or(other_end)?;
     // For IPv4 the first flag means that an address is not the first of its subnet.
-    let temporary = i32::from(family) == libc::AF_INET6
-        && u32::from(flags) & (libc::IFA_F_TEMPORARY | libc::IFA_F_DEPRECATED) != 0;
+    let has = |flag| u32::from(flags) & flag != 0;
+    let temporary = match i32::from(family) {
+        libc::AF_INET6 => has(libc::IFA_F_TEMPORARY | libc::IFA_F_DEPRECATED),
+        _ => length == 32 && has(libc::IFA_F_DEPRECATED),
+    };
     let index = u32::from_ne_bytes([i0, i1, i2, i3]);
-    Some(KernelAddress { index, ip, length, protocol, temporary })
+    Some(KernelAddress {
+        index,
+        ip,
+        length,
+        protocol,
+        temporary,
+        permanent: has(libc::IFA_F_PERMANENT),
+    })
 }
 
 fn decode_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {

@@ -1,9 +1,6 @@
 //! Chooses addresses for a Service from a pool, and parses the addresses that a Service requests.
 
 use crate::free_addresses::{FreeAddresses, PoolState};
-use crate::pools::{
-    ParsePoolsError, Pool, Pools, SearchOrder, Supply, number_from_address, vip_from_number,
-};
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::IpamState;
@@ -14,6 +11,9 @@ use types::address::{
 };
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServicePort, TrafficPolicy};
+use types::pools::{
+    ParsePoolsError, Pool, Pools, SearchOrder, Supply, number_from_address, vip_from_number,
+};
 
 /// The Service that needs addresses.
 #[derive(Debug, Clone, Copy)]
@@ -342,7 +342,8 @@ impl IpamState {
             let other = &record.service;
             let pool_allows = !pool.is_private() || other.key.namespace == service.key.namespace;
             let ports_differ = other.ports.iter().all(|port| !service.ports.contains(port));
-            pool_allows && ports_differ && self.is_managed(other) && can_share(other)
+            let may_share = pool_allows && !self.are_isolated(service, other);
+            may_share && ports_differ && self.is_managed(other) && can_share(other)
         };
         let mut others = self.in_use.holders(vip).filter(|holder| **holder != service.key);
         pool.contains(vip) && self.in_use.reserver(vip).is_none() && others.all(can_join)

@@ -1,16 +1,17 @@
 //! Validation of a ConfigMap with address pools before it is applied: its errors, and its effect on existing Services.
 
-use crate::pools::{
-    ALLOW_SHARE_PREFIX, GLOBAL_SCOPE, INTERFACE_PREFIX, PoolEntry, Pools, SEARCH_ORDER_KEY,
-    SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, shadowed_by,
-};
 use crate::refusal::{Refusal, RefusalReason};
 use crate::state::{IpamState, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::Family;
 use types::kubernetes::ServiceKey;
+use types::pools::{
+    ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, GLOBAL_SCOPE, INTERFACE_PREFIX, PoolEntry, Pools,
+    SEARCH_ORDER_KEY, SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, shadowed_by,
+};
 use types::settings::parse_go_bool;
+use types::tenants::Feature;
 
 /// An error or a warning about the ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -218,7 +219,8 @@ fn join_names(names: &[String]) -> String {
 // Checks of the keys of the ConfigMap.
 
 /// Prefixes of the keys that end with the name of a namespace.
-const NAMESPACED_PREFIXES: [&str; 4] = ["cidr-", "range-", ALLOW_SHARE_PREFIX, INTERFACE_PREFIX];
+const NAMESPACED_PREFIXES: [&str; 5] =
+    ["cidr-", "range-", ALLOW_SHARE_PREFIX, ALLOW_FEATURES_PREFIX, INTERFACE_PREFIX];
 /// A key that old versions of kube-vip's original cloud provider wrote.
 const LEGACY_KEY: &str = "kubevip-services";
 
@@ -510,6 +512,11 @@ fn check_value(key: &str, value: &str) -> Vec<Finding> {
     }
     if key.starts_with(ALLOW_SHARE_PREFIX) && parse_go_bool(text).is_err() {
         return option(format!("invalid value {text:?}: write true or false"));
+    }
+    if key.starts_with(ALLOW_FEATURES_PREFIX)
+        && let Some(error) = elements(text).find_map(|name| name.parse::<Feature>().err())
+    {
+        return option(format!("unknown feature: {error}"));
     }
     if key.starts_with(INTERFACE_PREFIX) && !is_interface_name(text) {
         return option(format!(

@@ -4,6 +4,7 @@ use crate::refusal::{Refusal, RefusalReason};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::{IpamState, Reserver, ServiceRecord, annotated_vips};
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use types::address::Vip;
 use types::kubernetes::{Service, ServiceKey, ServicePort};
 
@@ -33,7 +34,9 @@ impl IpamState {
             let others = self.in_use.holders(*vip).filter(|key| **key != requester.service.key);
             let mut rivals = others.filter_map(|key| self.records.get(key));
             rivals.find_map(|rival| {
-                let mut overlap = overlap(&requester.service, &rival.service).into_iter();
+                let is_isolated = self.are_isolated(&requester.service, &rival.service);
+                let mut overlap =
+                    overlap(&requester.service, &rival.service, is_isolated).into_iter();
                 let conflicting =
                     overlap.find(|overlap| self.yields_to(requester, rival, *vip, *overlap))?;
                 Some(conflict_refusal(*vip, conflicting, &rival.service))
@@ -71,7 +74,7 @@ impl IpamState {
         let service = &record.service;
         let is_accepted = !self.plan.refusals.contains_key(&service.key);
         let named = annotated_vips(service).contains(&vip);
-        (is_accepted, named, is_announced(service, vip), Reverse(&service.key))
+        (is_accepted, named, service.has_in_status(vip), Reverse(&service.key))
     }
 
     /// Returns the strength of the claim. `None`: the Service has the address in a field that causes no traffic to it.
@@ -88,7 +91,7 @@ impl IpamState {
         if record.owns(vip, overlap) {
             return Some(ClaimStrength::Owned);
         }
-        if is_announced(service, vip) {
+        if service.has_in_status(vip) {
             return Some(ClaimStrength::Announced);
         }
         let named = service.requested_addresses().unwrap_or_default();
@@ -100,16 +103,13 @@ impl IpamState {
     }
 }
 
-fn is_announced(service: &Service, vip: Vip) -> bool {
-    service.ingress.iter().any(|entry| entry.ip == vip.ip())
-}
-
 /// Returns the ports that both Services use.
-fn overlap(one: &Service, other: &Service) -> Vec<PortOverlap> {
-    if one.ports.is_empty() || other.ports.is_empty() {
+fn overlap(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortOverlap> {
+    if is_isolated || one.ports.is_empty() || other.ports.is_empty() {
         return vec![PortOverlap::WholeAddress];
     }
-    let both = one.ports.iter().filter(|port| other.ports.contains(port));
+    let others: BTreeSet<_> = other.ports.iter().collect();
+    let both = one.ports.iter().filter(|port| others.contains(port));
     both.map(|port| PortOverlap::Port(*port)).collect()
 }
 
@@ -143,7 +143,7 @@ fn conflict_refusal(vip: Vip, overlap: PortOverlap, rival: &Service) -> Refusal 
 pub(crate) enum PortOverlap {
     /// This port.
     Port(ServicePort),
-    /// The whole address, because one of the Services has no ports.
+    /// The whole address, because one of the Services has no ports, or they belong to isolated tenants.
     WholeAddress,
 }
 

@@ -1,15 +1,15 @@
 //! The free addresses of each pool. They are updated with every address that is assigned or released, so that the
 //! next free one is found without a search.
 
-use crate::pools::{
-    AddressSet, Pools, SearchOrder, Supply, is_assigned_only_individually, number_from_address,
-};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::Reserver;
 use rangemap::RangeInclusiveSet;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
 use types::kubernetes::ServiceKey;
+use types::pools::{
+    AddressSet, Pools, SearchOrder, Supply, is_assigned_only_individually, number_from_address,
+};
 
 /// Usage of one pool in one address family.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,7 +134,7 @@ impl FreeAddresses {
         });
         pairs.filter_map(move |(family, first, one, other)| {
             let keys = (&*self.free_lists.get(one)?.key, &*self.free_lists.get(other)?.key);
-            let vip = crate::pools::vip_from_number(family, first)?;
+            let vip = types::pools::vip_from_number(family, first)?;
             seen.insert((one, other)).then_some((keys.0, keys.1, vip))
         })
     }
@@ -218,7 +218,7 @@ impl PoolFreeList {
                 range.into_iter().chain(self.individual.last().copied()).max()
             }
         };
-        crate::pools::vip_from_number(self.set.family(), number?)
+        types::pools::vip_from_number(self.set.family(), number?)
     }
 
     /// Returns the highest assignable address up to `number`. It skips at most two addresses, .0 and .255.

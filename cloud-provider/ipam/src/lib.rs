@@ -17,13 +17,13 @@ pub mod cloud;
 pub mod conflict;
 pub mod fencing;
 pub mod free_addresses;
-pub mod pools;
 pub mod pools_report;
 pub mod reconcile;
 pub mod refusal;
 pub mod service_write;
 mod sorted_vec_set;
 pub mod state;
+mod tenants;
 
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,6 @@
 //! The report of `kube-vip-cloud-provider pools`: pool usage, address holders and waiting Services.
 
 use crate::free_addresses::PoolState;
-use crate::pools::{ParsePoolsError, Supply};
 use crate::service_write::{Edit, ServiceWrite};
 use crate::state::{IpamState, ServiceRecord, Snapshot};
 use serde::{Serialize, Serializer};
@@ -9,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::{Family, Vip};
 use types::kubernetes::{ServiceKey, ServicePort};
+use types::pools::{ParsePoolsError, Supply};
 
 /// The output of `kube-vip-cloud-provider pools`. The JSON form is documented in docs/reference/cli.md.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -2,8 +2,7 @@
 
 use crate::allocate::{AddressField, Requester, allocate, parse_requested_addresses};
 use crate::fencing::has_no_late_writes;
-use crate::pools::{Pool, Pools};
-use crate::refusal::{Refusal, RefusalWithShortage};
+use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
 use crate::service_write::{Edit, FieldSync, ServiceWrite, is_marked};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::{IpamState, Reserver, ServiceRecord, annotated_vips, requested_vips};
@@ -11,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{AddressRequest, Vip, format_address_list};
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
+use types::pools::{Pool, Pools};
 
 /// The result of reconciling one Service.
 #[derive(Debug, Clone, PartialEq)]
@@ -87,6 +87,12 @@ impl IpamState {
         record: &ServiceRecord,
     ) -> Result<ServiceDecision, RefusalWithShortage> {
         let service = &record.service;
+        if let Some(message) = &service.exceeded_limit {
+            return Err(Refusal::new(RefusalReason::LimitExceeded, &**message).into());
+        }
+        if self.lacks_tenant_pools() {
+            return Ok(ServiceDecision::PoolsUnknown);
+        }
         if !service.dns_names().is_empty() {
             return self.leave_alone(record);
         }
@@ -223,7 +229,8 @@ impl IpamState {
         addresses: &[AddressRequest],
     ) -> Result<(), Refusal> {
         let vips: Vec<Vip> = requested_vips(addresses).collect();
-        self.conflict(record, &vips).map_or(Ok(()), Err)
+        let not_allowed = vips.iter().find_map(|vip| self.tenant_refusal(&record.service, *vip));
+        not_allowed.or_else(|| self.conflict(record, &vips)).map_or(Ok(()), Err)
     }
 
     /// Writes a decision to the plan, and marks its addresses as in use.

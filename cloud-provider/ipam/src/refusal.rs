@@ -25,11 +25,15 @@ pub enum RefusalReason {
     StaticConflict,
     /// The API of Equinix Metal has not reserved its address, or not taken it back.
     CloudRequestFailed,
+    /// The Service has too many addresses or ports, or an annotation is too long.
+    LimitExceeded,
+    /// Tenants are isolated, and the requested address is not in the pool of the namespace.
+    NotAllowed,
 }
 
 impl RefusalReason {
     /// All reasons.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::NoPool,
         Self::PoolEmpty,
         Self::PoolSyntax,
@@ -39,6 +43,8 @@ impl RefusalReason {
         Self::StaticInvalid,
         Self::StaticConflict,
         Self::CloudRequestFailed,
+        Self::LimitExceeded,
+        Self::NotAllowed,
     ];
 }
 
@@ -54,6 +60,8 @@ impl fmt::Display for RefusalReason {
             Self::StaticInvalid => "StaticInvalid",
             Self::StaticConflict => "StaticConflict",
             Self::CloudRequestFailed => "CloudRequestFailed",
+            Self::LimitExceeded => "LimitExceeded",
+            Self::NotAllowed => "NotAllowed",
         })
     }
 }

@@ -3,16 +3,17 @@
 use crate::allocate::{PortRanges, WaitQueues};
 use crate::cloud::CloudNeeds;
 use crate::free_addresses::{AddressUsage, PoolState};
-use crate::pools::{ParsePoolsError, Pools};
 use crate::reconcile::Plan;
 use crate::refusal::RefusalReason;
 use crate::service_write::{PendingEdit, is_marked};
 use crate::sorted_vec_set::SortedVecSet;
+use crate::tenants::Isolation;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::{ObjectKey, Service, ServiceKey, ServicePort, ServiceType};
+use types::pools::{ParsePoolsError, Pools};
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
 ///
@@ -52,6 +53,7 @@ pub struct IpamState {
     pub(crate) cloud: Option<CloudNeeds>,
     /// Number of refused Services by reason.
     pub(crate) refusal_counts: BTreeMap<RefusalReason, usize>,
+    pub(crate) isolation: Isolation,
 }
 
 /// A Service and the addresses that it holds.
@@ -117,7 +119,10 @@ impl IpamState {
                 self.apply_reserved(reserver, addresses)
             }
             Event::ReservedAddressesSynced => self.reserved_synced = true,
-            Event::PoolsChanged(data) => self.apply_pools(Pools::parse(&data.unwrap_or_default())),
+            Event::PoolsChanged(data) => {
+                self.apply_tenant_pools(data.is_some());
+                self.apply_pools(Pools::parse(&data.unwrap_or_default()));
+            }
         }
     }
 
@@ -268,10 +273,17 @@ impl IpamState {
     pub(crate) fn hold_decided(&mut self, key: &ServiceKey, decided: BTreeSet<Vip>) {
         if let Some(record) = self.records.get_mut(key) {
             decided.into_iter().for_each(|vip| record.in_flight.insert(vip));
-            let mut wanted = visible_vips(&record.service);
-            wanted.extend(&record.in_flight);
-            self.set_held(key, wanted);
         }
+        let Some(ServiceRecord { service, in_flight, .. }) = self.records.get(key).map(Box::as_ref)
+        else {
+            return;
+        };
+        let mut wanted = visible_vips(service);
+        wanted.retain(|vip| {
+            service.has_in_status(*vip) || self.tenant_refusal(service, *vip).is_none()
+        });
+        wanted.extend(in_flight);
+        self.set_held(key, wanted);
     }
 
     fn set_held(&mut self, key: &ServiceKey, wanted: BTreeSet<Vip>) {

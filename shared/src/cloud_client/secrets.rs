@@ -1,7 +1,7 @@
 //! API keys. Files are read for each request, so that a changed Secret is used without a restart.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use types::bgp::Password;
 use types::metal::config::MetalSettings;
@@ -58,6 +58,19 @@ impl Secrets {
     }
 }
 
+/// Reads a small file.
+///
+/// # Errors
+/// It cannot be read, or is larger than 64 KiB.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let length = File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
+    if u64::try_from(length).is_ok_and(|length| length > MAX_FILE_SIZE) {
+        return Err(io::Error::other("larger than 64 KiB"));
+    }
+    Ok(bytes)
+}
+
 /// Reads a small text file, without its byte order mark.
 ///
 /// # Errors
@@ -65,12 +78,7 @@ impl Secrets {
 pub fn read_file(path: &Path) -> Result<String, String> {
     let error =
         |reason: &dyn std::fmt::Display| format!("cannot read {}: {reason}", path.display());
-    let mut bytes = Vec::new();
-    let read =
-        File::open(path).and_then(|file| file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes));
-    if u64::try_from(read.map_err(|it| error(&it))?).is_ok_and(|length| length > MAX_FILE_SIZE) {
-        return Err(error(&"larger than 64 KiB"));
-    }
+    let bytes = read_bytes(path).map_err(|it| error(&it))?;
     let text = String::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
     let text = text.ok_or_else(|| error(&"it is not UTF-8 text; save it as UTF-8"))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())

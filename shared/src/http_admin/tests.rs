@@ -126,3 +126,21 @@ async fn somebody_who_speaks_otherwise_is_not_taken_for_the_program() {
     let error = http_get(address, "/status").await.unwrap_err();
     assert!(matches!(error, HttpGetError::InvalidResponse { .. }), "{error:?}");
 }
+
+#[tokio::test]
+async fn no_number_of_idle_clients_fails_a_probe() {
+    let (address, _server) = serve_all(healthy()).await;
+    let mut idle = Vec::new();
+    for _ in 0..10 * MAX_CONNECTIONS {
+        idle.push(TcpStream::connect(address).await.unwrap());
+    }
+    assert_eq!(http_get(address, "/livez").await.unwrap(), "ok\n");
+}
+
+#[test]
+fn the_client_with_most_connections_loses_its_oldest_and_the_kubelet_comes_last() {
+    let client = |host, is_local| Client { ip: IpAddr::from([192, 0, 2, host]), is_local };
+    let (kubelet, scraper, flood) = (client(1, true), client(2, false), client(3, false));
+    assert_eq!(index_to_close(&[kubelet, scraper, flood, flood]), 2);
+    assert_eq!(index_to_close(&[kubelet, scraper, flood]), 1);
+}

@@ -429,7 +429,14 @@ fn server_order(
 fn read_kubeconfig(path: &Path, file_stamps: &mut FileStamps) -> Result<Kubeconfig, ConnectError> {
     // Record the metadata first: a change between this and reading causes a reload.
     file_stamps.add(path.to_owned());
-    Kubeconfig::read_from(path).map_err(|error| kubeconfig_error(path, error))
+    let mut kubeconfig =
+        Kubeconfig::read_from(path).map_err(|error| kubeconfig_error(path, error))?;
+    for plugin in
+        kubeconfig.auth_infos.iter_mut().filter_map(|it| it.auth_info.as_mut()?.exec.as_mut())
+    {
+        plugin.drop_env = Some(crate::cli::SECRET_VARIABLES.map(str::to_owned).into());
+    }
+    Ok(kubeconfig)
 }
 
 /// Merges the files as kubectl does: the first value wins, and missing files are skipped unless all are missing.

@@ -295,3 +295,32 @@ async fn a_watch_that_is_too_old_is_listed_anew_and_loses_nothing() {
     }
     watching.abort();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_that_breaks_off_is_resumed_unless_the_version_has_gone_back() {
+    let (client, mut server) = mock_client();
+    let (events_tx, mut events_rx) = mpsc::channel(16);
+    let api: Api<ConfigMap> = Api::all(client);
+    let watching =
+        tokio::spawn(watch_objects(api, watcher::Config::default(), value, Some, events_tx));
+    server
+        .next_request()
+        .await
+        .respond(200, &list("50", json!([item("a", "new"), item("b", "new")])));
+    for current in ["50", "70", "49"] {
+        let watch = server.next_request().await;
+        assert!(is_watch(&watch) && watch.uri.contains("resourceVersion=50"), "{}", watch.uri);
+        watch.respond_raw(200, String::new());
+        server.next_request().await.respond(200, &list(current, json!([])));
+    }
+    let second_list = server.next_request().await;
+    assert!(!is_watch(&second_list), "{}", second_list.uri);
+    second_list.respond(200, &list("49", json!([item("a", "old")])));
+    let synced = || WatchUpdate::Synced;
+    for expected in
+        [applied("new"), applied("new"), synced(), applied("old"), deleted("b"), synced()]
+    {
+        assert_eq!(events_rx.recv().await, Some(expected));
+    }
+    watching.abort();
+}

@@ -14,14 +14,10 @@ use std::sync::Arc;
 
 /// Longest identifier of a server: a DUID (RFC 8415 section 11.1).
 pub const MAX_SERVER_ID_LENGTH: usize = 130;
-/// Characters of an annotation that are read; every valid value is shorter.
-const MAX_ANNOTATION_LENGTH: usize = 1_024;
 
 /// Annotations of a Service about DHCP, not parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DhcpAnnotations {
-    /// Creation of the Service in Unix seconds: of two that ask for the same, the older one gets it.
-    pub created: i64,
     /// [`HWADDR`]
     pub hwaddr: Option<String>,
     /// [`REQUESTED_IP`]
@@ -45,15 +41,12 @@ pub struct DhcpAnnotations {
 impl DhcpAnnotations {
     /// Picks them from all annotations; `None` if there are none.
     #[must_use]
-    pub fn read(annotations: &BTreeMap<String, String>, created: i64) -> Option<Self> {
-        let text = |name| {
-            let value = annotations.get(name).map(|it| it.trim()).filter(|it| !it.is_empty())?;
-            Some(value.chars().take(MAX_ANNOTATION_LENGTH).collect::<String>())
-        };
+    pub fn read(annotations: &BTreeMap<String, String>) -> Option<Self> {
+        let text =
+            |name| Some(annotations.get(name)?.trim().to_owned()).filter(|it| !it.is_empty());
         let flag =
             |name| text(name).map(|it| matches!(it.to_lowercase().as_str(), "true" | "t" | "1"));
         let read = Self {
-            created: 0,
             hwaddr: text(HWADDR),
             requested_ip: text(REQUESTED_IP),
             hostname: text(HOSTNAME),
@@ -64,7 +57,7 @@ impl DhcpAnnotations {
             ddns: flag(DDNS) == Some(true),
             node_mac: flag(DHCP_NODE_MAC),
         };
-        (read != Self::default()).then_some(Self { created, ..read })
+        (read != Self::default()).then_some(read)
     }
 }
 

@@ -1,13 +1,14 @@
 //! Kubernetes Services, reduced to the fields in use.
 
 use crate::address::{
-    AddressRequest, AddressSource, Family, InvalidVipError, parse_address_list,
+    AddressRequest, AddressSource, Family, InvalidVipError, Vip, parse_address_list,
     parse_address_sources,
 };
 use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
+use crate::status_conditions::StatusConditions;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,7 +38,7 @@ pub enum FamilyPolicy {
 }
 
 /// `spec.externalTrafficPolicy`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum TrafficPolicy {
     /// Every node can receive traffic and forward it to any endpoint.
     #[default]
@@ -214,9 +215,36 @@ pub struct Service {
     /// Whether `metadata.deletionTimestamp` is set: the Service is deleted once it has no finalizers.
     #[serde(default)]
     pub deleting: bool,
+    /// Time of its creation in Unix seconds: of two that ask for the same, the older one gets it.
+    #[serde(default)]
+    pub created: i64,
+    /// `status.conditions`; boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conditions: Option<Box<StatusConditions>>,
+    /// The first of the [`crate::limits`] that it exceeds, as a message. The other fields are incomplete then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exceeded_limit: Option<Box<str>>,
 }
 
 impl Service {
+    /// Returns whether its status has `vip`.
+    #[must_use]
+    pub fn has_in_status(&self, vip: Vip) -> bool {
+        self.ingress.iter().any(|entry| entry.ip == vip.ip())
+    }
+
+    /// Returns the addresses of which its status says that another Service had them first.
+    #[must_use]
+    pub fn shared_addresses(&self) -> &[Vip] {
+        self.conditions.as_ref().map(|it| it.shared.as_slice()).unwrap_or_default()
+    }
+
+    /// Returns whether its status says that it has `vip`, and had it before any other Service.
+    #[must_use]
+    pub fn had_first(&self, vip: Vip) -> bool {
+        self.has_in_status(vip) && !self.shared_addresses().contains(&vip)
+    }
+
     /// Returns where its addresses come from: the elements of the annotation, else those of `spec.loadBalancerIP`, else
     /// none. Only the annotation may have DNS names.
     ///

@@ -104,6 +104,9 @@ fn service(number: u8, dual_stack: bool) -> Service {
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        created: 0,
+        conditions: None,
+        exceeded_limit: None,
         deleting: false,
     }
 }

@@ -51,6 +51,7 @@ fuzz_target!(|input: Input| {
         host_name: input.host.read(),
         pod_namespace: input.pod_namespace.as_ref().map(Text::read),
         config_file: Some(ConfigFile { path: FILE.to_owned(), text: Ok(input.file.read()) }),
+        is_start: arguments.len().is_multiple_of(3),
         file_of_start: arguments.len().is_multiple_of(2),
         bgp_password: input.peer_password.as_ref().map(|text| Ok(text.read())),
         cloud_files: Some(announcer::config::cloud::CloudFiles {

@@ -39,7 +39,7 @@ metadata:
   name: kube-vip-cp-leases
   namespace: "kube-system"
 rules:
-- apiGroups: [coordination.k8s.io]   # one per group, one per node, and those named by Services
+- apiGroups: [coordination.k8s.io]   # one for Services, one for the control plane, one per node
   resources: [leases]
   verbs: [get, create, update]
 ---

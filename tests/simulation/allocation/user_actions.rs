@@ -313,6 +313,9 @@ pub(super) fn blank(key: ServiceKey) -> Service {
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        created: 0,
+        conditions: None,
+        exceeded_limit: None,
         deleting: false,
     }
 }

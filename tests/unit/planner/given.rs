@@ -11,6 +11,7 @@ use announcer_core::interface::HostAddress;
 use announcer_core::interface::Interface;
 use announcer_core::interface::InterfaceName;
 use announcer_core::node_bgp_peers;
+use announcer_core::reserved_addresses::NodeAddressKind;
 use announcer_core::state::Event;
 use announcer_core::vip_groups::OwnedGroup;
 use announcer_core::vip_groups::Ownership;
@@ -59,6 +60,11 @@ enum Fact {
     ControlPlaneAddresses(BTreeSet<Vip>),
     LookedUp(BTreeMap<String, Answer>),
     NodeAddresses(BTreeSet<IpAddr>),
+    ApiServerAddresses(BTreeSet<IpAddr>),
+    ClusterIps(BTreeMap<String, Box<[IpAddr]>>),
+    Heard(BTreeSet<NodeName>),
+    Conflict(Vip),
+    Pools(Option<BTreeMap<String, String>>),
     Router(BTreeMap<String, super::port_mapping::Answer>),
     Leased(BTreeMap<String, Answer>),
     Cloud(BTreeMap<Vip, String>),
@@ -86,6 +92,8 @@ enum List {
     Services,
     EndpointSlices,
     Nodes,
+    #[serde(rename = "pools")]
+    Pools,
     #[serde(rename = "interfaces")]
     Interfaces,
 }
@@ -180,6 +188,7 @@ impl<'a> Given<'a> {
         let facts = [
             json!({"link": {"name": "eth0"}}),
             json!({"defaultRoute": "eth0"}),
+            json!({"heard": ["n2", "n3"]}),
             json!({"listed": ["Services", "EndpointSlices", "Nodes", "interfaces"]}),
         ];
         let events: Result<Vec<_>> = facts.iter().map(|fact| self.events(fact)).collect();
@@ -284,7 +293,18 @@ impl<'a> Given<'a> {
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
             Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),
-            Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(addresses),
+            Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(
+                addresses.into_iter().map(|ip| (ip, NodeAddressKind::Primary)).collect(),
+            ),
+            Fact::ApiServerAddresses(addresses) => Event::ApiServerAddressesChanged(addresses),
+            Fact::ClusterIps(all) => {
+                let event =
+                    |(key, ips): (String, _)| Ok(Event::ClusterIpsChanged(parse_key(&key)?, ips));
+                return all.into_iter().map(event).collect();
+            }
+            Fact::Heard(nodes) => Event::HeardNodesChanged(nodes),
+            Fact::Conflict(vip) => Event::AddressConflictConfirmed(vip),
+            Fact::Pools(data) => Event::TenantPoolsChanged(data),
             Fact::Cloud(states) => {
                 let assignments = states.into_iter().map(assignment).collect();
                 Event::CloudStateChanged { assignments, is_api_failing: false }
@@ -392,12 +412,18 @@ impl<'a> Given<'a> {
     }
 }
 
+fn parse_key(text: &str) -> Result<ObjectKey> {
+    let (namespace, name) = text.split_once('/').context("not NAMESPACE/NAME")?;
+    Ok(ObjectKey::new(namespace, name))
+}
+
 const fn listed(list: &List) -> Event {
     match list {
         List::Services => Event::ServicesSynced,
         List::EndpointSlices => Event::EndpointSlicesSynced,
         List::Nodes => Event::NodesSynced,
         List::Interfaces => Event::InterfacesSynced,
+        List::Pools => Event::TenantPoolsChanged(None),
     }
 }
 
@@ -405,6 +431,7 @@ fn forbidden(list: &List) -> Result<Event> {
     match list {
         List::EndpointSlices => Ok(Event::EndpointSlicesForbidden),
         List::Nodes => Ok(Event::NodesForbidden),
+        List::Pools => Ok(Event::TenantPoolsForbidden),
         _ => bail!("the program needs these"),
     }
 }

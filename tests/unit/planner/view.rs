@@ -5,9 +5,8 @@ use announcer_core::config::Config;
 use announcer_core::interface::InterfaceName;
 use announcer_core::planner::Plan;
 use announcer_core::planner::StatusUpdate;
-use announcer_core::planner::WarningEvent;
 use announcer_core::planner::node::OpenPorts;
-use announcer_core::problems::NodeError;
+use announcer_core::problems::{NodeError, Warnings};
 use announcer_core::vip_groups::EligibleNodes;
 use announcer_core::vip_groups::InterfaceVip;
 use announcer_core::vip_groups::VipGroups;
@@ -31,6 +30,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     // Without `..`, so that nothing new is forgotten here.
     let Plan {
         vip_groups: candidacies,
+        requested_interfaces,
         health: standings,
         unhealthy_nodes: unfit,
         candidate_for: takes,
@@ -80,7 +80,9 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "portMappings": super::port_mapping::readable(port_mappings),
         "statuses": by_text(statuses, status),
         "labels": labels,
-        "warnings": by_text(notices, warning),
+        "warnings": warnings(notices, false),
+        "delayedWarnings": warnings(notices, true),
+        "requestedInterfaces": texts(requested_interfaces),
         "problems": complaints.iter().map(problem).collect::<Vec<_>>(),
     })));
     view
@@ -219,7 +221,7 @@ fn route(attributes: &Attributes) -> Value {
 }
 
 fn status(write: &StatusUpdate) -> Value {
-    let StatusUpdate { version, ingress, vip_host: host, port_mappings, dhcp } = write;
+    let StatusUpdate { version, ingress, conditions, vip_host: host, port_mappings, dhcp } = write;
     let entries = |show: fn(&Ingress) -> Value| {
         let shown = ingress.as_ref()?.iter().map(show);
         Some(shown.collect::<Vec<_>>())
@@ -234,6 +236,7 @@ fn status(write: &StatusUpdate) -> Value {
         "ingress": entries(|it| json!(it.ip)),
         "ports": common(|it| json!(it.ports.iter().map(port).collect::<Vec<_>>())),
         "ipMode": common(|it| json!(if it.is_vip { "VIP" } else { "Proxy" })),
+        "shared": conditions.as_ref().map(|it| texts(&it.shared)),
         "dhcp": dhcp,
         "node": host.as_ref().map(|it| &it.node.0),
         "epoch": host.as_ref().map(|it| it.epoch.0),
@@ -242,9 +245,15 @@ fn status(write: &StatusUpdate) -> Value {
     })
 }
 
-fn warning(warning: &WarningEvent) -> Value {
-    let WarningEvent { uid, warning: notice } = warning;
-    json!({"reason": notice.reason(), "text": notice.to_string(), "uid": uid})
+/// Shows the warnings that are reported at once, or those that are not. Several of one Service are joined.
+fn warnings(all: &Warnings, is_delayed: bool) -> Value {
+    let shown = all.iter().filter_map(|(key, of_service)| {
+        let warnings: Vec<_> = of_service.warnings.iter().filter(|it| it.is_delayed() == is_delayed).collect();
+        let reasons: Vec<_> = warnings.iter().map(|it| it.reason()).collect();
+        let shown = json!({"reason": reasons.join(" "), "text": texts(&warnings).join("\n"), "uid": of_service.uid});
+        (!warnings.is_empty()).then(|| (key.to_string(), shown))
+    });
+    shown.collect()
 }
 
 fn problem(complaint: &NodeError) -> String {
@@ -254,6 +263,8 @@ fn problem(complaint: &NodeError) -> String {
         NodeError::RequestedInterfaceMissing(link) => {
             format!("requested interface {link} is missing")
         }
+        NodeError::RequestedInterfaceUnusable(cause) => format!("requested {}", problem(cause)),
+        NodeError::TenantPoolsMissing(key) => format!("no ConfigMap {key}"),
         NodeError::InterfaceWithoutMac(link) => format!("interface {link} is not Ethernet"),
         NodeError::InterfaceDown(link) => format!("interface {link} is down"),
         NodeError::LabelTooLong(service) => format!("label for Service {service} is too long"),

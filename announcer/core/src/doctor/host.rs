@@ -112,6 +112,8 @@ fn process(facts: &Facts) -> Finding {
 
 fn node_error(error: &NodeError) -> Finding {
     let remedy = match error {
+        NodeError::RequestedInterfaceUnusable(cause) => node_error(cause).remedy,
+        NodeError::TenantPoolsMissing(_) => "give each namespace a pool".to_owned(),
         NodeError::InterfaceDown(name) => {
             format!(
                 "ip link set {name} up; check the cable, the port of the switch and, of a bridge or bond, its ports"

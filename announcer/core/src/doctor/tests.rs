@@ -6,7 +6,7 @@ use crate::interface::{AddressOwner, HostAddress, Interface};
 use crate::planner::tests::{config, endpoint, service};
 use crate::state::Event;
 use crate::state::tests::facts::start;
-use types::kubernetes::{Node, NodeHealth, NodeName};
+use types::kubernetes::{Ingress, Node, NodeHealth, NodeName};
 use types::state_machine::{StateMachine, Time};
 
 const VIP: &str = "192.0.2.7";
@@ -258,7 +258,11 @@ fn an_address_that_several_nodes_or_none_answer_for() {
     let Event::AddressUpdated(ours) = address("eth0", VIP, 32) else { panic!("not an address") };
     let ours = Event::AddressUpdated(HostAddress { owner: AddressOwner::ThisProgram, ..ours });
     facts.after([ours]).has_only_none();
-    let left = healthy().after([address("eth0", VIP, 32)]);
+    let new = healthy().after([address("eth0", VIP, 32)]);
+    new.has_only(Level::Warning, "service", &[VIP, "another program"]);
+    let mut web = service("web", &format!("{VIP},{VIP6}"));
+    web.ingress = vec![Ingress { ip: vip, is_vip: true, ports: web.ports.clone() }];
+    let left = new.after([Event::ServiceUpdated(web)]);
     let checks: Vec<_> = left.problems().into_iter().map(|(_, check, _)| check).collect();
     assert_eq!(checks, ["address", "conflict"], "this host and n2 answer");
 }
@@ -295,6 +299,7 @@ fn the_cluster_and_its_rights() {
     facts.api.error = Some("connection refused".to_owned());
     facts.has_only(Level::Fails, "apiServer", &["connection refused"]);
     let permission = |resource: &str| Permission {
+        name: None,
         group: String::new(),
         resource: resource.to_owned(),
         verb: "patch".to_owned(),

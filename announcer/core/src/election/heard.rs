@@ -6,6 +6,7 @@ use crate::owner_leases::view::is_named_by_lease;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::hello_message::GroupId;
+use types::kubernetes::{NodeName, Role};
 use types::state_machine::Time;
 
 /// Number of other live members from which on the loss of one leaves a witness for its successor.
@@ -19,6 +20,8 @@ pub struct HeardMembers {
     /// Groups for all Services that members are candidates for. One other than ours belongs to another cluster, or to a
     /// node that identifies this one differently.
     pub service_candidates: BTreeSet<GroupId>,
+    /// Nodes of live members that announce the Services of this cluster.
+    pub nodes: BTreeSet<NodeName>,
     /// Enough members are heard that hellos decide about every group, whichever node fails.
     pub has_witnesses: bool,
     /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
@@ -34,6 +37,7 @@ impl HeardMembers {
         for heard in interfaces {
             merged.owned_groups.extend(&heard.owned_groups);
             merged.service_candidates.extend(&heard.service_candidates);
+            merged.nodes.extend(heard.nodes.iter().cloned());
             merged.address_conflicts += heard.address_conflicts;
             has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
         }
@@ -56,7 +60,10 @@ impl HelloElection {
         };
         let named = self.desired.groups.iter().filter(|(_, group)| is_named_by_lease(&group.name));
         let members = || self.members.all().map(|(_, member)| member);
+        let announcers =
+            members().filter(|it| !it.is_silent(now) && self.is_candidate(it, Role::Services));
         let heard = HeardMembers {
+            nodes: announcers.map(|it| it.sender.node.clone()).collect(),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
             service_candidates: members().filter_map(|it| it.candidate_groups.services).collect(),
             has_witnesses: members().filter(|it| !it.is_silent(now)).count() >= MIN_WITNESSES,

@@ -4,7 +4,6 @@
 use crate::election::members::Member;
 use crate::election::takeover::rendezvous_hash;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
-use crate::owner_leases::view::dedicated_lease;
 use crate::owner_leases::{GroupHolder, RecordedOwners};
 use crate::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::{BTreeMap, BTreeSet};
@@ -206,8 +205,8 @@ impl HelloElection {
     /// lists it in its own Lease, the higher rendezvous hash wins, which spreads such groups as evenly as ranks do.
     fn wins_tie(&self, group_id: GroupId, node: &NodeName) -> bool {
         let listed = || {
-            let name = self.desired.groups.get(&group_id).map(|it| &it.name);
-            name.is_some_and(|name| dedicated_lease(name).is_none())
+            self.desired.candidate_groups.services != Some(group_id)
+                && self.desired.groups.get(&group_id).is_some_and(|it| it.role == Role::Services)
         };
         self.is_decided_by_lease(group_id, node)
             && listed()

@@ -12,6 +12,7 @@ use crate::owner_leases::tests::store::{
 use types::hello_message::{Epoch, GroupId, GroupName};
 use types::kubernetes::{NodeName, ServiceKey};
 
+const CONTROL_PLANE_GROUP: &str = "control-plane:kube-system/plndr-cp-lock";
 const VIP: &str = "vip:198.51.100.8";
 
 fn id(name: &str) -> GroupId {
@@ -210,13 +211,11 @@ fn many_changes_are_written_together() {
     assert_eq!(simulation.store.leases[&default_lease()].epoch.as_deref(), Some("49"));
 }
 
-/// Returns the times of writes within these seconds, of a node that owns this number of groups and one more address.
-fn writes_with(groups: usize, seconds: std::ops::Range<u64>) -> Vec<Time> {
-    let names: Vec<String> = (0..groups).map(|n| format!("lease:shop/group-{n}")).collect();
-    let names: Vec<&str> = names.iter().map(String::as_str).chain([VIP]).collect();
+/// Returns the times of writes within these seconds, of a node that owns these groups.
+fn writes_with(names: &[&str], seconds: std::ops::Range<u64>) -> Vec<Time> {
     let owned: Vec<_> = names.iter().map(|name| (*name, 1)).collect();
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
-        .with_groups(node_groups(&names, &owned));
+        .with_groups(node_groups(names, &owned));
     simulation.run(at(seconds.end * 1000 - 1));
     // However many there are, none of them expires.
     for lease in simulation.store.leases.keys() {
@@ -231,27 +230,43 @@ fn writes_with(groups: usize, seconds: std::ops::Range<u64>) -> Vec<Time> {
 
 #[test]
 fn up_to_three_leases_share_one_write_in_each_second() {
-    for groups in 0..=2 {
-        let writes = writes_with(groups, 10..20);
+    let all = [VIP, DEFAULT_GROUP, CONTROL_PLANE_GROUP, "lease:shop/red", "lease:shop/blue"];
+    for groups in 1..=all.len() {
+        let writes = writes_with(&all[..groups], 10..20);
         assert_eq!(writes.len(), 10, "{groups}: {writes:?}");
         assert!(writes.windows(2).all(|it| it[1].since(it[0]) >= Duration::from_secs(1)));
     }
 }
 
 #[test]
-fn more_leases_are_written_more_often_rather_than_let_run_out() {
-    assert_eq!(writes_with(5, 9..18).len(), 18);
+fn a_lease_that_a_service_names_is_never_written_and_the_group_is_listed_by_its_node() {
+    let (group, scheduler) =
+        ("lease:kube-system/kube-scheduler", ObjectKey::new("kube-system", "kube-scheduler"));
+    for holder in [None, Some(""), Some("n2_0b1c"), Some("n1")] {
+        let mut store = SimulatedLeases::default();
+        if let Some(holder) = holder {
+            store.write_as_other(scheduler.clone(), lease_held_by(holder, 15));
+        }
+        let mut simulation =
+            LeaseSimulation::new("n1", store).with_groups(node_groups(&[group], &[(group, 1)]));
+        simulation.run(at(30_000));
+        let listed = simulation.store.leases[&node_lease("n1")].owned.clone().unwrap();
+        assert_eq!(listed.split(' ').count(), 1, "{listed}");
+        simulation.set_groups(node_groups(&[], &[]));
+        simulation.run(at(60_000));
+        assert!(simulation.store.writes.iter().all(|it| it.lease != scheduler), "{holder:?}");
+    }
 }
 
 #[test]
 fn the_lease_of_an_unknown_group_is_released_and_forgotten() {
-    let group = "lease:shop/tills";
+    let group = CONTROL_PLANE_GROUP;
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
         .with_groups(node_groups(&[group], &[(group, 1)]));
     simulation.set_groups(node_groups(&[], &[]));
     simulation.run(at(3_000));
-    let tills = ObjectKey::new("shop", "tills");
-    assert_eq!(simulation.store.leases[&tills].record.holder, None);
+    let lease = ObjectKey::new("kube-system", "plndr-cp-lock");
+    assert_eq!(simulation.store.leases[&lease].record.holder, None);
     assert_eq!(
         simulation.sync.tracked_leases().map(|(lease, _)| lease).collect::<Vec<_>>(),
         [&default_lease()]

@@ -1,4 +1,4 @@
-//! A Lease that this node may write: its last known state, the pending request, and the next one.
+//! A Lease that this node reads, and may write: its last known state, the pending request, and the next one.
 
 use crate::owner_leases::view::{NodeGroups, dedicated_lease};
 use crate::owner_leases::{LeaseAnnotations, LeaseSnapshot, NEVER_EXPIRES, Output};
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::{AddressRequest, Vip, format_address_list};
 use types::hello_message::{Epoch, GroupId, GroupName};
-use types::kubernetes::ObjectKey;
+use types::kubernetes::{ObjectKey, is_dns_subdomain};
 use types::leader_election::{HolderUpdate, LeaseRecord, LeaseSettings, with_jitter};
 use types::state_machine::Time;
 
@@ -27,6 +27,9 @@ pub(super) enum LeaseKind {
     Group,
     /// Lease of this node; no other node writes it.
     Node,
+    /// Lease that Services name for their group. It is never written, and read while a legacy kube-vip node or an earlier
+    /// release, which elect by it, may hold it.
+    Named,
 }
 
 /// Wanted state of a Lease.
@@ -146,6 +149,28 @@ impl TrackedLease {
         self.holder_kind(us) == HolderKind::ThisNode
     }
 
+    pub(super) fn is_read_only(&self) -> bool {
+        self.kind == LeaseKind::Named
+    }
+
+    /// Returns whether another node may be using it for an election. Kubernetes' own programs add a random suffix to the name
+    /// of their host, after an underscore.
+    pub(super) fn may_be_held_by_other_node(&self, settings: &LeaseSettings) -> bool {
+        let (HolderKind::HelloNode(holder) | HolderKind::LegacyKubeVip(holder)) =
+            self.holder_kind(&settings.identity)
+        else {
+            return false;
+        };
+        is_dns_subdomain(&holder.to_lowercase()) && self.read_at < self.expiry(settings)
+    }
+
+    /// Reads a Lease again that is not read regularly.
+    pub(super) fn check_for_new_holder(&mut self) {
+        if self.is_read_only() && self.was_read() {
+            self.freshness = Freshness::Outdated;
+        }
+    }
+
     /// Returns whether it was ever read.
     pub(super) fn was_read(&self) -> bool {
         self.freshness != Freshness::Never
@@ -168,6 +193,12 @@ impl TrackedLease {
     ) -> Option<(Time, LeaseRequestKind)> {
         if self.is_busy() {
             return None;
+        }
+        if self.is_read_only() {
+            let may_change =
+                self.freshness != Freshness::Fresh || self.may_be_held_by_other_node(settings);
+            return (may_change && !matches!(goal, Goal::ReleaseNow))
+                .then_some((self.next_read_at, LeaseRequestKind::Read));
         }
         let holder_kind = self.holder_kind(&settings.identity);
         if let Goal::ReleaseNow = goal {
@@ -336,9 +367,10 @@ impl TrackedLease {
         settings: &LeaseSettings,
     ) -> LeaseChange {
         let sent = self.request_sent_at.take().unwrap_or(now);
+        let is_legacy =
+            matches!(self.holder_kind(&settings.identity), HolderKind::LegacyKubeVip(_));
         let was_waiting =
-            matches!(self.holder_kind(&settings.identity), HolderKind::LegacyKubeVip(_))
-                && self.read_at < self.expiry(settings);
+            (is_legacy || self.is_read_only()) && self.read_at < self.expiry(settings);
         let change = match observed {
             Some(observed) => self.observe(now, observed),
             None if self.was_read() && self.observed.is_none() => LeaseChange::Unchanged,
@@ -569,13 +601,14 @@ impl LeaseContent {
 /// Returns the wanted content of every Lease that this node has to hold; `own_lease` is the Lease of this node.
 pub(super) fn lease_contents(
     groups: &NodeGroups,
+    services_lease: &ObjectKey,
     own_lease: &ObjectKey,
 ) -> BTreeMap<ObjectKey, LeaseContent> {
     let mut lease_contents = BTreeMap::new();
     let mut groups_without_lease = BTreeMap::new();
     for (name, epoch) in &groups.owned {
         let control_plane = groups.control_plane.get(name);
-        match (dedicated_lease(name), control_plane) {
+        match (dedicated_lease(name, services_lease), control_plane) {
             (Some(lease), None) => drop(lease_contents.insert(lease, LeaseContent::Epoch(*epoch))),
             (Some(lease), Some(vips)) => {
                 drop(

@@ -56,10 +56,15 @@ impl NodeGroups {
     }
 }
 
-/// Returns the Lease that records this group only. Groups on another interface than the default one (`@`), and those
-/// not named by a Lease, have none: they are listed in the Lease of their owner.
-pub(crate) fn dedicated_lease(group_name: &GroupName) -> Option<ObjectKey> {
-    legacy_lease(group_name).filter(|_| !group_name.0.contains('@'))
+/// Returns the Lease that records this group only: the default group on the default interface has one, and so has the
+/// control plane. All others are listed in the Lease of their owner.
+pub(crate) fn dedicated_lease(
+    group_name: &GroupName,
+    services_lease: &ObjectKey,
+) -> Option<ObjectKey> {
+    let is_configured =
+        |lease: &ObjectKey| lease == services_lease || group_name.0.starts_with("control-plane:");
+    legacy_lease(group_name).filter(|lease| is_configured(lease) && !group_name.0.contains('@'))
 }
 
 /// Returns the part of the name that begins with a Lease, if it has one.
@@ -125,6 +130,9 @@ mod tests {
 
     #[test]
     fn a_group_where_it_usually_is_has_a_lease_of_its_own() {
+        let dedicated_lease =
+            |name: &_| dedicated_lease(name, &ObjectKey::new("kube-system", "plndr-svcs-lock"));
+        assert_eq!(dedicated_lease(&name("lease:kube-system/kube-scheduler")), None);
         let lease = dedicated_lease(&name("lease:kube-system/plndr-svcs-lock"));
         assert_eq!(lease, Some(ObjectKey::new("kube-system", "plndr-svcs-lock")));
         assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock@eth1")), None);
@@ -187,7 +195,7 @@ pub fn is_watched(key: &ObjectKey, lease: &ObjectKey) -> bool {
 
 /// Returns whether the Lease lists the groups of a node: its name is that of the Lease for Services, a hyphen, and the
 /// name of the node.
-fn is_node_lease(key: &ObjectKey, lease: &ObjectKey) -> bool {
+pub(super) fn is_node_lease(key: &ObjectKey, lease: &ObjectKey) -> bool {
     let suffix = key.name.strip_prefix(&*lease.name);
     key.namespace == lease.namespace && suffix.is_some_and(|suffix| suffix.starts_with('-'))
 }
@@ -355,8 +363,14 @@ impl LeaseSources<'_> {
                 Some(group) => self.owner_of_group(&group),
                 None => services.iter().find_map(|it| self.legacy_owner(it)),
             });
-            let is_relevant = |owner_by_lease: &RecordedOwner| {
-                dedicated_lease(name).is_some() || owner_by_lease.is_held_by_legacy_node()
+            let is_dedicated = dedicated_lease(name, &self.config.lease).is_some();
+            // Releases up to 0.2.0 record a group in the Lease that its Services name.
+            let is_named = !name.0.contains('@') && legacy_lease(name).is_some();
+            let listed = owners.get(&GroupId::from(name)).and_then(|it| it.holder.epoch());
+            let is_relevant = |by_lease: &RecordedOwner| {
+                is_dedicated
+                    || by_lease.is_held_by_legacy_node()
+                    || is_named && by_lease.holder.epoch() > listed
             };
             owners.extend(
                 new_record
@@ -401,7 +415,9 @@ impl LeaseSources<'_> {
 
     /// Adds groups that are not wanted any more, as long as this node holds their Leases.
     fn add_orphaned_groups(&self, owners: &mut RecordedOwners) {
-        for (lease, tracked) in self.leases.iter().filter(|(lease, _)| *lease != self.own_lease) {
+        for (lease, tracked) in
+            self.leases.iter().filter(|(lease, it)| *lease != self.own_lease && !it.is_read_only())
+        {
             let id = GroupId::from(&GroupName(format!("lease:{lease}")));
             if let (false, Some(owner_by_lease)) =
                 (owners.contains_key(&id), self.owner_by_lease(tracked))
@@ -428,7 +444,10 @@ impl LeaseSources<'_> {
     }
 
     fn owner_of_group(&self, lease: &ObjectKey) -> Option<RecordedOwner> {
-        self.leases.get(lease).and_then(|tracked| self.owner_by_lease(tracked))
+        let tracked = self.leases.get(lease).filter(|_| lease != self.own_lease)?;
+        let counts =
+            !tracked.is_read_only() || tracked.may_be_held_by_other_node(&self.config.settings);
+        self.owner_by_lease(tracked).filter(|_| counts)
     }
 
     /// Returns the legacy kube-vip node that was elected for a single Service.

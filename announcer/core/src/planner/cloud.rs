@@ -1,13 +1,11 @@
 //! Service status, warnings and node health that depend on the cloud assignments.
 
 use crate::config::Config;
-use crate::planner::WarningEvent;
 use crate::planner::service_eligibility::EligibleService;
 use crate::problems::{NodeError, ServiceWarning};
 use crate::state::ClusterState;
-use std::collections::BTreeMap;
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, NodeHealthByRole, ServiceKey};
+use types::kubernetes::{NodeHealth, NodeHealthByRole, Service};
 
 /// Returns `health`, or the worst one if this node cannot move addresses, so that other nodes are preferred.
 pub(super) const fn health(
@@ -30,24 +28,35 @@ pub(super) fn is_awaited(
     config: &Config,
 ) -> bool {
     let is_assigned = |vip| state.cloud_assignments().get(&vip).is_some_and(|it| it.is_assigned);
-    let has_routes = config.bgp.is_some() || config.routing_table.is_some();
-    config.cloud && !has_routes && !eligible.vips().all(is_assigned)
+    depends_on_cloud(config) && !eligible.vips().all(is_assigned)
 }
 
-/// Adds a warning for each of the `announced` Services with an address that this node cannot have assigned.
-pub(super) fn add_warnings(
-    warnings: &mut BTreeMap<ServiceKey, WarningEvent>,
-    announced: &[EligibleService<'_>],
+/// Returns `true` if the cloud does not assign `vip` for a Service that no node has ever announced. Later, a problem may be
+/// one of the API alone, while the address works.
+pub(super) fn is_refused(
+    vip: Vip,
+    service: &Service,
     state: &ClusterState,
-) {
-    for eligible in announced {
-        if let Some((vip, problem)) = eligible.vips().find_map(|vip| problem_of(vip, state)) {
-            let (service, warning) =
-                (eligible.service, ServiceWarning::CloudAssignmentFailed(vip, problem));
-            warnings
-                .insert(service.key.clone(), WarningEvent { uid: service.uid.clone(), warning });
-        }
-    }
+    config: &Config,
+) -> bool {
+    let has_failed = state
+        .cloud_assignments()
+        .get(&vip)
+        .is_some_and(|it| !it.is_assigned && it.problem.is_some());
+    has_failed && depends_on_cloud(config) && service.options.vip_host.is_none()
+}
+
+const fn depends_on_cloud(config: &Config) -> bool {
+    config.cloud && config.bgp.is_none() && config.routing_table.is_none()
+}
+
+/// Returns the warning about the first address that this node cannot have assigned.
+pub(super) fn warning(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+) -> Option<ServiceWarning> {
+    let (vip, problem) = eligible.vips().find_map(|vip| problem_of(vip, state))?;
+    Some(ServiceWarning::CloudAssignmentFailed(vip, problem))
 }
 
 /// Returns the problems of control-plane addresses.

@@ -6,8 +6,8 @@ use crate::dhcp::SharedLease;
 use crate::interface::{AddressOwner, Interface, InterfaceName};
 use crate::planner::groups::{InterfaceResolver, PlannedGroups, default_group};
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::{Plan, StatusUpdate, WarningEvent};
-use crate::problems::{NodeError, ServiceWarning};
+use crate::planner::{Plan, StatusUpdate};
+use crate::problems::{NodeError, ServiceWarning, add_warning};
 use crate::state::ClusterState;
 use crate::status::DhcpLeaseStatus;
 use std::collections::BTreeSet;
@@ -69,7 +69,7 @@ pub(super) fn add(
         let unleased =
             services.vips().filter(|(vip, key)| dhcp.address(key, vip.family()) != Some(*vip));
         planned.static_vips =
-            unleased.map(|(vip, _)| *vip).chain(state.resolved_control_plane_addresses()).collect();
+            unleased.map(|(vip, _)| vip).chain(state.resolved_control_plane_addresses()).collect();
     }
     plan.dhcp = Arc::new(planned);
 }
@@ -115,9 +115,7 @@ fn hosts(planned: &DhcpPlan, state: &ClusterState) -> BTreeSet<IpAddr> {
 fn add_reports(plan: &mut Plan, lease: &SharedLease, state: &ClusterState, config: &Config) {
     for service in lease.services.iter().filter_map(|key| state.service(key)) {
         if let Some(problem) = state.dhcp().problem(&service.key) {
-            let warning =
-                WarningEvent { uid: service.uid.clone(), warning: ServiceWarning::Dhcp(problem) };
-            plan.warnings.insert(service.key.clone(), warning);
+            add_warning(Arc::make_mut(&mut plan.warnings), service, ServiceWarning::Dhcp(problem));
         }
         if let Some(annotations) =
             state.dhcp().annotations_to_write(service).filter(|_| config.update_status)

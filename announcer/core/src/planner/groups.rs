@@ -1,8 +1,4 @@
 //! Assigns Services to the VIP groups that this node is a candidate for.
-//!
-//! ```text
-//!   Services -> those with a common address -> interface of each -> those of one group on it -> VIP groups
-//! ```
 
 use crate::cluster_id::group_name_suffix;
 use crate::config::{Config, OwnershipMode};
@@ -32,12 +28,14 @@ pub(super) struct PlannedGroups {
     pub(super) candidate_for: BTreeMap<Role, GroupName>,
     /// Group of the control-plane address.
     pub(super) control_plane: Option<(InterfaceName, GroupId)>,
-    /// Problems of required interfaces.
+    /// Interfaces that the configuration needs, whatever Services request.
+    pub(super) required: BTreeSet<InterfaceName>,
+    /// Problems of interfaces.
     pub(super) node_errors: BTreeSet<NodeError>,
 }
 
 impl PlannedGroups {
-    /// Returns the name of the interface and records its problems.
+    /// Returns the name of an interface that the configuration needs, and records its problems.
     pub(super) fn record_interface(
         &mut self,
         interface: Result<&Interface, NodeError>,
@@ -47,6 +45,7 @@ impl PlannedGroups {
                 if !carrier {
                     self.node_errors.insert(NodeError::InterfaceDown(interface_name.0.clone()));
                 }
+                self.required.insert(interface_name.clone());
                 Some(interface_name.clone())
             }
             Err(error) => {
@@ -54,6 +53,23 @@ impl PlannedGroups {
                 None
             }
         }
+    }
+
+    /// The same for an interface that only Services request. Its problems must not make the node unready.
+    fn record_requested_interface(
+        &mut self,
+        interface: Result<&Interface, NodeError>,
+    ) -> Option<InterfaceName> {
+        let mut recorded = Self::default();
+        let name = recorded.record_interface(interface);
+        self.node_errors.extend(recorded.node_errors.into_iter().map(|error| {
+            if error.is_blocking() {
+                NodeError::RequestedInterfaceUnusable(Box::new(error))
+            } else {
+                error
+            }
+        }));
+        name
     }
 
     /// Adds a group.
@@ -76,75 +92,27 @@ pub(super) fn default_group(
     Some((interface.name.clone(), PlacedGroup::new(default_group_key(config), state).id))
 }
 
-fn default_group_key(config: &Config) -> GroupKey {
+pub(super) fn default_group_key(config: &Config) -> GroupKey {
     (InterfaceChoice::Default, GroupIdentity::Lease(config.services_lease.clone()))
 }
 
 /// Returns the Services without a group because this node has no usable interface for them, with the problem.
 pub(super) fn without_interface<'a>(
     classified: &ClassifiedServices<'a>,
-    state: &ClusterState,
+    resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> BTreeMap<&'a ServiceKey, NodeError> {
     if config.ownership_mode == OwnershipMode::AllNodes {
         return BTreeMap::new();
     }
-    let resolver = InterfaceResolver::new(state, config);
-    let (groups, merged) = group_keys(&classified.announced, &resolver, config);
-    let mut merged = UnionFind::of(merged.values());
-    let error = |key: &GroupKey| resolver.interface(&merged.find(key).0).err();
-    let errors = groups.iter().map(error);
-    let with_error = classified.announced.iter().zip(errors);
-    with_error.filter_map(|(eligible, error)| Some((&eligible.service.key, error?))).collect()
+    let error = |it: &EligibleService<'a>| {
+        Some((&it.service.key, resolver.interface(&it.placement.group.0).err()?))
+    };
+    classified.announced.iter().filter_map(error).collect()
 }
 
 /// A group and its interface: one group on two interfaces is two VIP groups.
-type GroupKey = (InterfaceChoice, GroupIdentity);
-
-/// Groups that are one because Services that share an address are in both, by one of these Services.
-type MergedGroups = BTreeMap<ServiceKey, (GroupKey, GroupKey)>;
-
-/// Returns the group of each Service, and those that have to be merged.
-fn group_keys(
-    announced: &[EligibleService<'_>],
-    resolver: &InterfaceResolver<'_>,
-    config: &Config,
-) -> (Vec<GroupKey>, MergedGroups) {
-    let mut connected_vips = UnionFind::new();
-    for eligible in announced {
-        eligible
-            .vips()
-            .zip(eligible.vips().skip(1))
-            .for_each(|(one, next)| connected_vips.union(&one, &next));
-    }
-    let lowest_vips =
-        announced.iter().map(|it| it.vips().next().map(|vip| connected_vips.find(&vip)));
-    let lowest_vips: Vec<Option<Vip>> = lowest_vips.collect();
-    // Services with a common address share an interface: that requested by the first of them.
-    let mut choices: BTreeMap<Option<Vip>, InterfaceChoice> = BTreeMap::new();
-    for (eligible, lowest) in announced.iter().zip(&lowest_vips) {
-        let choice = choices.entry(*lowest).or_insert(InterfaceChoice::Default);
-        if *choice == InterfaceChoice::Default {
-            *choice = resolver.requested_interface(eligible);
-        }
-    }
-    let mut last_groups: BTreeMap<Vip, GroupKey> = BTreeMap::new();
-    let mut merged = MergedGroups::new();
-    let mut group_keys = Vec::with_capacity(announced.len());
-    for (eligible, lowest) in announced.iter().zip(lowest_vips) {
-        let choice = choices.get(&lowest).cloned().unwrap_or(InterfaceChoice::Default);
-        let group = (choice, group_identity(eligible, lowest, config));
-        // Few Services share an address, so only these are compared.
-        if let Some(lowest) = lowest
-            && let Some(other) = last_groups.insert(lowest, group.clone())
-            && other != group
-        {
-            merged.insert(eligible.service.key.clone(), (other, group.clone()));
-        }
-        group_keys.push(group);
-    }
-    (group_keys, merged)
-}
+pub(super) type GroupKey = (InterfaceChoice, GroupIdentity);
 
 // Groups are kept between plans, so that a changed Service does not cost a look at all others.
 
@@ -155,7 +123,6 @@ pub(super) struct ServiceGroups {
     members: BTreeMap<ServiceKey, Member>,
     /// Members that only some nodes may announce.
     restricted: BTreeSet<(GroupId, ServiceKey)>,
-    merged: MergedGroups,
 }
 
 /// Membership of a Service in a group.
@@ -181,51 +148,36 @@ impl PlacedGroup {
     }
 }
 
-/// Groups have to be merged or separated, which may concern all Services.
-#[derive(Debug)]
-pub(super) struct MergedGroupsChanged;
-
 impl ServiceGroups {
     /// Replaces the memberships of `services` by those of the ones that are `announced`, and tells these their groups.
-    ///
-    /// # Errors
-    /// Nothing was changed, because other groups have to be merged than before.
     pub(super) fn update(
         &mut self,
         services: &BTreeSet<ServiceKey>,
         announced: &mut [EligibleService<'_>],
         resolver: &InterfaceResolver<'_>,
         (state, config): (&ClusterState, &Config),
-    ) -> Result<(), MergedGroupsChanged> {
+    ) {
         let default_group = Arc::new(PlacedGroup::new(default_group_key(config), state));
-        let is_first = self.by_choice.is_empty();
-        if is_first {
+        if self.by_choice.is_empty() {
             self.group_mut(&default_group, config);
         }
         if config.ownership_mode == OwnershipMode::AllNodes {
-            return Ok(());
+            return;
         }
-        let (group_keys, merged) = group_keys(announced, resolver, config);
-        if is_first {
-            self.merged = merged;
-        } else if !self.merged.iter().filter(|(key, _)| services.contains(*key)).eq(&merged) {
-            return Err(MergedGroupsChanged);
-        }
-        let mut merged = UnionFind::of(self.merged.values());
         let mut placed_groups: BTreeMap<GroupKey, Arc<PlacedGroup>> = BTreeMap::new();
         let mut members = BTreeMap::new();
-        for (eligible, key) in announced.iter_mut().zip(group_keys) {
+        for eligible in announced {
             let new = |key: &GroupKey| Arc::new(PlacedGroup::new(key.clone(), state));
-            let key = merged.find(&key);
+            let key = eligible.placement.group.clone();
             let group = placed_groups.entry(key).or_insert_with_key(new).clone();
             let interface = resolver.interface(&group.choice).ok();
             eligible.group = interface.map(|interface| (interface.name.clone(), group.id));
-            let is_restricted = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
+            let is_restricted = eligible.placement.restricts_nodes
+                && matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
             members.insert(eligible.service.key.clone(), member);
         }
         self.replace_members(services, members, &default_group, (state, config));
-        Ok(())
     }
 
     fn replace_members(
@@ -297,8 +249,7 @@ impl ServiceGroups {
         let first = (group.id, ServiceKey::new("", ""));
         let restricted = self.restricted.range(first..).take_while(|(id, _)| *id == group.id);
         let services = restricted.filter_map(|(_, key)| state.service(key));
-        let nodes =
-            common_nodes(services.filter_map(|service| eligible_nodes(service, state).ok()));
+        let nodes = common_nodes(services.filter_map(|service| eligible_nodes(service, state)));
         let groups = self.by_choice.get(&group.choice);
         let Some(known) = groups.and_then(|groups| groups.get(&group.id)) else { return };
         if !known.services.is_empty() || group == default_group {
@@ -332,9 +283,11 @@ impl ServiceGroups {
         let default_group = PlacedGroup::new(default_group_key(config), state);
         planned.candidate_for.insert(Role::Services, default_group.name);
         for (choice, groups) in &self.by_choice {
-            let Some(interface) = planned.record_interface(resolver.interface(choice)) else {
-                continue;
+            let interface = match choice {
+                InterfaceChoice::Default => planned.record_interface(resolver.interface(choice)),
+                _ => planned.record_requested_interface(resolver.interface(choice)),
             };
+            let Some(interface) = interface else { continue };
             match planned.by_interface.entry(interface) {
                 Entry::Vacant(vacant) => drop(vacant.insert(Arc::clone(groups))),
                 Entry::Occupied(mut known) => {
@@ -389,13 +342,10 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
     }
 }
 
-// Decides which Services move together: those of one group and those that share an address.
-
 /// Default name of the Lease of the control-plane address (`vip_leasename`).
-const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
+pub const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
 
-/// Subject that a VIP group is named after. If several groups turn out to be one, the lowest gives the name: a Lease
-/// comes before a DNS name, and that before an address.
+/// Subject that a VIP group is named after.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GroupIdentity {
     /// Services of a group, named by a Lease.
@@ -405,31 +355,6 @@ pub(crate) enum GroupIdentity {
     DnsName(String),
     /// Services that share addresses, named by the lowest one.
     Address(Vip),
-}
-
-/// Returns the group of a Service. `lowest_vip` is the lowest of all addresses connected with its own.
-fn group_identity(
-    it: &EligibleService<'_>,
-    lowest_vip: Option<Vip>,
-    config: &Config,
-) -> GroupIdentity {
-    let service = it.service;
-    let is_control_plane_lease =
-        |lease: &ObjectKey| config.control_plane.as_ref().is_some_and(|it| it.lease == *lease);
-    if let Ok(Some(lease)) = requested_lease(service)
-        && !is_control_plane_lease(&lease)
-    {
-        return GroupIdentity::Lease(lease);
-    }
-    let separate = config.ownership_mode != OwnershipMode::Single
-        || service.options.dedicated_owner
-        || service.traffic_policy == TrafficPolicy::Local;
-    if !separate {
-        return GroupIdentity::Lease(config.services_lease.clone());
-    }
-    let name = it.dns_name.cloned().map(GroupIdentity::DnsName);
-    name.or_else(|| lowest_vip.map(GroupIdentity::Address))
-        .unwrap_or_else(|| GroupIdentity::Lease(config.services_lease.clone()))
 }
 
 /// Returns the group requested by the annotation of a Service: `name` in its own namespace, or `namespace/name`.
@@ -453,49 +378,6 @@ pub(super) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, St
         );
     }
     Ok(Some(ObjectKey::new(namespace, name)))
-}
-
-/// Disjoint sets (union-find); each is represented by its lowest element.
-#[derive(Debug)]
-pub(crate) struct UnionFind<K>(BTreeMap<K, K>);
-
-impl<K: Ord + Clone> UnionFind<K> {
-    /// Creates an empty structure, in which every element is a set of its own.
-    const fn new() -> Self {
-        Self(BTreeMap::new())
-    }
-
-    /// Creates the sets in which both elements of each pair are together.
-    fn of<'a>(pairs: impl Iterator<Item = &'a (K, K)>) -> Self
-    where
-        K: 'a,
-    {
-        let mut sets = Self::new();
-        pairs.for_each(|(one, other)| sets.union(one, other));
-        sets
-    }
-
-    /// Merges the sets of both elements.
-    fn union(&mut self, one: &K, other: &K) {
-        let (one, other) = (self.find(one), self.find(other));
-        if one != other {
-            let (low, high) = if one < other { (one, other) } else { (other, one) };
-            self.0.insert(high, low);
-        }
-    }
-
-    /// Returns the lowest element of the set that contains `key`.
-    fn find(&mut self, key: &K) -> K {
-        let mut visited = Vec::new();
-        let mut root = key.clone();
-        while let Some(lower) = self.0.get(&root) {
-            visited.push(std::mem::replace(&mut root, lower.clone()));
-        }
-        for key in visited {
-            self.0.insert(key, root.clone());
-        }
-        root
-    }
 }
 
 // Selects the interface of a Service. The choice follows the configuration and the subnets, not the interface names of
@@ -549,15 +431,15 @@ impl<'a> InterfaceResolver<'a> {
 
     /// Returns the selection for a Service. All its addresses use the subnet of the first that has one, so both address
     /// families stay together.
-    fn requested_interface(&self, eligible: &EligibleService<'_>) -> InterfaceChoice {
+    pub(super) fn requested_interface(&self, service: &Service, vips: &[Vip]) -> InterfaceChoice {
         if !self.config.arp {
             return InterfaceChoice::Default;
         }
         let by_subnet = || {
-            let smallest_subnet = eligible.vips().find_map(|vip| self.smallest_subnet(vip));
+            let smallest_subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
             smallest_subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
         };
-        match eligible.service.interface.as_deref().map(str::trim) {
+        match service.interface.as_deref().map(str::trim) {
             Some("auto") => by_subnet(),
             None | Some("") if self.config.interface_by_subnet => by_subnet(),
             None | Some("") => InterfaceChoice::Default,
@@ -568,6 +450,11 @@ impl<'a> InterfaceResolver<'a> {
     fn choice_for_name(&self, interface: InterfaceName) -> InterfaceChoice {
         let is_default = self.config.services_interface.as_ref() == Some(&interface);
         if is_default { InterfaceChoice::Default } else { InterfaceChoice::Named(interface) }
+    }
+
+    /// Returns `true` if `ip` is in a subnet of this node.
+    pub(super) fn is_on_link(&self, ip: IpAddr) -> bool {
+        self.subnets.keys().any(|subnet| subnet.contains(&ip))
     }
 
     /// Returns the smallest subnet that contains `vip`.
@@ -657,6 +544,3 @@ fn is_link_local(ip: IpAddr) -> bool {
         IpAddr::V6(six) => six.is_unicast_link_local(),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -177,13 +177,13 @@ pub(super) fn traffic_rules(
     for eligible in announced {
         let options = &eligible.service.options;
         if options.flush_conntrack {
-            traffic_rules.flush_conntrack.extend(eligible.vips());
+            traffic_rules.flush_conntrack.extend(eligible.own_vips());
         }
         if config.keep_connections && !config.arp {
             let is_here =
                 is_served_here(eligible, state, config) && !should_drain(eligible, state, config);
             eligible
-                .vips()
+                .own_vips()
                 .for_each(|vip| *traffic_rules.routed.entry(vip).or_default() |= is_here);
         }
         for vip in eligible.vips().filter(|_| config.port_filter) {
@@ -192,7 +192,11 @@ pub(super) fn traffic_rules(
                 .entry(vip)
                 .or_insert_with(|| OpenPorts::Only(BTreeSet::new()));
             match ports {
-                _ if options.ignore_service_security => *ports = OpenPorts::All,
+                _ if options.ignore_service_security
+                    && eligible.own_vips().any(|own| own == vip) =>
+                {
+                    *ports = OpenPorts::All
+                }
                 OpenPorts::All => {}
                 OpenPorts::Only(only) => only.extend(eligible.service.ports.iter().copied()),
             }

@@ -1,18 +1,16 @@
 //! Port mappings of announced Services, and what the answers of the router mean for their status and Events.
 
 use crate::config::Config;
-use crate::planner::WarningEvent;
 use crate::planner::node::{OpenPorts, TrafficRules};
 use crate::planner::routes::owned_group;
 use crate::planner::service_eligibility::EligibleService;
 use crate::port_mapping::{CLIENT_PORTS, PlannedMapping, PlannedMappings};
-use crate::problems::ServiceWarning;
 use crate::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{FORWARD_UPNP, UPNP_LEASE_DURATION};
-use types::kubernetes::{Ingress, Protocol, ServiceKey, ServicePort};
+use types::kubernetes::{Ingress, Protocol, ServicePort};
 use types::port_mapping::{
     DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Problem,
     format_record, is_public,
@@ -132,29 +130,8 @@ pub(super) fn status(
     (public, (record != options.record).then_some(record))
 }
 
-/// Adds the problems that this node has with the router, and those of annotations if it reports for all Services.
-pub(super) fn add_warnings(
-    warnings: &mut BTreeMap<ServiceKey, WarningEvent>,
-    announced: &[EligibleService<'_>],
-    owns_default_group: bool,
-    state: &ClusterState,
-    config: &Config,
-) {
-    for eligible in announced {
-        let service = eligible.service;
-        let event = |warning| WarningEvent { uid: service.uid.clone(), warning };
-        if let Some(detail) = failure(eligible, state, config) {
-            warnings.insert(service.key.clone(), event(ServiceWarning::PortMappingFailed(detail)));
-        } else if owns_default_group && let Some(detail) = ignored(eligible, config) {
-            warnings
-                .entry(service.key.clone())
-                .or_insert_with(|| event(ServiceWarning::PortMappingIgnored(detail)));
-        }
-    }
-}
-
 /// Describes the first port with a problem. Naming all would make one Event for each answer.
-fn failure(
+pub(super) fn failure(
     eligible: &EligibleService<'_>,
     state: &ClusterState,
     config: &Config,
@@ -173,7 +150,8 @@ fn failure(
     })
 }
 
-fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
+/// Describes what is wrong with the request for port mappings.
+pub(super) fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
     let options = eligible.service.options.port_mapping.as_ref().filter(|it| it.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))

@@ -34,6 +34,8 @@ use types::kubernetes::{NodeHealth, NodeName, Role};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlannedRoute {
     attributes: Attributes,
+    /// Namespace of its Services; `None` for the control plane.
+    namespace: Option<Arc<str>>,
     /// The route is to be withdrawn, because healthier nodes serve the VIP.
     draining: bool,
 }
@@ -57,6 +59,25 @@ impl PlannedRoute {
         if !both_blackhole {
             self.attributes.communities.remove(&Community::BLACKHOLE);
         }
+    }
+
+    /// Merges the attributes of another namespace with the same prefix: only those stay that both request. One community of a
+    /// tenant could otherwise take the whole prefix off the network.
+    fn merge_other_namespace(&mut self, other: &Self) {
+        fn common<T: Copy + PartialEq + Default>(ours: T, theirs: T) -> T {
+            if ours == theirs { ours } else { T::default() }
+        }
+        let (ours, theirs) = (&self.attributes, &other.attributes);
+        self.attributes = Attributes {
+            next_hop: common(ours.next_hop, theirs.next_hop),
+            local_preference: common(ours.local_preference, theirs.local_preference),
+            med: common(ours.med, theirs.med),
+            prepend: common(ours.prepend, theirs.prepend),
+            communities: &ours.communities & &theirs.communities,
+            extended_communities: &ours.extended_communities & &theirs.extended_communities,
+            large_communities: &ours.large_communities & &theirs.large_communities,
+        };
+        self.draining &= other.draining;
     }
 }
 
@@ -84,18 +105,23 @@ impl ServiceRoutes {
         for eligible in announced.iter().filter(|it| is_served_here(it, state, config)) {
             let draining = should_drain(eligible, state, config);
             if config.routing_table.is_some() && !draining {
-                routes.table_vips.extend(eligible.vips());
+                routes.table_vips.extend(eligible.own_vips());
             }
             if attaches_vips {
-                routes.attached_vips.extend(eligible.vips());
+                routes.attached_vips.extend(eligible.own_vips());
             }
             if config.bgp.is_none() {
                 continue;
             }
             let requested = eligible.service.options.bgp_attributes.as_deref();
-            for vip in eligible.vips() {
+            for vip in eligible.own_vips() {
                 let attributes = requested.map(|requested| requested.for_family(vip.family()));
-                let route = PlannedRoute { attributes: attributes.unwrap_or_default(), draining };
+                let namespace = Some(Arc::clone(&eligible.service.key.namespace));
+                let route = PlannedRoute {
+                    attributes: attributes.unwrap_or_default(),
+                    namespace,
+                    draining,
+                };
                 match routes.by_vip.entry(vip) {
                     Entry::Vacant(vacant) => drop(vacant.insert(route)),
                     Entry::Occupied(mut occupied) => occupied.get_mut().merge_same_vip(&route),
@@ -191,14 +217,19 @@ struct AdvertisedRoutes {
 impl AdvertisedRoutes {
     /// Sets the route to `prefix`, merged from those to the VIPs `inside`.
     fn set(&mut self, prefix: IpNet, inside: BTreeMap<Vip, PlannedRoute>) {
-        let mut inside = inside.into_values();
+        let mut by_namespace: BTreeMap<_, PlannedRoute> = BTreeMap::new();
+        for route in inside.into_values() {
+            let known = by_namespace.entry(route.namespace.clone());
+            known.and_modify(|known| known.merge_same_prefix(&route)).or_insert(route);
+        }
+        let mut inside = by_namespace.into_values();
         self.draining.remove(&prefix);
         let Some(mut route) = inside.next() else {
             self.routes.remove(&prefix);
             return;
         };
-        inside.for_each(|other| route.merge_same_prefix(&other));
-        let PlannedRoute { mut attributes, draining } = route;
+        inside.for_each(|other| route.merge_other_namespace(&other));
+        let PlannedRoute { mut attributes, draining, .. } = route;
         // During shutdown, the BGP sessions mark all their routes themselves.
         if draining {
             attributes = attributes.with_graceful_shutdown();

@@ -2,13 +2,14 @@
 //! influence each other, so a change costs as much as the Services that are connected with it, not all of them.
 
 use crate::config::Config;
-use crate::planner::groups::{
-    InterfaceResolver, MergedGroupsChanged, ServiceGroups, default_group,
-};
+use crate::planner::groups::{InterfaceResolver, ServiceGroups, default_group};
 use crate::planner::node::{ServiceLabel, TrafficRules};
 use crate::planner::routes::ServiceRoutes;
-use crate::planner::{StatusUpdate, WarningEvent, node, port_mappings, service_eligibility};
+use crate::planner::{
+    StatusUpdate, node, port_mappings, service_eligibility, service_status, service_warnings,
+};
 use crate::port_mapping::PlannedMappings;
+use crate::problems::Warnings;
 use crate::state::{AffectedServices, ClusterState, Event};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +26,9 @@ pub(super) struct ServicePlan {
     pub(super) labels: BTreeMap<ServiceKey, ServiceLabel>,
     pub(super) routes: ServiceRoutes,
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
-    pub(super) warnings: BTreeMap<ServiceKey, WarningEvent>,
+    /// Services whose status this node keeps empty.
+    pub(super) refused: BTreeSet<ServiceKey>,
+    pub(super) warnings: Arc<Warnings>,
     pub(super) port_mappings: Arc<PlannedMappings>,
     addresses: AddressIndex,
 }
@@ -37,8 +40,8 @@ impl ServicePlan {
     }
 
     /// Returns the addresses of all Services.
-    pub(super) fn vips(&self) -> impl Iterator<Item = &(Vip, ServiceKey)> {
-        self.addresses.by_vip.iter()
+    pub(super) fn vips(&self) -> impl Iterator<Item = (Vip, &ServiceKey)> {
+        self.addresses.by_claim.iter().map_while(|(claim, key)| Some((claim.vip()?, key)))
     }
 
     /// Plans the Services again that events have affected, and those that have an address in common with them.
@@ -49,14 +52,11 @@ impl ServicePlan {
             }
             let connected = self.addresses.update(&affected, state);
             let services = connected.services.iter().filter_map(|key| state.service(key));
-            if self.replace(&connected, services, state, config).is_ok() {
-                return;
-            }
+            return self.replace(&connected, services, state, config);
         }
         let addresses = AddressIndex::new(state);
         *self = Self { affected: Some(AffectedServices::default()), addresses, ..Self::default() };
-        // The first time, any groups may be merged.
-        let _ = self.replace(&ConnectedServices::default(), state.services(), state, config);
+        self.replace(&ConnectedServices::default(), state.services(), state, config);
     }
 
     /// Replaces what is known of `connected` by the plan for `services`, which are those of them that still exist.
@@ -66,11 +66,11 @@ impl ServicePlan {
         services: impl Iterator<Item = &'a Service>,
         state: &'a ClusterState,
         config: &Config,
-    ) -> Result<(), MergedGroupsChanged> {
+    ) {
         let resolver = InterfaceResolver::new(state, config);
-        let mut classified = service_eligibility::classified(services, state, config);
+        let mut classified = service_eligibility::classified(services, &resolver, state, config);
         let announced = &mut classified.announced;
-        self.groups.update(&connected.services, announced, &resolver, (state, config))?;
+        self.groups.update(&connected.services, announced, &resolver, (state, config));
         let mut traffic_rules = node::traffic_rules(announced, state, config);
         let mappings = port_mappings::planned(announced, state, config);
         port_mappings::open_client_ports(&mut traffic_rules, mappings.keys());
@@ -85,15 +85,36 @@ impl ServicePlan {
         let labels = node::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
         let (mut status_updates, mut warnings) = Default::default();
+        for key in &connected.services {
+            self.refused.remove(key);
+        }
         if !state.shutting_down() {
             let owns_default_group = default_group(&resolver, state, config)
                 .is_some_and(|(interface, id)| state.owned_group(&interface, id).is_some());
-            (status_updates, warnings) =
-                service_eligibility::status_updates(classified, owns_default_group, state, config);
+            warnings = service_warnings::warnings(
+                &classified,
+                owns_default_group,
+                &resolver,
+                (state, config),
+            );
+            if config.update_status {
+                status_updates = service_status::status_updates(
+                    &classified,
+                    owns_default_group,
+                    &resolver,
+                    (state, config),
+                );
+            }
+            let refused = classified.not_announced.iter().filter(|(service, reason)| {
+                owns_default_group && service_status::is_refusal(service, reason, config)
+            });
+            self.refused.extend(refused.map(|(service, _)| service.key.clone()));
         }
         replace(&mut self.status_updates, &connected.services, status_updates);
-        replace(&mut self.warnings, &connected.services, warnings);
-        Ok(())
+        let known = connected.services.iter().filter_map(|key| self.warnings.get_key_value(key));
+        if known.ne(&warnings) {
+            replace(Arc::make_mut(&mut self.warnings), &connected.services, warnings);
+        }
     }
 }
 
@@ -113,11 +134,27 @@ struct ConnectedServices {
     vips: BTreeSet<Vip>,
 }
 
-/// Addresses of all Services, as they were at the last plan.
+/// What connects Services: an address, or the DNS name that a group may be named after.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Claim {
+    Vip(Vip),
+    Name(Box<str>),
+}
+
+impl Claim {
+    const fn vip(&self) -> Option<Vip> {
+        match self {
+            Self::Vip(vip) => Some(*vip),
+            Self::Name(_) => None,
+        }
+    }
+}
+
+/// Addresses and names of all Services, as they were at the last plan.
 #[derive(Debug, Default)]
 struct AddressIndex {
-    by_service: BTreeMap<ServiceKey, Vec<Vip>>,
-    by_vip: BTreeSet<(Vip, ServiceKey)>,
+    by_service: BTreeMap<ServiceKey, Box<[Claim]>>,
+    by_claim: BTreeSet<(Claim, ServiceKey)>,
 }
 
 impl AddressIndex {
@@ -129,39 +166,42 @@ impl AddressIndex {
 
     fn insert(&mut self, service: &Service, state: &ClusterState) {
         let requests = state.addresses_of(service).unwrap_or_default();
-        let vips: Vec<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
-        self.by_vip.extend(vips.iter().map(|vip| (*vip, service.key.clone())));
-        self.by_service.insert(service.key.clone(), vips);
+        let name =
+            state.dns_names_of(&service.key).iter().min().map(|it| Claim::Name(it.as_str().into()));
+        let claims: Box<[Claim]> =
+            requests.iter().filter_map(|it| it.vip()).map(Claim::Vip).chain(name).collect();
+        self.by_claim.extend(claims.iter().map(|claim| (claim.clone(), service.key.clone())));
+        self.by_service.insert(service.key.clone(), claims);
     }
 
     /// Takes over the addresses of the `affected` Services. Returns all Services that are connected with them, before or
     /// after the change.
     fn update(&mut self, affected: &AffectedServices, state: &ClusterState) -> ConnectedServices {
-        let mut vips = affected.vips.clone();
+        let mut claims: BTreeSet<Claim> = affected.vips.iter().copied().map(Claim::Vip).collect();
         for key in &affected.services {
-            let known = self.by_service.remove(key).unwrap_or_default();
-            for vip in known {
-                self.by_vip.remove(&(vip, key.clone()));
-                vips.insert(vip);
+            for claim in self.by_service.remove(key).unwrap_or_default() {
+                self.by_claim.remove(&(claim.clone(), key.clone()));
+                claims.insert(claim);
             }
             if let Some(service) = state.service(key) {
                 self.insert(service, state);
             }
-            vips.extend(self.by_service.get(key).into_iter().flatten());
+            claims.extend(self.by_service.get(key).into_iter().flatten().cloned());
         }
         let mut services = affected.services.clone();
-        let mut next: Vec<Vip> = vips.iter().copied().collect();
-        while let Some(vip) = next.pop() {
-            let first = (vip, ServiceKey::new("", ""));
-            let with_vip = self.by_vip.range(first..).take_while(|(known, _)| *known == vip);
-            for (_, service) in with_vip {
+        let mut next: Vec<Claim> = claims.iter().cloned().collect();
+        while let Some(claim) = next.pop() {
+            let first = (claim.clone(), ServiceKey::new("", ""));
+            for (_, service) in
+                self.by_claim.range(first..).take_while(|(known, _)| *known == claim)
+            {
                 if services.insert(service.clone()) {
                     let others = self.by_service.get(service).into_iter().flatten();
-                    next.extend(others.filter(|vip| vips.insert(**vip)));
+                    next.extend(others.filter(|it| claims.insert((*it).clone())).cloned());
                 }
             }
         }
-        ConnectedServices { services, vips }
+        ConnectedServices { services, vips: claims.iter().filter_map(Claim::vip).collect() }
     }
 }
 

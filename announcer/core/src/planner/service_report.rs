@@ -1,9 +1,10 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
 use crate::config::{Config, OwnershipMode};
+use crate::planner::groups::InterfaceResolver;
 use crate::planner::{dhcp, groups, routes, service_eligibility};
 use crate::port_mapping;
-use crate::problems::NodeError;
+use crate::problems::{NodeError, NotAnnouncedReason};
 use crate::state::ClusterState;
 use crate::status::{
     MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceReport, ServiceStatus,
@@ -43,12 +44,15 @@ fn routed_addresses(state: &ClusterState, config: &Config) -> Vec<RoutedAddressS
         return Vec::new();
     }
     let mut by_vip: BTreeMap<Vip, (Vec<&ServiceKey>, ServingNodes<'_>)> = BTreeMap::new();
-    let classified = service_eligibility::classified(state.services(), state, config);
+    let resolver = InterfaceResolver::new(state, config);
+    let classified = service_eligibility::classified(state.services(), &resolver, state, config);
     for eligible in &classified.announced {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
-            nodes.add(&eligible.eligible_nodes);
+            if eligible.own_vips().any(|own| own == vip) {
+                nodes.add(&eligible.eligible_nodes);
+            }
         }
     }
     let mut all_nodes: Vec<&Node> = state.nodes().collect();
@@ -121,12 +125,16 @@ fn not_announced_reasons<'a>(
         let why = format!("not known yet: waiting for the list of {}", pending.join(", "));
         return state.services().map(|it| (&it.key, ("starting", why.clone()))).collect();
     }
-    let classified = service_eligibility::classified(state.services(), state, config);
-    let without_interface = groups::without_interface(&classified, state, config).into_iter();
+    let resolver = InterfaceResolver::new(state, config);
+    let classified = service_eligibility::classified(state.services(), &resolver, state, config);
+    let without_interface = groups::without_interface(&classified, &resolver, config).into_iter();
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
-    let not_announced = classified.not_announced.into_iter().map(|(service, reason)| {
-        (&service.key, (reason.label(), reason.explanation(service, &config.class)))
-    });
+    let without_endpoints =
+        classified.without_endpoints.iter().map(|it| (it.service, NotAnnouncedReason::NoEndpoints));
+    let not_announced =
+        classified.not_announced.into_iter().chain(without_endpoints).map(|(service, reason)| {
+            (&service.key, (reason.label(), reason.explanation(service, &config.class)))
+        });
     not_announced.chain(without_interface).collect()
 }

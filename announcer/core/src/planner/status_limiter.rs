@@ -104,6 +104,47 @@ impl RewriteLimiter {
     }
 }
 
+/// Time after which the status of a refused Service is removed again.
+const REMOVAL_PERIOD: Duration = Duration::from_secs(600);
+
+/// Removes the status of a refused Service once. During a rolling upgrade its owner may be of a version that does not refuse
+/// it, and writes it again.
+#[derive(Debug, Default)]
+pub(super) struct RemovalLimiter {
+    /// Services whose removal is planned.
+    started: BTreeSet<ServiceKey>,
+    /// Services whose status was removed, with the time until which it is left alone.
+    removed: BTreeMap<ServiceKey, Time>,
+    next_timeout: Option<Time>,
+}
+
+impl RemovalLimiter {
+    /// Removes the updates that have to wait, of the `refused` Services.
+    pub(super) fn limit(
+        &mut self,
+        updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
+        refused: &BTreeSet<ServiceKey>,
+        now: Time,
+    ) {
+        let removes = |update: &StatusUpdate| update.ingress.is_some();
+        let planned = updates.iter().filter(|(key, it)| removes(it) && refused.contains(key));
+        let planned: BTreeSet<ServiceKey> = planned.map(|(key, _)| key.clone()).collect();
+        self.removed.extend(
+            self.started.difference(&planned).map(|key| (key.clone(), now + REMOVAL_PERIOD)),
+        );
+        self.removed.retain(|key, until| now < *until && refused.contains(key));
+        let (waiting, started) =
+            planned.into_iter().partition(|key| self.removed.contains_key(key));
+        self.started = started;
+        updates.retain(|key, _| !waiting.contains(key));
+        self.next_timeout = waiting.iter().filter_map(|key| self.removed.get(key)).min().copied();
+    }
+
+    pub(super) const fn next_timeout(&self) -> Option<Time> {
+        self.next_timeout
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,6 +171,24 @@ mod tests {
         assert!((0..10).all(|version| written(version, Time::START) == (1, None)));
         assert_eq!(written(10, Time::START), (0, Some(end)));
         assert_eq!(written(10, end), (1, None));
+    }
+
+    #[test]
+    fn a_status_that_an_earlier_release_writes_back_is_left_alone_for_ten_minutes() {
+        let (mut limiter, key) = (RemovalLimiter::default(), ServiceKey::new("shop", "web"));
+        let mut is_removed = |has_status: bool, now| {
+            let removal = StatusUpdate { ingress: Some(Vec::new()), ..StatusUpdate::default() };
+            let mut updates = has_status.then(|| (key.clone(), removal)).into_iter().collect();
+            limiter.limit(&mut updates, &BTreeSet::from([key.clone()]), now);
+            !updates.is_empty()
+        };
+        assert!(
+            is_removed(true, at(0)) && is_removed(true, at(1)),
+            "until the write has succeeded"
+        );
+        assert!(!is_removed(false, at(2)));
+        assert!(!is_removed(true, at(3)) && !is_removed(true, at(600_001)));
+        assert!(is_removed(true, at(600_002)));
     }
 
     #[test]

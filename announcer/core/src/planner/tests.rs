@@ -2,6 +2,7 @@
 
 pub(super) mod bgp;
 pub(super) mod control_plane;
+mod isolation;
 mod memory;
 mod service_report;
 
@@ -65,7 +66,23 @@ pub(crate) fn service(name: &str, addresses: &str) -> Service {
         ports: Vec::new(),
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        created: 0,
+        conditions: None,
+        exceeded_limit: None,
         deleting: false,
+    }
+}
+
+/// Changes `service` as the API server does.
+fn apply_update(service: &mut Service, update: &StatusUpdate) {
+    if let Some(ingress) = &update.ingress {
+        service.ingress.clone_from(ingress);
+    }
+    if let Some(conditions) = &update.conditions {
+        service.conditions = Some(Box::new(conditions.clone()));
+    }
+    if let Some(host) = &update.vip_host {
+        service.options.vip_host = Some(host.node.0.clone());
     }
 }
 
@@ -109,21 +126,21 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn only_announced_vips_are_written_to_a_status_and_only_changes(events in events()) {
+    fn only_announced_vips_are_written_to_a_status_unless_no_node_announces_them(events in events()) {
         let state = state_after(events);
         let plan = plan(&state, &config());
         for (key, update) in &plan.status_updates {
             let service = state.services().find(|it| it.key == *key).unwrap();
             prop_assert_eq!(&update.version, &service.version);
-            prop_assert!(update.ingress.is_some() || update.vip_host.is_some());
+            prop_assert_ne!(update, &StatusUpdate::unchanged(service));
             let Some(ingress) = &update.ingress else { continue };
             prop_assert_ne!(ingress, &service.ingress);
-            let owned_vips = |ip| owned_vips(&plan, &state).iter().any(|vip| vip.ip() == ip);
-            // Either all VIPs, or the previous status without outdated addresses.
-            let is_complete = ingress.iter().all(|it| it.is_vip && owned_vips(it.ip));
-            let is_cleanup = ingress.len() < service.ingress.len()
-                && ingress.iter().all(|entry| service.ingress.contains(entry));
-            prop_assert!(is_complete || is_cleanup);
+            let requested: Vec<_> = state.addresses_of(service).unwrap_or_default().iter().filter_map(|it| it.vip()).collect();
+            prop_assert!(ingress.is_empty() || ingress.iter().map(|it| it.ip).eq(requested.iter().map(|it| it.ip())));
+            let is_announced = requested.iter().all(|vip| owned_vips(&plan, &state).contains(vip));
+            let mut warnings = plan.warnings.get(key).into_iter().flat_map(|it| &it.warnings);
+            let has_no_owner = warnings.any(|it| ["NoEndpoints", "NotAnnounced"].contains(&it.reason()));
+            prop_assert!(ingress.is_empty() || is_announced || has_no_owner);
         }
     }
 
@@ -149,10 +166,7 @@ proptest! {
         let services: Vec<_> = state.services().cloned().collect();
         for mut service in services {
             let Some(update) = before.status_updates.get(&service.key) else { continue };
-            service.ingress = update.ingress.clone().unwrap_or(service.ingress);
-            if let Some(host) = &update.vip_host {
-                service.options.vip_host = Some(host.node.0.clone());
-            }
+            apply_update(&mut service, update);
             state.apply(Event::ServiceUpdated(service));
         }
         let after = plan(&state, &config());
@@ -188,10 +202,11 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, ..
+            vip_groups, requested_interfaces, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, ..
         } = before;
         let expected = Plan {
             vip_groups,
+            requested_interfaces,
             health,
             candidate_for,
             incomplete,

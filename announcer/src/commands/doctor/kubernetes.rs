@@ -5,6 +5,7 @@ use crate::config::DaemonConfig;
 use crate::dns;
 use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::NodeScope;
+use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::watch_cluster;
 use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
@@ -71,7 +72,14 @@ pub(super) async fn read_cluster(
     let _watches = watch_cluster(
         client,
         daemon_config,
-        NodeScope::All,
+        (
+            NodeScope::All,
+            UnwatchedAddresses::new(
+                client,
+                &daemon_config.config,
+                watch::channel(Arc::default()).1,
+            ),
+        ),
         connection.servers.clone(),
         cluster_id,
         &events_tx,
@@ -90,6 +98,7 @@ pub(super) async fn read_cluster(
         Event::ServicesSynced,
         Event::EndpointSlicesForbidden,
         Event::NodesForbidden,
+        Event::TenantPoolsForbidden,
     ];
     for event in empty_lists {
         planner.handle_input(clock.now(), event);
@@ -142,6 +151,8 @@ struct RbacRule {
     api_groups: Vec<String>,
     resources: Vec<String>,
     verbs: Vec<String>,
+    #[serde(default)]
+    resource_names: Vec<String>,
 }
 
 /// Returns the rights in the rules that `kube-vip manifest rbac` prints with the same settings.
@@ -152,7 +163,7 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
     let objects = values.into_iter().filter_map(|it| serde_json::from_value(it).ok());
     let mut permissions = BTreeSet::new();
     for RbacObject { metadata, rules } in objects {
-        for RbacRule { api_groups, resources, verbs } in rules {
+        for RbacRule { api_groups, resources, verbs, resource_names } in rules {
             for resource in resources {
                 let is_of_services = RESOURCES_OF_SERVICES.contains(&resource.as_str());
                 let of_services = daemon_config.services_namespace.as_ref();
@@ -163,6 +174,7 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
                     resource: resource.clone(),
                     verb: verb.clone(),
                     namespace: namespace.cloned(),
+                    name: resource_names.first().cloned(),
                 }));
             }
         }
@@ -185,6 +197,7 @@ async fn is_denied(
         subresource,
         verb: Some(permission.verb.clone()),
         namespace: permission.namespace.clone(),
+        name: permission.name.clone(),
         ..ResourceAttributes::default()
     };
     let spec = SelfSubjectAccessReviewSpec {

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 68] = [
+const EXAMPLE_VALUES: [(&str, &str); 70] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -47,6 +47,8 @@ const EXAMPLE_VALUES: [(&str, &str); 68] = [
     ("dhcpMode", "dual"),
     ("dhcpBackoffAttempts", "5"),
     ("dhcpNodeMac", "true"),
+    ("poolsNamespace", "pools"),
+    ("poolsConfigMap", "addresses"),
     ("keepConnections", "false"),
     ("log", "4"),
     ("k8sConfigPath", "/etc/other/admin.conf"),
@@ -98,6 +100,7 @@ pub(crate) fn example_value(setting: &Setting) -> &'static str {
 /// Returns the variables that `setting` needs to take effect.
 pub(crate) fn prerequisites(setting: &Setting) -> Vec<(String, String)> {
     let of_cloud: &[_] = match setting.name() {
+        "poolsNamespace" | "poolsConfigMap" => &[("tenant_isolation", "true")],
         "providerID" => &[("vip_cloud_api_file", "/etc/kube-vip-cloud/api.yaml")],
         name if name == "provider-config" || name.starts_with("metal") => &[("vip_metal", "true")],
         _ => &[],

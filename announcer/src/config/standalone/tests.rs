@@ -189,3 +189,16 @@ fn start_takes_the_file_by_c_or_config() {
         assert_eq!(start_arguments(&words(given)), (words(expected), names_file));
     }
 }
+
+#[test]
+fn a_local_peer_in_a_manifest_for_a_cluster_means_nothing_to_the_manager() {
+    let local_peer = ("vip_localpeer", "n1:192.0.2.11:10000");
+    let services = [local_peer, ("svc_enable", "true"), ("vip_arp", "true")];
+    assert!(read(&[], &services).unwrap().standalone.is_none());
+    let alone = [local_peer, ("vip_address", "192.0.2.40"), ("vip_arp", "true")];
+    assert!(read(&[], &alone).unwrap().standalone.is_some(), "0.2.0 started with this");
+    let variables =
+        services.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+    let start = crate::config::Environment { variables, is_start: true, ..Default::default() };
+    assert_mentions(&parse_config(&[], &start).unwrap_err().0, &["Services need a cluster"]);
+}

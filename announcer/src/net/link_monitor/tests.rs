@@ -16,7 +16,14 @@ fn port_updated(link: Interface, kind: InterfaceKind, master: Option<u32>) -> Ne
 }
 
 fn address(index: u32, ip: &str, protocol: Option<u8>) -> KernelAddress {
-    KernelAddress { index, ip: ip.parse().unwrap(), length: 32, protocol, temporary: false }
+    KernelAddress {
+        index,
+        ip: ip.parse().unwrap(),
+        length: 32,
+        protocol,
+        temporary: false,
+        permanent: false,
+    }
 }
 
 fn host_address(link: &str, ip: &str, owner: AddressOwner) -> HostAddress {
@@ -56,6 +63,17 @@ fn only_our_mark_makes_an_address_ours() {
         let events = kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, ip, protocol)));
         assert_eq!(events, [Event::AddressUpdated(host_address("eth0", ip, owner))]);
     }
+}
+
+#[test]
+fn a_permanent_address_with_our_mark_belongs_to_the_original_kube_vip() {
+    let mut kernel_state = kernel_state_of([interface_updated(link(2, "eth0"))]);
+    let permanent = KernelAddress { permanent: true, ..address(2, "192.0.2.7", Some(248)) };
+    let expected = host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram);
+    assert_eq!(
+        kernel_state.apply(NetlinkEvent::AddressUpdated(permanent)),
+        [Event::AddressUpdated(expected)]
+    );
 }
 
 #[test]

@@ -144,7 +144,7 @@ fn an_unknown_key_without_a_suggestion_lists_the_valid_keys() {
             expected(
                 Rule::KeyUnknown,
                 &format!(
-                    "{key}: unknown key, valid keys are cidr-<namespace>, range-<namespace>, allow-share-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
+                    "{key}: unknown key, valid keys are cidr-<namespace>, range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
                 )
             )
         );

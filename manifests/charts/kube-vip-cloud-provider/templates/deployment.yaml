@@ -28,8 +28,9 @@ spec:
     spec:
       serviceAccountName: {{ include "kube-vip-cloud-provider.name" . }}
       terminationGracePeriodSeconds: 10
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      {{- /* Empty is the default of the official values; null asks for none. */}}
+      {{- if kindIs "string" .Values.priorityClassName }}
+      priorityClassName: {{ .Values.priorityClassName | default "system-cluster-critical" }}
       {{- end }}
       nodeSelector:
         {{- if not (hasKey (.Values.nodeSelector | default dict) "kubernetes.io/os") }}

@@ -27,8 +27,9 @@ spec:
       serviceAccountName: {{ include "kube-vip.name" . }}
       hostNetwork: true
       terminationGracePeriodSeconds: 10
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
+      {{- /* Empty is the default of the official values; null asks for none. */}}
+      {{- if kindIs "string" .Values.priorityClassName }}
+      priorityClassName: {{ .Values.priorityClassName | default "system-node-critical" }}
       {{- end }}
       nodeSelector:
         {{- include "kube-vip.override" (list (dict "kubernetes.io/os" "linux") .Values.nodeSelector) | nindent 8 }}
@@ -88,7 +89,7 @@ spec:
           timeoutSeconds: 3
         {{- end }}
         resources:
-          {{- toYaml .Values.resources | nindent 10 }}
+          {{- include "kube-vip.resources" . | nindent 10 }}
         securityContext:
           {{- include "kube-vip.override" (list (include "kube-vip.restrictions" . | fromYaml) .Values.securityContext) | nindent 10 }}
         {{- with .Values.volumeMounts }}

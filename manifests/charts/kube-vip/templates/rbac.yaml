@@ -69,7 +69,7 @@ metadata:
   labels:
     {{- include "kube-vip.labels" $ | nindent 4 }}
 rules:
-- apiGroups: [coordination.k8s.io]   # one per group, one per node, and those named by Services
+- apiGroups: [coordination.k8s.io]   # one for Services, one for the control plane, one per node
   resources: [leases]
   verbs: [get, create, update]
 ---
@@ -84,6 +84,38 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: {{ $name }}
+subjects:
+- kind: ServiceAccount
+  name: {{ $name }}
+  namespace: {{ $namespace }}
+{{- end }}
+{{- if include "kube-vip.isTrue" $env.tenant_isolation }}
+{{- $poolsNamespace := $env.KUBEVIP_NAMESPACE | default "kube-system" }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-pools
+  namespace: {{ $poolsNamespace }}
+  labels:
+    {{- include "kube-vip.labels" . | nindent 4 }}
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [{{ $env.KUBEVIP_CONFIG_MAP | default "kubevip" | quote }}]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-pools
+  namespace: {{ $poolsNamespace }}
+  labels:
+    {{- include "kube-vip.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-pools
 subjects:
 - kind: ServiceAccount
   name: {{ $name }}

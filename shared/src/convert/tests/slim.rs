@@ -91,6 +91,9 @@ fn a_dual_stack_service_of_a_living_cluster_is_kept_field_by_field() {
             Ingress { ip: "2001:db8::53".parse().unwrap(), is_vip: true, ports: vec![] },
         ],
         proxy_ingress: Box::default(),
+        created: 1_740_823_200,
+        conditions: None,
+        exceeded_limit: None,
         deleting: false,
     };
     assert_eq!(read(dns()), expected);

@@ -239,8 +239,11 @@ async fn what_waits_makes_way_for_what_is_newer_about_the_same_service() {
 async fn a_move_does_not_replace_a_warning_about_the_same_service() {
     let mut fixture = fixture();
     fixture.recorder.record(event_request("web", Severity::Warning, "ignored"));
-    let subject =
-        Subject::ServiceOwner { key: ServiceKey::new("shop", "web"), uid: "u".to_owned() };
+    let subject = Subject::ServiceTopic {
+        key: ServiceKey::new("shop", "web"),
+        uid: "u".to_owned(),
+        topic: "owner".to_owned(),
+    };
     fixture
         .recorder
         .record(EventRequest { subject, ..event_request("web", Severity::Normal, "moved") });

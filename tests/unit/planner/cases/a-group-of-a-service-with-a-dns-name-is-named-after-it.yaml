@@ -1,6 +1,7 @@
 why: >-
   Nodes look the name up by themselves, and may see different addresses for a moment. The group has the same name on all of
-  them, so the Service has one owner, and nobody else writes its status. A Service that shares the address is in the group.
+  them, so the Service has one owner, and nobody else writes its status. If the name leads to the address of another
+  Service, it joins the group of that one.
 config: {svc_election: true, dns_mode: dual}
 steps:
   - given:
@@ -17,5 +18,5 @@ steps:
   - given:
       - {lookedUp: {web.example.com: [192.0.2.20]}}
     plan:
-      vips: {eth0: {default: [], "dns:web.example.com": [192.0.2.20]}}
-      services: {default: [], "dns:web.example.com": [shop/mail, shop/web]}
+      vips: {eth0: {default: [], 192.0.2.20: [192.0.2.20]}}
+      services: {default: [], 192.0.2.20: [shop/mail, shop/web]}

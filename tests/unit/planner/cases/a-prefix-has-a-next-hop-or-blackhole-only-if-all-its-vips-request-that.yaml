@@ -1,7 +1,7 @@
 why: >-
   192.0.2.0/24 covers two Services, of which only one requests that routers drop
   its traffic and use another next hop. 203.0.113.0/24 covers such a Service and the control-plane
-  address. The needs of the others win; harmless communities are kept. Both Services in 198.18.0.0/24
+  address. The needs of the others win; communities are kept within a namespace. Both Services in 198.18.0.0/24
   request the same and get it.
 config:
   bgp_enable: true
@@ -61,4 +61,4 @@ steps:
       routes:
         192.0.2.0/24: {communities: [65000:1]}
         198.18.0.0/24: {nextHop: 198.51.100.7, communities: [65000:1, blackhole]}
-        203.0.113.0/24: {communities: [65000:1]}
+        203.0.113.0/24: {}

@@ -1,6 +1,5 @@
 why: >-
-  An address is on one interface. It is the one requested by the first Service, in the order of names,
-  that requests any.
+  An address is on one interface: that of the Service that had it first, which is `b`.
 steps:
   - given:
       - {link: {name: eth1}}
@@ -13,6 +12,7 @@ steps:
           name: b
           annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.10, kube-vip.io/serviceInterface: eth1}
         spec: {type: LoadBalancer, ports: [{port: 81}]}
+        status: {loadBalancer: {ingress: [{ip: 192.0.2.10}]}}
       - kind: Service
         metadata:
           namespace: shop

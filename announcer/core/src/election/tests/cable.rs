@@ -339,7 +339,14 @@ impl Node {
             installed_vips: BTreeSet::new(),
             installed_groups: InstalledGroups::default(),
             events: Vec::new(),
-            desired: DesiredState { groups: Arc::new(claims.clone()), ..DesiredState::default() },
+            desired: DesiredState {
+                groups: Arc::new(claims.clone()),
+                candidate_groups: types::hello_message::CandidateGroups {
+                    services: Some(default_group_id()),
+                    control_plane: None,
+                },
+                ..DesiredState::default()
+            },
         }
     }
 }

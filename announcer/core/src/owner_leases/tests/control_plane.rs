@@ -4,8 +4,6 @@ use super::*;
 use crate::owner_leases::tests::store::RemovedAnnotations;
 use std::collections::BTreeMap;
 
-const CONTROL_PLANE_GROUP: &str = "control-plane:kube-system/plndr-cp-lock";
-
 fn lease() -> ObjectKey {
     ObjectKey::new("kube-system", "plndr-cp-lock")
 }

@@ -72,7 +72,7 @@ fn a_lease_of_a_legacy_node_is_read_each_retry_period_whatever_is_heard() {
 
 #[test]
 fn a_denied_lease_is_tried_again_each_minute() {
-    let group = "lease:elsewhere/tills";
+    let group = "control-plane:elsewhere/tills";
     let mut simulation = LeaseSimulation::new("n1", store_with_holder("n2", 3));
     simulation.forbidden = Some(ObjectKey::new("elsewhere", "tills"));
     simulation.set_groups(node_groups(&[group, DEFAULT_GROUP], &[(group, 1)]));

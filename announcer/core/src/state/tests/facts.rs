@@ -1,10 +1,11 @@
-//! Generators of random events about a few objects, so that they interact: three Services, four slices, two interfaces,
+//! Generators of random events about a few objects, so that they interact: four Services, four slices, two interfaces,
 //! five addresses.
 
 use crate::api_server_health::ApiServerHealth;
 use crate::cloud::{Assignment, Assignments};
 use crate::dns::{LookupError, ResolvedNames};
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::reserved_addresses::NodeAddressKind;
 use crate::state::Event;
 use crate::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use proptest::collection::vec;
@@ -43,6 +44,7 @@ const IPS: [&str; 5] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "127.0.0.1", ":
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
     Service(ServiceKey),
+    ClusterIps(ServiceKey),
     ServiceNames,
     Slice(ObjectKey),
     /// An interface and its addresses, which are removed with it.
@@ -57,6 +59,10 @@ pub(crate) enum Subject {
     ControlPlane,
     ControlPlaneConfig,
     NodeAddresses,
+    HeardNodes,
+    ApiServerAddresses,
+    ControlPlaneLease,
+    TenantPools,
     Peers,
     Proxy,
     PortMappings,
@@ -82,7 +88,12 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::NodeUpdated(node) => Subject::Node(node.name.clone()),
         Event::NodeDeleted(name) => Subject::Node(name.clone()),
         Event::NodeAddressesChanged(_) => Subject::NodeAddresses,
-        Event::OwnershipChanged(_) => Subject::Ownership,
+        Event::HeardNodesChanged(_) => Subject::HeardNodes,
+        Event::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
+        Event::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
+        Event::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
+        Event::TenantPoolsChanged(_) | Event::TenantPoolsForbidden => Subject::TenantPools,
+        Event::OwnershipChanged(_) | Event::AddressConflictConfirmed(_) => Subject::Ownership,
         Event::AnnouncedVipsChanged(_) => Subject::AnnouncedVips,
         Event::ClusterIdentified(_) => Subject::Cluster,
         Event::ApiServerHealthChanged(_) => Subject::ApiServer,
@@ -138,7 +149,35 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         1 => "[a-z]{4}".prop_map(Event::NodePeersUnavailable),
         2 => port_mappings().prop_map(Event::PortMappingsChanged),
         2 => (cloud_assignments(), any::<bool>()).prop_map(|(assignments, is_api_failing)| Event::CloudStateChanged { assignments, is_api_failing }),
+        3 => other_hosts(),
         1 => select(final_events()),
+    ]
+}
+
+/// Generates an event about the hellos and addresses of other hosts.
+fn other_hosts() -> impl Strategy<Value = Event> {
+    let ips = || {
+        proptest::collection::btree_set(
+            select(IPS.to_vec()).prop_map(|it| it.parse().unwrap()),
+            0..2,
+        )
+    };
+    let kind = select(vec![NodeAddressKind::Primary, NodeAddressKind::Additional]);
+    let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
+    prop_oneof![
+        heard.prop_map(Event::HeardNodesChanged),
+        ips().prop_map(Event::ApiServerAddressesChanged),
+        ips().prop_map(Event::ControlPlaneLeaseRead),
+        (ips(), kind).prop_map(|(ips, kind)| Event::NodeAddressesChanged(
+            ips.into_iter().map(|ip| (ip, kind)).collect()
+        )),
+        // No two Services have the same cluster IP.
+        (select(vec![("a", IPS[0]), ("b", IPS[1])]), any::<bool>()).prop_map(
+            |((name, ip), exists)| {
+                let ips = exists.then(|| ip.parse().unwrap());
+                Event::ClusterIpsChanged(ServiceKey::new("shop", name), ips.into_iter().collect())
+            }
+        ),
     ]
 }
 
@@ -193,7 +232,7 @@ fn control_plane() -> impl Strategy<Value = BTreeSet<Vip>> {
         .prop_map(|vips| vips.iter().map(|vip| vip.parse().unwrap()).collect())
 }
 
-fn resolved_names() -> impl Strategy<Value = ResolvedNames> {
+pub(crate) fn resolved_names() -> impl Strategy<Value = ResolvedNames> {
     let error =
         select(vec![LookupError::NoAnswer("no such name".to_owned()), LookupError::TooManyNames]);
     let answer = vips().prop_filter("an answer has an address", |vips| !vips.is_empty());
@@ -219,7 +258,8 @@ fn port_mappings() -> impl Strategy<Value = Outcomes> {
 }
 
 fn service_key() -> impl Strategy<Value = ServiceKey> {
-    select(vec!["a", "b", "c"]).prop_map(|name| ServiceKey::new("shop", name))
+    let keys = vec![("shop", "a"), ("shop", "b"), ("shop", "c"), ("tenant", "a")];
+    select(keys).prop_map(|(namespace, name)| ServiceKey::new(namespace, name))
 }
 
 fn slice_key() -> impl Strategy<Value = ObjectKey> {
@@ -247,7 +287,7 @@ fn ingress() -> impl Strategy<Value = Vec<Ingress>> {
 }
 
 /// Generates a Service; most of them may be announced.
-fn service() -> impl Strategy<Value = Service> {
+pub(crate) fn service() -> impl Strategy<Value = Service> {
     let rare = || proptest::bool::weighted(0.05);
     let class = proptest::option::weighted(0.2, select(vec!["ours".to_owned(), "theirs".into()]));
     let policy = select(vec![TrafficPolicy::Cluster, TrafficPolicy::Local]);
@@ -290,6 +330,9 @@ fn service() -> impl Strategy<Value = Service> {
                 ports,
                 ingress,
                 proxy_ingress: Box::default(),
+                created: uid.into(),
+                conditions: None,
+                exceeded_limit: None,
                 deleting,
             }
         },

@@ -119,7 +119,13 @@ impl TermFixture {
             "pools" if !self.pools.is_null() => vec![pools_object(&self.pools, 1)],
             _ => Vec::new(),
         };
-        request.respond(200, &json!({"metadata": {"resourceVersion": "1"}, "items": items}));
+        // Each watch here ends after one event; the client then checks that the version has not gone back.
+        let version = if request.uri.contains("limit=1&") || request.uri.ends_with("limit=1") {
+            "1000000"
+        } else {
+            "1"
+        };
+        request.respond(200, &json!({"metadata": {"resourceVersion": version}, "items": items}));
     }
 
     /// Sends a changed Service to the watch.

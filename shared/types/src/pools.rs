@@ -8,19 +8,20 @@
 //! The first existing key, in this order, is the pool of a Service. If that pool is full or invalid, no other one is
 //! used. Both kinds of keys accept CIDRs, ranges and single addresses.
 
+use crate::address::{Family, Vip};
+use crate::settings::parse_go_bool;
+use crate::tenants::Feature;
 use ipnet::IpNet;
 use rangemap::RangeInclusiveSet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
-use types::address::{Family, Vip};
-use types::settings::parse_go_bool;
 
 /// Key prefixes of pools, in order of precedence.
 const KEY_PREFIXES: [&str; 2] = ["cidr", "range"];
 
 /// The scope in a key that means all namespaces.
-pub(crate) const GLOBAL_SCOPE: &str = "global";
+pub const GLOBAL_SCOPE: &str = "global";
 
 /// An invalid pool.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -48,14 +49,15 @@ pub enum ParsePoolsError {
 
 /// All pools of the ConfigMap, including the invalid ones, and the options.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Pools {
+pub struct Pools {
     by_key: BTreeMap<String, Result<Pool, ParsePoolsError>>,
-    pub(crate) options: PoolOptions,
+    /// The other keys.
+    pub options: PoolOptions,
 }
 
 impl Pools {
     /// Parses the ConfigMap. Unknown keys are ignored.
-    pub(crate) fn parse(data: &BTreeMap<String, String>) -> Self {
+    pub fn parse(data: &BTreeMap<String, String>) -> Self {
         let options = PoolOptions::parse(data);
         let named = data.iter().filter(|(key, _)| is_pool_key(key));
         let pool = |(key, value): (&String, &String)| {
@@ -65,22 +67,22 @@ impl Pools {
     }
 
     /// Returns all valid pools, including those that no namespace uses.
-    pub(crate) fn valid(&self) -> impl Iterator<Item = &Pool> {
+    pub fn valid(&self) -> impl Iterator<Item = &Pool> {
         self.by_key.values().flatten()
     }
 
     /// Returns the key of the pool that takes precedence over the pool `key` for all its namespaces, if there is one.
-    pub(crate) fn shadowed_by(&self, key: &str) -> Option<String> {
+    pub fn shadowed_by(&self, key: &str) -> Option<String> {
         shadowed_by(key, |first| self.by_key.contains_key(first))
     }
 
     /// Returns the pools that contain `vip`, including those that no namespace uses.
-    pub(crate) fn containing(&self, vip: Vip) -> impl Iterator<Item = &Pool> {
+    pub fn containing(&self, vip: Vip) -> impl Iterator<Item = &Pool> {
         self.valid().filter(move |pool| pool.contains(vip))
     }
 
     /// Returns the pool for the Services of `namespace`; `None` if there is no key for it.
-    pub(crate) fn for_namespace(&self, namespace: &str) -> Option<&Result<Pool, ParsePoolsError>> {
+    pub fn for_namespace(&self, namespace: &str) -> Option<&Result<Pool, ParsePoolsError>> {
         [namespace, GLOBAL_SCOPE]
             .iter()
             .flat_map(|scope| KEY_PREFIXES.iter().map(move |kind| format!("{kind}-{scope}")))
@@ -88,25 +90,25 @@ impl Pools {
     }
 
     /// Returns the errors of the invalid pools.
-    pub(crate) fn faults(&self) -> impl Iterator<Item = &ParsePoolsError> {
+    pub fn faults(&self) -> impl Iterator<Item = &ParsePoolsError> {
         self.by_key.values().filter_map(|pool| pool.as_ref().err())
     }
 }
 
 /// Returns the entries in the value of a pool.
-pub(crate) fn elements(value: &str) -> impl Iterator<Item = &str> {
+pub fn elements(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|text| !text.is_empty())
 }
 
 /// Returns whether `key` is the key of a pool.
-pub(crate) fn is_pool_key(key: &str) -> bool {
+pub fn is_pool_key(key: &str) -> bool {
     key.split_once('-')
         .is_some_and(|(kind, scope)| KEY_PREFIXES.contains(&kind) && !scope.is_empty())
 }
 
 /// Returns the key that takes precedence over `key` for the same namespaces, if that key `is_there`. Then `key` is
 /// unused.
-pub(crate) fn shadowed_by(key: &str, exists: impl FnOnce(&str) -> bool) -> Option<String> {
+pub fn shadowed_by(key: &str, exists: impl FnOnce(&str) -> bool) -> Option<String> {
     let [before, own] = KEY_PREFIXES;
     let scope = key.strip_prefix(own)?.strip_prefix('-')?;
     Some(format!("{before}-{scope}")).filter(|first| exists(first))
@@ -114,7 +116,7 @@ pub(crate) fn shadowed_by(key: &str, exists: impl FnOnce(&str) -> bool) -> Optio
 
 /// The addresses that a pool has of one family.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Supply {
+pub enum Supply {
     /// No address of this family.
     Nothing,
     /// A DHCP server assigns the addresses. There is no limit on the number of Services.
@@ -125,9 +127,9 @@ pub(crate) enum Supply {
 
 /// The value of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Pool {
+pub struct Pool {
     /// The ConfigMap key.
-    pub(crate) key: String,
+    pub key: String,
     v4: Supply,
     v6: Supply,
 }
@@ -159,7 +161,7 @@ impl Pool {
     }
 
     /// Returns the addresses of `family`.
-    pub(crate) fn supply(&self, family: Family) -> &Supply {
+    pub fn supply(&self, family: Family) -> &Supply {
         match family {
             Family::V4 => &self.v4,
             Family::V6 => &self.v6,
@@ -167,17 +169,17 @@ impl Pool {
     }
 
     /// Returns whether the pool contains `vip`.
-    pub(crate) fn contains(&self, vip: Vip) -> bool {
+    pub fn contains(&self, vip: Vip) -> bool {
         matches!(self.supply(vip.family()), Supply::Addresses(set) if set.contains(vip))
     }
 
     /// Returns whether the pool is for a single namespace.
-    pub(crate) fn is_private(&self) -> bool {
+    pub fn is_private(&self) -> bool {
         self.key.split_once('-').is_some_and(|(_, scope)| scope != GLOBAL_SCOPE)
     }
 
     /// Returns the address families that the pool has.
-    pub(crate) fn families(&self) -> impl Iterator<Item = Family> {
+    pub fn families(&self) -> impl Iterator<Item = Family> {
         [Family::V4, Family::V6]
             .into_iter()
             .filter(|family| *self.supply(*family) != Supply::Nothing)
@@ -213,7 +215,7 @@ impl PoolBuilder {
 /// IPv4 addresses ending in .0 or .255 are assigned only if they are listed individually (`10.0.0.0/32`): some hosts
 /// and routers still treat them as network or broadcast addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct AddressSet {
+pub struct AddressSet {
     family: Family,
     /// All other addresses, as ranges that still include those ending in .0 or .255.
     ranges: RangeInclusiveSet<u128>,
@@ -243,7 +245,7 @@ impl AddressSet {
     }
 
     /// Returns whether `vip` is in the set and assignable.
-    pub(crate) fn contains(&self, address: Vip) -> bool {
+    pub fn contains(&self, address: Vip) -> bool {
         let as_number = number_from_address(address.ip());
         address.family() == self.family
             && (self.individual.contains(&as_number)
@@ -252,7 +254,7 @@ impl AddressSet {
     }
 
     /// Returns the number of assignable addresses; `u128::MAX` if there are more.
-    pub(crate) fn size(&self) -> u128 {
+    pub fn size(&self) -> u128 {
         let ranges = self
             .ranges
             .iter()
@@ -261,28 +263,28 @@ impl AddressSet {
     }
 
     /// Returns the address family.
-    pub(crate) const fn family(&self) -> Family {
+    pub const fn family(&self) -> Family {
         self.family
     }
 
     /// Returns the ranges of addresses, which still include those ending in .0 or .255.
-    pub(crate) fn ranges(&self) -> impl Iterator<Item = &RangeInclusive<u128>> {
+    pub fn ranges(&self) -> impl Iterator<Item = &RangeInclusive<u128>> {
         self.ranges.iter()
     }
 
     /// Returns the addresses ending in .0 or .255 that are listed individually.
-    pub(crate) fn individual(&self) -> impl Iterator<Item = &RangeInclusive<u128>> {
+    pub fn individual(&self) -> impl Iterator<Item = &RangeInclusive<u128>> {
         self.individual.iter()
     }
 
     /// Returns both together.
-    pub(crate) fn all_ranges(&self) -> RangeInclusiveSet<u128> {
+    pub fn all_ranges(&self) -> RangeInclusiveSet<u128> {
         self.ranges.iter().chain(self.individual.iter()).cloned().collect()
     }
 }
 
 /// Returns whether an address is assigned only if it is listed individually: IPv4 addresses ending in .0 or .255.
-pub(crate) fn is_assigned_only_individually(family: Family, as_number: u128) -> bool {
+pub fn is_assigned_only_individually(family: Family, as_number: u128) -> bool {
     family == Family::V4 && matches!(as_number & 0xff, 0 | 0xff)
 }
 
@@ -306,15 +308,15 @@ fn range_len(range: &RangeInclusive<u128>) -> u128 {
 }
 
 /// Converts an address to a number. The number alone does not tell the family.
-pub(crate) fn number_from_address(address: IpAddr) -> u128 {
+pub fn number_from_address(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(four) => u128::from(u32::from(four)),
         IpAddr::V6(six) => u128::from(six),
     }
 }
 
-/// Converts a number back to an address, the inverse of [`as_number`]. `None` if the address cannot be a VIP.
-pub(crate) fn vip_from_number(family: Family, as_number: u128) -> Option<Vip> {
+/// Converts a number back to an address, the inverse of [`number_from_address`]. `None` if the address cannot be a VIP.
+pub fn vip_from_number(family: Family, as_number: u128) -> Option<Vip> {
     let address = match family {
         Family::V4 => IpAddr::V4(Ipv4Addr::from(u32::try_from(as_number).ok()?)),
         Family::V6 => IpAddr::V6(Ipv6Addr::from(as_number)),
@@ -326,11 +328,18 @@ pub(crate) fn vip_from_number(family: Family, as_number: u128) -> Option<Vip> {
 
 /// An entry of a pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PoolEntry {
+pub enum PoolEntry {
     /// `0.0.0.0/32` or `::/128`: a DHCP server assigns the address.
     AskDhcp(Family),
     /// All addresses from `first` to `last`, both included, as numbers.
-    Range { family: Family, first: u128, last: u128 },
+    Range {
+        /// Family of the addresses.
+        family: Family,
+        /// The lowest address.
+        first: u128,
+        /// The highest address.
+        last: u128,
+    },
 }
 
 /// The error in an invalid entry.
@@ -383,7 +392,7 @@ const IPV4_MAPPED: (u128, u128) = (0xffff_0000_0000, 0xffff_ffff_ffff);
 
 /// Parses an entry; spaces around its parts are allowed. With `skip_ends` the first and last address of an IPv4 CIDR
 /// are left out, if it has others.
-pub(crate) fn parse_pool_entry(text: &str, skip_ends: bool) -> Result<PoolEntry, PoolEntryError> {
+pub fn parse_pool_entry(text: &str, skip_ends: bool) -> Result<PoolEntry, PoolEntryError> {
     let (first, last) = first_and_last(text)?;
     let family = Family::of(first);
     let (first, last) = (number_from_address(first), number_from_address(last));
@@ -464,17 +473,19 @@ fn parse_address(text: &str) -> Result<IpAddr, PoolEntryError> {
 // The options in the ConfigMap, beside the pools.
 
 /// Key for the order in which free addresses are assigned.
-pub(crate) const SEARCH_ORDER_KEY: &str = "search-order";
+pub const SEARCH_ORDER_KEY: &str = "search-order";
 /// Key for leaving out the first and last address of each IPv4 CIDR.
-pub(crate) const SKIP_ENDS_KEY: &str = "skip-end-ips-in-cidr";
+pub const SKIP_ENDS_KEY: &str = "skip-end-ips-in-cidr";
 /// Prefix of the keys that allow Services of a namespace to share addresses.
-pub(crate) const ALLOW_SHARE_PREFIX: &str = "allow-share-";
+pub const ALLOW_SHARE_PREFIX: &str = "allow-share-";
 /// Prefix of the keys with the interface to announce on.
-pub(crate) const INTERFACE_PREFIX: &str = "interface-";
+pub const INTERFACE_PREFIX: &str = "interface-";
+/// Prefix of the keys with the features that a namespace may use although tenants are isolated.
+pub const ALLOW_FEATURES_PREFIX: &str = "allow-features-";
 
 /// The order in which free addresses are assigned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum SearchOrder {
+pub enum SearchOrder {
     /// Lowest address first.
     #[default]
     Ascending,
@@ -485,11 +496,13 @@ pub(crate) enum SearchOrder {
 /// The options. Invalid values are ignored, as in kube-vip's original cloud provider; `kube-vip-cloud-provider check`
 /// reports them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PoolOptions {
-    pub(crate) order: SearchOrder,
+pub struct PoolOptions {
+    /// The order in which free addresses are assigned.
+    pub order: SearchOrder,
     skip_ends: bool,
     sharing: BTreeMap<String, bool>,
     interfaces: BTreeMap<String, String>,
+    features: BTreeMap<String, BTreeSet<Feature>>,
 }
 
 impl PoolOptions {
@@ -513,23 +526,31 @@ impl PoolOptions {
             interfaces: scoped(INTERFACE_PREFIX)
                 .map(|(scope, name)| (scope, name.to_owned()))
                 .collect(),
+            features: scoped(ALLOW_FEATURES_PREFIX)
+                .map(|(scope, list)| (scope, elements(list).flat_map(str::parse).collect()))
+                .collect(),
         }
     }
 
     /// Returns whether Services of `namespace` may share an address with others.
-    pub(crate) fn allows_sharing(&self, namespace: &str) -> bool {
+    pub fn allows_sharing(&self, namespace: &str) -> bool {
         self.scoped(&self.sharing, namespace).copied().unwrap_or(false)
     }
 
     /// Returns whether any namespace allows sharing.
-    pub(crate) fn is_sharing_enabled(&self) -> bool {
+    pub fn is_sharing_enabled(&self) -> bool {
         self.sharing.values().any(|is_allowed| *is_allowed)
     }
 
     /// Returns the interface for Services of `namespace`. An empty name overrides the global interface with none.
-    pub(crate) fn interface(&self, namespace: &str) -> Option<&str> {
+    pub fn interface(&self, namespace: &str) -> Option<&str> {
         let name = self.scoped(&self.interfaces, namespace)?;
         (!name.is_empty()).then_some(name.as_str())
+    }
+
+    /// Returns whether Services of `namespace` may use `feature` although tenants are isolated.
+    pub fn allows(&self, namespace: &str, feature: Feature) -> bool {
+        self.scoped(&self.features, namespace).is_some_and(|it| it.contains(&feature))
     }
 
     fn scoped<'a, T>(&self, by_scope: &'a BTreeMap<String, T>, namespace: &str) -> Option<&'a T> {

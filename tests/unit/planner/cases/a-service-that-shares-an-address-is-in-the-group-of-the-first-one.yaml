@@ -1,6 +1,5 @@
 why: >-
-  `a` would move alone, but its address belongs to the group, so both must be on the same node, and
-  only nodes that can serve `a` are candidates. Of several groups the lowest name counts.
+  `a` moves alone, and `b` has to follow it. Groups are not merged: `c` stays where it is, and `d` follows that.
 steps:
   - given:
       - kind: Service
@@ -26,6 +25,6 @@ steps:
         spec: {type: LoadBalancer, ports: [{port: 83}]}
       - {endpoints: {shop/a: [n1, n2], shop/b: [n1], shop/c: [n1], shop/d: [n1]}}
     plan:
-      vips: {eth0: {default: [], shop/blue: [192.0.2.10, 192.0.2.11, 192.0.2.12]}}
-      candidates: {shop/blue: {n1: healthy, n2: healthy}}
-      services: {default: [], shop/blue: [shop/a, shop/b, shop/c, shop/d]}
+      vips: {eth0: {default: [], 192.0.2.10: [192.0.2.10, 192.0.2.11], shop/red: [192.0.2.12]}}
+      candidates: {192.0.2.10: {n1: healthy, n2: healthy}}
+      services: {default: [], 192.0.2.10: [shop/a, shop/b], shop/red: [shop/c, shop/d]}

@@ -1,9 +1,9 @@
 //! Parsing of valid and invalid pools, and their sizes.
 
 use super::{ParsePoolsError, Pool, Pools, Supply};
+use crate::address::Family;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
-use types::address::Family;
 
 fn parse(value: &str) -> Result<Pool, ParsePoolsError> {
     Pool::parse("cidr-global", value, false)

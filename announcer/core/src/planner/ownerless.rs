@@ -1,0 +1,84 @@
+//! Finds Services that have an address and endpoints, and that no node announces. No node sees that directly. It follows from
+//! whose hellos arrive, and from the node that the Service names as its announcer.
+
+use crate::config::{Config, OwnershipMode};
+use crate::planner::groups::{GroupIdentity, InterfaceChoice, InterfaceResolver};
+use crate::planner::service_eligibility::EligibleService;
+use crate::state::ClusterState;
+use crate::vip_groups::EligibleNodes;
+use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
+use types::kubernetes::NodeName;
+
+/// Nodes that a message names.
+const MAX_LISTED_NODES: usize = 3;
+
+/// Returns why a Service that this node does not own seems to have no owner, and what to do. One node says so: the owner of
+/// the default group, or for an interface the last owner of the Service.
+pub(super) fn reason(
+    eligible: &EligibleService<'_>,
+    owns_default_group: bool,
+    resolver: &InterfaceResolver<'_>,
+    (state, config): (&ClusterState, &Config),
+) -> Option<String> {
+    let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
+    let records_owner = is_elected && config.update_status;
+    let recorded = eligible.service.options.vip_host.as_ref();
+    let has_no_process = |name: &NodeName| {
+        if *name == config.node || state.is_heard(name) {
+            return false;
+        }
+        if !config.hellos {
+            return is_elected;
+        }
+        // Hellos do not leave their segment, and with routes they need not even cross that.
+        let is_on_link = state
+            .node(name)
+            .is_some_and(|it| it.addresses.iter().any(|ip| resolver.is_on_link(*ip)));
+        records_owner && recorded != Some(&name.0) || is_on_link && (config.arp || !records_owner)
+    };
+    if let EligibleNodes::Only(nodes) = &eligible.eligible_nodes
+        && owns_default_group
+        && eligible.placement.restricts_nodes
+        && nodes.keys().all(has_no_process)
+    {
+        let names: Vec<&str> =
+            nodes.keys().take(MAX_LISTED_NODES).map(|it| it.0.as_str()).collect();
+        let (state, remedy) = match config.hellos {
+            true => ("no hellos of kube-vip arrive from", "run kube-vip there"),
+            false => {
+                ("only the holder of the Lease announces, and that is not among", "turn hellos on")
+            }
+        };
+        return Some(format!(
+            "{state} the nodes of its pods ({}), which externalTrafficPolicy Local needs: {remedy}, move the pods, or \
+             use the policy Cluster",
+            names.join(", ")
+        ));
+    }
+    let recorded = recorded.map(|name| NodeName(name.clone()));
+    let is_unrecorded = owns_default_group && recorded.as_ref().is_none_or(has_no_process);
+    match &eligible.placement.group {
+        (InterfaceChoice::Named(interface), _) => {
+            let is_lost = is_unrecorded || recorded.as_ref() == Some(&config.node);
+            let has_no_owner = if records_owner {
+                is_lost
+            } else {
+                owns_default_group && eligible.group.is_none()
+            };
+            has_no_owner.then(|| {
+                format!(
+                    "no node is known to have the Ethernet interface {interface} up: create it on the nodes, or correct \
+                     the annotation {SERVICE_INTERFACE}"
+                )
+            })
+        }
+        (_, GroupIdentity::Lease(lease))
+            if records_owner && is_unrecorded && *lease != config.services_lease =>
+        {
+            Some(format!(
+                "no node takes it while another program holds the Lease {lease}: use another {LEASE_NAME}"
+            ))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,151 @@
+//! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
+//! Services without an owner.
+
+use crate::config::{Config, OwnershipMode};
+use crate::planner::groups::InterfaceResolver;
+use crate::planner::routes::owned_group;
+use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
+use crate::planner::{StatusUpdate, VipHost, cloud, ownerless, port_mappings};
+use crate::problems::NotAnnouncedReason;
+use crate::state::ClusterState;
+use std::collections::BTreeMap;
+use types::address::Vip;
+use types::kubernetes::{Ingress, Service, ServiceKey};
+use types::status_conditions::StatusConditions;
+
+/// Returns the status updates that this node has to write.
+pub(super) fn status_updates(
+    classified: &ClassifiedServices<'_>,
+    owns_default_group: bool,
+    resolver: &InterfaceResolver<'_>,
+    (state, config): (&ClusterState, &Config),
+) -> BTreeMap<ServiceKey, StatusUpdate> {
+    let mut updates = BTreeMap::new();
+    let mut add = |service: &Service, update: Option<StatusUpdate>| {
+        let update = update.filter(|it| *it != StatusUpdate::unchanged(service));
+        updates.extend(update.map(|it| (service.key.clone(), it)));
+    };
+    for eligible in &classified.announced {
+        let update = if config.ownership_mode == OwnershipMode::AllNodes {
+            owns_default_group.then(|| announced_status(eligible, state, config))
+        } else if let Some(vip_host) = vip_host(eligible, state, config) {
+            owner_update(eligible, vip_host, state, config)
+        } else {
+            // An owner that has found a conflict leaves its name and no address.
+            let service = eligible.service;
+            let was_removed = service.ingress.is_empty() && service.options.vip_host.is_some();
+            let stands_in = owns_default_group && !config.cloud && !was_removed;
+            let reason =
+                stands_in.then(|| ownerless::reason(eligible, true, resolver, (state, config)));
+            reason.flatten().map(|_| unannounced_status(eligible))
+        };
+        add(eligible.service, update);
+    }
+    if owns_default_group {
+        for eligible in &classified.without_endpoints {
+            add(eligible.service, Some(unannounced_status(eligible)));
+        }
+        for (service, reason) in &classified.not_announced {
+            let is_empty = is_refusal(service, reason, config)
+                || matches!(reason, NotAnnouncedReason::AwaitsDhcp(_));
+            add(service, is_empty.then(|| with_ingress(service, Vec::new(), &[])));
+        }
+    }
+    updates
+}
+
+/// Returns `true` if `service` loses the addresses in its status for `reason`. It keeps them through a typing error, so that
+/// it is still the one that had them first; and while this node cannot tell, or only this node refuses.
+pub(super) fn is_refusal(service: &Service, reason: &NotAnnouncedReason, config: &Config) -> bool {
+    match reason {
+        NotAnnouncedReason::AddressTaken(_)
+        | NotAnnouncedReason::LimitExceeded(_)
+        | NotAnnouncedReason::NotAllowed(_) => true,
+        NotAnnouncedReason::HostAddress(_) => {
+            service.options.vip_host.as_ref().is_none_or(|host| *host == config.node.0)
+        }
+        _ => false,
+    }
+}
+
+/// Returns `None` unless this node owns the group of the Service; inside, the node if that has to be written. It is written
+/// once per epoch: two owners on two segments would otherwise overwrite each other forever.
+fn vip_host(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> Option<Option<VipHost>> {
+    let (service, (interface, id)) = (eligible.service, eligible.group.as_ref()?);
+    let epoch = state.owned_group(interface, *id)?.epoch;
+    let is_recorded = service.options.vip_host.as_ref() == Some(&config.node.0);
+    let is_needed = !is_recorded && state.written_host_epoch(&service.key) != Some(epoch);
+    Some(is_needed.then(|| VipHost { node: config.node.clone(), epoch }))
+}
+
+/// Returns the update by the owner: as soon as all addresses are announced, or one turns out to be unusable.
+fn owner_update(
+    eligible: &EligibleService<'_>,
+    vip_host: Option<VipHost>,
+    state: &ClusterState,
+    config: &Config,
+) -> Option<StatusUpdate> {
+    let service = eligible.service;
+    if owned_group(eligible, state, config).is_some() && !cloud::is_awaited(eligible, state, config)
+    {
+        return Some(StatusUpdate { vip_host, ..announced_status(eligible, state, config) });
+    }
+    let (interface, id) = eligible.group.as_ref()?;
+    let owned = &state.owned_group(interface, *id)?.vips;
+    let has_conflict = |vip| state.has_conflict(vip) && !owned.contains(&vip);
+    let is_unusable = |vip| has_conflict(vip) || cloud::is_refused(vip, service, state, config);
+    let usable = eligible.vips().filter(|vip| service.has_in_status(*vip) && !is_unusable(*vip));
+    let update = with_ingress(service, ingress(usable, service), &eligible.placement.shared);
+    let vip_host = vip_host.filter(|_| eligible.vips().any(has_conflict));
+    eligible.vips().any(is_unusable).then_some(StatusUpdate { vip_host, ..update })
+}
+
+/// Returns the status with what the router has answered.
+fn announced_status(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> StatusUpdate {
+    let mut ingress = ingress(eligible.vips(), eligible.service);
+    let (public, port_mappings) = port_mappings::status(eligible, state, config);
+    ingress.extend(public);
+    StatusUpdate {
+        port_mappings,
+        ..with_ingress(eligible.service, ingress, &eligible.placement.shared)
+    }
+}
+
+/// Returns the status of a Service without an owner. The address of a router stays as long as its own do.
+fn unannounced_status(eligible: &EligibleService<'_>) -> StatusUpdate {
+    let service = eligible.service;
+    let mut ingress = ingress(eligible.vips(), service);
+    if ingress == service.ingress {
+        ingress.extend(service.proxy_ingress.iter().cloned());
+    }
+    with_ingress(service, ingress, &eligible.placement.shared)
+}
+
+fn ingress(vips: impl Iterator<Item = Vip>, service: &Service) -> Vec<Ingress> {
+    vips.map(|vip| Ingress { ip: vip.ip(), is_vip: true, ports: service.ports.clone() }).collect()
+}
+
+/// Returns the update to `ingress`, which is replaced as a whole, so that an edited address never leaves it empty. `shared`
+/// are the addresses that another Service had first: the same write says so.
+fn with_ingress(service: &Service, ingress: Vec<Ingress>, shared: &[Vip]) -> StatusUpdate {
+    let shared: Vec<Vip> =
+        shared.iter().copied().filter(|vip| ingress.iter().any(|it| it.ip == vip.ip())).collect();
+    let others = || service.conditions.as_ref().map(|it| it.others.clone()).unwrap_or_default();
+    StatusUpdate {
+        conditions: (shared != service.shared_addresses())
+            .then(|| StatusConditions { shared, others: others() }),
+        ingress: ingress
+            .iter()
+            .ne(service.ingress.iter().chain(&service.proxy_ingress))
+            .then_some(ingress),
+        ..StatusUpdate::unchanged(service)
+    }
+}

@@ -1,0 +1,142 @@
+//! Warnings about Services. The owner of the default group reports what all nodes know, and the owner of a Service what only it
+//! knows.
+
+use crate::config::Config;
+use crate::dns::LookupError;
+use crate::planner::groups::{InterfaceResolver, requested_lease};
+use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
+use crate::planner::{cloud, ownerless, port_mappings};
+use crate::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
+use crate::state::ClusterState;
+use crate::vip_groups::EligibleNodes;
+use types::annotations::LOADBALANCER_IPS;
+use types::kubernetes::Service;
+
+/// Returns the warnings that this node has to report.
+pub(super) fn warnings(
+    classified: &ClassifiedServices<'_>,
+    owns_default_group: bool,
+    resolver: &InterfaceResolver<'_>,
+    (state, config): (&ClusterState, &Config),
+) -> Warnings {
+    let mut all = Warnings::new();
+    let mut add = |service, warnings: &mut dyn Iterator<Item = ServiceWarning>| {
+        warnings.for_each(|warning| add_warning(&mut all, service, warning));
+    };
+    if owns_default_group {
+        for (service, reason) in &classified.not_announced {
+            add(service, &mut not_announced(service, reason, state, config).into_iter());
+        }
+        for eligible in &classified.without_endpoints {
+            let service = eligible.service;
+            add(service, &mut std::iter::once(ServiceWarning::NoEndpoints(service.traffic_policy)));
+        }
+        for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
+            add(eligible.service, &mut ignored_requests(eligible, state, config).into_iter());
+        }
+    }
+    for eligible in &classified.announced {
+        let is_owner = eligible
+            .group
+            .as_ref()
+            .is_some_and(|(name, id)| state.owned_group(name, *id).is_some());
+        let unreachable = match is_owner {
+            true => unreachable_here(eligible, state, config),
+            false => ownerless::reason(eligible, owns_default_group, resolver, (state, config)),
+        };
+        let unknown_node = owns_default_group && state.is_unknown_node(&config.node);
+        let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
+        let warnings = [
+            unreachable.map(ServiceWarning::NotAnnounced),
+            (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
+            port_mappings::failure(eligible, state, config).map(ServiceWarning::PortMappingFailed),
+            cloud::warning(eligible, state),
+        ];
+        add(eligible.service, &mut warnings.into_iter().flatten());
+    }
+    all
+}
+
+/// Returns the warning about a Service that has no address, or may not have it.
+fn not_announced(
+    service: &Service,
+    reason: &NotAnnouncedReason,
+    state: &ClusterState,
+    config: &Config,
+) -> Option<ServiceWarning> {
+    use NotAnnouncedReason as Reason;
+    let detail = || reason.explanation(service, &config.class);
+    Some(match reason {
+        Reason::Ignored | Reason::ForeignClass | Reason::Deleting | Reason::NoEndpoints => {
+            return None;
+        }
+        // Another load balancer serves it.
+        Reason::NoAddress if !service.ingress.is_empty() => return None,
+        Reason::NoAddress => ServiceWarning::NoAddress(format!(
+            "it has no address: see the Events of kube-vip-cloud-provider, check that it runs, or set the annotation \
+             {LOADBALANCER_IPS}"
+        )),
+        Reason::AwaitsDhcp(_) => state.dhcp().refusal(&service.key).map_or_else(
+            || {
+                ServiceWarning::NoAddress(
+                    "it has no DHCP lease: check that a server answers on its network".to_owned(),
+                )
+            },
+            ServiceWarning::Dhcp,
+        ),
+        Reason::AddressInvalid(error) => ServiceWarning::AddressInvalid(error.to_string()),
+        Reason::NameNotResolved(name) => match &name.error {
+            Some(LookupError::InvalidVip(_)) => ServiceWarning::AddressInvalid(name.to_string()),
+            Some(_) => ServiceWarning::NameNotResolved(name.to_string()),
+            None => ServiceWarning::NoAddress(format!("{name}: check the resolver of the nodes")),
+        },
+        Reason::AddressTaken(_) | Reason::HostAddress(_) => ServiceWarning::AddressTaken(detail()),
+        Reason::LimitExceeded(_) => ServiceWarning::LimitExceeded(detail()),
+        Reason::InterfaceInvalid(_) => ServiceWarning::InterfaceInvalid(detail()),
+        Reason::NotAllowed(_) | Reason::PoolsUnreadable(_) => ServiceWarning::NotAllowed(detail()),
+        Reason::ModeUnsupported(mode) => ServiceWarning::ModeUnsupported(*mode),
+    })
+}
+
+/// Returns what a Service asks for and does not get, although it has an address.
+fn ignored_requests(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> Vec<ServiceWarning> {
+    let (service, options) = (eligible.service, &eligible.service.options);
+    let unresolved = state.unresolved_name(service).filter(|name| name.error.is_some());
+    let warnings = [
+        (!options.unsupported.is_empty())
+            .then(|| ServiceWarning::FeatureUnsupported(options.unsupported.clone())),
+        unresolved.map(|name| ServiceWarning::NameNotResolved(name.to_string())),
+        state.dhcp().refusal(&service.key).map(ServiceWarning::Dhcp),
+        requested_lease(service).err().map(ServiceWarning::LeaseNameIgnored),
+        eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
+        port_mappings::ignored(eligible, config).map(ServiceWarning::PortMappingIgnored),
+    ];
+    let route = options.bgp_attributes.iter().filter(|_| config.bgp.is_some());
+    let route_errors = route.flat_map(|it| &it.errors).cloned().map(ServiceWarning::RouteIgnored);
+    warnings.into_iter().flatten().chain(route_errors).collect()
+}
+
+/// Returns why clients do not reach a Service that this node owns.
+fn unreachable_here(
+    eligible: &EligibleService<'_>,
+    state: &ClusterState,
+    config: &Config,
+) -> Option<String> {
+    let (node, (interface, _)) = (&config.node, eligible.group.as_ref()?);
+    if eligible.eligible_nodes.health_of(node).is_none() {
+        return Some(format!(
+            "its address is on node {node} for another Service, and externalTrafficPolicy Local needs a pod there: run \
+             one there, or use the policy Cluster or another address"
+        ));
+    }
+    let is_missing =
+        |vip: &_| config.arp && !state.is_announced(interface, *vip) && !state.has_ipv6(interface);
+    let vip = eligible.vips().filter(|vip| vip.ip().is_ipv6()).find(is_missing)?;
+    Some(format!(
+        "{vip} cannot be configured, because {interface} of node {node} has no IPv6: enable it, or use IPv4"
+    ))
+}

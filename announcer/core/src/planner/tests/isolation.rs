@@ -1,0 +1,221 @@
+//! Services that are added in one namespace, with any annotations, take nothing from those of another, or from the node.
+
+use super::bgp::config_for_all_nodes;
+use super::*;
+use crate::config::OwnershipMode;
+use crate::dns::ResolvedNames;
+use crate::interface::{AddressOwner, HostAddress, Interface};
+use crate::planner::node::OpenPorts;
+use crate::readiness::not_ready_reason;
+use crate::state::tests::facts;
+use crate::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use proptest::collection::vec;
+use proptest::sample::select;
+use types::address::MacAddress;
+use types::bgp::service_annotations::ServiceBgpAttributes;
+use types::kubernetes::Ingress;
+
+/// A node whose elections and kernel do at once what the plan asks for, and the API server.
+struct Node {
+    state: ClusterState,
+    config: Config,
+}
+
+/// All that a served Service has.
+#[derive(Debug, PartialEq)]
+struct Served {
+    /// Interface, group and the nodes that may own it.
+    place: Option<(InterfaceName, GroupName, EligibleNodes)>,
+    status: (Vec<Ingress>, Vec<Vip>),
+    routes: Vec<Option<Arc<types::bgp::Attributes>>>,
+    is_flushed: Vec<bool>,
+    is_open: Vec<bool>,
+}
+
+impl Node {
+    fn new(config: Config, names: ResolvedNames) -> Self {
+        let interface = |name: &str, mac: Option<u8>, carrier| Interface {
+            name: InterfaceName(name.to_owned()),
+            index: 3,
+            mac: mac.map(|it| MacAddress::new([2, 0, 0, 0, 0, it])),
+            carrier,
+        };
+        let address = HostAddress {
+            interface: InterfaceName("eth1".to_owned()),
+            ip: "2001:db8::11".parse().unwrap(),
+            prefix_len: 64,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        };
+        let more = [
+            interface("eth1", Some(2), true),
+            interface("down", Some(3), false),
+            interface("lo", None, true),
+        ];
+        let more = more.map(Event::InterfaceUpdated).into_iter();
+        let events = start()
+            .into_iter()
+            .chain(more)
+            .chain([Event::AddressUpdated(address), Event::ServiceNamesResolved(names)]);
+        Self { state: state_after(events.collect()), config }
+    }
+
+    /// Creates or edits a Service, as a user can: without a status. `nodes` have its pods.
+    fn apply(&mut self, service: Service, nodes: &[&str]) {
+        let known = self.state.service(&service.key);
+        let ingress = known.map(|it| it.ingress.clone()).unwrap_or_default();
+        let conditions = known.and_then(|it| it.conditions.clone());
+        let nodes: Box<[String]> = nodes.iter().map(ToString::to_string).collect();
+        self.state.apply(Event::EndpointSliceUpdated(EndpointSlice {
+            key: service.key.clone(),
+            service: service.key.clone(),
+            endpoint_count: u32::try_from(nodes.len()).unwrap(),
+            serving_nodes: nodes.clone(),
+            ready_nodes: nodes,
+        }));
+        self.state.apply(Event::ServiceUpdated(Service { ingress, conditions, ..service }));
+    }
+
+    /// Follows one plan, and returns it.
+    fn step(&mut self) -> Plan {
+        let plan = plan(&self.state, &self.config);
+        let (mut ownership, mut announced) = (BTreeMap::new(), BTreeSet::new());
+        for (name, groups) in &plan.vip_groups {
+            let has_carrier = self.state.interface(name).unwrap().carrier;
+            let eligible = groups
+                .iter()
+                .filter(|(_, it)| has_carrier && it.nodes.health_of(&self.config.node).is_some());
+            let owned = |group: &VipGroup| OwnedGroup {
+                name: group.name.clone(),
+                epoch: Epoch(1),
+                since: Time::START,
+                owner_lost_at: None,
+                reason: TakeoverReason::Unowned,
+                vips: group.l2_vips().clone(),
+                announce_generation: 0,
+            };
+            let groups: BTreeMap<_, _> = eligible.map(|(id, group)| (*id, owned(group))).collect();
+            let vips = groups.values().flat_map(|it| &it.vips);
+            announced.extend(
+                vips.filter(|vip| vip.ip().is_ipv4() || self.state.has_ipv6(name))
+                    .map(|vip| (name.clone(), *vip)),
+            );
+            ownership.insert(
+                name.clone(),
+                Ownership { groups, settled: has_carrier, ..Ownership::default() },
+            );
+        }
+        self.state.apply(Event::OwnershipChanged(ownership));
+        self.state.apply(Event::AnnouncedVipsChanged(announced));
+        for (key, update) in &plan.status_updates {
+            let mut service = self.state.service(key).unwrap().clone();
+            apply_update(&mut service, update);
+            self.state.apply(Event::ServiceUpdated(service));
+        }
+        plan
+    }
+
+    fn settle(&mut self) -> Plan {
+        let last = (0..8).map(|_| self.step()).last().unwrap();
+        assert_eq!(last.status_updates, BTreeMap::new(), "the status does not come to rest");
+        last
+    }
+
+    /// Returns what the Services of namespace `shop` have that are in its status.
+    fn served(&self, plan: &Plan) -> BTreeMap<ServiceKey, Served> {
+        let report = super::super::service_report::service_report(&self.state, &self.config);
+        let announced: Vec<_> =
+            report.services.iter().filter(|it| it.announced).map(|it| &it.service).collect();
+        let of_shop = self
+            .state
+            .services()
+            .filter(|it| &*it.key.namespace == "shop" && !it.ingress.is_empty());
+        let served = |service: &Service| {
+            let mut all = plan
+                .vip_groups
+                .iter()
+                .flat_map(|(name, groups)| groups.values().map(move |it| (name, it)));
+            let group = all.find(|(_, group)| group.services.contains(&service.key));
+            let vips = service.ingress.iter().map(|it| Vip::new(it.ip).unwrap());
+            let vips = vips.filter(|_| announced.contains(&&service.key.to_string()));
+            let rules = &plan.traffic_rules;
+            Served {
+                place: group
+                    .map(|(name, group)| (name.clone(), group.name.clone(), group.nodes.clone())),
+                status: (service.ingress.clone(), service.shared_addresses().to_vec()),
+                routes: vips
+                    .clone()
+                    .map(|vip| plan.routes.get(&vip.ip().into()).cloned())
+                    .collect(),
+                is_flushed: vips.clone().map(|vip| rules.flush_conntrack.contains(&vip)).collect(),
+                is_open: vips
+                    .map(|vip| rules.open_ports.get(&vip) == Some(&OpenPorts::All))
+                    .collect(),
+            }
+        };
+        of_shop.map(|service| (service.key.clone(), served(service))).collect()
+    }
+}
+
+/// Generates a Service of `namespace` with one of three names, and the nodes of its pods.
+fn any_service(namespace: &'static str) -> impl Strategy<Value = (Service, Vec<&'static str>)> {
+    let interface =
+        proptest::option::weighted(0.3, select(vec!["eth1", "eth7", "down", "lo", "auto", "a b"]));
+    let lease = select(vec![
+        "red",
+        "shop/red",
+        "kube-system/kube-scheduler",
+        "kube-system/plndr-svcs-lock",
+    ]);
+    let med = proptest::option::weighted(
+        0.3,
+        Just(BTreeMap::from([("bgp.kube-vip.io/med".to_owned(), namespace.len().to_string())])),
+    );
+    let nodes = proptest::sample::subsequence(vec!["n1", "n2"], 0..=2);
+    (facts::service(), interface, proptest::option::weighted(0.3, lease), med, nodes).prop_map(
+        move |(mut service, interface, lease, med, nodes)| {
+            service.key = ServiceKey::new(namespace, service.key.name.clone());
+            service.interface = interface.map(str::to_owned);
+            service.options.lease_name = lease.map(str::to_owned);
+            service.options.bgp_attributes =
+                med.and_then(|it| ServiceBgpAttributes::parse(&it)).map(Box::new);
+            (service, nodes)
+        },
+    )
+}
+
+fn configs() -> Vec<Config> {
+    let single = Config { port_filter: true, ..config() };
+    let alone = Config { ownership_mode: OwnershipMode::PerService, ..single.clone() };
+    let by_subnet = Config { interface_by_subnet: true, ..single.clone() };
+    vec![single, alone, by_subnet, config_for_all_nodes()]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
+
+    #[test]
+    fn services_of_a_tenant_take_nothing_from_those_of_another_or_from_the_node(
+        config in select(configs()),
+        names in facts::resolved_names(),
+        of_shop in vec(any_service("shop"), 1..4),
+        of_tenant in vec((any_service("a-tenant"), any::<bool>()), 1..6),
+    ) {
+        let mut node = Node::new(config, names);
+        of_shop.into_iter().for_each(|(service, nodes)| node.apply(service, &nodes));
+        let plan = node.settle();
+        let before = node.served(&plan);
+        prop_assert_eq!(not_ready_reason(&node.state, &plan), None);
+        for ((service, nodes), settles) in of_tenant {
+            node.apply(service, &nodes);
+            for _ in 0..if settles { 4 } else { 1 } {
+                let plan = node.step();
+                let mut after = node.served(&plan);
+                after.retain(|key, _| before.contains_key(key));
+                prop_assert_eq!(&after, &before);
+            }
+        }
+        let plan = node.settle();
+        prop_assert_eq!(not_ready_reason(&node.state, &plan), None);
+    }
+}

@@ -1,0 +1,88 @@
+//! Reports the warnings of Services, in the log and as Events.
+
+use announcer_core::problems::Warnings;
+use announcer_core::warning_schedule::{DueWarning, WarningSchedule};
+use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use types::kubernetes::ServiceKey;
+use types::state_machine::Time;
+
+/// Pause while many Events wait to be written.
+const QUEUE_DELAY: Duration = Duration::from_millis(500);
+
+/// Reports each warning once.
+pub struct WarningReporter {
+    recorder: EventRecorder,
+    schedule: WarningSchedule,
+    paused_until: Time,
+    /// Status updates that the API server rejects, as long as they are wanted.
+    rejections: BTreeMap<ServiceKey, EventRequest>,
+    reported_rejections: EventDeduplicator,
+}
+
+impl WarningReporter {
+    /// Creates a reporter that has reported nothing yet.
+    #[must_use]
+    pub fn new(recorder: EventRecorder) -> Self {
+        Self {
+            reported_rejections: EventDeduplicator::new(recorder.clone()),
+            recorder,
+            schedule: WarningSchedule::default(),
+            paused_until: Time::START,
+            rejections: BTreeMap::new(),
+        }
+    }
+
+    /// Takes over the `warnings` of a plan. `has_update` tells whether it still changes the status of a Service.
+    pub fn update(
+        &mut self,
+        now: Time,
+        warnings: Arc<Warnings>,
+        has_update: impl Fn(&ServiceKey) -> bool,
+    ) {
+        self.schedule.update(now, warnings);
+        self.rejections.retain(|service, _| has_update(service));
+        self.reported_rejections.replace_all(self.rejections.clone());
+    }
+
+    /// Reports that the API server does not accept the new status of `service`, such as one that breaks an admission
+    /// rule. That is one Event, although the update is tried again.
+    pub fn report_rejection(&mut self, service: ServiceKey, uid: String, error: &str) {
+        let event = EventRequest {
+            subject: Subject::Service { key: service.clone(), uid },
+            severity: Severity::Warning,
+            reason: "StatusRejected".to_owned(),
+            message: format!("the API server rejected the new status, trying again: {error}"),
+        };
+        self.reported_rejections.set(&service, Some(event.clone()));
+        self.rejections.insert(service, event);
+    }
+
+    /// Returns when to call [`Self::report_due`].
+    #[must_use]
+    pub fn next_timeout(&self) -> Option<Time> {
+        self.schedule.next_due().map(|due| due.max(self.paused_until))
+    }
+
+    /// Reports the warnings that are due. They wait here while the queue of Events is long, where they would be dropped.
+    pub fn report_due(&mut self, now: Time) {
+        while self.next_timeout().is_some_and(|due| due <= now) {
+            if !self.recorder.has_room_for_warnings() {
+                self.paused_until = now + QUEUE_DELAY;
+            } else if let Some(DueWarning { service: key, uid, warning }) =
+                self.schedule.pop_due(now)
+            {
+                let (reason, message) = (warning.reason(), warning.to_string());
+                tracing::warn!(service = %key, reason, event = %message, "Service event");
+                self.recorder.record(EventRequest {
+                    subject: Subject::ServiceTopic { key, uid, topic: message.clone() },
+                    severity: Severity::Warning,
+                    reason: reason.to_owned(),
+                    message,
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Watches one ConfigMap.
+
+use crate::watch::{WatchUpdate, watch_objects};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::runtime::watcher;
+use kube::{Api, Client};
+use std::collections::BTreeMap;
+use tokio::sync::mpsc;
+use types::kubernetes::ObjectKey;
+
+/// What is known of the ConfigMap.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ConfigMapUpdate {
+    /// Its `data`; `None`: it does not exist.
+    Data(Option<BTreeMap<String, String>>),
+    /// RBAC denies the list. Sent for each attempt.
+    Forbidden,
+}
+
+/// Sends the event for each change of the ConfigMap `key`. Returns when the receiver is dropped.
+pub async fn watch_config_map<E: Send>(
+    client: Client,
+    key: ObjectKey,
+    to_event: impl Fn(ConfigMapUpdate) -> Option<E> + Send,
+    events_tx: mpsc::Sender<E>,
+) {
+    let api: Api<ConfigMap> = Api::namespaced(client, &key.namespace);
+    let selected = watcher::Config::default().fields(&format!("metadata.name={}", key.name));
+    let mut exists = false;
+    let to_event = move |update| {
+        let data = match update {
+            WatchUpdate::Applied(data) => Some(data),
+            WatchUpdate::Synced if exists => return None,
+            WatchUpdate::Deleted(_) | WatchUpdate::Synced => None,
+            WatchUpdate::Forbidden => return to_event(ConfigMapUpdate::Forbidden),
+        };
+        exists = data.is_some();
+        to_event(ConfigMapUpdate::Data(data))
+    };
+    let data = |object: ConfigMap| Some(object.data.unwrap_or_default());
+    watch_objects(api, selected, data, to_event, events_tx).await;
+}

@@ -1,0 +1,44 @@
+//! Limits of one Service. They are applied when it arrives, so that no Service costs more memory or time than this.
+
+use crate::annotations::{LOADBALANCER_IPS, PORT_MAPPINGS};
+
+/// Addresses and DNS names.
+pub const MAX_ADDRESSES: usize = 32;
+/// DNS names among them.
+pub const MAX_DNS_NAMES: usize = 8;
+/// Ports; TCP and UDP count separately.
+pub const MAX_PORTS: usize = 2_048;
+/// Addresses times ports: the status lists each port for each address.
+pub const MAX_ADDRESS_PORTS: usize = 4_096;
+/// Finalizers.
+pub const MAX_FINALIZERS: usize = 64;
+/// Bytes of an address list.
+pub const MAX_ADDRESS_LIST_LEN: usize = 4_096;
+/// Bytes of the record of port mappings, which the announcer writes.
+const MAX_PORT_MAPPINGS_LEN: usize = 40_000;
+/// Bytes of any other annotation that is read.
+const MAX_ANNOTATION_LEN: usize = 1_024;
+
+/// Returns the limit of the annotation `name` in bytes; `None` if it belongs to another program.
+#[must_use]
+pub fn max_annotation_len(name: &str) -> Option<usize> {
+    match name {
+        LOADBALANCER_IPS => Some(MAX_ADDRESS_LIST_LEN),
+        PORT_MAPPINGS => Some(MAX_PORT_MAPPINGS_LEN),
+        _ => ["kube-vip.io/", "bgp.kube-vip.io/", "metal.equinix.com/eip-"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+            .then_some(MAX_ANNOTATION_LEN),
+    }
+}
+
+/// Checks that `subject` has at most `limit` of `unit`.
+///
+/// # Errors
+/// The message for the user.
+pub fn check(subject: &str, count: usize, unit: &str, limit: usize) -> Result<(), String> {
+    if count <= limit {
+        return Ok(());
+    }
+    Err(format!("{subject} has {count} {unit}, and the limit is {limit}: use fewer"))
+}

@@ -1,0 +1,96 @@
+//! Makes text that users wrote safe to show: in logs, Events and tables.
+
+use std::borrow::Cow;
+
+/// Stands for the part that was cut out.
+const ELLIPSIS: &str = " [...] ";
+
+/// Returns `text` on one line and with at most `max_len` bytes. Control characters, which forge lines or command a terminal,
+/// are escaped. The cut is in the middle, because messages begin with the problem and end with the remedy.
+#[must_use]
+pub fn printable(text: &str, max_len: usize) -> Cow<'_, str> {
+    let mut text = Cow::Borrowed(text);
+    if text.contains(is_control) {
+        let mut escaped = String::with_capacity(text.len());
+        for letter in text.chars() {
+            if is_control(letter) {
+                escaped.extend(letter.escape_default());
+            } else {
+                escaped.push(letter);
+            }
+        }
+        text = Cow::Owned(escaped);
+    }
+    if text.len() <= max_len {
+        return text;
+    }
+    let half = max_len.saturating_sub(ELLIPSIS.len()) / 2;
+    let head = text.get(..text.floor_char_boundary(half)).unwrap_or_default();
+    let tail = text.get(text.ceil_char_boundary(text.len() - half)..).unwrap_or_default();
+    Cow::Owned([head, ELLIPSIS, tail].concat())
+}
+
+/// Includes the characters of Unicode that break a line or turn the direction of text around.
+fn is_control(letter: char) -> bool {
+    letter.is_control() || matches!(letter, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Returns `text` without the user and password of each URL in it.
+#[must_use]
+pub fn without_url_passwords(text: &str) -> String {
+    let mut parts = text.split("://");
+    let mut hidden = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        // A mistyped URL may have a slash in its password.
+        let url_len = part.find(char::is_whitespace).unwrap_or(part.len());
+        let user_len = part.get(..url_len).and_then(|url| url.rfind('@')).filter(|at| {
+            let user = part.get(..*at).unwrap_or_default();
+            let (before_path, _) = user.split_once('/').unwrap_or((user, ""));
+            let is_port = |text: &str| text.parse::<u16>().is_ok();
+            before_path == user || before_path.rsplit_once(':').is_some_and(|it| !is_port(it.1))
+        });
+        hidden.push_str("://");
+        hidden.push_str(user_len.and_then(|at| part.get(at + 1..)).unwrap_or(part));
+    }
+    hidden
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn control_characters_are_escaped() {
+        let forged = "eth0\nERROR \u{1b}]0;title\u{7} \u{202e}\u{e4}";
+        assert_eq!(printable(forged, 100), "eth0\\nERROR \\u{1b}]0;title\\u{7} \\u{202e}\u{e4}");
+    }
+
+    #[test]
+    fn a_long_text_keeps_its_beginning_and_its_end() {
+        let text = format!("invalid {}: remove it", "x".repeat(1_000));
+        assert_eq!(printable(&text, 31), "invalid xxxx [...] x: remove it");
+    }
+
+    #[test]
+    fn urls_lose_their_user_and_password() {
+        for (text, expected) in [
+            ("https://admin:s3cret@host:6443/livez", "https://host:6443/livez"),
+            ("\"ftp://a:b/c@host\" is no URL, ask a@b", "\"ftp://host\" is no URL, ask a@b"),
+            ("http://token@one http://u:p@ss@two/", "http://one http://two/"),
+            ("https://host:8443/by/a@b", "https://host:8443/by/a@b"),
+            ("no URL", "no URL"),
+        ] {
+            assert_eq!(without_url_passwords(text), expected);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_one_line_within_the_limit(text in any::<Vec<char>>(), max_len in 7..200_usize) {
+            let text: String = text.into_iter().collect();
+            let shown = printable(&text, max_len);
+            prop_assert!(shown.len() <= max_len && !shown.contains(is_control));
+        }
+    }
+}
