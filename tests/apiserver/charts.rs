@@ -170,6 +170,62 @@ async fn charts_grant_what_the_manifests_grant() -> Result<()> {
 }
 
 #[tokio::test]
+async fn charts_have_the_resources_and_priority_of_the_manifests_unless_values_say_otherwise()
+-> Result<()> {
+    let helm = Helm::built().await?;
+    let settings = |objects: &[Value], kind: &str| -> Result<[Value; 2]> {
+        let workload = object(objects, kind)?;
+        Ok([
+            workload["spec"]["template"]["spec"]["priorityClassName"].clone(),
+            container(workload)["resources"].clone(),
+        ])
+    };
+    let of_manifest = |file: &str, kind| {
+        let manifest = read_to_string(root().join("manifests").join(file))?;
+        settings(&serde_saphyr::from_multiple::<Value>(&manifest)?, kind)
+    };
+    let own = json!({"requests": {"cpu": "1"}});
+    for (values, expected) in [
+        (json!({}), of_manifest("announcer.yaml", "DaemonSet")?),
+        (json!({"priorityClassName": "low", "resources": own}), [json!("low"), own]),
+        (json!({"priorityClassName": null, "resources": null}), [Value::Null, json!({})]),
+    ] {
+        let objects =
+            helm.render(ANNOUNCER, ANNOUNCER, &values).await?.map_err(anyhow::Error::msg)?;
+        assert_eq!(settings(&objects, "DaemonSet")?, expected, "{values}");
+    }
+    let objects = helm
+        .render(CLOUD_PROVIDER, CLOUD_PROVIDER, &json!({}))
+        .await?
+        .map_err(anyhow::Error::msg)?;
+    assert_eq!(
+        settings(&objects, "Deployment")?[0],
+        of_manifest("cloud-provider.yaml", "StatefulSet")?[0]
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn with_isolated_tenants_the_announcer_may_read_the_pools() -> Result<()> {
+    let values = json!({"env": {"tenant_isolation": true, "KUBEVIP_CONFIG_MAP": "pools"}});
+    let objects = Helm::built()
+        .await?
+        .render(ANNOUNCER, ANNOUNCER, &values)
+        .await?
+        .map_err(anyhow::Error::msg)?;
+    let arguments = ["rbac", "--tenantIsolation", "--poolsConfigMap=pools"].map(str::to_owned);
+    let manifest =
+        announcer::commands::manifest::generate("manifest", &arguments, &Environment::default())?;
+    let expected = rules(&serde_saphyr::from_multiple::<Value>(&manifest.yaml)?);
+    ensure!(
+        expected.iter().any(|rule| rule.contains("configmaps") && rule.contains("pools")),
+        "{expected:?}"
+    );
+    assert_eq!(rules(&objects), expected);
+    Ok(())
+}
+
+#[tokio::test]
 async fn prometheus_finds_the_pods_as_it_finds_those_of_the_manifests() -> Result<()> {
     let helm = Helm::built().await?;
     let pod = |objects: &[Value], kind: &str| -> Result<Value> {

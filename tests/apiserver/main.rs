@@ -30,3 +30,4 @@ mod reserved;
 mod service_lifecycle;
 mod service_status;
 mod smoke;
+mod tenants_guide;

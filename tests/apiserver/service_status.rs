@@ -24,6 +24,7 @@ use types::kubernetes::{Ingress, Protocol, ServiceKey, ServicePort};
 async fn told(bare: &Bare, service: &TestService) -> Result<WriteResult> {
     let ports = vec![ServicePort { protocol: Protocol::Tcp, port: 80 }];
     let write = StatusUpdate {
+        conditions: None,
         version: ResourceVersion(service.made.resource_version().context("no version")?),
         ingress: Some(vec![Ingress { ip: "192.0.2.7".parse()?, is_vip: true, ports }]),
         port_mappings: None,

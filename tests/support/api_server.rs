@@ -67,7 +67,7 @@ pub struct Bare {
     // Dropped in this order: whoever uses a thing goes before it.
     api_server: Running,
     etcd: Running,
-    _port: Port,
+    port: Port,
     scratch: ScratchFolder,
 }
 
@@ -91,12 +91,7 @@ impl Bare {
         let scratch = ScratchFolder::new()?;
         let secure_port = Port::free()?;
         std::fs::write(scratch.join(TOKEN_FILE), TOKENS).context("cannot write the tokens")?;
-        let mut etcd = Running::start(programs.etcd(&scratch))?;
-        // An API server that finds no etcd tries again only a second later.
-        wait::answer("the socket of etcd", LATER, || async {
-            scratch.join(ETCD_SOCKET).exists().then_some(()).with_context(|| etcd.last_lines())
-        })
-        .await?;
+        let mut etcd = start_etcd(&programs, &scratch).await?;
         let api_server = programs.api_server(&scratch, &secure_port, stack);
         let mut api_server = Running::start(api_server)?;
         let user = |token: &str| {
@@ -129,7 +124,7 @@ impl Bare {
             kubectl: programs.kubectl(),
             api_server,
             etcd,
-            _port: secure_port,
+            port: secure_port,
             scratch,
         };
         bare.apply(&root().join("manifests/cloud-provider.yaml")).await?;
@@ -172,6 +167,39 @@ impl Bare {
         &self.etcd
     }
 
+    /// Copies the data of etcd, which is stopped meanwhile.
+    ///
+    /// # Errors
+    /// The copy fails, or a program does not come up again.
+    pub async fn back_up(&mut self) -> Result<()> {
+        self.restart_after("cp -a etcd backup").await
+    }
+
+    /// Takes etcd back to the state of [`Self::back_up`], as after a disaster.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn restore(&mut self) -> Result<()> {
+        self.restart_after("rm -r etcd && mv backup etcd").await
+    }
+
+    async fn restart_after(&mut self, script: &str) -> Result<()> {
+        self.api_server.kill().await?;
+        self.etcd.signal("TERM").await?;
+        self.etcd.ended(LATER).await?;
+        let mut command = Command::new("sh");
+        command
+            .current_dir(self.scratch.path())
+            .args(["-c", &format!("{script} && rm -f {ETCD_SOCKET}")]);
+        output(command).await?;
+        let programs = Programs::built().await?;
+        self.etcd = start_etcd(&programs, &self.scratch).await?;
+        self.api_server =
+            Running::start(programs.api_server(&self.scratch, &self.port, self.stack))?;
+        self.client = ready(&self.port, self.admin.path()).await?;
+        Ok(())
+    }
+
     /// What the two programs' accounts have asked for. Every request that is answered stands there.
     #[must_use]
     pub fn audit_log(&self) -> PathBuf {
@@ -194,6 +222,16 @@ impl Bare {
     pub async fn apply(&self, path: &Path) -> Result<()> {
         output(self.kubectl(&["apply", "--filename", &path.to_string_lossy()])).await.map(drop)
     }
+}
+
+async fn start_etcd(programs: &Programs, scratch: &ScratchFolder) -> Result<Running> {
+    let etcd = Running::start(programs.etcd(scratch))?;
+    // An API server that finds no etcd tries again only a second later.
+    wait::answer("the socket of etcd", LATER, || async {
+        scratch.join(ETCD_SOCKET).exists().then_some(()).with_context(|| etcd.last_lines())
+    })
+    .await?;
+    Ok(etcd)
 }
 
 /// A client, as soon as the API server calls itself ready. It listens once its certificate is written.

@@ -27,6 +27,7 @@ use api_uplink::{ApiUplink, Way};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
+use tokio::process::Command;
 use web::Web;
 
 /// A segment with an API server; everything ends with this value, as with the thread that made it.
@@ -93,6 +94,16 @@ impl BareSegment {
     /// It is not built, or cannot be started.
     pub fn start_announcer(&mut self, place: &str, settings: &[(&str, &str)]) -> Result<()> {
         self.announcers.remove(place);
+        let command = self.announcer_command(place, settings)?;
+        self.announcers.insert(place.to_owned(), Running::start(command)?);
+        Ok(())
+    }
+
+    /// The command that [`Self::start_announcer`] runs.
+    ///
+    /// # Errors
+    /// It is not built, or there is no such node.
+    pub fn announcer_command(&self, place: &str, settings: &[(&str, &str)]) -> Result<Command> {
         let (node, instance) = place.split_once('/').unwrap_or((place, ""));
         let seat = self.seats.get(node).with_context(|| format!("there is no node {node}"))?;
         // Its own /run and /sys, as a pod has them; killed with us.
@@ -112,8 +123,7 @@ impl BareSegment {
             .envs(ANNOUNCER_SETTINGS)
             .env("instance_name", instance)
             .envs(settings.iter().copied());
-        self.announcers.insert(place.to_owned(), Running::start(command)?);
-        Ok(())
+        Ok(command)
     }
 
     /// Has announcers that are started from now on ask the router for DNS names.

@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
@@ -15,7 +16,7 @@ async fn await_conflict(service: &tests::cluster::service::TestService) -> Resul
 }
 
 /// Waits until one node answers for `address`, and returns it.
-async fn owner(segment: &BareSegment, address: IpAddr, except: &str) -> Result<String> {
+pub(super) async fn owner(segment: &BareSegment, address: IpAddr, except: &str) -> Result<String> {
     wait::answer(&format!("an owner of {address}"), LATER, || async {
         let nodes = answering(segment, address).await?;
         ensure!(nodes.len() == 1 && !nodes.contains(except), "{nodes:?} answer");
@@ -60,12 +61,32 @@ async fn a_node_keeps_its_own_address() -> Result<()> {
     let own =
         addresses.into_iter().find(|ip| ip.is_ipv4() && !ip.is_loopback()).context("no address")?;
     let service = segment.expose("taken", &[own], &nodes).await?;
-    await_conflict(&service).await?;
+    service.event("AddressTaken", LATER).await?;
     let only = BTreeSet::from([victim.clone()]);
     ensure!(answering(&segment, own).await? == only, "another node answers for {own}");
     service.delete().await?;
     segment.expose("later", &[ipv4(102)], &nodes).await?;
     owner(&segment, ipv4(102), "").await?;
     ensure!(answering(&segment, own).await? == only, "{victim} has lost {own}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_address_that_another_program_deletes_is_put_back_at_once() -> Result<()> {
+    let mut segment = BareSegment::make(1).await?;
+    let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
+    segment.expose("web", &[vip], &nodes).await?;
+    segment.start_announcers(&[])?;
+    let node = owner(&segment, vip, "").await?;
+    // More often than renewals, which come every 20 s, could explain.
+    for _ in 0..3 {
+        let mut command = segment.on(&node, "ip");
+        command.args(["address", "delete", &format!("{vip}/32"), "dev", "eth0"]);
+        output(command).await?;
+        wait::answer("the address again", Duration::from_secs(3), || async {
+            carrying(&segment, vip).await?.contains(&node).then_some(()).context("it is missing")
+        })
+        .await?;
+    }
     Ok(())
 }
