@@ -194,7 +194,7 @@ async fn a_node_that_leaves_lets_go_of_all_that_it_holds() -> Result<()> {
 #[tokio::test]
 async fn the_lease_of_the_control_plane_says_its_addresses_and_what_people_want_to_read()
 -> Result<()> {
-    const PLANE: &str = "lease:kube-system/plndr-cp-lock";
+    const PLANE: &str = "control-plane:kube-system/plndr-cp-lock";
     let bare = Bare::start().await?;
     let selected = watcher::Config::default().fields("metadata.name=plndr-cp-lock");
     let mut history = History::of(leases(&bare, SYSTEM), selected).await?;

@@ -1,12 +1,11 @@
 //! docs/guides/tenants.md, typed as it stands. No pod starts here; tests/netns/l2_failover/tenants.rs runs the programs.
 
 use anyhow::{Context, Result};
-use std::path::Path;
 use tests::api_server::Bare;
 use tests::cluster::SYSTEM;
 use tests::cluster::programs::root;
 use tests::documents::commands;
-use tests::local::program;
+use tests::local::binary;
 use tests::process::output;
 use tokio::process::Command;
 
@@ -15,8 +14,8 @@ async fn the_commands_turn_isolation_on_in_both_programs() -> Result<()> {
     let bare = Bare::start().await?;
     bare.apply(&root().join("manifests/announcer.yaml")).await?;
     let mut path = std::env::var("PATH")?;
-    for command in [bare.kubectl(&[]), program("kube-vip")?] {
-        let folder = Path::new(command.as_std().get_program()).parent().context("no folder")?;
+    for program in [bare.kubectl(&[]).as_std().get_program().into(), binary("kube-vip")?] {
+        let folder = program.parent().context("no folder")?;
         path = format!("{}:{path}", folder.display());
     }
     for command in commands("docs/guides/tenants.md")? {

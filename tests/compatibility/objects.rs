@@ -40,7 +40,8 @@ pub(crate) async fn add_leases(facts: &mut Facts, client: &Client, names: &[&str
     for name in names {
         let all = leases.list(&ListParams::default()).await?;
         let lease = all.into_iter().find(|lease| lease.name_any() == *name);
-        let lease = lease.with_context(|| format!("there is no Lease {name}"))?;
+        // The comparison names the facts that are missing then.
+        let Some(lease) = lease else { continue };
         let named = format!("Lease {name}");
         for annotation in lease.annotations().keys() {
             facts.add(format!("{named} annotation {annotation}"));
