@@ -39,6 +39,7 @@ use announcer_core::forwarding::JOIN_TIME;
 use announcer_core::host_network::HostNetwork;
 use announcer_core::planner::Planner;
 use announcer_core::planner::node::LabelChanges;
+use announcer_core::planner::unannounced::WantedProbes;
 use announcer_core::port_mapping::PlannedMappings;
 use announcer_core::raft::RaftConfig;
 use announcer_core::state::Event;
@@ -433,6 +434,7 @@ struct PlanSenders {
     traffic_tx: watch::Sender<LatestPortRules>,
     labels_tx: watch::Sender<LabelChanges>,
     dns_names_tx: watch::Sender<Vec<String>>,
+    probes_tx: watch::Sender<WantedProbes>,
     balancer_vips_tx: watch::Sender<Option<BTreeSet<IpAddr>>>,
 }
 
@@ -672,6 +674,7 @@ fn plan_sinks(senders: PlanSenders, features: FeatureSinks, recorder: EventRecor
         dhcp: features.dhcp,
         port_rules_tx: senders.traffic_tx,
         dns_names_tx: senders.dns_names_tx,
+        probes_tx: senders.probes_tx,
         port_mappings_tx: features.port_mappings_tx,
         status_patches: features.status_patches,
         balancer_vips_tx: senders.balancer_vips_tx,

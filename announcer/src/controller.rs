@@ -19,6 +19,7 @@ use announcer_core::election::{DesiredState, ElectionEvent, InterfaceState};
 use announcer_core::forwarding::ForwardingPlan;
 use announcer_core::interface::{AddressOwner, InterfaceName};
 use announcer_core::planner::node::LabelChanges;
+use announcer_core::planner::unannounced::WantedProbes;
 use announcer_core::planner::{Plan, Planner, VipHost};
 use announcer_core::port_mapping::PlannedMappings;
 use announcer_core::problems::NodeError;
@@ -369,6 +370,8 @@ pub struct PlanSinks {
     pub port_rules_tx: watch::Sender<LatestPortRules>,
     /// DNS names of Services to resolve.
     pub dns_names_tx: watch::Sender<Vec<String>>,
+    /// Addresses to probe before they go into a status.
+    pub probes_tx: watch::Sender<WantedProbes>,
     /// Ports that routers are to forward.
     pub port_mappings_tx: watch::Sender<Arc<PlannedMappings>>,
     /// DHCP leases.
@@ -406,6 +409,7 @@ impl PlanSinks {
             Advertisements::new(plan.peers, plan.routes, plan.withdraw_stale_routes);
         send_if_changed(&self.advertisements_tx, Arc::new(advertisements));
         send_if_changed(&self.dns_names_tx, plan.dns_names);
+        send_if_changed(&self.probes_tx, plan.probes);
         send_if_changed(&self.port_mappings_tx, plan.port_mappings);
         self.dhcp.set_plan(plan.dhcp);
         let patches = plan.status_updates.into_iter().map(|(key, it)| (key, StatusPatch(it)));

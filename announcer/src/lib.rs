@@ -2,6 +2,7 @@
 //! the plan.
 
 pub mod address_metrics;
+mod address_probes;
 pub mod admin;
 pub mod app;
 pub mod balancer;

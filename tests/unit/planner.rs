@@ -42,6 +42,7 @@
 //! | `clusterIps: {default/kubernetes: [10.96.0.1]}` | cluster IPs of Services of any type |
 //! | `heard: [n2]` | other nodes whose hellos arrive |
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
+//! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap, with `tenant_isolation`; `null`: it does not exist |
 //! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
 //! | `leased: {UID: [192.0.2.10]}` | what the DHCP clients of this node have, by Service UID or control-plane name; a text is a problem |
@@ -80,6 +81,7 @@
 //! | `labels: {example.com/label: null}` | labels of this Node to change; `null`: remove |
 //! | `warnings: {shop/web: {reason: AddressTaken, mentions: shop/b}}` | Events of Services; compared like `statuses` |
 //! | `delayedWarnings: {shop/web: {reason: NoEndpoints}}` | the same for those that are reported after ten seconds |
+//! | `probes: [192.0.2.10]` | addresses to probe before they go into a status |
 //! | `requestedInterfaces: [eth1]` | interfaces that only Services need |
 //! | `problems: [no default route]` | problems of this node |
 //!

@@ -24,6 +24,7 @@ mod service_status;
 mod service_warnings;
 mod sharing;
 mod status_limiter;
+pub mod unannounced;
 
 use crate::config::{Config, RouterIdSource};
 use crate::health_checks;
@@ -230,6 +231,8 @@ pub struct Plan {
     pub dhcp: Arc<DhcpPlan>,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
+    /// Addresses to probe before they are written there.
+    pub probes: unannounced::WantedProbes,
     /// Labels of this Node that need an update.
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
@@ -321,6 +324,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         service_plan.routes.add_interface_vips(state, config, &mut plan);
         plan.port_mappings = Arc::clone(&service_plan.port_mappings);
         plan.status_updates = service_plan.status_updates.clone();
+        plan.probes = service_plan.probes.clone();
         plan.warnings = Arc::clone(&service_plan.warnings);
     }
     control_plane::add(&mut vip_groups, state, config);

@@ -111,8 +111,8 @@ impl ClusterAddresses {
 #[derive(Debug, Default)]
 pub(crate) struct HostAddresses {
     purposes: BTreeMap<IpAddr, &'static str>,
-    /// Host prefixes of other programs on the interface for Services. This host does not answer its own probes.
-    foreign_vips: BTreeSet<IpAddr>,
+    /// Addresses of other programs that a legacy kube-vip may have left. This host does not answer its own probes.
+    configured: BTreeMap<IpAddr, &'static str>,
 }
 
 impl HostAddresses {
@@ -123,11 +123,13 @@ impl HostAddresses {
         for address in state.addresses().iter().filter(|it| it.owner == AddressOwner::OtherProgram)
         {
             if address.is_host_prefix() {
-                host.foreign_vips
-                    .extend((Some(&address.interface) == interface).then_some(address.ip));
+                // Old kernels drop our mark; our addresses are deprecated, too.
+                if Some(&address.interface) == interface && !address.is_temporary {
+                    host.configured.insert(address.ip, "an address of another program on a node");
+                }
                 continue;
             }
-            host.purposes.insert(address.ip, "the address of a node");
+            host.configured.insert(address.ip, "the address of a node");
             // A /31 has neither (RFC 3021).
             if let IpAddr::V4(ip) = address.ip
                 && let Ok(subnet) = Ipv4Net::new(ip, address.prefix_len)
@@ -143,12 +145,9 @@ impl HostAddresses {
         host
     }
 
-    /// Returns what `vip` is, if `service` must not have it. A host prefix that is in its status was left by a legacy kube-vip.
+    /// Returns what `vip` is, if `service` must not have it. An address that is in its status was left by a legacy kube-vip.
     pub(crate) fn purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
-        let is_foreign = self.foreign_vips.contains(&vip.ip()) && !service.has_in_status(vip);
-        self.purposes
-            .get(&vip.ip())
-            .copied()
-            .or(is_foreign.then_some("an address of another program on a node"))
+        let configured = self.configured.get(&vip.ip()).filter(|_| !service.has_in_status(vip));
+        self.purposes.get(&vip.ip()).or(configured).copied()
     }
 }

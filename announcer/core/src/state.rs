@@ -9,6 +9,7 @@ use crate::dns::ResolvedNames;
 use crate::host_network::HostNetwork;
 use crate::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::node_bgp_peers::NodePeers;
+use crate::planner::unannounced::ProbeResults;
 use crate::port_mapping;
 use crate::reserved_addresses::{ClusterAddresses, NodeAddresses};
 use crate::service_names::{ServiceNames, UnresolvedName};
@@ -44,6 +45,7 @@ pub struct ClusterState {
     tenant_rules: TenantRules,
     /// Owned addresses that another host keeps answering for.
     conflicts: BTreeSet<Vip>,
+    probe_results: ProbeResults,
     ownership: BTreeMap<InterfaceName, Ownership>,
     announced_vips: BTreeSet<(InterfaceName, Vip)>,
     port_mappings: Outcomes,
@@ -170,6 +172,7 @@ impl ClusterState {
             Event::OwnershipChanged(ownership) => self.ownership != *ownership,
             Event::AnnouncedVipsChanged(vips) => self.announced_vips != *vips,
             Event::PortMappingsChanged(outcomes) => self.port_mappings != *outcomes,
+            Event::AddressesProbed(results) => self.probe_results != *results,
             Event::CloudStateChanged { assignments, is_api_failing } => {
                 self.cloud_assignments != *assignments
                     || self.is_cloud_api_failing() != *is_api_failing
@@ -255,6 +258,7 @@ impl ClusterState {
             }
             Event::TenantPoolsForbidden => drop(self.pending_lists.0.remove(&InitialList::Pools)),
             Event::AddressConflictConfirmed(vip) => drop(self.conflicts.insert(vip)),
+            Event::AddressesProbed(results) => self.probe_results = results,
             event @ (Event::InterfaceUpdated(_)
             | Event::InterfaceRemoved(_)
             | Event::AddressUpdated(_)
@@ -312,6 +316,11 @@ impl ClusterState {
     /// Returns `true` if another host was found to answer for `vip` while this node probed it.
     pub(crate) fn has_conflict(&self, vip: Vip) -> bool {
         self.conflicts.contains(&vip)
+    }
+
+    /// Returns whether a host answers for `vip`, which no node announces; `None` if it was not probed.
+    pub(crate) fn probe_result(&self, vip: Vip) -> Option<bool> {
+        self.probe_results.get(&vip).copied()
     }
 
     /// Forgets the conflicts of addresses that this node does not probe any more; `groups` are those of the last plan.
@@ -811,6 +820,15 @@ impl AffectedServices {
                 self.vips.extend(state.cluster_addresses.changed_by(event))
             }
             Event::AddressConflictConfirmed(vip) => drop(self.vips.insert(*vip)),
+            Event::AddressesProbed(results) => {
+                let known = &state.probe_results;
+                self.vips.extend(
+                    known
+                        .keys()
+                        .chain(results.keys())
+                        .filter(|it| known.get(it) != results.get(it)),
+                );
+            }
             Event::HeardNodesChanged(_) => {
                 let needs_node = |it: &&Service| {
                     it.traffic_policy == TrafficPolicy::Local || it.interface.is_some()
@@ -949,6 +967,8 @@ pub enum Event {
     TenantPoolsForbidden,
     /// Another host keeps answering for an address of a group that this node owns.
     AddressConflictConfirmed(Vip),
+    /// Complete set of the results of the probes that the plan asks for.
+    AddressesProbed(ProbeResults),
     /// An interface was added or changed.
     InterfaceUpdated(Interface),
     /// An interface was removed.

@@ -8,7 +8,7 @@ use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::watch_cluster;
 use crate::k8s::{node_labels, node_name, provider_id};
 use crate::metrics::AllMetrics;
-use crate::{dns, health_probes};
+use crate::{address_probes, dns, health_probes};
 use announcer_core::config::{Config, PeerSource};
 use announcer_core::state::Event;
 use shared::clock::Clock;
@@ -95,6 +95,10 @@ impl Cluster {
         );
         let mut tasks =
             watch_cluster(client, daemon_config, nodes, servers.clone(), cluster_id, events_tx);
+        tasks.push(AbortOnDrop::spawn(address_probes::run(
+            senders.probes_tx.subscribe(),
+            events_tx.clone(),
+        )));
         let channels = (events_tx, senders.dns_names_tx.subscribe());
         tasks.extend(spawn_host_probes(
             daemon_config,

@@ -5,6 +5,7 @@ use crate::election::socket::HelloSocket;
 use announcer_core::doctor::SegmentFacts;
 use announcer_core::election::{Input, Output};
 use announcer_core::interface::Interface;
+use announcer_core::planner::unannounced::ProbeResults;
 use protocols::hello::HelloKey;
 use shared::clock::Clock;
 use std::collections::BTreeSet;
@@ -21,6 +22,8 @@ const LISTEN_TIME: Duration = Duration::from_millis(2_500);
 const PROBES: u32 = 3;
 /// Time between them.
 const PROBE_INTERVAL: Duration = Duration::from_millis(600);
+/// The same where the status of a Service waits for the result.
+const QUICK_PROBE_INTERVAL: Duration = Duration::from_millis(100);
 /// Limit of addresses that are asked for. More would be a burst that switches may drop.
 const MAX_PROBED: usize = 200;
 
@@ -31,18 +34,37 @@ pub async fn observe_segment(
     key: Option<Arc<HelloKey>>,
     vips: &BTreeSet<Vip>,
 ) -> SegmentFacts {
+    observe(interface, HelloCodec { port, key }, vips, (PROBE_INTERVAL, LISTEN_TIME)).await
+}
+
+/// Asks quickly for the first of `vips`, and returns for each of those whether a host answers.
+pub async fn answered_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> ProbeResults {
+    let times = (QUICK_PROBE_INTERVAL, QUICK_PROBE_INTERVAL * PROBES);
+    // Nothing is sent to port 0, so the socket gets no hellos.
+    let facts = observe(interface, HelloCodec { port: 0, key: None }, vips, times).await;
+    if let Some(error) = &facts.error {
+        tracing::warn!(interface = %interface.name, error, "failed to probe addresses, taking them for free");
+    }
+    facts.probed.iter().map(|vip| (*vip, facts.answers.contains_key(&vip.ip()))).collect()
+}
+
+async fn observe(
+    interface: &Interface,
+    codec: HelloCodec,
+    vips: &BTreeSet<Vip>,
+    (probe_interval, listen_time): (Duration, Duration),
+) -> SegmentFacts {
     let mut facts = SegmentFacts {
         probed: vips.iter().copied().take(MAX_PROBED).collect(),
         ..SegmentFacts::default()
     };
-    let mut socket = match HelloSocket::open(interface.index, port, Clock::start()) {
+    let mut socket = match HelloSocket::open(interface.index, codec.port, Clock::start()) {
         Ok(socket) => socket,
         Err(error) => {
             facts.error = Some(error.to_string());
             return facts;
         }
     };
-    let codec = HelloCodec { port, key };
     let start = Instant::now();
     let mut rounds = 0;
     loop {
@@ -54,11 +76,11 @@ pub async fn observe_segment(
                     return facts;
                 }
             }
-            () = sleep_until(start + PROBE_INTERVAL * rounds), if rounds < PROBES => {
+            () = sleep_until(start + probe_interval * rounds), if rounds < PROBES => {
                 send_probes(&socket, interface, &codec, &facts);
                 rounds += 1;
             }
-            () = sleep_until(start + LISTEN_TIME) => return facts,
+            () = sleep_until(start + listen_time) => return facts,
         }
     }
 }

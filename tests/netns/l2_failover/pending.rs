@@ -60,7 +60,7 @@ async fn the_status_does_not_wait_for_pods_and_an_event_says_what_is_missing() -
 }
 
 #[tokio::test]
-async fn a_conflict_that_is_found_later_removes_the_address_until_it_ends() -> Result<()> {
+async fn an_address_of_another_host_is_not_in_the_status_with_or_without_pods() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let (nodes, taken) = (segment.nodes().to_vec(), ipv4(101));
     let on_client = |segment: &BareSegment, verb: &str| {
@@ -71,7 +71,12 @@ async fn a_conflict_that_is_found_later_removes_the_address_until_it_ends() -> R
     on_client(&segment, "add").await?;
     segment.start_announcers(&[])?;
     let service = segment.create_service("taken", &[taken], &json!({})).await?;
+    let message = service.event("NoAddress", LATER).await?.message.unwrap_or_default();
+    ensure!(message.contains("another host answers for"), "{message}");
+    assert!(reported(&service.now().await?).is_empty());
+    on_client(&segment, "delete").await?;
     assert_eq!(service.addresses().await?, [taken]);
+    on_client(&segment, "add").await?;
     segment.set_endpoints("taken", &nodes).await?;
     service.event("AddressConflict", LATER).await?;
     service.loses_its_addresses().await?;

@@ -64,6 +64,7 @@ enum Fact {
     ClusterIps(BTreeMap<String, Box<[IpAddr]>>),
     Heard(BTreeSet<NodeName>),
     Conflict(Vip),
+    Probed(BTreeMap<Vip, bool>),
     Pools(Option<BTreeMap<String, String>>),
     Router(BTreeMap<String, super::port_mapping::Answer>),
     Leased(BTreeMap<String, Answer>),
@@ -303,6 +304,7 @@ impl<'a> Given<'a> {
                 return all.into_iter().map(event).collect();
             }
             Fact::Heard(nodes) => Event::HeardNodesChanged(nodes),
+            Fact::Probed(results) => Event::AddressesProbed(results),
             Fact::Conflict(vip) => Event::AddressConflictConfirmed(vip),
             Fact::Pools(data) => Event::TenantPoolsChanged(data),
             Fact::Cloud(states) => {

@@ -31,6 +31,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     let Plan {
         vip_groups: candidacies,
         requested_interfaces,
+        probes,
         health: standings,
         unhealthy_nodes: unfit,
         candidate_for: takes,
@@ -82,6 +83,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "labels": labels,
         "warnings": warnings(notices, false),
         "delayedWarnings": warnings(notices, true),
+        "probes": probes.keys().map(ToString::to_string).collect::<Vec<_>>(),
         "requestedInterfaces": texts(requested_interfaces),
         "problems": complaints.iter().map(problem).collect::<Vec<_>>(),
     })));

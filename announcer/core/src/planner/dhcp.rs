@@ -13,6 +13,8 @@ use crate::status::DhcpLeaseStatus;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
+use types::annotations::HWADDR;
+use types::dhcp::derived_mac;
 use types::dhcp::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
 use types::hello_message::GroupId;
 
@@ -117,9 +119,15 @@ fn add_reports(plan: &mut Plan, lease: &SharedLease, state: &ClusterState, confi
         if let Some(problem) = state.dhcp().problem(&service.key) {
             add_warning(Arc::make_mut(&mut plan.warnings), service, ServiceWarning::Dhcp(problem));
         }
-        if let Some(annotations) =
+        if let Some(mut annotations) =
             state.dhcp().annotations_to_write(service).filter(|_| config.update_status)
         {
+            // On a Service that has joined the lease of another, it would count as a choice of the tenant.
+            if state.tenant_rules().is_on()
+                && annotations.get(HWADDR) != Some(&derived_mac(&service.uid).to_string())
+            {
+                annotations.remove(HWADDR);
+            }
             let update = plan.status_updates.entry(service.key.clone());
             update.or_insert_with(|| StatusUpdate::unchanged(service)).dhcp = annotations;
         }

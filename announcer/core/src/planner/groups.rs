@@ -457,6 +457,11 @@ impl<'a> InterfaceResolver<'a> {
         self.subnets.keys().any(|subnet| subnet.contains(&ip))
     }
 
+    /// Returns the interface on which `vip` is a neighbour.
+    pub(super) fn interface_of_subnet(&self, vip: Vip) -> Option<&'a Interface> {
+        self.state.interface(self.subnets.get(&self.smallest_subnet(vip)?)?)
+    }
+
     /// Returns the smallest subnet that contains `vip`.
     fn smallest_subnet(&self, vip: Vip) -> Option<IpNet> {
         let containing =

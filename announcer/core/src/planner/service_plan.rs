@@ -5,6 +5,7 @@ use crate::config::Config;
 use crate::planner::groups::{InterfaceResolver, ServiceGroups, default_group};
 use crate::planner::node::{ServiceLabel, TrafficRules};
 use crate::planner::routes::ServiceRoutes;
+use crate::planner::unannounced::WantedProbes;
 use crate::planner::{
     StatusUpdate, node, port_mappings, service_eligibility, service_status, service_warnings,
 };
@@ -26,6 +27,7 @@ pub(super) struct ServicePlan {
     pub(super) labels: BTreeMap<ServiceKey, ServiceLabel>,
     pub(super) routes: ServiceRoutes,
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
+    pub(super) probes: WantedProbes,
     /// Services whose status this node keeps empty.
     pub(super) refused: BTreeSet<ServiceKey>,
     pub(super) warnings: Arc<Warnings>,
@@ -84,7 +86,7 @@ impl ServicePlan {
         self.routes.replace(&connected.vips, routes, config);
         let labels = node::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
-        let (mut status_updates, mut warnings) = Default::default();
+        let (mut status_updates, mut probes, mut warnings) = Default::default();
         for key in &connected.services {
             self.refused.remove(key);
         }
@@ -98,7 +100,7 @@ impl ServicePlan {
                 (state, config),
             );
             if config.update_status {
-                status_updates = service_status::status_updates(
+                (status_updates, probes) = service_status::status_updates(
                     &classified,
                     owns_default_group,
                     &resolver,
@@ -111,6 +113,7 @@ impl ServicePlan {
             self.refused.extend(refused.map(|(service, _)| service.key.clone()));
         }
         replace(&mut self.status_updates, &connected.services, status_updates);
+        replace(&mut self.probes, &connected.vips, probes);
         let known = connected.services.iter().filter_map(|key| self.warnings.get_key_value(key));
         if known.ne(&warnings) {
             replace(Arc::make_mut(&mut self.warnings), &connected.services, warnings);
@@ -118,12 +121,8 @@ impl ServicePlan {
     }
 }
 
-fn replace<V>(
-    known: &mut BTreeMap<ServiceKey, V>,
-    services: &BTreeSet<ServiceKey>,
-    new: BTreeMap<ServiceKey, V>,
-) {
-    services.iter().for_each(|key| drop(known.remove(key)));
+fn replace<K: Ord, V>(known: &mut BTreeMap<K, V>, keys: &BTreeSet<K>, new: BTreeMap<K, V>) {
+    keys.iter().for_each(|key| drop(known.remove(key)));
     known.extend(new);
 }
 
@@ -168,8 +167,11 @@ impl AddressIndex {
         let requests = state.addresses_of(service).unwrap_or_default();
         let name =
             state.dns_names_of(&service.key).iter().min().map(|it| Claim::Name(it.as_str().into()));
-        let claims: Box<[Claim]> =
-            requests.iter().filter_map(|it| it.vip()).map(Claim::Vip).chain(name).collect();
+        // What is left in the status of a Service that is not served concerns the next one with that address.
+        let is_leased = state.dhcp().lease_of(&service.key).is_some();
+        let left = service.ingress.iter().filter(|_| !is_leased).flat_map(|it| Vip::new(it.ip));
+        let vips: BTreeSet<Vip> = requests.iter().filter_map(|it| it.vip()).chain(left).collect();
+        let claims: Box<[Claim]> = vips.into_iter().map(Claim::Vip).chain(name).collect();
         self.by_claim.extend(claims.iter().map(|claim| (claim.clone(), service.key.clone())));
         self.by_service.insert(service.key.clone(), claims);
     }

@@ -5,6 +5,7 @@ use crate::config::{Config, OwnershipMode};
 use crate::planner::groups::InterfaceResolver;
 use crate::planner::routes::owned_group;
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
+use crate::planner::unannounced::{ProbeRule, WantedProbes};
 use crate::planner::{StatusUpdate, VipHost, cloud, ownerless, port_mappings};
 use crate::problems::NotAnnouncedReason;
 use crate::state::ClusterState;
@@ -13,14 +14,23 @@ use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
 use types::status_conditions::StatusConditions;
 
-/// Returns the status updates that this node has to write.
+/// Returns the status updates that this node has to write, and the probes that others wait for.
 pub(super) fn status_updates(
     classified: &ClassifiedServices<'_>,
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
     (state, config): (&ClusterState, &Config),
-) -> BTreeMap<ServiceKey, StatusUpdate> {
-    let mut updates = BTreeMap::new();
+) -> (BTreeMap<ServiceKey, StatusUpdate>, WantedProbes) {
+    let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
+    let rule = ProbeRule::new(classified, resolver, (state, config));
+    let mut after_probes = |eligible: &EligibleService<'_>| {
+        let wanted = rule.probes(eligible);
+        let is_free = wanted.keys().all(|vip| state.probe_result(*vip) == Some(false));
+        let is_in_use = wanted.keys().any(|vip| state.probe_result(*vip) == Some(true));
+        probes.extend(wanted);
+        let kept = || kept_status(eligible, |_| true);
+        is_free.then(|| unannounced_status(eligible)).or_else(|| is_in_use.then(kept))
+    };
     let mut add = |service: &Service, update: Option<StatusUpdate>| {
         let update = update.filter(|it| *it != StatusUpdate::unchanged(service));
         updates.extend(update.map(|it| (service.key.clone(), it)));
@@ -37,21 +47,61 @@ pub(super) fn status_updates(
             let stands_in = owns_default_group && !config.cloud && !was_removed;
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, (state, config)));
-            reason.flatten().map(|_| unannounced_status(eligible))
+            reason.flatten().and_then(|_| after_probes(eligible))
         };
         add(eligible.service, update);
     }
     if owns_default_group {
         for eligible in &classified.without_endpoints {
-            add(eligible.service, Some(unannounced_status(eligible)));
+            add(eligible.service, after_probes(eligible));
         }
         for (service, reason) in &classified.not_announced {
             let is_empty = is_refusal(service, reason, config)
                 || matches!(reason, NotAnnouncedReason::AwaitsDhcp(_));
             add(service, is_empty.then(|| with_ingress(service, Vec::new(), &[])));
         }
+        for (service, update) in superseded(classified, state) {
+            updates.entry(service.key.clone()).or_insert(update);
+        }
     }
-    updates
+    (updates, probes)
+}
+
+/// Returns the updates of Services that are not served, and still have an address in their status that another namespace now
+/// has. They would otherwise come back as the first, and decide where it is.
+fn superseded<'a>(
+    classified: &ClassifiedServices<'a>,
+    state: &ClusterState,
+) -> Vec<(&'a Service, StatusUpdate)> {
+    let ours = classified.not_announced.iter().filter(|(service, reason)| {
+        !service.ingress.is_empty()
+            && state.dhcp().lease_of(&service.key).is_none()
+            && !matches!(reason, NotAnnouncedReason::ForeignClass | NotAnnouncedReason::Deleting)
+    });
+    let mut ours = ours.map(|(service, _)| *service).peekable();
+    if ours.peek().is_none() {
+        return Vec::new();
+    }
+    let admitted = classified.announced.iter().chain(&classified.without_endpoints);
+    let firsts = admitted.flat_map(|it| {
+        it.vips()
+            .filter(|vip| !it.placement.shared.contains(vip))
+            .map(|vip| (vip, &it.service.key.namespace))
+    });
+    let namespace_of: BTreeMap<_, _> = firsts.collect();
+    let update = |service: &'a Service| {
+        let is_taken =
+            |vip: &Vip| namespace_of.get(vip).is_some_and(|it| **it != service.key.namespace);
+        let in_status = service.ingress.iter().flat_map(|it| Vip::new(it.ip));
+        let taken: Vec<_> =
+            in_status.filter(|vip| service.had_first(*vip) && is_taken(vip)).collect();
+        let mut conditions = service.conditions.as_deref().cloned().unwrap_or_default();
+        conditions.shared.extend(&taken);
+        let update =
+            StatusUpdate { conditions: Some(conditions), ..StatusUpdate::unchanged(service) };
+        (!taken.is_empty()).then_some((service, update))
+    };
+    ours.filter_map(update).collect()
 }
 
 /// Returns `true` if `service` loses the addresses in its status for `reason`. It keeps them through a typing error, so that
@@ -98,10 +148,16 @@ fn owner_update(
     let owned = &state.owned_group(interface, *id)?.vips;
     let has_conflict = |vip| state.has_conflict(vip) && !owned.contains(&vip);
     let is_unusable = |vip| has_conflict(vip) || cloud::is_refused(vip, service, state, config);
-    let usable = eligible.vips().filter(|vip| service.has_in_status(*vip) && !is_unusable(*vip));
-    let update = with_ingress(service, ingress(usable, service), &eligible.placement.shared);
+    let update = kept_status(eligible, |vip| !is_unusable(vip));
     let vip_host = vip_host.filter(|_| eligible.vips().any(has_conflict));
     eligible.vips().any(is_unusable).then_some(StatusUpdate { vip_host, ..update })
+}
+
+/// Returns the status with those of its addresses that it has already, and that are usable.
+fn kept_status(eligible: &EligibleService<'_>, is_usable: impl Fn(Vip) -> bool) -> StatusUpdate {
+    let service = eligible.service;
+    let kept = eligible.vips().filter(|vip| service.has_in_status(*vip) && is_usable(*vip));
+    with_ingress(service, ingress(kept, service), &eligible.placement.shared)
 }
 
 /// Returns the status with what the router has answered.

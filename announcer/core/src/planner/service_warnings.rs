@@ -4,7 +4,8 @@
 use crate::config::Config;
 use crate::dns::LookupError;
 use crate::planner::groups::{InterfaceResolver, requested_lease};
-use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
+use crate::planner::service_eligibility::{ClassifiedServices, EligibleService, eligible_nodes};
+use crate::planner::unannounced::ProbeRule;
 use crate::planner::{cloud, ownerless, port_mappings};
 use crate::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
 use crate::state::ClusterState;
@@ -27,12 +28,29 @@ pub(super) fn warnings(
         for (service, reason) in &classified.not_announced {
             add(service, &mut not_announced(service, reason, state, config).into_iter());
         }
+        let probe_rule = ProbeRule::new(classified, resolver, (state, config));
+        for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
+            let in_use = probe_rule.address_in_use(eligible).map(|vip| {
+                ServiceWarning::NoAddress(format!(
+                    "another host answers for {vip}: use another address"
+                ))
+            });
+            add(eligible.service, &mut in_use.into_iter());
+        }
         for eligible in &classified.without_endpoints {
             let service = eligible.service;
             add(service, &mut std::iter::once(ServiceWarning::NoEndpoints(service.traffic_policy)));
         }
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             add(eligible.service, &mut ignored_requests(eligible, state, config).into_iter());
+        }
+    } else {
+        // Other nodes may not know that address, and leave the Service to the nodes of its pods.
+        for (service, reason) in &classified.not_announced {
+            let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
+            if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
+                add(service, &mut not_announced(service, reason, state, config).into_iter());
+            }
         }
     }
     for eligible in &classified.announced {

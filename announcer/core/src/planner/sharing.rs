@@ -82,7 +82,10 @@ pub(super) fn conflicts<'a>(
     let mut shared = shared_addresses(requesters);
     for (vip, rivals) in &mut shared {
         rivals.sort_by_cached_key(|it| {
-            (!it.has_ports_on(*vip), !it.service.has_in_status(*vip), it.rank(*vip))
+            // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
+            let is_reported = it.service.has_in_status(*vip);
+            let has_ports = it.has_ports_on(*vip);
+            (!has_ports, !is_reported, has_ports && it.nodes.is_none(), it.rank(*vip))
         });
         if let Some(first) = first_user(*vip, rivals).filter(|_| is_isolated) {
             rivals.sort_by_key(|it| !it.is_in_namespace_of(first));

@@ -60,6 +60,7 @@ pub(crate) enum Subject {
     ControlPlaneConfig,
     NodeAddresses,
     HeardNodes,
+    Probes,
     ApiServerAddresses,
     ControlPlaneLease,
     TenantPools,
@@ -88,6 +89,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
         Event::NodeUpdated(node) => Subject::Node(node.name.clone()),
         Event::NodeDeleted(name) => Subject::Node(name.clone()),
         Event::NodeAddressesChanged(_) => Subject::NodeAddresses,
+        Event::AddressesProbed(_) => Subject::Probes,
         Event::HeardNodesChanged(_) => Subject::HeardNodes,
         Event::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
         Event::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
@@ -166,6 +168,9 @@ fn other_hosts() -> impl Strategy<Value = Event> {
     let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
     prop_oneof![
         heard.prop_map(Event::HeardNodesChanged),
+        (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::AddressesProbed(
+            vips.into_iter().map(|vip| (vip, answers)).collect()
+        )),
         ips().prop_map(Event::ApiServerAddressesChanged),
         ips().prop_map(Event::ControlPlaneLeaseRead),
         (ips(), kind).prop_map(|(ips, kind)| Event::NodeAddressesChanged(
