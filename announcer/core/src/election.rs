@@ -101,6 +101,8 @@ struct Timers {
     grace_until: Time,
     /// Time of the last `handle_timeout`.
     last_timeout_at: Time,
+    /// Next timeout; updated by every method that changes the state, since it takes a look at all members and groups.
+    next_timeout: Option<Time>,
     /// Next timeout as computed by the last `handle_timeout`.
     expected_timeout: Option<Time>,
     /// This node has the first rank for a group that another node owns.
@@ -117,7 +119,7 @@ impl HelloElection {
     /// Creates the state machine; nothing has been received yet.
     #[must_use]
     pub fn new(settings: ElectionOptions) -> Self {
-        Self {
+        let mut election = Self {
             our_id: settings.sender.id(),
             restart: Restart::new(settings.left_to_kernel.clone()),
             settings,
@@ -138,7 +140,9 @@ impl HelloElection {
             revision: 0,
             timers: Timers::default(),
             events: Vec::new(),
-        }
+        };
+        election.timers.next_timeout = election.earliest_timer();
+        election
     }
 
     /// Groups that this node owns, and their addresses.
@@ -163,11 +167,13 @@ impl HelloElection {
     /// Sends a hello at the next timeout, even if none is due.
     pub fn send_hello(&mut self) {
         self.hello_queue.send_now();
+        self.timers.next_timeout = self.earliest_timer();
     }
 
     /// Asks all members for a hello at the next timeout.
     pub fn request_hellos(&mut self, now: Time) {
         self.hello_queue.request_hellos(now, self.settings.interval);
+        self.timers.next_timeout = self.earliest_timer();
     }
 
     fn group_mut(&mut self, group_mut: GroupId) -> &mut GroupState {
@@ -244,60 +250,9 @@ impl HelloElection {
         let is_notified = self.hello_queue.has_sent_goodbye() || !self.connectivity.has_carrier();
         self.groups.values().all(idle) && is_notified
     }
-}
 
-impl StateMachine for HelloElection {
-    type Input = Input;
-    type Output = Output;
-
-    fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
-        let on_time = self.timers.expected_timeout.is_none_or(|at| now <= at);
-        match input {
-            Input::DesiredState(desired) => self.set_desired_state(now, desired),
-            Input::InterfaceChanged(interface) => self.on_interface_change(now, interface),
-            Input::HelloReceived { hello, mac } => self.on_hello(now, &hello, mac),
-            Input::NeighborReceived { ip, mac, gratuitous } => {
-                self.on_neighbor(now, ip, mac, gratuitous);
-            }
-            Input::FrameReceived(mac) => self.on_frame(now, mac),
-            Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
-            Input::InstalledGroups(installed) => {
-                self.installed = installed;
-                self.timers.needs_evaluation = true;
-            }
-        }
-        if on_time {
-            // The input may have postponed the next timeout; waiting for the later one is no delay.
-            self.timers.expected_timeout = self.next_timeout().map(|at| at.max(now));
-        }
-        Vec::new()
-    }
-
-    fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
-        let mut outputs = Vec::new();
-        self.detect_delay(now);
-        self.check_isolation(now, &mut outputs);
-        self.check_one_way_link(now, &mut outputs);
-        if !self.is_catching_up(now) {
-            self.finish_releases(now);
-            self.probe_suspects(now, &mut outputs);
-            if !self.take_back_groups(now) {
-                self.evaluate_groups(now);
-            }
-            self.run_handovers(now);
-            self.probe_new_addresses(now, &mut outputs);
-            self.update_ownership(now);
-            self.send_due_hellos(now, &mut outputs);
-        }
-        self.update_ownership(now);
-        outputs.extend(self.events.drain(..).map(Output::Report));
-        self.count_address_conflicts(&outputs);
-        self.timers.last_timeout_at = now;
-        self.timers.expected_timeout = self.next_timeout();
-        outputs
-    }
-
-    fn next_timeout(&self) -> Option<Time> {
+    /// Returns the earliest time at which anything is due.
+    fn earliest_timer(&self) -> Option<Time> {
         let now = self.timers.last_timeout_at;
         if self.is_catching_up(now) {
             return Some(self.timers.catch_up_until);
@@ -326,6 +281,63 @@ impl StateMachine for HelloElection {
             self.restart.next_timeout(),
         ];
         settled.into_iter().flatten().chain(independent).flatten().min()
+    }
+}
+
+impl StateMachine for HelloElection {
+    type Input = Input;
+    type Output = Output;
+
+    fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
+        let on_time = self.timers.expected_timeout.is_none_or(|at| now <= at);
+        match input {
+            Input::DesiredState(desired) => self.set_desired_state(now, desired),
+            Input::InterfaceChanged(interface) => self.on_interface_change(now, interface),
+            Input::HelloReceived { hello, mac } => self.on_hello(now, hello, mac),
+            Input::NeighborReceived { ip, mac, gratuitous } => {
+                self.on_neighbor(now, ip, mac, gratuitous);
+            }
+            Input::FrameReceived(mac) => self.on_frame(now, mac),
+            Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
+            Input::InstalledGroups(installed) => {
+                self.installed = installed;
+                self.timers.needs_evaluation = true;
+            }
+        }
+        self.timers.next_timeout = self.earliest_timer();
+        if on_time {
+            // The input may have postponed the next timeout; waiting for the later one is no delay.
+            self.timers.expected_timeout = self.next_timeout().map(|at| at.max(now));
+        }
+        Vec::new()
+    }
+
+    fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        self.detect_delay(now);
+        self.check_isolation(now, &mut outputs);
+        self.check_one_way_link(now, &mut outputs);
+        if !self.is_catching_up(now) {
+            self.finish_releases(now);
+            self.probe_suspects(now, &mut outputs);
+            if !self.take_back_groups(now) {
+                self.evaluate_groups(now);
+            }
+            self.run_handovers(now);
+            self.probe_new_addresses(now, &mut outputs);
+            self.send_due_hellos(now, &mut outputs);
+        }
+        self.update_ownership(now);
+        outputs.extend(self.events.drain(..).map(Output::Report));
+        self.count_address_conflicts(&outputs);
+        self.timers.last_timeout_at = now;
+        self.timers.next_timeout = self.earliest_timer();
+        self.timers.expected_timeout = self.next_timeout();
+        outputs
+    }
+
+    fn next_timeout(&self) -> Option<Time> {
+        self.timers.next_timeout
     }
 }
 

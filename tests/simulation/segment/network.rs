@@ -104,7 +104,8 @@ pub(super) enum Path {
 /// The segment.
 #[derive(Debug, Default)]
 pub(super) struct Network {
-    faults: BTreeMap<u64, Fault>,
+    /// Faults that last, each with its number.
+    faults: Vec<(u64, Fault)>,
     begun: u64,
     /// Whether switches answer ARP for whom they have heard announce, and let no question through.
     pub(super) suppressing: bool,
@@ -121,12 +122,12 @@ impl Network {
     /// Begins a fault; returns its number.
     pub(super) fn begin(&mut self, fault: Fault) -> u64 {
         self.begun += 1;
-        self.faults.insert(self.begun, fault);
+        self.faults.push((self.begun, fault));
         self.begun
     }
 
     pub(super) fn end(&mut self, number: u64) {
-        self.faults.remove(&number);
+        self.faults.retain(|(it, _)| *it != number);
     }
 
     /// Whether no fault lasts.
@@ -145,7 +146,7 @@ impl Network {
 
     /// Frames of this kind that are lost on the way, in a thousand.
     fn loss(&self, from: usize, to: usize, kind: u8) -> u64 {
-        let here = self.faults.values().filter(|fault| {
+        let here = self.faults.iter().map(|(_, fault)| fault).filter(|fault| {
             fault.kinds & kind != 0 && fault.from & only(from) != 0 && fault.to & only(to) != 0
         });
         here.map(|fault| fault.loss).max().unwrap_or_default()

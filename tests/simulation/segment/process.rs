@@ -42,6 +42,8 @@ pub(super) struct Process {
     alarm: Option<Duration>,
     /// What it owns, as everything that acts on it knows.
     pub(super) published: Ownership,
+    /// The revision of that.
+    revision: u64,
     /// What it has been told to want, last.
     pub(super) wanted: Option<DesiredState>,
     /// Which state of the API that was.
@@ -129,6 +131,7 @@ impl Run {
             news: Vec::new(),
             alarm: None,
             published: Ownership::default(),
+            revision: 0,
             wanted: None,
             wanted_version: 0,
             placed: InstalledGroups::default(),
@@ -291,7 +294,10 @@ impl Run {
         let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) else {
             return;
         };
-        if process.machine.ownership() == &process.published {
+        let revision = process.machine.revision();
+        if std::mem::replace(&mut process.revision, revision) == revision
+            || process.machine.ownership() == &process.published
+        {
             return;
         }
         let fresh = process.machine.ownership().clone();

@@ -146,6 +146,10 @@ impl Member {
             .map(|(claim_for, claims_by_group)| (*claim_for, *claims_by_group))
     }
 
+    pub(super) fn has_claims(&self) -> bool {
+        !self.claims_by_group.is_empty()
+    }
+
     pub(super) fn claim_for(&self, claim_for: GroupId) -> Option<MemberClaim> {
         self.claims_by_group
             .get(&claim_for)
@@ -169,7 +173,9 @@ impl Member {
         self.owned_count = hello.owned_count;
         self.answer_time = hello.answer_time;
         self.mac = mac;
-        self.macs = hello.macs.iter().copied().chain([mac]).collect();
+        if !(hello.macs.contains(&mac) && self.macs.iter().eq(&hello.macs)) {
+            self.macs = hello.macs.iter().copied().chain([mac]).collect();
+        }
         // Members may be missing in a full list, so it does not prove that ours are not received.
         self.receives_us =
             hello.recent_senders.contains(&us) || hello.recent_senders.len() >= FULL_HEARD_LIST;
@@ -233,7 +239,8 @@ impl Member {
 /// All members of the segment.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Members {
-    by_id: BTreeMap<SenderId, Member>,
+    /// Sorted by ID: the list is walked for every frame, and changes rarely.
+    sorted: Vec<Member>,
     claimants: BTreeMap<GroupId, BTreeSet<SenderId>>,
     /// Last time that a member joined, or left or was forgotten.
     pub(super) changed_at: Time,
@@ -243,32 +250,33 @@ impl Members {
     pub(super) fn apply_hello(
         &mut self,
         now: Time,
+        id: SenderId,
         hello: &Hello,
         mac: MacAddress,
         us: SenderId,
     ) -> HelloEffect {
-        let id = hello.sender.id();
-        let known = self.by_id.get(&id);
+        let known = self.get(id);
         if known.is_some_and(|it| {
             it.process_start == hello.process_start && it.sequence >= hello.sequence
         }) {
             return HelloEffect { is_stale: true, ..HelloEffect::default() };
         }
         let is_new = known.is_none_or(|member| member.process_start != hello.process_start);
-        if known.is_none() && self.by_id.len() >= MAX_MEMBERS {
+        if known.is_none() && self.sorted.len() >= MAX_MEMBERS {
             return HelloEffect { is_stale: true, ..HelloEffect::default() };
         }
         if is_new {
             self.remove(id);
             self.changed_at = now;
         }
-        let member = self.by_id.entry(id).or_insert_with(|| Member::new(hello, mac, now));
+        let index = self.position(id).unwrap_or_else(|index| {
+            self.sorted.insert(index, Member::new(hello, mac, now));
+            index
+        });
+        let Some(member) = self.sorted.get_mut(index) else { return HelloEffect::default() };
         let lost_hellos = hello.broadcast_sequence().saturating_sub(member.round).saturating_sub(1);
         let was_silent = member.is_silent(now);
-        if was_silent
-            && member.is_explained_by_loss(lost_hellos)
-            && !member.claims_by_group.is_empty()
-        {
+        if was_silent && member.is_explained_by_loss(lost_hellos) && member.has_claims() {
             member.record_false_positive(now);
         }
         if was_silent {
@@ -303,7 +311,7 @@ impl Members {
             claimants.remove(&id);
         }
         let claims: Vec<_> =
-            self.by_id.get(&id).into_iter().flat_map(Member::claims).map(|(it, _)| it).collect();
+            self.get(id).into_iter().flat_map(Member::claims).map(|(it, _)| it).collect();
         for group_id in claims {
             self.claimants.entry(group_id).or_default().insert(id);
         }
@@ -311,7 +319,8 @@ impl Members {
     }
 
     fn remove(&mut self, id: SenderId) {
-        if self.by_id.remove(&id).is_some() {
+        if let Ok(index) = self.position(id) {
+            self.sorted.remove(index);
             self.index_claims(id);
         }
     }
@@ -319,10 +328,9 @@ impl Members {
     /// Removes members that have not sent a hello for long. Returns whether there were any.
     pub(super) fn expire_members(&mut self, now: Time) -> bool {
         let expired: Vec<_> = self
-            .by_id
-            .iter()
+            .all()
             .filter(|(_, member)| now.since(member.last_hello_at) > MEMBER_TTL)
-            .map(|(id, _)| *id)
+            .map(|(id, _)| id)
             .collect();
         expired.iter().for_each(|id| self.remove(*id));
         if !expired.is_empty() {
@@ -333,8 +341,8 @@ impl Members {
 
     /// Restarts the timeout of every member at `now`: while the interface was down, silence meant nothing.
     pub(super) fn restart_timeouts(&mut self, now: Time) {
-        self.by_id
-            .values_mut()
+        self.sorted
+            .iter_mut()
             .for_each(|member| member.last_hello_at = member.last_hello_at.max(now));
     }
 
@@ -342,7 +350,7 @@ impl Members {
     /// was received: this node may have been the one that received nothing.
     pub(super) fn extend_deadlines(&mut self, since: Time, now: Time) {
         let silence = now.since(since);
-        for member in self.by_id.values_mut() {
+        for member in &mut self.sorted {
             let timeout = member.timeout;
             // Probes are sent after half of the timeout; an answer to them in time shows that the segment works.
             if !member.is_extended && silence >= timeout * 3 / 4 && member.silent_at() > since {
@@ -353,17 +361,22 @@ impl Members {
     }
 
     pub(super) fn get(&self, id: SenderId) -> Option<&Member> {
-        self.by_id.get(&id)
+        self.sorted.get(self.position(id).ok()?)
+    }
+
+    /// Returns the index of a member, or the one that it would get.
+    fn position(&self, id: SenderId) -> Result<usize, usize> {
+        self.sorted.binary_search_by_key(&id, |member| member.id)
     }
 
     pub(super) fn record_false_positive(&mut self, id: SenderId, now: Time) {
-        if let Some(member) = self.by_id.get_mut(&id) {
+        if let Some(member) = self.position(id).ok().and_then(|index| self.sorted.get_mut(index)) {
             member.record_false_positive(now);
         }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = (SenderId, &Member)> {
-        self.by_id.iter().map(|(id, member)| (*id, member))
+        self.sorted.iter().map(|member| (member.id, member))
     }
 
     /// Returns the member that claims the group with the highest epoch, of the live ones if there are any, otherwise of
@@ -375,7 +388,7 @@ impl Members {
     ) -> Option<(SenderId, &Member, MemberClaim)> {
         let claimants = self.claimants.get(&group_id)?;
         let all = claimants.iter().filter_map(|id| {
-            let member = self.by_id.get(id)?;
+            let member = self.get(*id)?;
             Some((*id, member, member.claim_for(group_id)?))
         });
         all.max_by_key(|(_, member, member_claim)| {
@@ -386,8 +399,7 @@ impl Members {
     /// Returns the highest epoch that any member claims the group with.
     pub(super) fn highest_epoch(&self, group_id: GroupId) -> Epoch {
         let claimants = self.claimants.get(&group_id).into_iter().flatten();
-        let epochs =
-            claimants.filter_map(|id| Some(self.by_id.get(id)?.claim_for(group_id)?.epoch));
+        let epochs = claimants.filter_map(|id| Some(self.get(*id)?.claim_for(group_id)?.epoch));
         epochs.max().unwrap_or_default()
     }
 }

@@ -60,7 +60,7 @@ impl HelloElection {
         }
     }
 
-    pub(super) fn on_hello(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
+    pub(super) fn on_hello(&mut self, now: Time, mut hello: Hello, mac: MacAddress) {
         let groups =
             [hello.candidate_groups, self.desired.candidate_groups].map(|it| it.control_plane);
         let is_of_other_group = self.settings.policy.ignore_other_groups
@@ -76,7 +76,7 @@ impl HelloElection {
             return;
         }
         if hello.sender == self.settings.sender {
-            self.on_name_conflict(now, hello, mac);
+            self.on_name_conflict(now, &hello, mac);
             return;
         }
         // Another process on this node proves nothing about the segment.
@@ -84,9 +84,10 @@ impl HelloElection {
             return;
         }
         self.on_frame(now, mac);
-        let hello = &self.without_implausible_epochs(hello);
-        let effect = self.members.apply_hello(now, hello, mac, self.our_id);
-        if let Some(member) = self.members.get(hello.sender.id()) {
+        self.remove_implausible_epochs(&mut hello);
+        let (hello, id) = (&hello, hello.sender.id());
+        let effect = self.members.apply_hello(now, id, hello, mac, self.our_id);
+        if let Some(member) = self.members.get(id) {
             self.address_probes.mark_as_member(&member.macs, now);
             // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
             if member.receives_us {
@@ -106,7 +107,7 @@ impl HelloElection {
         let same_instance = hello.sender.instance_name() == self.settings.sender.instance_name();
         for statement in &hello.statements {
             if same_instance || self.is_control_plane_group(statement.group) {
-                self.on_statement(now, hello, mac, statement);
+                self.on_statement(now, id, hello, mac, statement);
             }
         }
     }
@@ -117,14 +118,12 @@ impl HelloElection {
         self.desired.groups.get(&group_id).is_some_and(|it| it.role == Role::ControlPlane)
     }
 
-    /// Returns the hello without statements in implausibly high epochs.
-    fn without_implausible_epochs(&self, hello: &Hello) -> Hello {
-        let mut hello = hello.clone();
+    /// Removes statements in implausibly high epochs.
+    fn remove_implausible_epochs(&self, hello: &mut Hello) {
         hello.statements.retain(|statement| {
             let known = self.groups.get(&statement.group).map(|state| state.highest_epoch);
             known.unwrap_or_default().is_plausible(statement.epoch)
         });
-        hello
     }
 
     fn on_name_conflict(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
@@ -138,7 +137,14 @@ impl HelloElection {
         self.timers.needs_evaluation = true;
     }
 
-    fn on_statement(&mut self, now: Time, hello: &Hello, mac: MacAddress, statement: &Statement) {
+    fn on_statement(
+        &mut self,
+        now: Time,
+        id: SenderId,
+        hello: &Hello,
+        mac: MacAddress,
+        statement: &Statement,
+    ) {
         // Statements about other groups are stored with the member only.
         if self.desired.groups.contains_key(&statement.group) {
             self.group_mut(statement.group);
@@ -150,8 +156,8 @@ impl HelloElection {
         }
         match statement.state {
             ReportedState::Acquiring | ReportedState::Owned | ReportedState::HandingOver(_) => {
-                self.observe_owner(now, hello, statement);
-                self.on_claim(now, hello, mac, statement);
+                self.observe_owner(now, id, hello, statement);
+                self.on_claim(now, id, hello, mac, statement);
             }
             ReportedState::Released => {
                 if let Some(held) = state.held_mut() {
@@ -173,12 +179,19 @@ impl HelloElection {
     }
 
     /// Handles a claim. If this node owns the same group, the higher epoch decides which of the two gives up.
-    fn on_claim(&mut self, now: Time, hello: &Hello, mac: MacAddress, statement: &Statement) {
+    fn on_claim(
+        &mut self,
+        now: Time,
+        id: SenderId,
+        hello: &Hello,
+        mac: MacAddress,
+        statement: &Statement,
+    ) {
         let their_claim = (statement.epoch, &hello.sender.node, hello.process_start);
         let options = &self.settings;
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
         let Some(held) = state.held_mut() else {
-            self.correct_lower_claim(now, hello, mac, statement);
+            self.correct_lower_claim(now, id, hello, mac, statement);
             return;
         };
         let our_claim = (held.epoch, &options.sender.node, options.process_start);
@@ -233,6 +246,7 @@ impl HelloElection {
     fn correct_lower_claim(
         &mut self,
         now: Time,
+        sender_id: SenderId,
         hello: &Hello,
         mac: MacAddress,
         statement: &Statement,
@@ -241,7 +255,7 @@ impl HelloElection {
             return;
         };
         // Two processes on one node count their epochs apart.
-        let is_lower = id != hello.sender.id()
+        let is_lower = id != sender_id
             && claimant.sender.node != hello.sender.node
             && member_claim.epoch > statement.epoch
             && !claimant.is_silent(now);
@@ -349,9 +363,9 @@ impl HelloElection {
 
     /// Returns the next time at which a member becomes silent, or the silence of an owner suspicious.
     pub(super) fn next_silence(&self, now: Time) -> Option<Time> {
-        let timeouts = self.members.all().flat_map(|(_, it)| {
-            let suspect_at = it.claims().next().map(|_| it.suspect_at());
-            suspect_at.into_iter().chain([it.silent_at()])
+        let timeouts = self.members.all().filter_map(|(_, it)| {
+            let suspect_at = it.has_claims().then(|| it.suspect_at());
+            suspect_at.filter(|at| *at > now).or(Some(it.silent_at()))
         });
         timeouts.filter(|at| *at > now).min()
     }
@@ -372,8 +386,7 @@ pub(super) struct ObservedOwner {
 
 impl HelloElection {
     /// Records the sender of a claim as the owner, unless it is known already.
-    fn observe_owner(&mut self, now: Time, hello: &Hello, statement: &Statement) {
-        let owner = hello.sender.id();
+    fn observe_owner(&mut self, now: Time, owner: SenderId, hello: &Hello, statement: &Statement) {
         let Some(state) = self.groups.get(&statement.group) else { return };
         let known = state.observed_owner.as_ref();
         if known.is_some_and(|it| (it.owner, it.epoch) == (owner, statement.epoch))
