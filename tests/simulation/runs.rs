@@ -19,8 +19,11 @@ const RUNS: u64 = 2_000;
 /// Of so many seeds one is played on the segment: its runs take longer.
 const SEGMENT_SHARE: u64 = 5;
 /// Seeds that have shown a fault; they are always played.
-const SEGMENT_REGRESSIONS: [u64; 9] =
-    [818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527];
+const SEGMENT_REGRESSIONS: &[u64] = &[
+    818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527,
+    // A repeating silence moved a group too often.
+    4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435,
+];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;
@@ -123,7 +126,7 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();
-    for seed in (0..runs).chain(SEGMENT_REGRESSIONS) {
+    for seed in (0..runs).chain(SEGMENT_REGRESSIONS.iter().copied()) {
         all = all.and(segment::run(seed, segment::Circumstances::USUAL)?);
     }
     println!("seeds 0 to {runs}: {all:?}");

@@ -113,6 +113,16 @@ impl Member {
         self.interval.saturating_mul(lost_hellos.saturating_add(1)) >= self.timeout
     }
 
+    /// Returns until when the member has gone on sending, if several hellos before this one were lost.
+    pub(super) fn sent_unheard_until(&self, hello: &Hello) -> Option<Time> {
+        let rounds = hello.broadcast_sequence().saturating_sub(self.round);
+        let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
+        // Timers are late, so hellos are a little more than an interval apart.
+        let time = (self.interval + self.interval / 8).saturating_mul(rounds);
+        let is_same_process = hello.process_start == self.process_start;
+        (is_same_process && rounds >= TIMEOUT_INTERVALS).then(|| self.received_at + time)
+    }
+
     /// Returns the time at which the member counts as silent without another hello.
     pub(super) fn silent_at(&self) -> Time {
         self.last_hello_at + self.timeout

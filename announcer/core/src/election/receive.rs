@@ -86,7 +86,11 @@ impl HelloElection {
         self.on_frame(now, mac);
         self.remove_implausible_epochs(&mut hello);
         let (hello, id) = (&hello, hello.sender.id());
+        let was_replaced_alive = self.was_replaced_alive(id, hello);
         let effect = self.members.apply_hello(now, id, hello, mac, self.our_id);
+        if was_replaced_alive {
+            self.members.record_false_positive(id, now);
+        }
         if let Some(member) = self.members.get(id) {
             self.address_probes.mark_as_member(&member.macs, now);
             // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
@@ -110,6 +114,24 @@ impl HelloElection {
                 self.on_statement(now, id, hello, mac, statement);
             }
         }
+    }
+
+    /// Returns whether a group was taken from the sender while it was sending hellos that were lost.
+    ///
+    /// Members whose own timeout had not run out have to count that as well. Otherwise each of them makes the same mistake in
+    /// turn, and a repeating fault moves the group the more often the more members there are.
+    fn was_replaced_alive(&self, id: SenderId, hello: &Hello) -> bool {
+        let Some(member) = self.members.get(id) else { return false };
+        let Some(sent_until) = member.sent_unheard_until(hello) else { return false };
+        member.claims().any(|(group_id, claim)| {
+            let Some(state) = self.groups.get(&group_id) else { return false };
+            let ours = state.held().map(|held| (held.epoch, held.since));
+            let theirs = state.observed_owner.as_ref().filter(|it| it.owner != id);
+            let successor = ours.or(theirs.map(|it| (it.epoch, it.since)));
+            !matches!(claim.reported_state, ReportedState::HandingOver(_))
+                && successor
+                    .is_some_and(|(epoch, since)| epoch > claim.epoch && since <= sent_until)
+        })
     }
 
     /// Returns whether the group is the control plane's. A process that manages only that address and one that manages
@@ -371,7 +393,7 @@ impl HelloElection {
     }
 }
 
-// Observed ownership of other members: since when, and why. For status output only; no decision depends on it.
+// Observed ownership of other members: since when, and why. The reason is for status output only.
 
 /// Another member that owns a group.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -156,6 +156,33 @@ fn the_owner_and_the_next_three_in_rank_may_be_lost_at_once() {
 }
 
 #[test]
+fn a_takeover_from_a_live_owner_is_counted_by_members_that_would_have_waited() {
+    let (mut network, owner) = three_nodes_with_owner();
+    let (id, patient) = (network.nodes[owner].election.our_id, (owner + 1) % 3);
+    let timeout = |network: &SimulatedNetwork| {
+        let member = network.nodes[patient].election.members.get(id).unwrap();
+        member.silent_at().since(member.last_hello_at)
+    };
+    for _ in 0..3 {
+        network.nodes[patient].election.members.record_false_positive(id, network.now);
+        network.run(SECOND * 2);
+    }
+    assert_eq!(timeout(&network), MS * 600);
+    network.nodes[owner].is_plugged = false;
+    network.run(MS * 300);
+    assert_eq!(network.owners().len(), 2, "the third node has taken over");
+    network.nodes[owner].is_plugged = true;
+    network.run(MS * 60);
+    // As an owner again, and after the lost hellos are forgotten.
+    for other in (0..3).filter(|it| *it != owner) {
+        network.set_desired(other, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    }
+    network.run(SECOND * 10);
+    assert_eq!(network.owner(), owner);
+    assert_eq!(timeout(&network), MS * 1_200);
+}
+
+#[test]
 fn an_owner_that_returns_releases_at_once_and_nothing_moves_again() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_plugged = false;
