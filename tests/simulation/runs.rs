@@ -23,6 +23,8 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527,
     // A repeating silence moved a group too often.
     4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435,
+    // Two owners while the loss ended.
+    72_776,
 ];
 
 /// The same for nodes that identify their cluster: each run takes minutes.

@@ -24,8 +24,8 @@ pub(super) struct OwnershipChecker {
     first: Vec<Hosts>,
     /// Nodes whose fence and cable let them answer.
     answering: Hosts,
-    /// Pairs that both answer for a claim, since when, and how they hear each other.
-    overlaps: BTreeMap<(usize, usize, usize), (Duration, Hearing)>,
+    /// Pairs that both answer for a claim, since when, how they hear each other, and at which loss.
+    overlaps: BTreeMap<(usize, usize, usize), (Duration, (Hearing, u64))>,
     /// Claims that nobody answers for though somebody could, since when.
     gaps: BTreeMap<usize, Duration>,
     /// Claims of an owner that was made to fall silent, and how.
@@ -190,10 +190,11 @@ impl Run {
                 self.judge.overlaps.remove(&(claim, one, other));
                 continue;
             };
-            let now = self.now;
-            let open = self.judge.overlaps.entry((claim, one, other)).or_insert((now, hearing));
-            if open.1 != hearing {
-                *open = (now, hearing);
+            // A bound is for one path and one loss: time in which hellos were lost does not count against that of a clean segment.
+            let (now, path) = (self.now, (hearing, self.loss));
+            let open = self.judge.overlaps.entry((claim, one, other)).or_insert((now, path));
+            if open.1 != path {
+                *open = (now, path);
             }
             let lasted = now.saturating_sub(open.0);
             let bound = match hearing {
