@@ -399,6 +399,8 @@ impl AddressProbes {
                 probe.answered = Some(Responder::Member(mac));
             }
             if probe.left_to.take_if(|mac| macs.contains(mac)).is_some() {
+                // The late answer did not come from a slow host.
+                probe.spacing = ADDRESS_PROBE_SPACING;
                 probe.retry_at(now + MEMBER_RETRY_DELAY);
             }
         }
@@ -664,6 +666,22 @@ mod tests {
             now = probes.next_probe_at().unwrap();
         }
         assert_eq!(probes.on_late_answer(now, vip, MAC), None, "it is not installed");
+    }
+
+    #[test]
+    fn a_late_answer_of_a_host_that_turns_out_to_be_a_member_does_not_slow_the_probes() {
+        let vip: Vip = "192.0.2.7".parse().unwrap();
+        let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+        let mut now = Time::START;
+        probes.probe_installed([vip], (GroupId(1), Role::Services));
+        probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+        assert_eq!(probes.on_late_answer(now, vip, MAC), Some(GroupId(1)));
+        probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+        probes.mark_as_member(&[MAC].into(), now);
+        while probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
+            now = probes.next_probe_at().unwrap();
+        }
+        assert_eq!(now.since_start(), MEMBER_RETRY_DELAY + ADDRESS_PROBE_SPACING * 3);
     }
 
     #[test]
