@@ -24,10 +24,14 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     // A repeating silence moved a group too often.
     4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435,
     // Two owners while the loss ended.
-    72_776,
-    // A member was probed like a slow host.
+    72_776, // A member was probed like a slow host.
     31_451,
 ];
+
+/// Of so many seeds one is played with restarts on a bad segment.
+const RESTART_SHARE: u64 = 20;
+/// Seeds of those runs that have shown a fault.
+const RESTART_REGRESSIONS: &[u64] = &[65, 482, 540, 650, 880, 892, 1_533];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;
@@ -138,6 +142,25 @@ fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
     let moves = all.moves;
     assert!(moves.free > runs && moves.silence * 2 > runs, "hardly anything happened: {moves:?}");
     assert!(moves.given > 0 && moves.released > 0 && moves.lapsed > 0, "{moves:?}");
+    Ok(())
+}
+
+#[test]
+fn the_kernel_of_a_restarting_process_soon_yields_to_a_new_owner() -> Result<()> {
+    let restarts = segment::Circumstances::RESTARTS;
+    if let Some(seed) = number("SEED")? {
+        return replay_segment(seed, restarts);
+    }
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / RESTART_SHARE;
+    let mut all = segment::Outcome::default();
+    for seed in (0..runs).chain(RESTART_REGRESSIONS.iter().copied()) {
+        all = all.and(segment::run(seed, restarts)?);
+    }
+    println!("seeds 0 to {runs}: {all:?}");
+    assert!(
+        all.moves.restarted > 0 && !all.restart_overlap.is_zero(),
+        "hardly anything happened: {all:?}"
+    );
     Ok(())
 }
 

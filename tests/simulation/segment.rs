@@ -64,6 +64,17 @@ pub struct Circumstances {
     pub places: bool,
     /// What records the owner.
     pub records: Records,
+    /// Which faults happen.
+    pub faults: FaultMix,
+}
+
+/// Which faults happen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultMix {
+    /// Any, or none.
+    All,
+    /// Restarts, on a segment that splits or loses much: among all faults these seldom meet.
+    Restarts,
 }
 
 /// What records the owner.
@@ -77,10 +88,17 @@ pub enum Records {
 
 impl Circumstances {
     /// Everything does what it should.
-    pub const USUAL: Self =
-        Self { fences: true, kernels_answer: true, places: true, records: Records::Leases };
+    pub const USUAL: Self = Self {
+        fences: true,
+        kernels_answer: true,
+        places: true,
+        records: Records::Leases,
+        faults: FaultMix::All,
+    };
     /// The same outside a cluster.
     pub const STANDALONE: Self = Self { records: Records::Raft, ..Self::USUAL };
+    /// Processes restart on a bad segment.
+    pub const RESTARTS: Self = Self { faults: FaultMix::Restarts, ..Self::USUAL };
 }
 
 /// How often claims were taken, by cause.
@@ -111,6 +129,8 @@ pub struct Outcome {
     pub gap: Duration,
     /// The longest that two answered that ran and heard each other, where no hello was lost at random.
     pub overlap: Duration,
+    /// The longest that an owner answered beside the kernel of a process that restarts.
+    pub restart_overlap: Duration,
 }
 
 impl Outcome {
@@ -130,6 +150,7 @@ impl Outcome {
             hellos: self.hellos + other.hellos,
             gap: self.gap.max(other.gap),
             overlap: self.overlap.max(other.overlap),
+            restart_overlap: self.restart_overlap.max(other.restart_overlap),
         }
     }
 }
@@ -234,6 +255,10 @@ impl Run {
         let scene = match circumstances.records {
             Records::Leases => Scenario::new(&mut chance),
             Records::Raft => Scenario::new(&mut chance).without_cluster(),
+        };
+        let scene = match circumstances.faults {
+            FaultMix::All => scene,
+            FaultMix::Restarts => scene.with_restarts(&mut chance),
         };
         let name = |who: usize| NodeName(format!("n{who}"));
         let mut nodes: Vec<_> = scene

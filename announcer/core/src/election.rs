@@ -29,6 +29,7 @@ pub mod report;
 pub mod restart;
 pub mod takeover;
 pub mod transmit;
+mod unheard;
 mod witnesses;
 
 use crate::election::heard::HeardMembers;
@@ -38,6 +39,7 @@ use crate::election::probe::{AddressProbes, KernelProbe};
 use crate::election::receive::ObservedOwner;
 use crate::election::restart::Restart;
 use crate::election::transmit::HelloQueue;
+use crate::election::unheard::UnheardProbes;
 use crate::election::witnesses::Witnesses;
 use crate::forwarding::ForwardingPlan;
 use crate::interface::InterfaceName;
@@ -70,6 +72,7 @@ pub struct HelloElection {
     node_macs: NodeMacs,
     kernel_probes: BTreeMap<SenderId, KernelProbe>,
     address_probes: AddressProbes,
+    unheard: UnheardProbes,
     hello_queue: HelloQueue,
     restart: Restart,
     heard_members: Arc<HeardMembers>,
@@ -134,6 +137,7 @@ impl HelloElection {
             node_macs: NodeMacs::default(),
             kernel_probes: BTreeMap::new(),
             address_probes: AddressProbes::default(),
+            unheard: UnheardProbes::default(),
             hello_queue: HelloQueue::default(),
             heard_members: Arc::default(),
             ownership: Ownership::default(),
@@ -269,6 +273,7 @@ impl HelloElection {
             (self.settings.rebalance && !self.desired.shutting_down)
                 .then_some(self.timers.rebalance_at),
             self.address_probes.next_probe_at(),
+            self.unheard.next_round_at(),
             kernel_probes,
             next_silence,
         ]);
@@ -325,6 +330,7 @@ impl StateMachine for HelloElection {
             }
             self.run_handovers(now);
             self.probe_new_addresses(now, &mut outputs);
+            self.probe_unheard_nodes(now, &mut outputs);
             self.send_due_hellos(now, &mut outputs);
         }
         self.update_ownership(now);

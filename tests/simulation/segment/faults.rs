@@ -7,7 +7,7 @@ use super::network::{
 };
 use super::process::ms_between;
 use super::scenario::{FAULTS, ms};
-use super::{Run, SimEvent};
+use super::{FaultMix, Run, SimEvent};
 use announcer_core::election::Input;
 use announcer_core::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
@@ -214,7 +214,9 @@ impl Run {
         process.tell(Input::DesiredState(wanted));
         self.step(who);
         self.plan(ms(2_000), SimEvent::Gone(who, life));
-        let delay = ms_between(&mut self.chance, 2_100, 4_000);
+        // The next process may wait for its image.
+        let longest = if self.circumstances.faults == FaultMix::Restarts { 20_000 } else { 4_000 };
+        let delay = ms_between(&mut self.chance, 2_100, longest);
         self.plan(delay, SimEvent::Starts(who));
     }
 

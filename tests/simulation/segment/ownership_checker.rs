@@ -68,6 +68,8 @@ enum Hearing {
     Paused,
     /// The process of one restarts, and its kernel answers until it hears the other.
     Restarting,
+    /// The processes of both restart.
+    BothRestarting,
 }
 
 impl OwnershipChecker {
@@ -205,9 +207,13 @@ impl Run {
                 }
                 Hearing::Paused => self.overlap_paused(),
                 Hearing::Restarting => self.overlap_restarting(),
+                Hearing::BothRestarting => self.overlap_both_restarting(),
             };
             if hearing == Hearing::Multicast && self.loss == 0 {
                 self.outcome.overlap = self.outcome.overlap.max(lasted);
+            }
+            if hearing == Hearing::Restarting {
+                self.outcome.restart_overlap = self.outcome.restart_overlap.max(lasted);
             }
             if lasted > bound {
                 self.wrong(format!(
@@ -235,6 +241,9 @@ impl Run {
         };
         match self.network.hellos(one, other) {
             Path::Poor => None,
+            _ if self.is_left_open(one) && self.is_left_open(other) => {
+                Some(Hearing::BothRestarting)
+            }
             _ if self.is_left_open(one) || self.is_left_open(other) => {
                 // Announcements have to arrive as well.
                 let clear = self.network.is_clear(one, other) && self.network.is_clear(other, one);

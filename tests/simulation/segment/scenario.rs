@@ -74,8 +74,13 @@ pub(super) struct Scenario {
     pub(super) role: Role,
 }
 
+/// How long most runs are watched once nothing may move.
+const PEACE: Duration = ms(5_000);
 /// How many kinds of faults there are.
 pub(super) const FAULTS: usize = 28;
+
+/// How much [`Scenario::with_restarts`] likes each kind of fault: a restart, a kill, a lost port, a deaf and a mute node, a split.
+const RESTART_LIKINGS: [(usize, usize); 6] = [(5, 8), (0, 1), (7, 2), (8, 1), (9, 1), (10, 3)];
 
 impl Scenario {
     pub(super) fn new(chance: &mut Chance) -> Self {
@@ -106,7 +111,7 @@ impl Scenario {
             placing: Duration::from_micros(200),
             lateness: Duration::from_micros(200),
             trouble: (ms(3_000), ms(3_000)),
-            peace: ms(5_000),
+            peace: PEACE,
             faults: 0,
             likings: vec![1; FAULTS],
             role: Role::Services,
@@ -116,6 +121,18 @@ impl Scenario {
             scene.role = Role::ControlPlane;
         }
         scene
+    }
+
+    /// The same nodes, whose processes restart while the segment is split; in two runs of three, 15 to 30 % of the frames are
+    /// lost.
+    pub(super) fn with_restarts(mut self, chance: &mut Chance) -> Self {
+        (self.plot, self.peace) = (FaultPlan::Trouble, PEACE);
+        self.direct_trouble(chance);
+        self.loss = if chance.one_in(3) { 0 } else { 150 + chance.next() % 151 };
+        for (kind, liking) in self.likings.iter_mut().enumerate() {
+            *liking = RESTART_LIKINGS.iter().find(|it| it.0 == kind).map_or(0, |it| it.1);
+        }
+        self
     }
 
     /// Fills in what the plot decides.

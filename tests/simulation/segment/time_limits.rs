@@ -3,7 +3,7 @@
 use super::Run;
 use super::process::FENCE;
 use super::scenario::ms;
-use super::vips::ANNOUNCED_EVERY;
+use announcer_core::election::restart::RESTART_TIME;
 use std::time::Duration;
 
 /// Time between two looks at the segment: what is measured is known no finer.
@@ -22,6 +22,10 @@ pub(super) const IMPOSTOR: Duration = ms(3_000);
 pub(super) const PLANNED_MOVES: usize = 20;
 /// Once faults end, there is one owner within this (invariant 4).
 pub(super) const CONVERGED: Duration = ms(2_000);
+/// The longest time between two hellos of a node that owns nothing.
+const IDLE_HELLO: Duration = ms(1_000);
+/// Time between two questions of an owner to the kernel of a node whose hellos are missing.
+const UNHEARD_PROBE: Duration = ms(100);
 /// Where only one multicast hello in none arrives, members that hear one another by unicast alone: the one who is not
 /// heard has to notice that first, and that takes a deadline.
 const UNICAST: Duration = DEADLINE;
@@ -71,10 +75,15 @@ impl Run {
         FENCE + self.delivery() * 2 + self.placing() + LOOK * 2
     }
 
-    /// Invariant 1: the process of one of the two restarts. Its kernel falls silent at the first announcement of the other
-    /// that arrives.
+    /// Invariant 1: the process of one of the two restarts. The other misses its hello, asks its kernel, and announces when
+    /// that answers: three frames, which take twice as many tries as one.
     pub(super) fn overlap_restarting(&self) -> Duration {
-        self.overlap_paused() + ANNOUNCED_EVERY * self.hellos_needed()
+        self.overlap_paused() + IDLE_HELLO + UNHEARD_PROBE * self.hellos_needed() * 2
+    }
+
+    /// Invariant 1: the processes of both restart, so there is none that could announce.
+    pub(super) fn overlap_both_restarting(&self) -> Duration {
+        RESTART_TIME + LOOK * 2
     }
 
     /// The same where its kernel is asked first: what is on its way when the fence closes.

@@ -9,10 +9,16 @@ use std::time::Duration;
 
 /// Addresses are renewed this often.
 const RENEWAL: Duration = Duration::from_secs(20);
-/// When an address is announced again, after it was placed; the last of these repeats.
-const AGAIN: [Duration; 3] = [Duration::from_millis(50), Duration::from_secs(1), ANNOUNCED_EVERY];
+/// Pauses between the announcements of an address, as the program makes them; the last of these repeats. Each is one frame, as
+/// for IPv6.
+const AGAIN: [Duration; 4] = [
+    Duration::from_millis(50),
+    Duration::from_millis(950),
+    Duration::from_secs(4),
+    ANNOUNCED_EVERY,
+];
 /// Time between announcements of an address that has been there for long.
-pub(super) const ANNOUNCED_EVERY: Duration = Duration::from_secs(3);
+const ANNOUNCED_EVERY: Duration = Duration::from_secs(3);
 /// Stands for an announcement that is not repeated.
 const ONCE: usize = usize::MAX;
 
@@ -109,6 +115,8 @@ impl Run {
         }
         for (ip, _) in wanted.iter().filter(|(_, claim)| afresh.contains(claim)) {
             self.announce(who, life, *ip, ONCE);
+            // The program begins anew with the pauses; here the later announcements keep their times.
+            self.plan(AGAIN[0], SimEvent::Announces(who, life, *ip, ONCE));
         }
     }
 

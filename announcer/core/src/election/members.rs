@@ -123,6 +123,11 @@ impl Member {
         (is_same_process && rounds >= TIMEOUT_INTERVALS).then(|| self.received_at + time)
     }
 
+    /// Returns the time at which its next hello is due.
+    pub(super) fn next_hello_at(&self) -> Time {
+        self.received_at + self.interval
+    }
+
     /// Returns the time at which the member counts as silent without another hello.
     pub(super) fn silent_at(&self) -> Time {
         self.last_hello_at + self.timeout

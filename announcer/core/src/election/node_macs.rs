@@ -31,6 +31,10 @@ impl NodeMacs {
         self.by_ip.insert(ip, mac);
     }
 
+    pub(super) fn get(&self, ip: IpAddr) -> Option<MacAddress> {
+        self.by_ip.get(&ip).copied()
+    }
+
     pub(super) fn contains(&self, mac: MacAddress) -> bool {
         self.by_ip.values().any(|it| *it == mac)
     }

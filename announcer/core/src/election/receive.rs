@@ -336,8 +336,9 @@ impl HelloElection {
         }
         if gratuitous {
             self.on_announcement(now, vip, mac, is_member);
-        } else if !is_node
-            && let Some(group_id) = self.address_probes.on_late_answer(now, vip, mac)
+        } else if is_node {
+            self.on_unheard_answer(now, vip, mac);
+        } else if let Some(group_id) = self.address_probes.on_late_answer(now, vip, mac)
             && let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut())
         {
             held.free_vips.remove(&vip);
@@ -377,7 +378,7 @@ impl HelloElection {
         Vip::new(ip).is_ok_and(|vip| groups.into_iter().any(|group| group.l2_vips().contains(&vip)))
     }
 
-    fn group_of_vip(&self, vip: Vip) -> Option<GroupId> {
+    pub(super) fn group_of_vip(&self, vip: Vip) -> Option<GroupId> {
         let held = self.groups.iter().filter(|(_, state)| state.held().is_some());
         let mut desired = held.filter_map(|(id, _)| Some((*id, self.desired.groups.get(id)?)));
         desired.find(|(_, group)| group.l2_vips().contains(&vip)).map(|(id, _)| id)

@@ -9,7 +9,8 @@
 //!
 //! Other members keep asking the kernel of the silent owner, as after any silence, so a node that is lost meanwhile is
 //! replaced as fast as ever. A new process says nothing before it knows what it owns: its first hello would end what the
-//! hellos of the old one promised.
+//! hellos of the old one promised. A node that has taken an address all the same sees to it that the kernel hears of that:
+//! see `unheard.rs`.
 
 use crate::election::{HelloElection, OurRole};
 use crate::vip_groups::{TakeoverReason, VipGroup};

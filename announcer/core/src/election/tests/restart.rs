@@ -78,6 +78,39 @@ fn a_group_that_another_node_has_taken_is_left_to_it() {
     assert_eq!(network.owner(), next);
 }
 
+/// Returns how often `node` has had its addresses announced again.
+fn announcements(network: &SimulatedNetwork, node: usize) -> u32 {
+    network.nodes[node].election.ownership().groups[&default_group_id()].announce_generation
+}
+
+#[test]
+fn a_new_owner_announces_when_the_kernel_of_a_restarting_node_answers_again() {
+    let (mut network, owner) = network_during_restart();
+    network.nodes[owner].is_plugged = false;
+    network.run(SECOND * 5);
+    let next = network.owner();
+    assert_eq!(announcements(&network, next), 0);
+    network.nodes[owner].is_plugged = true;
+    network.run(MS * 101);
+    assert!(announcements(&network, next) > 0);
+    // The kernel has heard that.
+    network.nodes[owner].kernel_answers = false;
+    let before = announcements(&network, next);
+    network.run(SECOND * 5);
+    assert_eq!(announcements(&network, next), before);
+}
+
+#[test]
+fn a_kernel_that_never_falls_silent_causes_few_announcements() {
+    let (mut network, owner) = network_during_restart();
+    network.nodes[owner].is_plugged = false;
+    network.run(SECOND);
+    network.nodes[owner].is_plugged = true;
+    network.run(SECOND * 100);
+    let count = announcements(&network, network.owner());
+    assert!((40..=60).contains(&count), "{count}");
+}
+
 /// Asserts that the owner hands its group over when it is asked to shut down now.
 fn assert_hands_over(mut network: SimulatedNetwork, owner: usize) {
     network.set_desired(owner, |wanted| wanted.shutting_down = true);

@@ -1,0 +1,170 @@
+//! Nodes whose hellos are missing, and whose kernels may answer for addresses that this node owns.
+//!
+//! ```text
+//!   owner                     "who has it?" -------------> announces again
+//!   kernel without a process                 answers                         hears that, and falls silent
+//! ```
+//!
+//! The kernel of a process that restarts answers until it hears another host with one of its addresses. If the first
+//! announcements of a new owner were lost, or the segment was split, the periodic ones would come seconds apart, and may be
+//! lost as well. So an owner asks those nodes for its addresses, and announces at once when one answers. It cannot know which
+//! of them restarts, or has which address: the hellos that said so may have been lost, too.
+
+use crate::election::members::Member;
+use crate::election::restart::RESTART_TIME;
+use crate::election::{GroupState, HelloElection, Output};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+use types::address::{MacAddress, Vip};
+use types::hello_message::GroupId;
+use types::kubernetes::Role;
+use types::state_machine::Time;
+
+/// Time between two rounds of probes, and the shortest between two announcements that answers cause.
+const UNHEARD_PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// Limit of probes for addresses in one round; more nodes and groups take turns.
+const MAX_PROBES_PER_ROUND: usize = 4;
+/// Pause after an announcement for each address of the group, since all of them are announced together.
+const ANNOUNCE_INTERVAL_PER_VIP: Duration = Duration::from_millis(10);
+/// Number of announcements from which on a kernel that goes on answering has no fence: kube-proxy in mode ipvs gives it all
+/// addresses.
+const MAX_QUICK_ANNOUNCEMENTS: u32 = 40;
+/// Time between two announcements after that.
+const SLOW_ANNOUNCE_INTERVAL: Duration = Duration::from_secs(3);
+/// Time without an announcement after which they are counted anew.
+const ANNOUNCEMENT_COUNT_TTL: Duration = Duration::from_secs(10);
+
+/// State of the probes of unheard nodes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct UnheardProbes {
+    /// Hardware addresses of the nodes that were unheard in the last round.
+    macs: BTreeSet<MacAddress>,
+    rounds: usize,
+    next_round_at: Option<Time>,
+    announcements: u32,
+    next_announcement_at: Time,
+}
+
+impl UnheardProbes {
+    pub(super) const fn next_round_at(&self) -> Option<Time> {
+        self.next_round_at
+    }
+
+    /// Returns the numbers below `count` whose turn it is in this round.
+    fn in_turn(&self, count: usize) -> impl Iterator<Item = usize> + use<> {
+        let first = self.rounds.wrapping_mul(MAX_PROBES_PER_ROUND).checked_rem(count).unwrap_or(0);
+        (first..count).chain(0..first).take(MAX_PROBES_PER_ROUND)
+    }
+
+    /// Returns whether a group of so many addresses may be announced now, and counts that.
+    fn try_announce(&mut self, now: Time, vips: usize) -> bool {
+        if now < self.next_announcement_at {
+            return false;
+        }
+        if now.since(self.next_announcement_at) > ANNOUNCEMENT_COUNT_TTL {
+            self.announcements = 0;
+        }
+        self.announcements = self.announcements.saturating_add(1);
+        let shortest = if self.announcements < MAX_QUICK_ANNOUNCEMENTS {
+            // The answer of the next round may come a little sooner than this one did.
+            UNHEARD_PROBE_INTERVAL * 9 / 10
+        } else {
+            SLOW_ANNOUNCE_INTERVAL
+        };
+        let vips = u32::try_from(vips).unwrap_or(u32::MAX);
+        self.next_announcement_at =
+            now + shortest.max(ANNOUNCE_INTERVAL_PER_VIP.saturating_mul(vips));
+        true
+    }
+}
+
+impl HelloElection {
+    /// Asks unheard nodes for the addresses of owned groups, if a round is due.
+    pub(super) fn probe_unheard_nodes(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        if self.unheard.next_round_at.is_some_and(|at| now < at) {
+            return;
+        }
+        self.unheard.next_round_at = None;
+        self.unheard.macs.clear();
+        let has_unknown_nodes = self.has_unknown_nodes(now);
+        if !self.is_settled(now) || !has_unknown_nodes && self.overdue_members(now).next().is_none()
+        {
+            return;
+        }
+        let samples = self.owned_samples();
+        if samples.is_empty() {
+            return;
+        }
+        let mut macs: BTreeSet<_> = self.overdue_members(now).map(|member| member.mac).collect();
+        if has_unknown_nodes {
+            macs.extend(self.find_unknown_nodes(outputs));
+        }
+        for turn in self.unheard.in_turn(macs.len().saturating_mul(samples.len())) {
+            let (ip, mac) =
+                (samples.get(turn % samples.len()), macs.iter().nth(turn / samples.len()));
+            outputs
+                .extend(ip.zip(mac).map(|(ip, mac)| Output::SendProbe { ip: *ip, to: Some(*mac) }));
+        }
+        self.unheard.macs = macs;
+        self.unheard.rounds = self.unheard.rounds.wrapping_add(1);
+        self.unheard.next_round_at = Some(now + UNHEARD_PROBE_INTERVAL);
+    }
+
+    /// Handles an answer for `vip`: announces its group again if this node owns it, and the answer is from an unheard node.
+    pub(super) fn on_unheard_answer(&mut self, now: Time, vip: Vip, mac: MacAddress) {
+        if !self.unheard.macs.contains(&mac) {
+            return;
+        }
+        let state = self.group_of_vip(vip).and_then(|group_id| self.groups.get_mut(&group_id));
+        let Some(held) = state.and_then(GroupState::held_mut) else { return };
+        if held.free_vips.contains(&vip) && self.unheard.try_announce(now, held.free_vips.len()) {
+            held.announce_generation = held.announce_generation.saturating_add(1);
+            self.timers.needs_evaluation = true;
+        }
+    }
+
+    /// Returns one installed address of each owned group that another node may have left to its kernel.
+    fn owned_samples(&self) -> Vec<IpAddr> {
+        let is_handed_over = |group_id: GroupId| {
+            self.settings.policy.hand_over_at_shutdown && self.is_control_plane_group(group_id)
+        };
+        let owned = self.groups.iter().filter(|(group_id, _)| !is_handed_over(**group_id));
+        owned.filter_map(|(_, state)| Some(state.held()?.free_vips.first()?.ip())).collect()
+    }
+
+    /// Returns the candidates whose next hello should have come. Their timeout is no measure: that of an idle one is seconds.
+    fn overdue_members(&self, now: Time) -> impl Iterator<Item = &Member> {
+        let members = self.members.all().map(|(_, member)| member);
+        members
+            .filter(move |it| now > it.next_hello_at() + UNHEARD_PROBE_INTERVAL && self.is_peer(it))
+    }
+
+    /// Returns whether `member` is a candidate for any of the same groups.
+    fn is_peer(&self, member: &Member) -> bool {
+        self.is_candidate(member, Role::Services) || self.is_candidate(member, Role::ControlPlane)
+    }
+
+    /// Returns whether there is a node of which no hello is known, and whose process may have ended before this one began to
+    /// listen.
+    fn has_unknown_nodes(&self, now: Time) -> bool {
+        if now >= self.connectivity.listening_since() + RESTART_TIME {
+            return false;
+        }
+        let ipv4_nodes = self.interface.nodes.iter().filter(|ip| ip.is_ipv4()).count();
+        let nodes = ipv4_nodes.max(self.interface.nodes.len().saturating_sub(ipv4_nodes));
+        nodes > self.members.all().filter(|(_, member)| self.is_peer(member)).count()
+    }
+
+    /// Returns the hardware addresses of nodes that are no members, and asks for some of those that are not known.
+    fn find_unknown_nodes(&self, outputs: &mut Vec<Output>) -> Vec<MacAddress> {
+        let nodes = self.interface.nodes.iter().copied();
+        let unresolved: Vec<_> =
+            nodes.clone().filter(|ip| self.node_macs.get(*ip).is_none()).collect();
+        let asked = self.unheard.in_turn(unresolved.len()).filter_map(|turn| unresolved.get(turn));
+        outputs.extend(asked.map(|ip| Output::SendProbe { ip: *ip, to: None }));
+        let peers = self.members.all().filter(|(_, member)| self.is_peer(member));
+        let known: BTreeSet<_> = peers.flat_map(|(_, member)| &member.macs).collect();
+        nodes.filter_map(|ip| self.node_macs.get(ip)).filter(|mac| !known.contains(mac)).collect()
+    }
+}
