@@ -25,7 +25,8 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435,
     // Two owners while the loss ended.
     72_776, // A member was probed like a slow host.
-    31_451,
+    31_451, // A clock stood still in the pause after a duplicate name.
+    79_945,
 ];
 
 /// Of so many seeds one is played with restarts on a bad segment.

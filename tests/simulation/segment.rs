@@ -222,7 +222,7 @@ struct Run {
     api: Api,
     log: raft::Log,
     judge: OwnershipChecker,
-    /// When the clone was there last.
+    /// When the clone was there last; later by the time for which the clock of the node with its name has stood still since.
     cloned_at: Option<Duration>,
     /// How often the repeated fault has happened.
     repeated: usize,

@@ -196,6 +196,9 @@ impl Run {
             node.power = Power::On;
             if clock_too {
                 node.behind += now.saturating_sub(since);
+                if let Some(at) = self.cloned_at.as_mut().filter(|_| who == 0) {
+                    *at += now.saturating_sub(since.max(*at));
+                }
             }
             self.resume(who);
         }

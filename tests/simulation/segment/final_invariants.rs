@@ -30,7 +30,6 @@ impl Run {
         self.judge.cut = None;
         self.network.heal(self.now);
         self.power_off(self.scene.nodes);
-        self.patience = self.patience_for_the_past();
         self.api.away = false;
         if matches!(self.scene.plot, FaultPlan::Trouble | FaultPlan::Repeating) {
             self.loss = if self.chance.one_in(3) { self.chance.next() % 51 } else { 0 };
@@ -39,6 +38,7 @@ impl Run {
         for who in 0..self.scene.nodes {
             self.heal_node(who);
         }
+        self.patience = self.patience_for_the_past();
         if self.nodes.iter().any(|node| node.process.is_none() && node.kernel.left_open) {
             // The process may not come back, and the others wait for it.
             self.patience = self.patience.max(RESTART_TIME + ms(2_000));
