@@ -116,6 +116,8 @@ struct Timers {
     isolation_probe_at: Time,
     /// Time since which this node is an owner that none of the live members receives.
     unheard_since: Option<Time>,
+    /// No member is heard, and this node keeps groups whose Lease holder is on the other side of a split.
+    is_split_off: bool,
 }
 
 impl HelloElection {
@@ -667,6 +669,8 @@ pub(crate) struct OwnerState {
     next_handover_at: Time,
     /// Earliest time of the next defense against an announcement of an unknown host.
     next_defense_at: Time,
+    /// Last time that another host was heard with one of the addresses.
+    contested_at: Option<Time>,
 }
 
 /// Running handover of a group.

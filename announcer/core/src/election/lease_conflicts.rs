@@ -16,6 +16,10 @@ use types::state_machine::Time;
 /// Time after which the Lease is corrected if its holder is heard and does not claim the group. Longer than any silence
 /// can go undetected, because the holder may have taken the group over where this node does not hear it.
 const STALE_LEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for which another host that was heard with an address counts as having it; longer than the pauses between announcements.
+const CONTESTED_TIME: Duration = Duration::from_secs(5);
+/// Longest age of the answer of a witness that shows a split. It is asked after a second, again and again.
+const SPLIT_WITNESS_MAX_AGE: Duration = Duration::from_secs(4);
 
 impl HelloElection {
     pub(super) fn on_recorded_owners(&mut self, now: Time, recorded_owners: Arc<RecordedOwners>) {
@@ -35,6 +39,17 @@ impl HelloElection {
             .map(|(id, _)| *id)
             .collect();
         held.into_iter().for_each(|group_id| self.check_lease(now, group_id));
+    }
+
+    /// Records that another host was heard with an address of an owned group: the holder of its Lease may be on this segment.
+    pub(super) fn on_contested(&mut self, now: Time, group_id: GroupId) {
+        let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut()) else {
+            return;
+        };
+        held.contested_at = Some(now);
+        if self.timers.is_split_off {
+            self.check_lease(now, group_id);
+        }
     }
 
     /// Compares an owned group with its Lease.
@@ -100,10 +115,39 @@ impl HelloElection {
             if mismatch_time.is_zero() {
                 self.events.push(ElectionEvent::NetworkSplit(group_id));
             }
+        } else if live_holder.is_none() && self.is_split_from(now, group_id, node) {
+            self.timers.is_split_off = true;
+            if mismatch_time.is_zero() {
+                self.events.push(ElectionEvent::NetworkSplit(group_id));
+            }
         } else if live_holder.is_none() {
             self.release(now, group_id, ReleaseReason::LeaseHeldElsewhere);
             self.group_mut(group_id).yielded_to_lease = true;
         }
+    }
+
+    /// Returns whether `node`, the Lease holder of an owned group, was on this segment and is gone from it, while other hosts are
+    /// still here. Those would have nobody to answer them if this node yielded. Where only hellos are lost, the holder is heard
+    /// with the addresses.
+    fn is_split_from(&self, now: Time, group_id: GroupId, node: &NodeName) -> bool {
+        let policy = self.settings.policy;
+        let is_on_segment_only = !policy.in_cloud
+            && !policy.respect_unheard_holder
+            && self.desired.groups.get(&group_id).is_some_and(|it| !it.routed);
+        // What came before the last hello says nothing about the split.
+        let hellos = self.members.all().map(|(_, member)| member.received_at);
+        let split_at = hellos.max().unwrap_or_default() + self.settings.interval;
+        let since = |age| Time::at(now.since_start().saturating_sub(age)).max(split_at);
+        let held = self.groups.get(&group_id).and_then(|it| it.held());
+        let is_answering_alone = held.is_some_and(|held| {
+            !held.free_vips.is_empty() && held.contested_at < Some(since(CONTESTED_TIME))
+        });
+        // A silent member is forgotten after a minute.
+        let was_member = self.timers.is_split_off || !self.is_on_other_segment(node);
+        is_on_segment_only
+            && was_member
+            && is_answering_alone
+            && self.connectivity.has_neighbor_frame_since(since(SPLIT_WITNESS_MAX_AGE))
     }
 
     fn bump_epoch(&mut self, group_id: GroupId) {

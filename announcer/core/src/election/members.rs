@@ -42,7 +42,7 @@ pub(super) struct Member {
     /// silence.
     is_extended: bool,
     /// Arrival of the last hello; unlike `last_hello_at` it is never postponed.
-    received_at: Time,
+    pub(super) received_at: Time,
     pub(super) receives_us: bool,
     pub(super) shutting_down: bool,
     pub(super) owned_count: u32,

@@ -350,6 +350,7 @@ impl HelloElection {
     /// Defends an owned address. The announcement alone does not change the owner.
     fn on_announcement(&mut self, now: Time, vip: Vip, mac: MacAddress, is_member: bool) {
         let Some(group_id) = self.group_of_vip(vip) else { return };
+        self.on_contested(now, group_id);
         if is_member {
             self.hello_queue.queue_answer(mac, Some(group_id));
             return;

@@ -535,6 +535,7 @@ impl OwnerState {
             handover: None,
             next_handover_at: Time::START,
             next_defense_at: Time::START,
+            contested_at: None,
         }
     }
 

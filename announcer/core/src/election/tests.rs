@@ -7,6 +7,7 @@ mod process_pairs;
 mod rare;
 mod reported;
 mod restart;
+mod split;
 
 use super::{ElectionEvent, Input, InstalledGroups, InterfaceState, ReleaseReason};
 use crate::election::Output;

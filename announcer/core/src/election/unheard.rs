@@ -88,13 +88,19 @@ impl HelloElection {
         self.unheard.next_round_at = None;
         self.unheard.macs.clear();
         let has_unknown_nodes = self.has_unknown_nodes(now);
-        if !self.is_settled(now) || !has_unknown_nodes && self.overdue_members(now).next().is_none()
-        {
+        self.timers.is_split_off = self.timers.is_split_off && !self.has_live_members(now);
+        let misses_members = self.timers.is_split_off || self.overdue_members(now).next().is_some();
+        if !self.is_settled(now) || !(has_unknown_nodes || misses_members) {
             return;
         }
         let samples = self.owned_samples();
         if samples.is_empty() {
             return;
+        }
+        let (lacks_witness, _) = self.connectivity.lacks_witness(now, Time::START);
+        if misses_members && lacks_witness && !self.has_live_members(now) {
+            // If the Lease comes to name another node, a witness decides whether this one keeps its groups.
+            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
         }
         let mut macs: BTreeSet<_> = self.overdue_members(now).map(|member| member.mac).collect();
         if has_unknown_nodes {
@@ -116,8 +122,11 @@ impl HelloElection {
         if !self.unheard.macs.contains(&mac) {
             return;
         }
-        let state = self.group_of_vip(vip).and_then(|group_id| self.groups.get_mut(&group_id));
-        let Some(held) = state.and_then(GroupState::held_mut) else { return };
+        let Some(group_id) = self.group_of_vip(vip) else { return };
+        self.on_contested(now, group_id);
+        let Some(held) = self.groups.get_mut(&group_id).and_then(GroupState::held_mut) else {
+            return;
+        };
         if held.free_vips.contains(&vip) && self.unheard.try_announce(now, held.free_vips.len()) {
             held.announce_generation = held.announce_generation.saturating_add(1);
             self.timers.needs_evaluation = true;
