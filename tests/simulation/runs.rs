@@ -130,7 +130,7 @@ fn replay_segment(seed: u64, circumstances: segment::Circumstances) -> Result<()
 }
 
 #[test]
-fn a_claim_on_a_segment_always_has_an_owner_and_never_two() -> Result<()> {
+fn a_claim_on_a_segment_has_no_owner_or_two_only_within_the_bounds() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::USUAL);
     }
@@ -167,7 +167,7 @@ fn the_kernel_of_a_restarting_process_soon_yields_to_a_new_owner() -> Result<()>
 }
 
 #[test]
-fn a_vip_of_raft_peers_always_has_an_owner_and_never_two() -> Result<()> {
+fn a_vip_of_raft_peers_has_no_owner_or_two_only_within_the_bounds() -> Result<()> {
     let standalone = segment::Circumstances::STANDALONE;
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, standalone);
@@ -231,6 +231,16 @@ fn an_owner_too_many_or_too_few_is_noticed() {
         let noticed = (0..300).any(|seed| segment::run(seed, circumstances).is_err());
         assert!(noticed, "{circumstances:?}");
     }
+}
+
+#[test]
+fn the_layer_2_guide_states_the_bounds_of_the_checker() {
+    let table = segment::bounds_table();
+    let guide = include_str!("../../docs/guides/layer2.md");
+    assert!(
+        guide.contains(&format!("\n\n{table}\n")),
+        "docs/guides/layer2.md must have this table:\n{table}"
+    );
 }
 
 #[test]

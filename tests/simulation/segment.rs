@@ -12,7 +12,7 @@
 //!       OwnershipChecker: who would answer an ARP request now, for each claim, all the time
 //! ```
 //!
-//! What must hold is stated in `bounds`, with the reason of each bound:
+//! What must hold is stated in `time_limits`, with the reason of each bound:
 //!
 //! 1. two nodes whose processes run and hear each other never both answer for longer than a hello interval and its way;
 //!    where one of them stands still, never longer than the fence;
@@ -26,6 +26,7 @@
 //! and claims that are to be spread are spread evenly in the end.
 
 mod api;
+mod bounds_table;
 mod faults;
 mod final_invariants;
 mod host;
@@ -36,6 +37,8 @@ mod raft;
 mod scenario;
 mod time_limits;
 mod vips;
+
+pub use bounds_table::bounds_table;
 
 use super::Violation;
 use super::event_queue::Agenda;

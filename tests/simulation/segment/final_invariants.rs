@@ -6,7 +6,7 @@ use super::network::{STRANGER as STRANGER_HOST, each, only};
 use super::ownership_checker::Cut;
 use super::process::ms_between;
 use super::scenario::{FaultPlan, ms};
-use super::time_limits::{CONVERGED, IMPOSTOR, PLANNED_MOVES, STRANGER};
+use super::time_limits::{CONVERGED, GAP_WITHOUT_WITNESS, IMPOSTOR, PLANNED_MOVES, STRANGER};
 use super::{Records, Run, SimEvent, Violation};
 use announcer_core::election::restart::RESTART_TIME;
 use std::time::Duration;
@@ -243,10 +243,9 @@ impl Run {
         let kernel_too = matches!(kind, 2 | 4 | 6 | 7);
         let bound = match kind {
             5 => self.gap_planned(),
-            // Nobody else is heard: the Lease has to lapse.
-            _ if lonely => LEASE + ms(3_000),
+            _ if lonely => GAP_WITHOUT_WITNESS,
             2 | 4 | 6 | 7 => self.gap_after_silence(),
-            _ => self.gap_after_fence().max(self.gap_after_silence()),
+            _ => self.gap_after_fence(),
         };
         if self.scene.nodes > 4 && witness && self.chance.one_in(3) {
             return self.cut_rack(who, claims);

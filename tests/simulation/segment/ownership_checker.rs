@@ -1,9 +1,8 @@
 //! Who would answer, all the time, and whether that may be so: not what machines say, but what kernels do.
 
 use super::Run;
-use super::api::LEASE;
 use super::network::{GATEWAY, Hosts, Path, each, only};
-use super::time_limits::STRANGER;
+use super::time_limits::{OVERLAP_BOTH_RESTARTING, STRANGER};
 use announcer_core::vip_groups::TakeoverReason;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -207,7 +206,7 @@ impl Run {
                 }
                 Hearing::Paused => self.overlap_paused(),
                 Hearing::Restarting => self.overlap_restarting(),
-                Hearing::BothRestarting => self.overlap_both_restarting(),
+                Hearing::BothRestarting => OVERLAP_BOTH_RESTARTING,
             };
             if hearing == Hearing::Multicast && self.loss == 0 {
                 self.outcome.overlap = self.outcome.overlap.max(lasted);
@@ -284,7 +283,7 @@ impl Run {
         let now = self.now;
         let since = *self.judge.gaps.entry(claim).or_insert(now);
         let lasted = now.saturating_sub(since.max(self.judge.disturbed));
-        let bound = if self.lease_decides(claim) { self.gap() + LEASE } else { self.gap() };
+        let bound = if self.lease_decides(claim) { self.gap_by_lease() } else { self.gap() };
         if lasted > bound {
             self.wrong(format!(
                 "nobody has answered for c{claim} for {lasted:?}, more than {bound:?}"

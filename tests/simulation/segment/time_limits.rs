@@ -1,6 +1,7 @@
 //! How long what must not last may last: each bound with its reason.
 
 use super::Run;
+use super::api::LEASE;
 use super::process::FENCE;
 use super::scenario::ms;
 use announcer_core::election::restart::RESTART_TIME;
@@ -29,6 +30,10 @@ const UNHEARD_PROBE: Duration = ms(100);
 /// Where only one multicast hello in none arrives, members that hear one another by unicast alone: the one who is not
 /// heard has to notice that first, and that takes a deadline.
 const UNICAST: Duration = DEADLINE;
+/// Invariant 1: the processes of both restart, so there is none that could announce.
+pub(super) const OVERLAP_BOTH_RESTARTING: Duration = RESTART_TIME;
+/// Invariant 2 for the one fault of an owner, where the only other node hears nobody else: the Lease has to lapse.
+pub(super) const GAP_WITHOUT_WITNESS: Duration = LEASE.saturating_add(ms(3_000));
 
 impl Run {
     /// From the sending of a frame until its receiver has acted on it.
@@ -63,8 +68,12 @@ impl Run {
     /// Invariant 1: two that run and hear each other both answer: one interval, until the later of the two has spoken,
     /// its way, and the removal of what was answered for.
     pub(super) fn overlap_heard(&self, one: usize, other: usize, by_multicast: bool) -> Duration {
+        self.overlap_at(self.interval_of(one).max(self.interval_of(other)), by_multicast)
+    }
+
+    /// The same where the longer of their intervals is this.
+    pub(super) fn overlap_at(&self, interval: Duration, by_multicast: bool) -> Duration {
         let turns = u32::try_from(self.claims.len().div_ceil(STATEMENTS)).unwrap_or(1).max(1);
-        let interval = self.interval_of(one).max(self.interval_of(other));
         let said = interval * turns * self.hellos_needed();
         let known = if by_multicast { Duration::ZERO } else { UNICAST };
         known + said + self.delivery() * 2 + self.placing() + LOOK * 2
@@ -79,11 +88,6 @@ impl Run {
     /// that answers: three frames, which take twice as many tries as one.
     pub(super) fn overlap_restarting(&self) -> Duration {
         self.overlap_paused() + IDLE_HELLO + UNHEARD_PROBE * self.hellos_needed() * 2
-    }
-
-    /// Invariant 1: the processes of both restart, so there is none that could announce.
-    pub(super) fn overlap_both_restarting(&self) -> Duration {
-        RESTART_TIME + LOOK * 2
     }
 
     /// The same where its kernel is asked first: what is on its way when the fence closes.
@@ -107,6 +111,11 @@ impl Run {
             + self.delivery() * 4
     }
 
+    /// The same where the Lease has to lapse first.
+    pub(super) fn gap_by_lease(&self) -> Duration {
+        self.gap() + LEASE
+    }
+
     /// Invariant 2 for one owner that falls silent, with its kernel, on a segment where nothing is lost: three
     /// intervals, two steps, and the placing.
     pub(super) fn gap_after_silence(&self) -> Duration {
@@ -124,7 +133,8 @@ impl Run {
     /// The same where the kernel goes on until the fence: it is asked every interval, three times 10 ms apart.
     pub(super) fn gap_after_fence(&self) -> Duration {
         let interval = self.scene.intervals.first().copied().unwrap_or_default();
-        interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + LOOK * 2
+        let asked = interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + LOOK * 2;
+        asked.max(self.gap_after_silence())
     }
 
     /// The same for an owner that leaves on purpose.
