@@ -30,6 +30,14 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     36_340, 66_707, 77_266,
 ];
 
+/// The same for raft peers.
+const RAFT_REGRESSIONS: &[u64] = &[
+    // A repeating silence moved the group too often.
+    9_190, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435, 29_000, 47_325,
+    // Two owners that had no way to learn of each other.
+    19_764, 19_851, 23_795, 32_637,
+];
+
 /// Of so many seeds one is played with restarts on a bad segment.
 const RESTART_SHARE: u64 = 20;
 /// Seeds of those runs that have shown a fault.
@@ -43,6 +51,8 @@ const FORWARDING_SHARE: u64 = 20;
 
 /// The same for the API of a cloud.
 const CLOUD_SHARE: u64 = 10;
+/// Seeds of the cloud that have shown a fault.
+const CLOUD_REGRESSIONS: &[u64] = &[3_825];
 
 fn number(name: &str) -> Result<Option<u64>> {
     let Ok(text) = std::env::var(name) else { return Ok(None) };
@@ -174,7 +184,7 @@ fn a_vip_of_raft_peers_has_no_owner_or_two_only_within_the_bounds() -> Result<()
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
     let mut all = segment::Outcome::default();
-    for seed in 0..runs {
+    for seed in (0..runs).chain(RAFT_REGRESSIONS.iter().copied()) {
         all = all.and(segment::run(seed, standalone)?);
     }
     println!("seeds 0 to {runs}: {all:?}");
@@ -317,7 +327,7 @@ fn no_cloud_address_is_leaked_doubled_or_left_on_a_dead_device() -> Result<()> {
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS).div_ceil(CLOUD_SHARE);
     let mut all = cloud::Outcome::default();
-    for seed in 0..runs {
+    for seed in (0..runs).chain(CLOUD_REGRESSIONS.iter().copied()) {
         all.add(cloud::run(seed, cloud::Circumstances::USUAL)?);
     }
     println!("seeds 0 to {runs}: {all:?}");

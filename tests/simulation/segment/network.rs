@@ -167,12 +167,14 @@ impl Network {
         self.way(one, other, HELLO_ALL, HELLO_ONE)
     }
 
+    /// Whether ARP to everybody gets from one to the other and back.
+    pub(super) fn has_broadcast(&self, one: usize, other: usize) -> bool {
+        self.way(one, other, ARP_ALL, ARP_ONE) == Path::Clear
+    }
+
     /// Whether everything gets from one to the other and back.
     pub(super) fn is_clear(&self, one: usize, other: usize) -> bool {
-        let all_pass = || {
-            self.hellos(one, other) == Path::Clear
-                && self.way(one, other, ARP_ALL, ARP_ONE) == Path::Clear
-        };
+        let all_pass = || self.hellos(one, other) == Path::Clear && self.has_broadcast(one, other);
         !self.suppressing && (self.is_whole() || all_pass())
     }
 

@@ -252,8 +252,17 @@ impl Run {
             // Its kernel answers for what an earlier life has left, until it has listened.
             _ if !settled(one) || !settled(other) => Some(Hearing::Paused),
             Path::Clear => Some(Hearing::Multicast),
-            Path::OneByOne => Some(Hearing::Unicast),
+            Path::OneByOne => self.can_meet(one, other).then_some(Hearing::Unicast),
         }
+    }
+
+    /// Whether one of two nodes knows the other, or can come to: a unicast needs a hardware address.
+    fn can_meet(&self, one: usize, other: usize) -> bool {
+        let knows = |who: usize, whom: usize| {
+            let process = self.nodes.get(who).and_then(|node| node.process.as_ref());
+            process.is_some_and(|process| process.heard & only(whom) != 0)
+        };
+        knows(one, other) || knows(other, one) || self.network.has_broadcast(one, other)
     }
 
     /// Whether the kernel of a node answers for a process that restarts.

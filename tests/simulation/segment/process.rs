@@ -4,7 +4,7 @@
 //! new comes before that or after it, with the time at which it is looked at; then the machine is woken if its time has
 //! come.
 
-use super::network::{Frame, Said, node_ip};
+use super::network::{Frame, Hosts, Said, node_ip, only};
 use super::raft::Member;
 use super::{Records, Run, SimEvent};
 use announcer_core::election::{
@@ -60,6 +60,8 @@ pub(super) struct Process {
     pub(super) raft: Member,
     /// Time between its hellos, as its last one says.
     pub(super) spoken: Duration,
+    /// Nodes of whose present process it has received a hello.
+    pub(super) heard: Hosts,
     /// Whether it is about to end.
     pub(super) leaving: bool,
 }
@@ -108,6 +110,9 @@ impl Run {
         let now = self.now;
         let (boot, links) = (BootId(self.chance.next()), self.link_of(who));
         let spread = self.scene.spread;
+        for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
+            process.heard &= !only(who);
+        }
         let Some(node) = self.nodes.get_mut(who) else { return };
         node.lives += 1;
         let settings = ElectionOptions {
@@ -140,6 +145,7 @@ impl Run {
             records: BTreeMap::new(),
             raft: Member::new(RecordSync::new(node.name.clone())),
             spoken: node.interval,
+            heard: 0,
             leaving: false,
         };
         process.tell(Input::InterfaceChanged(links));
@@ -197,6 +203,9 @@ impl Run {
         let clock = node.clock(now);
         let own = node.mac;
         if let Some(process) = &mut node.process {
+            if matches!(frame.said, Said::Hello(_)) {
+                process.heard |= only(frame.from);
+            }
             process.hear(clock, input);
         }
         if let Said::Answer(ip, _) | Said::Announcement(ip) = &frame.said {
