@@ -35,7 +35,8 @@ const RAFT_REGRESSIONS: &[u64] = &[
     // A repeating silence moved the group too often.
     9_190, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435, 29_000, 47_325,
     // Two owners that had no way to learn of each other.
-    19_764, 19_851, 23_795, 32_637,
+    19_764, 19_851, 23_795, 32_637, // One lost hello and slow answers moved the group.
+    27_484,
 ];
 
 /// Of so many seeds one is played with restarts on a bad segment.

@@ -427,6 +427,11 @@ const TIMEOUT_INTERVALS: u32 = 3;
 const LOSS_PER_INTERVAL: u32 = 50;
 /// Limit of intervals added because of loss.
 const MAX_LOSS_INTERVALS: u32 = 6;
+/// Added to the timeout where single hellos are lost. With short intervals, the time that is left after such a loss is less than a
+/// slow answer to a probe takes.
+const LOSS_MARGIN: Duration = Duration::from_millis(10);
+/// Number of hellos for which a single lost one is remembered.
+const LOSS_MARGIN_HELLOS: u8 = 150;
 /// Time for which a false positive is remembered.
 const FALSE_POSITIVE_TTL: Duration = Duration::from_secs(60);
 /// False positives within this time count as one.
@@ -441,6 +446,8 @@ const MAX_FALSE_POSITIVES: usize = 8;
 pub(crate) struct FailureDetector {
     /// Lost hellos in thousandths, as a moving average.
     loss: u32,
+    /// Number of hellos until the last single loss is forgotten.
+    margin_hellos: u8,
     /// Times at which the member turned out to be alive after it was considered lost.
     false_positives: Vec<Time>,
 }
@@ -452,6 +459,10 @@ impl FailureDetector {
             self.loss = (self.loss * 15 + 1_000) / 16;
         }
         self.loss = self.loss * 31 / 32;
+        // More in a row are an outage, which says nothing about the time after it.
+        let is_single_loss = (1..u64::from(TIMEOUT_INTERVALS)).contains(&lost_hellos);
+        self.margin_hellos =
+            if is_single_loss { LOSS_MARGIN_HELLOS } else { self.margin_hellos.saturating_sub(1) };
     }
 
     /// Records that the member was considered lost although it is alive; repeated signs of it within a second are
@@ -468,7 +479,8 @@ impl FailureDetector {
     /// Returns the time without a hello after which a member with this hello `interval` counts as silent.
     fn timeout(&self, interval: Duration) -> Duration {
         let intervals = TIMEOUT_INTERVALS + (self.loss / LOSS_PER_INTERVAL).min(MAX_LOSS_INTERVALS);
-        let timeout = interval.saturating_mul(intervals);
+        let margin = if self.margin_hellos > 0 { LOSS_MARGIN } else { Duration::ZERO };
+        let timeout = interval.saturating_mul(intervals).saturating_add(margin);
         // The first false positive may have any cause; a second one within a minute is caused by the network.
         let doublings =
             u32::try_from(self.false_positives.len().saturating_sub(1)).unwrap_or_default();
@@ -497,6 +509,16 @@ mod tests {
         assert!(detector.timeout(INTERVAL) >= INTERVAL * 5, "{detector:?}");
         (0..200).for_each(|_| detector.record_hello(0));
         assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3);
+    }
+
+    #[test]
+    fn a_single_loss_leaves_a_margin_for_long_and_an_outage_none() {
+        for (lost_hellos, margin) in [(1, LOSS_MARGIN), (20, Duration::ZERO)] {
+            let mut detector = FailureDetector::default();
+            detector.record_hello(lost_hellos);
+            (0..100).for_each(|_| detector.record_hello(0));
+            assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3 + margin);
+        }
     }
 
     #[test]
