@@ -192,6 +192,12 @@ fn a_group_released_because_of_a_lease_is_not_taken_back_while_it_is_valid() {
         let now = network.now;
         network.nodes[owner].election.handle_input(now, Input::InterfaceChanged(interface.clone()));
         network.nodes[owner].election.handle_input(now, answer.clone());
+        if second == 5 {
+            // Only the hellos of the holder are lost.
+            let (ip, mac) = ("192.0.2.7".parse().unwrap(), network.nodes[(owner + 1) % 3].mac);
+            let announcement = Input::NeighborReceived { ip, mac, gratuitous: true };
+            network.nodes[owner].election.handle_input(now, announcement);
+        }
         if second >= 5 {
             set_recorded_owner(&mut network, owner, (owner + 1) % 3, 7, SECOND * 5);
         }
