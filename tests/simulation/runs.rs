@@ -27,7 +27,8 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     72_776, // A member was probed like a slow host.
     31_451, // A clock stood still in the pause after a duplicate name.
     79_945, // The only node on the router's side of a split yielded to the Lease.
-    36_340, 66_707, 77_266,
+    36_340, 66_707, 77_266, // A restarting node had only the second address of a group.
+    606,
 ];
 
 /// The same for raft peers.

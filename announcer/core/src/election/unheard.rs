@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::GroupId;
+use types::hello_message::{GroupId, hash64};
 use types::kubernetes::Role;
 use types::state_machine::Time;
 
@@ -133,13 +133,20 @@ impl HelloElection {
         }
     }
 
-    /// Returns one installed address of each owned group that another node may have left to its kernel.
+    /// Returns one installed address of each owned group that another node may have left to its kernel. It differs from
+    /// round to round: that kernel may have only some of them.
     fn owned_samples(&self) -> Vec<IpAddr> {
         let is_handed_over = |group_id: GroupId| {
             self.settings.policy.hand_over_at_shutdown && self.is_control_plane_group(group_id)
         };
         let owned = self.groups.iter().filter(|(group_id, _)| !is_handed_over(**group_id));
-        owned.filter_map(|(_, state)| Some(state.held()?.free_vips.first()?.ip())).collect()
+        let vips = owned.filter_map(|(_, state)| Some(&state.held()?.free_vips));
+        // In no fixed order, which could be in step with the turns of groups and nodes.
+        let pick = usize::try_from(
+            hash64(&u64::try_from(self.unheard.rounds).unwrap_or(0).to_be_bytes()) >> 48,
+        )
+        .unwrap_or(0);
+        vips.filter_map(|vips| Some(vips.iter().nth(pick.checked_rem(vips.len())?)?.ip())).collect()
     }
 
     /// Returns the candidates whose next hello should have come. Their timeout is no measure: that of an idle one is seconds.
