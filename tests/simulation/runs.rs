@@ -28,7 +28,8 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     31_451, // A clock stood still in the pause after a duplicate name.
     79_945, // The only node on the router's side of a split yielded to the Lease.
     36_340, 66_707, 77_266, // A restarting node had only the second address of a group.
-    606,
+    606, // Two overlaps were taken for one, and different addresses for the same.
+    14_372, 32_421,
 ];
 
 /// The same for raft peers.

@@ -93,6 +93,11 @@ impl OwnershipChecker {
         self.owners.iter_mut().for_each(|owners| owners.0 &= !only(who));
     }
 
+    /// The last address of a claim has left a node. It may be back before the next look, and that is another overlap.
+    pub(super) fn has_no_more(&mut self, who: usize, claim: usize) {
+        self.overlaps.retain(|(it, one, other), _| *it != claim || ![*one, *other].contains(&who));
+    }
+
     pub(super) fn owns_any(&self, who: usize) -> bool {
         self.owners.iter().any(|owners| owners.0 & only(who) != 0)
     }
@@ -187,7 +192,10 @@ impl Run {
             .overlaps
             .retain(|(it, one, other), _| *it != claim || pairs.contains(&(*one, *other)));
         for (one, other) in pairs {
-            let Some(hearing) = self.hearing(one, other) else {
+            // A kernel without a process can only hear of addresses that it has: with none in common, each has one answer.
+            let is_duplicate =
+                |it: &Hearing| *it != Hearing::Restarting || self.share_address(one, other);
+            let Some(hearing) = self.hearing(one, other).filter(is_duplicate) else {
                 self.judge.overlaps.remove(&(claim, one, other));
                 continue;
             };
@@ -220,6 +228,11 @@ impl Run {
                 ));
             }
         }
+    }
+
+    fn share_address(&self, one: usize, other: usize) -> bool {
+        let nodes = self.nodes.get(one).zip(self.nodes.get(other));
+        nodes.is_some_and(|(one, other)| one.kernel.addresses().any(|(ip, _)| other.kernel.has(ip)))
     }
 
     /// Whether `who` is the one owner that has fallen silent, with a living kernel, where nothing is lost: it answers

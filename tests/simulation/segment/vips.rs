@@ -82,6 +82,9 @@ impl Run {
         let missing = wanted.iter().find(|(ip, _)| settled && !node.kernel.has(**ip));
         if let Some((ip, address)) = surplus {
             node.kernel.remove(ip);
+            if node.kernel.addresses().all(|(_, it)| it.claim != address.claim) {
+                self.judge.has_no_more(who, address.claim);
+            }
             self.note(|| format!("n{who} has {ip} of c{} no more", address.claim));
         } else if let Some((ip, claim)) = missing.map(|(ip, claim)| (*ip, *claim)) {
             node.kernel.add(ip, claim, life, clock);
