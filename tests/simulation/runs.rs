@@ -22,13 +22,14 @@ const SEGMENT_SHARE: u64 = 5;
 const SEGMENT_REGRESSIONS: &[u64] = &[
     818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527,
     // A repeating silence moved a group too often.
-    4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435,
+    4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435, 37_912, 43_437, 44_489, 47_325,
+    51_382, 62_638, 64_810, 71_185, 82_328, 83_677, 85_214, 85_472, 88_998,
     // Two owners while the loss ended.
     72_776, // A member was probed like a slow host.
     31_451, // A clock stood still in the pause after a duplicate name.
     79_945, // The only node on the router's side of a split yielded to the Lease.
     36_340, 66_707, 77_266, // A restarting node had only the second address of a group.
-    606, // Two overlaps were taken for one, and different addresses for the same.
+    606,    // Two overlaps were taken for one, and different addresses for the same.
     14_372, 32_421,
 ];
 
@@ -44,7 +45,8 @@ const RAFT_REGRESSIONS: &[u64] = &[
 /// Of so many seeds one is played with restarts on a bad segment.
 const RESTART_SHARE: u64 = 20;
 /// Seeds of those runs that have shown a fault.
-const RESTART_REGRESSIONS: &[u64] = &[65, 482, 540, 650, 880, 892, 1_533];
+const RESTART_REGRESSIONS: &[u64] =
+    &[65, 482, 540, 650, 880, 892, 1_261, 1_533, 1_592, 1_676, 1_780, 2_044, 2_771];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;
