@@ -31,7 +31,8 @@
 #
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a standing bed in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another bed, beside the first.
-# KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs.
+# KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
+# family alone.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

@@ -6,6 +6,8 @@ up() {
   [[ $EUID == 0 ]] || die 'the bed makes network namespaces and mounts: it needs root'
   [[ $CONTROL_PLANES == [13] ]] || die "BED_CONTROL_PLANES is 1 or 3, not $CONTROL_PLANES"
   [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
+  [[ $FAMILY =~ ^[46]?$ ]] || die "BED_FAMILY is 4 or 6, not $FAMILY"
+  [[ -z $FAMILY || $CONTROL_PLANES == 1 ]] || die 'BED_FAMILY needs one control plane'
   need
   build
   one_at_a_time bed
@@ -13,6 +15,7 @@ up() {
     [[ $CONTROL_PLANES == "${BED_CONTROL_PLANES:-1}" ]] ||
       die "a bed stands whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
     [[ $PEERS == "${BED_PEERS:-}" ]] || die "a bed stands with another BED_PEERS; \"$0 down\" removes it"
+    [[ $FAMILY == "${BED_FAMILY:-}" ]] || die "a bed stands with another BED_FAMILY; \"$0 down\" removes it"
     [[ $KUBERNETES == "$WANTED_KUBERNETES" ]] || die "a bed stands with Kubernetes $KUBERNETES; \"$0 down\" removes it"
     is_healthy || die "a bed stands, but its cluster does not answer; \"$0 down\" removes it"
     say 'the bed is up already'
@@ -26,6 +29,7 @@ up() {
   mkdir -p "$BED_STATE" "$BED_CHANGES"
   echo "$CONTROL_PLANES" >"$BED_STATE/control-planes"
   echo "$PEERS" >"$BED_STATE/peers"
+  echo "$FAMILY" >"$BED_STATE/family"
   echo "$KUBERNETES" >"$BED_STATE/kubernetes"
   raise_limits
   make_segment

@@ -69,5 +69,5 @@ put_aside() { echo "$BED_STATE/$1/etc/kubernetes/$2.yaml"; }
 apiserver_is_gone() { ! in_node "$1" pgrep --full '^kube-apiserver ' >/dev/null; }
 
 apiserver_answers() {
-  admin kubectl get --raw /readyz --server "https://$(ipv4 "$1"):6443" --request-timeout=1s >/dev/null 2>&1
+  admin kubectl get --raw /readyz --server "https://$(apiserver_of "$1")" --request-timeout=1s >/dev/null 2>&1
 }

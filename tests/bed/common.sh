@@ -32,6 +32,9 @@ CONTROL_PLANES=${BED_CONTROL_PLANES:-1}
 # Three control planes whose kube-vip are raft peers with a load balancer, and know nothing of the cluster.
 PEERS=${BED_PEERS:-}
 [[ ! -e $BED_STATE/up ]] || PEERS=$(cat "$BED_STATE/peers" 2>/dev/null || true)
+# 4 or 6: nodes, pods and Services have addresses of this family alone. Otherwise they have both, IPv4 first.
+FAMILY=${BED_FAMILY:-}
+[[ ! -e $BED_STATE/up ]] || FAMILY=$(cat "$BED_STATE/family" 2>/dev/null || true)
 
 # Every network namespace, and the one cgroup, that the bed makes starts with this: nothing else is ever touched.
 PREFIX=kvb$BED_NAME

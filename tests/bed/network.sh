@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2034 # some settings are read by the other parts
+# shellcheck shell=bash disable=SC2034,SC2153 # some settings are read by the other parts, or come from them
 # The Ethernet segment and the hosts on it, all in network namespaces (sourced by bed.sh).
 #
 # 198.18.0.0/24 lies in the range that RFC 2544 keeps for tests; fd98:18::/64 carries the same last number. The bridge
@@ -18,13 +18,24 @@ VIP6_NAME=api.example.com          # that one is told by its name
 is_node() { [[ " ${NODES[*]} " == *" $1 "* ]]; }
 ipv4() { echo "198.18.0.${HOSTS[$1]}"; }
 ipv6() { echo "fd98:18::${HOSTS[$1]}"; }
+
+# of_family IPV4 IPV6: those of the two that the cluster has, with a comma between them.
+of_family() {
+  case $FAMILY in
+    4) echo "$1" ;;
+    6) echo "$2" ;;
+    *) echo "$1,$2" ;;
+  esac
+}
+
+apiserver_of() { if [[ $FAMILY == 6 ]]; then echo "[$(ipv6 "$1")]:6443"; else echo "$(ipv4 "$1"):6443"; fi; }
 endpoint() {
   if [[ -n $PEERS ]]; then
     echo "$VIP4_NAME:8443"
   elif [[ $CONTROL_PLANES == 3 ]]; then
     echo "$VIP4:6443"
   else
-    echo "$(ipv4 n1):6443"
+    apiserver_of n1
   fi
 }
 namespace() { echo "/run/netns/$PREFIX-$1"; }

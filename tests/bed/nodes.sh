@@ -8,8 +8,14 @@ cgroup_roots() { awk '$(NF-2) ~ /^cgroup2?$/ && $5 ~ "^/sys/fs/cgroup" {print $5
 
 # render FILE NODE: one of the bed's configuration files with its values in it.
 render() {
-  sed -e "s/@NODE@/$2/g; s/@INDEX@/${HOSTS[$2]}/g; s/@IPV4@/$(ipv4 "$2")/g; s/@IPV6@/$(ipv6 "$2")/g" \
+  local addresses
+  addresses=$(of_family "$(ipv4 "$2")" "$(ipv6 "$2")")
+  sed -e "s/@NODE@/$2/g; s/@IPV4@/$(ipv4 "$2")/g" \
     -e "s/@ENDPOINT@/$(endpoint)/g; s/@VIP4@/$VIP4/g; s/@VIP6@/$VIP6/g; s/@KUBERNETES@/$KUBERNETES/g; s/@ETCD@/$(etcd_tag)/g" \
+    -e "s/@ADDRESS@/${addresses%,*}/g; s/@ADDRESSES@/$addresses/g" \
+    -e "s#@PODS@#$(of_family 10.244.0.0/16 fd44::/48)#g; s#@SERVICES@#$(of_family 10.96.0.0/16 fd96::/112)#g" \
+    -e "s#@POD_RANGES@#$(of_family "[{\"subnet\": \"10.244.${HOSTS[$2]}.0/24\"}]" "[{\"subnet\": \"fd44:0:0:${HOSTS[$2]}::/64\"}]")#g" \
+    -e "s#@POD_ROUTES@#$(of_family '{"dst": "0.0.0.0/0"}' '{"dst": "::/0"}')#g" \
     "$HERE/config/$1"
 }
 

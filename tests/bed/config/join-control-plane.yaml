@@ -7,7 +7,7 @@ discovery:
     apiServerEndpoint: "@ENDPOINT@"
     unsafeSkipCAVerification: true
 controlPlane:
-  localAPIEndpoint: {advertiseAddress: "@IPV4@", bindPort: 6443}
+  localAPIEndpoint: {advertiseAddress: "@ADDRESS@", bindPort: 6443}
   certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 patches: {directory: /etc/kubernetes/patches}
 nodeRegistration:
@@ -16,4 +16,4 @@ nodeRegistration:
   imagePullPolicy: Never
   taints: [] # the control plane takes pods too
   kubeletExtraArgs:
-  - {name: node-ip, value: "@IPV4@,@IPV6@"}
+  - {name: node-ip, value: "@ADDRESSES@"}

@@ -11,4 +11,4 @@ nodeRegistration:
   criSocket: unix:///run/containerd/containerd.sock
   imagePullPolicy: Never
   kubeletExtraArgs:
-  - {name: node-ip, value: "@IPV4@,@IPV6@"}
+  - {name: node-ip, value: "@ADDRESSES@"}

@@ -4,7 +4,7 @@ kind: InitConfiguration
 bootstrapTokens:
 - token: abcdef.0123456789abcdef # a test bed has no secrets
 certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-localAPIEndpoint: {advertiseAddress: "@IPV4@", bindPort: 6443}
+localAPIEndpoint: {advertiseAddress: "@ADDRESS@", bindPort: 6443}
 patches: {directory: /etc/kubernetes/patches}
 nodeRegistration:
   name: "@NODE@"
@@ -12,13 +12,13 @@ nodeRegistration:
   imagePullPolicy: Never
   taints: [] # the control plane takes pods too
   kubeletExtraArgs:
-  - {name: node-ip, value: "@IPV4@,@IPV6@"}
+  - {name: node-ip, value: "@ADDRESSES@"}
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v@KUBERNETES@
 controlPlaneEndpoint: "@ENDPOINT@"
-networking: {podSubnet: "10.244.0.0/16,fd44::/48", serviceSubnet: "10.96.0.0/16,fd96::/112"}
+networking: {podSubnet: "@PODS@", serviceSubnet: "@SERVICES@"}
 # Memory for processor time: they collect garbage less often.
 etcd: {local: {imageTag: "@ETCD@", extraEnvs: [{name: GOGC, value: "400"}]}}
 apiServer:
