@@ -19,6 +19,7 @@ PARTS=(
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'upgrade        a cluster is rolled from 0.1.0 and back'
+  'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
   'dockerfiles    both Dockerfiles compile from source, for this machine and across'
 )
@@ -57,6 +58,10 @@ run() {
     control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
     upgrade) UPGRADE_FROM=0.1.0 cluster_tests disruptive::upgrade ;;
+    e2e)
+      build images
+      tests/e2e/e2e.sh
+      ;;
     arm) tests/platforms/arm.sh ;;
     dockerfiles) tests/platforms/dockerfiles.sh ;;
   esac

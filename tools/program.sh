@@ -35,6 +35,7 @@ fetch() {
       ;;
     # conda-forge has none. It is a package of its own since Debian 13.
     promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
+    coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
   esac
@@ -48,6 +49,7 @@ case $NAME in
   cargo-cyclonedx) RELEASE=0.5.10 ;;
   prometheus) RELEASE=2.34.0 ;;
   promtool) RELEASE=debian ;;
+  coredns) RELEASE=1.8.4 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
   speaker) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;

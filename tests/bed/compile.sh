@@ -13,12 +13,18 @@ CONTAINERD_PACKAGES=("${CONTAINERD_PROGRAMS[@]/#/github.com/containerd/container
 GO_FLAGS=(-trimpath '-gcflags=all=-dwarf=false -d=gcstart=1000')
 CONTAINERD_FLAGS=(-tags 'no_btrfs no_zfs no_devmapper')
 
+go_version() { GOTOOLCHAIN=local go env GOVERSION 2>/dev/null || echo none; }
+
+has_go() {
+  local version
+  version=$(go_version)
+  [[ $version != none && $(printf '%s\n' "$GO_AT_LEAST" "${version#go}" | sort -V | head -n 1) == "$GO_AT_LEAST" ]]
+}
+
 # The compiler is the developer's choice (a package, a tarball): it is named, never installed.
 need_go() {
-  local version
-  version=$(GOTOOLCHAIN=local go env GOVERSION 2>/dev/null) || version=none
-  [[ $version != none && $(printf '%s\n' "$GO_AT_LEAST" "${version#go}" | sort -V | head -n 1) == "$GO_AT_LEAST" ]] ||
-    die "Kubernetes $KUBERNETES needs micromamba, mamba or conda and a package of conda-forge, or Go $GO_AT_LEAST or later (found: $version)"
+  has_go ||
+    die "Kubernetes $KUBERNETES needs micromamba, mamba or conda and a package of conda-forge, or Go $GO_AT_LEAST or later (found: $(go_version))"
 }
 
 # One `go build` for all programs of a module: what they share is compiled once, and they are linked side by side.

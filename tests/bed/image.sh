@@ -15,15 +15,22 @@ make_images() {
 
 # make_image NAME TAG BINARY PATH [ARGUMENT...]: $BED_IMG/NAME.tar with BINARY at PATH as its entrypoint.
 make_image() {
-  local out=$BED_IMG/$1.tar work=$BED_IMG/.$1
+  local work=$BED_IMG/.$1
   rm -rf "$work"
-  mkdir -p "$work/root${4%/*}" "$work/root/tmp" "$work/image"
+  mkdir -p "$work/root${4%/*}" "$work/root/tmp"
   chmod 1777 "$work/root/tmp"
   cp "$3" "$work/root$4"
   is_static "$3" || copy_libraries "$3" "$work/root"
   [[ $1 != busybox ]] || link_applets "$work/root/bin"
+  pack_image "$1" "$2" "${@:4}"
+}
+
+# pack_image NAME TAG ENTRYPOINT...: $BED_IMG/NAME.tar of the files in $BED_IMG/.NAME/root, which is removed.
+pack_image() {
+  local out=$BED_IMG/$1.tar work=$BED_IMG/.$1
+  mkdir "$work/image"
   plain_tar "$work/root" "$work/image/layer.tar"
-  describe_image "$work/image" "$2" "${@:4}"
+  describe_image "$work/image" "${@:2}"
   plain_tar "$work/image" "$work/$1.tar"
   mv "$work/$1.tar" "$out"
   rm -rf "$work"
