@@ -14,6 +14,7 @@ PARTS=(
   'seeds          SEEDS (100000) runs of the simulations'
   'providers      STOPS (300) stops of one of two cloud providers'
   'faults         FAULTS (300) faults on a segment alone'
+  'limits         memory with 200 Services at every limit'
   'kills          KILLS (200) rounds of kill -9 on the cluster'
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
@@ -50,6 +51,11 @@ run() {
       "$BED" build
       build static tools
       target/release/soak "$1"
+      ;;
+    limits)
+      "$BED" build
+      build static
+      SERVICES_AT_LIMITS=200 cargo test --workspace --locked --test netns -- --nocapture l2_failover::limits
       ;;
     kills | cuts)
       build tools

@@ -14,8 +14,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::annotations::HWADDR;
-use types::dhcp::derived_mac;
-use types::dhcp::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
+use types::dhcp::{ClientSpec, DhcpPlan, ParentInterface, WantedLease, derived_mac};
 use types::hello_message::GroupId;
 
 /// Adds the leases to `plan`, with their annotations and warnings.

@@ -170,7 +170,16 @@ proptest! {
             state.apply(Event::ServiceUpdated(service));
         }
         let after = plan(&state, &config());
-        prop_assert_eq!(after, Plan { status_updates: BTreeMap::new(), ..before });
+        // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there.
+        prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
+        let was_emptied = |key: &_| {
+            before.status_updates.get(key).is_some_and(|it| it.ingress == Some(Vec::new()))
+        };
+        let [after, expected] = [after, before.clone()].map(|mut plan| {
+            Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
+            Plan { probes: BTreeMap::new(), ..plan }
+        });
+        prop_assert_eq!(after, Plan { status_updates: BTreeMap::new(), ..expected });
     }
 
     #[test]

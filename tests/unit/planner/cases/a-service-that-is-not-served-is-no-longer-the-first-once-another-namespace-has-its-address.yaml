@@ -3,7 +3,7 @@ why: >-
 steps:
   - given:
       - kind: Service
-        metadata: {namespace: lab, name: old, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.1O}}
+        metadata: {namespace: lab, name: old, annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.300}}
         spec: {type: LoadBalancer, ports: [{port: 80}]}
         status:
           loadBalancer: {ingress: [{ip: 192.0.2.10, ipMode: VIP, ports: [{port: 80, protocol: TCP}]}]}

@@ -107,6 +107,8 @@ impl Node {
         }
         self.state.apply(Event::OwnershipChanged(ownership));
         self.state.apply(Event::AnnouncedVipsChanged(announced));
+        let free = plan.probes.keys().map(|vip| (*vip, false));
+        self.state.apply(Event::AddressesProbed(free.collect()));
         for (key, update) in &plan.status_updates {
             let mut service = self.state.service(key).unwrap().clone();
             apply_update(&mut service, update);
