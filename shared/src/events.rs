@@ -392,6 +392,10 @@ async fn send(
         // The name exists already: an earlier attempt succeeded, and only its response was lost.
         Ok(Err(kube::Error::Api(status))) if status.code == 409 => EventWriteResult::Written,
         Ok(Err(kube::Error::Api(status))) => match status.code {
+            // Nobody will look for it there.
+            403 if status.message.ends_with("because it is being terminated") => {
+                EventWriteResult::Written
+            }
             403 => EventWriteResult::Forbidden(status.message.clone()),
             429 | 500.. => EventWriteResult::Failed(status.message.clone()),
             _ => EventWriteResult::Rejected(status.message.clone()),

@@ -239,6 +239,12 @@ impl Service {
         self.conditions.as_ref().map(|it| it.shared.as_slice()).unwrap_or_default()
     }
 
+    /// Returns the DNS name whose group its status says it has.
+    #[must_use]
+    pub fn dns_group(&self) -> Option<&String> {
+        self.conditions.as_ref()?.dns_group.as_ref()
+    }
+
     /// Returns whether its status says that it has `vip`, and had it before any other Service.
     #[must_use]
     pub fn had_first(&self, vip: Vip) -> bool {

@@ -1,20 +1,22 @@
-//! The condition in the status of a Service that says which of its addresses another Service had first. All nodes have to
-//! agree on that, also after a restart. An annotation would not do: whoever may edit the Service could remove it.
+//! The conditions in the status of a Service that say who had an address or the group of a DNS name first. All nodes have to
+//! agree on that, also after a restart. An annotation would not do: whoever may edit the Service could change it.
 
 use crate::address::Vip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Type of the condition.
+/// Its message ends with `: ` and the addresses that another Service had first, separated by commas.
 pub const SHARED_ADDRESS: &str = "kube-vip.io/SharedAddress";
-/// Beginning of its message; the addresses follow, separated by commas.
-const MESSAGE: &str = "another Service had it first and decides where it is announced: ";
+/// Its message ends with `: ` and the DNS name whose group the Service has.
+pub const DNS_GROUP: &str = "kube-vip.io/DNSGroup";
 
 /// `status.conditions` of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct StatusConditions {
     /// Addresses that another Service had first.
     pub shared: Vec<Vip>,
+    /// DNS name whose group it has. Other namespaces may get other addresses of that name.
+    pub dns_group: Option<String>,
     /// Conditions of other programs, kept because a patch replaces the whole list.
     pub others: Vec<Value>,
 }
@@ -22,29 +24,30 @@ pub struct StatusConditions {
 impl StatusConditions {
     /// Reads the list; `None` if it is empty.
     #[must_use]
-    pub fn parse(conditions: Vec<Value>) -> Option<Self> {
-        let text = |it: &Value, field| it.get(field)?.as_str().map(str::to_owned);
-        let (ours, others): (Vec<_>, Vec<_>) = conditions
-            .into_iter()
-            .partition(|it| text(it, "type").as_deref() == Some(SHARED_ADDRESS));
-        let message = ours.first().and_then(|it| text(it, "message")).unwrap_or_default();
-        let (_, list) = message.rsplit_once(": ").unwrap_or_default();
-        let shared = list.split(',').flat_map(str::parse).collect();
-        Some(Self { shared, others }).filter(|it| *it != Self::default())
+    pub fn parse(mut others: Vec<Value>) -> Option<Self> {
+        let mut take = |kind: &str| {
+            let index = others.iter().position(|it| it.get("type").is_some_and(|it| it == kind))?;
+            Some(others.remove(index).get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
+        };
+        let shared =
+            take(SHARED_ADDRESS).unwrap_or_default().split(',').flat_map(str::parse).collect();
+        let dns_group = take(DNS_GROUP);
+        Some(Self { shared, dns_group, others }).filter(|it| *it != Self::default())
     }
 
     /// Returns the list; `now` is in the format of RFC 3339.
     #[must_use]
     pub fn to_json(&self, now: &str) -> Value {
+        let condition = |kind: &str, reason: &str, message: String| json!({"type": kind, "status": "True", "reason": reason, "message": message, "lastTransitionTime": now});
         let list: Vec<String> = self.shared.iter().map(ToString::to_string).collect();
-        let ours = json!({
-            "type": SHARED_ADDRESS,
-            "status": "True",
-            "reason": "NotFirst",
-            "message": format!("{MESSAGE}{}", list.join(",")),
-            "lastTransitionTime": now,
+        let shared = (!list.is_empty()).then(|| {
+            let text = "another Service had it first and decides where it is announced";
+            condition(SHARED_ADDRESS, "NotFirst", format!("{text}: {}", list.join(",")))
         });
-        self.others.iter().cloned().chain((!list.is_empty()).then_some(ours)).collect()
+        let dns_group = self.dns_group.as_ref().map(|name| {
+            condition(DNS_GROUP, "First", format!("its VIP group is named after: {name}"))
+        });
+        self.others.iter().cloned().chain(shared).chain(dns_group).collect()
     }
 }
 
@@ -55,7 +58,11 @@ mod tests {
     #[test]
     fn what_is_written_is_read_with_the_conditions_of_others() {
         let shared = ["192.0.2.1", "2001:db8::1"].map(|it| it.parse().unwrap()).into();
-        let conditions = StatusConditions { shared, others: vec![json!({"type": "Other"})] };
+        let conditions = StatusConditions {
+            shared,
+            dns_group: Some("a.example".to_owned()),
+            others: vec![json!({"type": "Other"})],
+        };
         let written = conditions.to_json("2026-01-01T00:00:00Z");
         assert_eq!(
             written[1]["message"],

@@ -43,7 +43,8 @@ impl ServicePlan {
 
     /// Returns the addresses of all Services.
     pub(super) fn vips(&self) -> impl Iterator<Item = (Vip, &ServiceKey)> {
-        self.addresses.by_claim.iter().map_while(|(claim, key)| Some((claim.vip()?, key)))
+        let requested = self.addresses.by_claim.iter().filter(|(_, is_requested)| **is_requested);
+        requested.map_while(|((claim, key), _)| Some((claim.vip()?, key)))
     }
 
     /// Plans the Services again that events have affected, and those that have an address in common with them.
@@ -153,7 +154,8 @@ impl Claim {
 #[derive(Debug, Default)]
 struct AddressIndex {
     by_service: BTreeMap<ServiceKey, Box<[Claim]>>,
-    by_claim: BTreeSet<(Claim, ServiceKey)>,
+    /// With whether the Service requests it, or only has it in its status.
+    by_claim: BTreeMap<(Claim, ServiceKey), bool>,
 }
 
 impl AddressIndex {
@@ -168,12 +170,19 @@ impl AddressIndex {
         let name =
             state.dns_names_of(&service.key).iter().min().map(|it| Claim::Name(it.as_str().into()));
         // What is left in the status of a Service that is not served concerns the next one with that address.
-        let is_leased = state.dhcp().lease_of(&service.key).is_some();
-        let left = service.ingress.iter().filter(|_| !is_leased).flat_map(|it| Vip::new(it.ip));
-        let vips: BTreeSet<Vip> = requests.iter().filter_map(|it| it.vip()).chain(left).collect();
-        let claims: Box<[Claim]> = vips.into_iter().map(Claim::Vip).chain(name).collect();
-        self.by_claim.extend(claims.iter().map(|claim| (claim.clone(), service.key.clone())));
-        self.by_service.insert(service.key.clone(), claims);
+        let left = service
+            .ingress
+            .iter()
+            .flat_map(|it| Vip::new(it.ip))
+            .map(|vip| (Claim::Vip(vip), false));
+        let requested = requests.iter().filter_map(|it| it.vip()).map(Claim::Vip).chain(name);
+        let claims: BTreeMap<Claim, bool> = left.chain(requested.map(|it| (it, true))).collect();
+        self.by_claim.extend(
+            claims
+                .iter()
+                .map(|(claim, is_requested)| ((claim.clone(), service.key.clone()), *is_requested)),
+        );
+        self.by_service.insert(service.key.clone(), claims.into_keys().collect());
     }
 
     /// Takes over the addresses of the `affected` Services. Returns all Services that are connected with them, before or
@@ -194,8 +203,8 @@ impl AddressIndex {
         let mut next: Vec<Claim> = claims.iter().cloned().collect();
         while let Some(claim) = next.pop() {
             let first = (claim.clone(), ServiceKey::new("", ""));
-            for (_, service) in
-                self.by_claim.range(first..).take_while(|(known, _)| *known == claim)
+            for ((_, service), _) in
+                self.by_claim.range(first..).take_while(|((known, _), _)| *known == claim)
             {
                 if services.insert(service.clone()) {
                     let others = self.by_service.get(service).into_iter().flatten();

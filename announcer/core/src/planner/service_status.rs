@@ -2,9 +2,10 @@
 //! Services without an owner.
 
 use crate::config::{Config, OwnershipMode};
-use crate::planner::groups::InterfaceResolver;
+use crate::planner::groups::{GroupIdentity, InterfaceResolver};
 use crate::planner::routes::owned_group;
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
+use crate::planner::sharing::Placement;
 use crate::planner::unannounced::{ProbeRule, WantedProbes};
 use crate::planner::{StatusUpdate, VipHost, cloud, ownerless, port_mappings};
 use crate::problems::NotAnnouncedReason;
@@ -58,24 +59,20 @@ pub(super) fn status_updates(
         for (service, reason) in &classified.not_announced {
             let is_empty = is_refusal(service, reason, config)
                 || matches!(reason, NotAnnouncedReason::AwaitsDhcp(_));
-            add(service, is_empty.then(|| with_ingress(service, Vec::new(), &[])));
+            add(service, is_empty.then(|| with_ingress(service, Vec::new(), None)));
         }
-        for (service, update) in superseded(classified, state) {
+        for (service, update) in superseded(classified) {
             updates.entry(service.key.clone()).or_insert(update);
         }
     }
     (updates, probes)
 }
 
-/// Returns the updates of Services that are not served, and still have an address in their status that another namespace now
-/// has. They would otherwise come back as the first, and decide where it is.
-fn superseded<'a>(
-    classified: &ClassifiedServices<'a>,
-    state: &ClusterState,
-) -> Vec<(&'a Service, StatusUpdate)> {
+/// Returns the updates of Services that are not served, and still have in their status the group of a DNS name, or an address
+/// that another namespace now has. They would otherwise come back as the first, and decide where it is.
+fn superseded<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Service, StatusUpdate)> {
     let ours = classified.not_announced.iter().filter(|(service, reason)| {
         !service.ingress.is_empty()
-            && state.dhcp().lease_of(&service.key).is_none()
             && !matches!(reason, NotAnnouncedReason::ForeignClass | NotAnnouncedReason::Deleting)
     });
     let mut ours = ours.map(|(service, _)| *service).peekable();
@@ -93,13 +90,10 @@ fn superseded<'a>(
         let is_taken =
             |vip: &Vip| namespace_of.get(vip).is_some_and(|it| **it != service.key.namespace);
         let in_status = service.ingress.iter().flat_map(|it| Vip::new(it.ip));
-        let taken: Vec<_> =
-            in_status.filter(|vip| service.had_first(*vip) && is_taken(vip)).collect();
-        let mut conditions = service.conditions.as_deref().cloned().unwrap_or_default();
-        conditions.shared.extend(&taken);
-        let update =
-            StatusUpdate { conditions: Some(conditions), ..StatusUpdate::unchanged(service) };
-        (!taken.is_empty()).then_some((service, update))
+        let taken = in_status.filter(|vip| service.had_first(*vip) && is_taken(vip));
+        let shared = service.shared_addresses().iter().copied().chain(taken).collect();
+        let conditions = Some(changed_conditions(service, shared, None)?);
+        Some((service, StatusUpdate { conditions, ..StatusUpdate::unchanged(service) }))
     };
     ours.filter_map(update).collect()
 }
@@ -157,7 +151,7 @@ fn owner_update(
 fn kept_status(eligible: &EligibleService<'_>, is_usable: impl Fn(Vip) -> bool) -> StatusUpdate {
     let service = eligible.service;
     let kept = eligible.vips().filter(|vip| service.has_in_status(*vip) && is_usable(*vip));
-    with_ingress(service, ingress(kept, service), &eligible.placement.shared)
+    with_ingress(service, ingress(kept, service), Some(&eligible.placement))
 }
 
 /// Returns the status with what the router has answered.
@@ -171,7 +165,7 @@ fn announced_status(
     ingress.extend(public);
     StatusUpdate {
         port_mappings,
-        ..with_ingress(eligible.service, ingress, &eligible.placement.shared)
+        ..with_ingress(eligible.service, ingress, Some(&eligible.placement))
     }
 }
 
@@ -182,26 +176,44 @@ fn unannounced_status(eligible: &EligibleService<'_>) -> StatusUpdate {
     if ingress == service.ingress {
         ingress.extend(service.proxy_ingress.iter().cloned());
     }
-    with_ingress(service, ingress, &eligible.placement.shared)
+    with_ingress(service, ingress, Some(&eligible.placement))
 }
 
 fn ingress(vips: impl Iterator<Item = Vip>, service: &Service) -> Vec<Ingress> {
     vips.map(|vip| Ingress { ip: vip.ip(), is_vip: true, ports: service.ports.clone() }).collect()
 }
 
-/// Returns the update to `ingress`, which is replaced as a whole, so that an edited address never leaves it empty. `shared`
-/// are the addresses that another Service had first: the same write says so.
-fn with_ingress(service: &Service, ingress: Vec<Ingress>, shared: &[Vip]) -> StatusUpdate {
-    let shared: Vec<Vip> =
-        shared.iter().copied().filter(|vip| ingress.iter().any(|it| it.ip == vip.ip())).collect();
-    let others = || service.conditions.as_ref().map(|it| it.others.clone()).unwrap_or_default();
+/// Returns the update to `ingress`, which is replaced as a whole, so that an edited address never leaves it empty. The same
+/// write says who was first.
+fn with_ingress(
+    service: &Service,
+    ingress: Vec<Ingress>,
+    placement: Option<&Placement>,
+) -> StatusUpdate {
+    let placement = placement.filter(|_| !ingress.is_empty());
+    let shared = placement.iter().flat_map(|it| &it.shared).copied();
+    let shared = shared.filter(|vip| ingress.iter().any(|it| it.ip == vip.ip())).collect();
+    let dns_group = placement.filter(|it| it.restricts_nodes).and_then(|it| match &it.group {
+        (_, GroupIdentity::DnsName(name)) => Some(name.clone()),
+        _ => None,
+    });
     StatusUpdate {
-        conditions: (shared != service.shared_addresses())
-            .then(|| StatusConditions { shared, others: others() }),
+        conditions: changed_conditions(service, shared, dns_group),
         ingress: ingress
             .iter()
             .ne(service.ingress.iter().chain(&service.proxy_ingress))
             .then_some(ingress),
         ..StatusUpdate::unchanged(service)
     }
+}
+
+fn changed_conditions(
+    service: &Service,
+    shared: Vec<Vip>,
+    dns_group: Option<String>,
+) -> Option<StatusConditions> {
+    let is_changed =
+        shared != service.shared_addresses() || dns_group.as_ref() != service.dns_group();
+    let others = || service.conditions.as_ref().map(|it| it.others.clone()).unwrap_or_default();
+    is_changed.then(|| StatusConditions { shared, dns_group, others: others() })
 }

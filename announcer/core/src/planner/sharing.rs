@@ -268,36 +268,47 @@ impl<'a, 'b> Sharing<'a, 'b> {
             };
             Some((*key, unit, *unit.members.iter().min_by_key(rank)?))
         });
+        // The pods of a Local Service decide the node, so it cannot be in a group with others.
+        let is_local = |unit: &Unit<'_, '_>| {
+            unit.members.iter().any(|it| it.service.traffic_policy == TrafficPolicy::Local)
+        };
+        let moves_alone = |unit: &Unit<'_, '_>, leader: &Requester<'_>| {
+            let asks = config.ownership_mode == OwnershipMode::PerService
+                || leader.service.options.dedicated_owner;
+            is_local(unit) || asks && named_group(leader.service, config).is_none()
+        };
         // Namespaces may get different addresses of one name. Only one of them has the group of that name.
-        let mut by_name: BTreeMap<&String, &Requester<'a>> = BTreeMap::new();
-        for (_, _, leader) in led.clone().filter(|(_, unit, _)| unit.host.is_none()) {
-            let Some(known) = leader.dns_name.map(|name| by_name.entry(name).or_insert(leader))
-            else {
-                continue;
-            };
-            let rank = |it: &Requester<'a>| it.vips.iter().map(|vip| it.rank(*vip)).min();
-            *known = std::cmp::min_by_key(*known, leader, |it| rank(it));
+        let mut by_name = BTreeMap::new();
+        for (_, unit, leader) in
+            led.clone().filter(|(_, unit, leader)| unit.host.is_none() && moves_alone(unit, leader))
+        {
+            let Some(name) = leader.dns_name else { continue };
+            let services = || unit.members.iter().map(|it| it.service);
+            let has_group = services().any(|it| it.dns_group() == Some(name));
+            let rank = (
+                !has_group,
+                services().all(|it| it.ingress.is_empty()),
+                leader.service.created,
+                leader.key(),
+            );
+            by_name.entry(name).and_modify(|known| *known = rank.min(*known)).or_insert(rank);
         }
         let group = |unit: &Unit<'a, 'b>, leader: &Requester<'a>| {
             let is_own = |vip: &&Vip| {
                 self.firsts.get(vip).is_none_or(|it| it.requester.is_in_namespace_of(leader))
             };
             let lowest = unit.members.iter().flat_map(|it| &it.vips).filter(is_own).min();
-            let name = leader
-                .dns_name
-                .filter(|name| by_name.get(name).is_some_and(|it| it.is_in_namespace_of(leader)));
-            let own_group = name
-                .cloned()
-                .map(GroupIdentity::DnsName)
-                .or(lowest.copied().map(GroupIdentity::Address));
-            let is_local =
-                unit.members.iter().any(|it| it.service.traffic_policy == TrafficPolicy::Local);
-            let is_alone = config.ownership_mode == OwnershipMode::PerService
-                || leader.service.options.dedicated_owner;
-            // The pods of a Local Service decide the node, so it cannot be in a group with others.
-            let identity = match named_group(leader.service, config) {
-                Some(named) if !is_local => Some(named),
-                _ => own_group.filter(|_| is_local || is_alone),
+            let name = leader.dns_name.filter(|name| {
+                by_name
+                    .get(name)
+                    .is_some_and(|(.., first)| first.namespace == leader.key().namespace)
+            });
+            let identity = match moves_alone(unit, leader) {
+                true => name
+                    .cloned()
+                    .map(GroupIdentity::DnsName)
+                    .or(lowest.copied().map(GroupIdentity::Address)),
+                false => named_group(leader.service, config),
             };
             let (_, default) = default_group_key(config);
             (

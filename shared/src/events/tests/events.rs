@@ -202,6 +202,19 @@ async fn a_missing_right_is_said_once_and_never_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_namespace_that_is_being_deleted_is_not_taken_for_a_missing_right() {
+    let log = CapturedLog::capture();
+    let mut fixture = fixture();
+    fixture.recorder.record(warning("web"));
+    let message = "unable to create new content in namespace shop because it is being terminated";
+    let status =
+        serde_json::json!({"kind": "Status", "status": "Failure", "code": 403, "message": message});
+    fixture.server.next_request().await.respond(403, &status);
+    fixture.assert_nothing_sent().await;
+    assert_eq!(log.count("not allowed to create Events"), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_is_said_of_a_node_stands_where_kubectl_looks_for_it() {
     let mut fixture = fixture();
     for topic in ["192.0.2.1", "192.0.2.2"] {
