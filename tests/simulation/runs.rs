@@ -19,27 +19,37 @@ const RUNS: u64 = 2_000;
 /// Of so many seeds one is played on the segment: its runs take longer.
 const SEGMENT_SHARE: u64 = 5;
 /// Seeds that have shown a fault; they are always played.
+#[rustfmt::skip]
 const SEGMENT_REGRESSIONS: &[u64] = &[
     818, 983, 1_333, 3_701, 5_803, 6_122, 12_051, 12_706, 18_527,
     // A repeating silence moved a group too often.
     4_325, 9_503, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435, 37_912, 43_437, 44_489, 47_325,
     51_382, 62_638, 64_810, 71_185, 82_328, 83_677, 85_214, 85_472, 88_998,
     // Two owners while the loss ended.
-    72_776, // A member was probed like a slow host.
-    31_451, // A clock stood still in the pause after a duplicate name.
-    79_945, // The only node on the router's side of a split yielded to the Lease.
-    36_340, 66_707, 77_266, // A restarting node had only the second address of a group.
-    606,    // Two overlaps were taken for one, and different addresses for the same.
+    72_776,
+    // A member was probed like a slow host.
+    31_451,
+    // A clock stood still in the pause after a duplicate name.
+    79_945,
+    // The only node on the router's side of a split yielded to the Lease.
+    36_340, 66_707, 77_266,
+    // A restarting node had only the second address of a group.
+    606,
+    // Two overlaps were taken for one, and different addresses for the same.
     14_372, 32_421,
 ];
 
 /// The same for raft peers.
+#[rustfmt::skip]
 const RAFT_REGRESSIONS: &[u64] = &[
     // A repeating silence moved the group too often.
     9_190, 15_372, 19_776, 20_126, 21_939, 25_618, 28_435, 29_000, 47_325,
     // Two owners that had no way to learn of each other.
-    19_764, 19_851, 23_795, 32_637, // One lost hello and slow answers moved the group.
+    19_764, 19_851, 23_795, 32_637,
+    // One lost hello and slow answers moved the group.
     27_484,
+    // Two owners that had lost sight of each other without multicast.
+    18_825,
 ];
 
 /// Of so many seeds one is played with restarts on a bad segment.

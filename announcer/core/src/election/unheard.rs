@@ -9,6 +9,8 @@
 //! announcements of a new owner were lost, or the segment was split, the periodic ones would come seconds apart, and may be
 //! lost as well. So an owner asks those nodes for its addresses, and announces at once when one answers. It cannot know which
 //! of them restarts, or has which address: the hellos that said so may have been lost, too.
+//!
+//! Where multicast is lost, this is also how two owners find each other again: a member answers the announcement with a hello.
 
 use crate::election::members::Member;
 use crate::election::restart::RESTART_TIME;
@@ -17,7 +19,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{GroupId, hash64};
+use types::hello_message::hash64;
 use types::kubernetes::Role;
 use types::state_machine::Time;
 
@@ -133,14 +135,10 @@ impl HelloElection {
         }
     }
 
-    /// Returns one installed address of each owned group that another node may have left to its kernel. It differs from
-    /// round to round: that kernel may have only some of them.
+    /// Returns one installed address of each owned group. It differs from round to round: the kernel of another node
+    /// may have only some of them.
     fn owned_samples(&self) -> Vec<IpAddr> {
-        let is_handed_over = |group_id: GroupId| {
-            self.settings.policy.hand_over_at_shutdown && self.is_control_plane_group(group_id)
-        };
-        let owned = self.groups.iter().filter(|(group_id, _)| !is_handed_over(**group_id));
-        let vips = owned.filter_map(|(_, state)| Some(&state.held()?.free_vips));
+        let vips = self.groups.values().filter_map(|state| Some(&state.held()?.free_vips));
         // In no fixed order, which could be in step with the turns of groups and nodes.
         let pick = usize::try_from(
             hash64(&u64::try_from(self.unheard.rounds).unwrap_or(0).to_be_bytes()) >> 48,
