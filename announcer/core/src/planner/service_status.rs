@@ -3,7 +3,6 @@
 
 use crate::config::{Config, OwnershipMode};
 use crate::planner::groups::{GroupIdentity, InterfaceResolver};
-use crate::planner::routes::owned_group;
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
 use crate::planner::sharing::Placement;
 use crate::planner::unannounced::{ProbeRule, WantedProbes};
@@ -134,12 +133,18 @@ fn owner_update(
     config: &Config,
 ) -> Option<StatusUpdate> {
     let service = eligible.service;
-    if owned_group(eligible, state, config).is_some() && !cloud::is_awaited(eligible, state, config)
+    let (interface, id) = eligible.group.as_ref()?;
+    let owned = &state.owned_group(interface, *id)?.vips;
+    // An interface without IPv6 never gets that address; a warning says so.
+    let is_done = |vip: Vip| {
+        owned.contains(&vip)
+            && (state.is_announced(interface, vip)
+                || vip.ip().is_ipv6() && !state.has_ipv6(interface))
+    };
+    if (!config.arp || eligible.vips().all(is_done)) && !cloud::is_awaited(eligible, state, config)
     {
         return Some(StatusUpdate { vip_host, ..announced_status(eligible, state, config) });
     }
-    let (interface, id) = eligible.group.as_ref()?;
-    let owned = &state.owned_group(interface, *id)?.vips;
     let has_conflict = |vip| state.has_conflict(vip) && !owned.contains(&vip);
     let is_unusable = |vip| has_conflict(vip) || cloud::is_refused(vip, service, state, config);
     let update = kept_status(eligible, |vip| !is_unusable(vip));

@@ -170,13 +170,15 @@ proptest! {
             state.apply(Event::ServiceUpdated(service));
         }
         let after = plan(&state, &config());
-        // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there.
+        // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
+        // and is looked up before others.
         prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
         let was_emptied = |key: &_| {
             before.status_updates.get(key).is_some_and(|it| it.ingress == Some(Vec::new()))
         };
         let [after, expected] = [after, before.clone()].map(|mut plan| {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
+            plan.dns_names.sort();
             Plan { probes: BTreeMap::new(), ..plan }
         });
         prop_assert_eq!(after, Plan { status_updates: BTreeMap::new(), ..expected });
