@@ -116,8 +116,6 @@ struct Timers {
     isolation_probe_at: Time,
     /// Time since which this node is an owner that none of the live members receives.
     unheard_since: Option<Time>,
-    /// No member is heard, and this node keeps groups whose Lease holder is on the other side of a split.
-    is_split_off: bool,
 }
 
 impl HelloElection {
@@ -640,7 +638,7 @@ pub(crate) enum OurRole {
     #[default]
     NotOwner,
     /// Owner.
-    OwnerState(OwnerState),
+    OwnerState(Box<OwnerState>),
     /// Owner until now; the addresses are being removed from the interface.
     Releasing {
         /// Epoch of the ended ownership.
@@ -697,14 +695,14 @@ pub(crate) enum OnRefusal {
 }
 
 impl GroupState {
-    const fn held(&self) -> Option<&OwnerState> {
+    fn held(&self) -> Option<&OwnerState> {
         match &self.our_role {
             OurRole::OwnerState(held) => Some(held),
             _ => None,
         }
     }
 
-    const fn held_mut(&mut self) -> Option<&mut OwnerState> {
+    fn held_mut(&mut self) -> Option<&mut OwnerState> {
         match &mut self.our_role {
             OurRole::OwnerState(held) => Some(held),
             _ => None,

@@ -23,8 +23,8 @@ pub(super) struct OwnershipChecker {
     first: Vec<Hosts>,
     /// Nodes whose fence and cable let them answer.
     answering: Hosts,
-    /// Pairs that both answer for a claim, since when, how they hear each other, and at which loss.
-    overlaps: BTreeMap<(usize, usize, usize), (Duration, (Hearing, u64))>,
+    /// Pairs that both answer for a claim.
+    overlaps: BTreeMap<(usize, usize, usize), Overlap>,
     /// Claims that nobody answers for though somebody could, since when.
     gaps: BTreeMap<usize, Duration>,
     /// Claims of an owner that was made to fall silent, and how.
@@ -57,6 +57,9 @@ impl Cut {
         Self { who, claims, kernel_too, bound, since: BTreeMap::new() }
     }
 }
+
+/// Since when two nodes both answer, and on which path: how they hear each other, and at which loss.
+type Overlap = (Duration, (Hearing, u64));
 
 /// How two nodes that both answer know of each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

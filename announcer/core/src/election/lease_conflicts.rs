@@ -47,7 +47,7 @@ impl HelloElection {
             return;
         };
         held.contested_at = Some(now);
-        if self.timers.is_split_off {
+        if self.unheard.is_split_off {
             self.check_lease(now, group_id);
         }
     }
@@ -116,7 +116,7 @@ impl HelloElection {
                 self.events.push(ElectionEvent::NetworkSplit(group_id));
             }
         } else if live_holder.is_none() && self.is_split_from(now, group_id, node) {
-            self.timers.is_split_off = true;
+            self.unheard.is_split_off = true;
             if mismatch_time.is_zero() {
                 self.events.push(ElectionEvent::NetworkSplit(group_id));
             }
@@ -143,7 +143,7 @@ impl HelloElection {
             !held.free_vips.is_empty() && held.contested_at < Some(since(CONTESTED_TIME))
         });
         // A silent member is forgotten after a minute.
-        let was_member = self.timers.is_split_off || !self.is_on_other_segment(node);
+        let was_member = self.unheard.is_split_off || !self.is_on_other_segment(node);
         is_on_segment_only
             && was_member
             && is_answering_alone

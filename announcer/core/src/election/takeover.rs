@@ -420,7 +420,8 @@ impl HelloElection {
             matches!(reason, TakeoverReason::OwnerSilent(_)) && !owner_silence.is_zero();
         state.owner_lost_at =
             was_silent.then(|| Time::at(now.since_start().saturating_sub(owner_silence)));
-        state.our_role = OurRole::OwnerState(OwnerState::new(epoch, now, reason, free_vips));
+        state.our_role =
+            OurRole::OwnerState(Box::new(OwnerState::new(epoch, now, reason, free_vips)));
         self.hello_queue.cancel_release(group_id);
         self.hello_queue.queue_statement(group_id);
         // The next `handle_timeout`, which is due now, probes new addresses.

@@ -42,6 +42,8 @@ const ANNOUNCEMENT_COUNT_TTL: Duration = Duration::from_secs(10);
 pub(super) struct UnheardProbes {
     /// Hardware addresses of the nodes that were unheard in the last round.
     macs: BTreeSet<MacAddress>,
+    /// No member is heard, and this node keeps groups whose Lease holder is on the other side of a split.
+    pub(super) is_split_off: bool,
     rounds: usize,
     next_round_at: Option<Time>,
     announcements: u32,
@@ -90,8 +92,9 @@ impl HelloElection {
         self.unheard.next_round_at = None;
         self.unheard.macs.clear();
         let has_unknown_nodes = self.has_unknown_nodes(now);
-        self.timers.is_split_off = self.timers.is_split_off && !self.has_live_members(now);
-        let misses_members = self.timers.is_split_off || self.overdue_members(now).next().is_some();
+        self.unheard.is_split_off = self.unheard.is_split_off && !self.has_live_members(now);
+        let misses_members =
+            self.unheard.is_split_off || self.overdue_members(now).next().is_some();
         if !self.is_settled(now) || !(has_unknown_nodes || misses_members) {
             return;
         }
