@@ -50,6 +50,8 @@ const RAFT_REGRESSIONS: &[u64] = &[
     27_484,
     // Two owners that had lost sight of each other without multicast.
     18_825,
+    // The fences of two nodes, one after the other, were taken for one.
+    3_742,
 ];
 
 /// Of so many seeds one is played with restarts on a bad segment.

@@ -66,8 +66,8 @@ type Overlap = (Duration, (Hearing, u64));
 enum Hearing {
     Multicast,
     Unicast,
-    /// The process of one does not run.
-    Paused,
+    /// The process of this one does not run: its fence ends the overlap.
+    Paused(usize),
     /// The process of one restarts, and its kernel answers until it hears the other.
     Restarting,
     /// The processes of both restart.
@@ -212,10 +212,10 @@ impl Run {
             let bound = match hearing {
                 Hearing::Multicast => self.overlap_heard(one, other, true),
                 Hearing::Unicast => self.overlap_heard(one, other, false),
-                Hearing::Paused if self.is_asked(one) || self.is_asked(other) => {
+                Hearing::Paused(_) if self.is_asked(one) || self.is_asked(other) => {
                     self.overlap_asked()
                 }
-                Hearing::Paused => self.overlap_paused(),
+                Hearing::Paused(_) => self.overlap_paused(),
                 Hearing::Restarting => self.overlap_restarting(),
                 Hearing::BothRestarting => OVERLAP_BOTH_RESTARTING,
             };
@@ -264,9 +264,9 @@ impl Run {
                 let clear = self.network.is_clear(one, other) && self.network.is_clear(other, one);
                 clear.then_some(Hearing::Restarting)
             }
-            _ if !runs(one) || !runs(other) => Some(Hearing::Paused),
-            // Its kernel answers for what an earlier life has left, until it has listened.
-            _ if !settled(one) || !settled(other) => Some(Hearing::Paused),
+            // A kernel also answers for what an earlier life has left, until its process has listened.
+            _ if !runs(one) || !settled(one) => Some(Hearing::Paused(one)),
+            _ if !runs(other) || !settled(other) => Some(Hearing::Paused(other)),
             Path::Clear => Some(Hearing::Multicast),
             Path::OneByOne => self.can_meet(one, other).then_some(Hearing::Unicast),
         }
