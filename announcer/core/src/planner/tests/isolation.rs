@@ -204,7 +204,11 @@ proptest! {
         of_tenant in vec((any_service("a-tenant"), any::<bool>()), 1..6),
     ) {
         let mut node = Node::new(config, names);
-        of_shop.into_iter().for_each(|(service, nodes)| node.apply(service, &nodes));
+        for (mut service, nodes) in of_shop {
+            // With it, only the owner writes the status, which may be a node that does not exist here.
+            service.options.vip_host = None;
+            node.apply(service, &nodes);
+        }
         let plan = node.settle();
         let before = node.served(&plan);
         prop_assert_eq!(not_ready_reason(&node.state, &plan), None);
