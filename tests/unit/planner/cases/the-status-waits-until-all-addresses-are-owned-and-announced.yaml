@@ -4,6 +4,7 @@ why: >-
   for it. Step 3: both are owned and announced, and reported in the order of the annotation.
 steps:
   - given:
+      - {address: {link: eth0, address: "fe80::1/64"}}
       - kind: Service
         metadata: {namespace: shop, name: web, annotations: {kube-vip.io/loadbalancerIPs: "2001:db8::10,192.0.2.10"}}
         spec: {type: LoadBalancer, ports: [{port: 80}]}
