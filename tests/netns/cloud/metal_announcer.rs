@@ -83,7 +83,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
         ("vip_loglevel", "-4"),
     ];
     let web = segment.expose("web", &[SERVICE.into()], &nodes).await?;
-    let unknown = segment.expose("unknown", &["192.0.2.1".parse()?], &nodes).await?;
+    let unknown = segment.expose("unknown", &["192.0.2.77".parse()?], &nodes).await?;
     let mirror = json!({"metadata": {"annotations": {METALLB_POOL: METALLB_DISABLED_POOL}}});
     let mirror = segment.expose_with("mirror", &["203.0.113.11".parse()?], &nodes, &mirror).await?;
     metal.spoil_next("GET", Fault::Rejected(401));
@@ -100,7 +100,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     ensure!(
         warning
             .message
-            .is_some_and(|it| it.starts_with("cannot assign 192.0.2.1 to the node that owns it: "))
+            .is_some_and(|it| it.starts_with("cannot assign 192.0.2.77 to the node that owns it: "))
     );
     unknown.delete().await?;
     for address in [SERVICE, CONTROL_PLANE] {
