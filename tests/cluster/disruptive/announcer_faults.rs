@@ -270,7 +270,9 @@ async fn one_watch_per_kind_and_one_lease_whatever_the_number_of_services() -> R
             .count();
         assert_eq!(watches, 1, "watches on {kind}");
     }
-    let of_leases = |request: &&ApiRequest| request.resource == "leases";
+    // That of the control plane is read for its addresses, which no Service gets.
+    let is_reserved = |it: &ApiRequest| it.name == "plndr-cp-lock" && it.verb == "get";
+    let of_leases = |it: &&ApiRequest| it.resource == "leases" && !is_reserved(it);
     let leases: BTreeSet<_> = requests
         .iter()
         .filter(of_leases)

@@ -102,7 +102,8 @@ async fn a_static_address_outside_every_pool_is_taken_from_annotation_or_spec() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_without_endpoints_is_allocated_and_waits_until_it_has_one() -> Result<()> {
+async fn a_service_without_endpoints_has_its_address_and_is_announced_once_it_has_one() -> Result<()>
+{
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "no-endpoints").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.113/32").await?;
@@ -111,9 +112,13 @@ async fn a_service_without_endpoints_is_allocated_and_waits_until_it_has_one() -
     assert_eq!(service.allocated(SOON).await?, [address]);
     cluster.await_renewals(tests::cluster::ANNOUNCER_LEASE, 2).await?;
     assert_eq!(carrying(&cluster.bed, address).await?, BTreeSet::new());
-    assert_eq!(tests::cluster::service::reported(&service.now().await?), [] as [IpAddr; 0]);
-    workspace.start_backend("web", 1).await?;
     assert_eq!(service.addresses().await?, [address]);
+    workspace.start_backend("web", 1).await?;
+    wait::answer("a node with the address", SOON, || async {
+        ensure!(carrying(&cluster.bed, address).await?.len() == 1, "not one node has it");
+        Ok(())
+    })
+    .await?;
     Ok(())
 }
 
