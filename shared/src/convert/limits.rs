@@ -84,11 +84,12 @@ mod tests {
 
     #[test]
     fn a_service_at_a_limit_is_whole_and_one_past_it_says_which() {
+        type ServiceOfSize<'a> = &'a dyn Fn(usize) -> Service;
         let addresses = |count| list(count, |it| format!("192.0.2.{it}"));
         let names = |count| list(count, |it| format!("n{it}.example"));
         let annotated = |name: &str, len| json!({"annotations": {name: "x".repeat(len)}});
         let none = || json!({});
-        let cases: [(&dyn Fn(usize) -> Service, usize, &str); 8] = [
+        let cases: [(ServiceOfSize<'_>, usize, &str); 8] = [
             (&|it| service(&addresses(it), 1, none()), 32, "33 addresses and names"),
             (&|it| service(&names(it), 1, none()), 8, "9 DNS names"),
             (&|it| service(&" ".repeat(it), 1, none()), 4_096, "4097 bytes"),

@@ -128,20 +128,25 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
+    fn items_of(splitter: &mut ItemSplitter, mut bytes: &[u8]) -> Vec<Value> {
+        let mut found = Vec::new();
+        while !bytes.is_empty() {
+            let (used, item) = splitter.split(bytes);
+            found.extend(item.map(|it| serde_json::from_slice::<Value>(&it).unwrap()));
+            bytes = &bytes[used..];
+        }
+        found
+    }
+
     #[test]
     fn objects_are_found_wherever_the_response_is_cut() {
         let items = json!([{"a": "}]\"\\", "b": [{"c": []}, 1]}, {}, {"[": "{"}]);
         let page = json!({"kind": "[{", "items": items, "metadata": {"continue": "x"}});
         for text in [page.to_string(), format!("{page:#}")] {
             for size in 1..text.len() {
-                let (mut splitter, mut found) = (ItemSplitter::default(), Vec::<Value>::new());
-                for mut bytes in text.as_bytes().chunks(size) {
-                    while !bytes.is_empty() {
-                        let (used, item) = splitter.split(bytes);
-                        found.extend(item.map(|it| serde_json::from_slice::<Value>(&it).unwrap()));
-                        bytes = &bytes[used..];
-                    }
-                }
+                let mut splitter = ItemSplitter::default();
+                let chunks = text.as_bytes().chunks(size);
+                let found: Vec<_> = chunks.flat_map(|it| items_of(&mut splitter, it)).collect();
                 assert_eq!(json!(found), items);
                 let rest: Value = serde_json::from_slice(&splitter.rest).unwrap();
                 assert_eq!(rest, json!({"kind": "[{", "items": [], "metadata": {"continue": "x"}}));
