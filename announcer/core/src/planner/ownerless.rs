@@ -2,15 +2,39 @@
 //! whose hellos arrive, and from the node that the Service names as its announcer.
 
 use crate::config::{Config, OwnershipMode};
-use crate::planner::groups::{GroupIdentity, InterfaceChoice, InterfaceResolver};
+use crate::planner::groups::{GroupIdentity, GroupKey, InterfaceChoice, InterfaceResolver};
 use crate::planner::service_eligibility::EligibleService;
 use crate::state::ClusterState;
 use crate::vip_groups::EligibleNodes;
+use std::collections::BTreeMap;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::NodeName;
 
 /// Nodes that a message names.
 const MAX_LISTED_NODES: usize = 3;
+
+/// Returns the reasons of Services whose pods decide the owner of their group. They hold for the others in that group, too.
+pub(super) fn by_group<'a>(
+    announced: &'a [EligibleService<'_>],
+    owns_default_group: bool,
+    resolver: &InterfaceResolver<'_>,
+    (state, config): (&ClusterState, &Config),
+) -> BTreeMap<&'a GroupKey, String> {
+    let decides = |it: &&EligibleService<'_>| {
+        let is_owned =
+            it.group.as_ref().is_some_and(|(name, id)| state.owned_group(name, *id).is_some());
+        let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
+        is_elected
+            && !is_owned
+            && it.placement.restricts_nodes
+            && matches!(it.eligible_nodes, EligibleNodes::Only(_))
+    };
+    let reasons = announced.iter().filter(decides).filter_map(|it| {
+        let reason = reason(it, owns_default_group, resolver, (state, config))?;
+        Some((&it.placement.group, format!("it moves with Service {}: {reason}", it.service.key)))
+    });
+    reasons.collect()
+}
 
 /// Returns why a Service that this node does not own seems to have no owner, and what to do. One node says so: the owner of
 /// the default group, or for an interface the last owner of the Service.

@@ -35,6 +35,8 @@ pub(super) fn status_updates(
         let update = update.filter(|it| *it != StatusUpdate::unchanged(service));
         updates.extend(update.map(|it| (service.key.clone(), it)));
     };
+    let by_group =
+        ownerless::by_group(&classified.announced, owns_default_group, resolver, (state, config));
     for eligible in &classified.announced {
         let update = if config.ownership_mode == OwnershipMode::AllNodes {
             owns_default_group.then(|| announced_status(eligible, state, config))
@@ -47,7 +49,9 @@ pub(super) fn status_updates(
             let stands_in = owns_default_group && !config.cloud && !was_removed;
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, (state, config)));
-            reason.flatten().and_then(|_| after_probes(eligible))
+            let is_ownerless = reason
+                .is_some_and(|it| it.is_some() || by_group.contains_key(&eligible.placement.group));
+            is_ownerless.then(|| after_probes(eligible)).flatten()
         };
         add(eligible.service, update);
     }

@@ -53,6 +53,8 @@ pub(super) fn warnings(
             }
         }
     }
+    let by_group =
+        ownerless::by_group(&classified.announced, owns_default_group, resolver, (state, config));
     for eligible in &classified.announced {
         let is_owner = eligible
             .group
@@ -60,7 +62,8 @@ pub(super) fn warnings(
             .is_some_and(|(name, id)| state.owned_group(name, *id).is_some());
         let unreachable = match is_owner {
             true => unreachable_here(eligible, state, config),
-            false => ownerless::reason(eligible, owns_default_group, resolver, (state, config)),
+            false => ownerless::reason(eligible, owns_default_group, resolver, (state, config))
+                .or_else(|| by_group.get(&eligible.placement.group).cloned()),
         };
         let unknown_node = owns_default_group && state.is_unknown_node(&config.node);
         let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
