@@ -1,4 +1,4 @@
-//! Reads a list from the API server, one object at a time. Whoever may create objects decides how large they are, and a page
+//! Reads a list from the API server, one object at a time. Users control the size of objects, and a page
 //! of them does not fit into memory.
 
 use futures::{AsyncBufRead, AsyncBufReadExt};

@@ -1,5 +1,5 @@
 //! The conditions in the status of a Service that say who had an address or the group of a DNS name first. All nodes have to
-//! agree on that, also after a restart. An annotation would not do: whoever may edit the Service could change it.
+//! agree on that, also after a restart. They are not annotations, because users can edit those.
 
 use crate::address::Vip;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! Whoever may create Services in one namespace cannot harm another, a node or the cluster.
+//! Services of one namespace cannot disrupt other namespaces, nodes or the cluster.
 
 use super::foreign_addresses::owner;
 use anyhow::{Context, Result, ensure};

@@ -264,7 +264,7 @@ impl Run {
                 let clear = self.network.is_clear(one, other) && self.network.is_clear(other, one);
                 clear.then_some(Hearing::Restarting)
             }
-            // A kernel also answers for what an earlier life has left, until its process has listened.
+            // Addresses of the previous process stay in the kernel until the new one ends its initial listening period.
             _ if !runs(one) || !settled(one) => Some(Hearing::Paused(one)),
             _ if !runs(other) || !settled(other) => Some(Hearing::Paused(other)),
             Path::Clear => Some(Hearing::Multicast),
