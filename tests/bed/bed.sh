@@ -57,7 +57,7 @@ BED_ENV=(
   "PATH=$PATH"
 )
 
-COMMAND='' # the process group of run's COMMAND
+COMMAND='' # the process group that this script waits for
 MADE=''    # set as soon as the bed is this script's own: not one that stood before
 
 # catch_signals FUNCTION: a signal ends the script as any exit does, and FUNCTION is its one way out.
@@ -67,6 +67,17 @@ catch_signals() {
   trap 'exit 143' TERM
   # shellcheck disable=SC2064 # the name is meant to be filled in now
   trap "$1" EXIT
+}
+
+# interruptibly FUNCTION: runs it as a process group, and only waits. Bash acts on a signal at once during `wait`; during a command
+# substitution it may lose SIGINT altogether.
+interruptibly() {
+  set -m # job control makes the group
+  "$1" </dev/null 9>&- &
+  COMMAND=$!
+  set +m
+  wait "$COMMAND"
+  COMMAND=''
 }
 
 # An interrupted start is cleared away; a failed one stays to be looked at, and the next one clears it.
@@ -114,7 +125,7 @@ run() {
 stop_command() {
   [[ -n $COMMAND ]] || return 0
   kill -TERM -- "-$COMMAND" 2>/dev/null || true
-  timeout 10 tail --pid="$COMMAND" -f /dev/null || kill -KILL -- "-$COMMAND" 2>/dev/null || true
+  timeout 10 tail --pid="$COMMAND" --sleep-interval=0.1 -f /dev/null || kill -KILL -- "-$COMMAND" 2>/dev/null || true
 }
 
 usage() {

@@ -2,13 +2,12 @@
 # The whole bed: up, down, and whether it stands (sourced by bed.sh).
 
 up() {
-  local node
   [[ $EUID == 0 ]] || die 'the bed makes network namespaces and mounts: it needs root'
   [[ $CONTROL_PLANES == [13] ]] || die "BED_CONTROL_PLANES is 1 or 3, not $CONTROL_PLANES"
   [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
   [[ $FAMILY =~ ^[46]?$ ]] || die "BED_FAMILY is 4 or 6, not $FAMILY"
   [[ -z $FAMILY || $CONTROL_PLANES == 1 ]] || die 'BED_FAMILY needs one control plane'
-  need
+  interruptibly need
   build
   one_at_a_time bed
   if stands; then
@@ -26,6 +25,12 @@ up() {
   remove_all
   # shellcheck disable=SC2034 # read by bed.sh
   MADE=yes
+  interruptibly start_bed
+  next_one
+}
+
+start_bed() {
+  local node
   mkdir -p "$BED_STATE" "$BED_CHANGES"
   echo "$CONTROL_PLANES" >"$BED_STATE/control-planes"
   echo "$PEERS" >"$BED_STATE/peers"
@@ -45,7 +50,6 @@ up() {
   wait_for_cluster
   touch "$BED_STATE/up"
   say 'the bed is up'
-  next_one
 }
 
 # init NODE OPTION...: the first control plane of a cluster.
@@ -74,7 +78,7 @@ start_kube_proxy() { cp "$BED_STATE/kube-proxy.conf" "$BED_STATE/$1/etc/kubernet
 join_workers() {
   local node jobs=()
   for node in "${NODES[@]:1}"; do
-    join "$node" join 9>&- &
+    join "$node" join &
     jobs+=($!)
   done
   for node in "${jobs[@]}"; do wait "$node"; done
@@ -84,16 +88,15 @@ join_workers() {
 kubeadm_on() {
   local node=$1 log=$BED_STATE/$1/kubeadm.log
   shift
-  in_node "$node" kubeadm "$@" --ignore-preflight-errors=all >"$log" 2>&1 </dev/null 9>&- &
-  wait $! && return
+  in_node "$node" kubeadm "$@" --ignore-preflight-errors=all >"$log" 2>&1 </dev/null && return
   tail -n 30 "$log" >&2
   die "kubeadm $1 failed on $node; logs are in $BED_STATE/$node"
 }
 
 wait_for_cluster() {
   local node
-  in_background admin kubectl wait --for=condition=Ready node "${MEMBERS[@]}" --timeout=60s >/dev/null
-  in_background admin kubectl wait --for=create serviceaccount/default --timeout=60s >/dev/null
+  admin kubectl wait --for=condition=Ready node "${MEMBERS[@]}" --timeout=60s >/dev/null
+  admin kubectl wait --for=create serviceaccount/default --timeout=60s >/dev/null
   say 'nodes are ready'
   for node in "${MEMBERS[@]}"; do
     until_true 60 "kube-proxy on $node" kube_proxy_is_synced "$node"

@@ -73,10 +73,3 @@ until_true() {
     sleep 0.1
   done
 }
-
-# in_background COMMAND...: runs it as a job and waits. Bash acts on a signal during `wait`, but not while a command
-# runs in the foreground; so the long steps can be interrupted at once.
-in_background() {
-  "$@" 9>&- &
-  wait $!
-}

@@ -61,7 +61,7 @@ start_node() {
       setsid nsenter --net="$(namespace "$node")" \
       unshare --mount --uts --ipc --pid --cgroup --fork --kill-child --propagation private \
       bash "$HERE/node.sh" "$node"
-  ) </dev/null >"$BED_STATE/$node/init.log" 2>&1 9>&- &
+  ) </dev/null >"$BED_STATE/$node/init.log" 2>&1 &
   echo $! >"$BED_STATE/$node/pid"
   disown # or bash reports its end
   if [[ -e /sys/fs/cgroup/cgroup.controllers ]]; then leave_inner_cgroup "$node"; fi
