@@ -96,7 +96,7 @@ impl PortFilter {
         rules: AllowedPorts,
     ) -> Result<Self, PortFilterError> {
         let into_error = |error| PortFilterError::from_netfilter("install", name.clone(), error);
-        let mut batches = port_filter::install(&name, &rules, lifetime).into_iter();
+        let mut batches = port_filter::install(&name, &rules, lifetime);
         let first = batches.next().unwrap_or_default();
         let mut table = NftablesTable::create(name.clone(), &first).map_err(into_error)?;
         for more in batches {

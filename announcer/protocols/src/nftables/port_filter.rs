@@ -66,19 +66,18 @@ const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, por
 
 /// Installs the port filter, and replaces an existing one of this name. The first batch contains the table and up to
 /// [`MAX_ELEMENTS_PER_BATCH`] elements; each further batch adds more addresses. With a `lifetime`, the filter ends after
-/// that time by itself.
-#[must_use]
+/// that time by itself. Batches are encoded one by one, because all together can take tens of megabytes.
 pub fn install(
     name: &TableName,
     allowed_ports: &AllowedPorts,
     lifetime: Option<Duration>,
-) -> Vec<Batch> {
+) -> impl Iterator<Item = Batch> {
     let table = name.table();
     let mut chunks = split_chunks(allowed_ports).into_iter();
     let empty_table = empty_table(name, lifetime);
     let first = add_chunk(empty_table, table, &chunks.next().unwrap_or_default(), lifetime);
-    let further = chunks.map(|chunk| add_chunk(Batch::default(), table, &chunk, lifetime));
-    std::iter::once(first).chain(further).collect()
+    let further = chunks.map(move |chunk| add_chunk(Batch::default(), table, &chunk, lifetime));
+    std::iter::once(first).chain(further)
 }
 
 /// Returns the batch that creates the table with empty sets.
