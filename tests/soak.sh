@@ -43,10 +43,7 @@ cluster_tests() {
 # run PART
 run() {
   case $1 in
-    seeds)
-      build tools
-      target/release/soak "$1"
-      ;;
+    seeds) cargo run --locked --release --package simulation --bin seeds -- "$OUTPUT/seeds-progress.json" ;;
     providers | faults)
       "$BED" build
       build static tools

@@ -3,7 +3,6 @@
 //!
 //! | part | variable | what is counted |
 //! | --- | --- | --- |
-//! | `seeds` | SEEDS (100000) | runs in modelled time |
 //! | `providers` | STOPS (300) | stops of one of two cloud providers |
 //! | `faults` | FAULTS (300) | faults on a segment alone |
 //! | `kills` | KILLS (200) | rounds of kill -9 on the cluster |
@@ -16,7 +15,6 @@ mod link_down;
 mod process_kill;
 mod progress;
 mod providers;
-mod seeds;
 
 use anyhow::{Context, Result, bail};
 use link_down::Hello;
@@ -60,7 +58,6 @@ async fn play() -> Result<()> {
     const GAP: &str = "without an answer for";
     let start = Instant::now();
     let played = match std::env::args().nth(1).unwrap_or_default().as_str() {
-        "seeds" => vec![(seeds::play(number("SEEDS", 100_000)?).await?, "")],
         "providers" => vec![(providers::play(number("STOPS", 300)?).await?, RECOVERY)],
         "faults" => vec![(faults::play(number("FAULTS", 300)?).await?, GAP)],
         "kills" => {

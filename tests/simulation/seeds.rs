@@ -1,0 +1,87 @@
+//! `seeds FILE`: plays SEEDS (100000) seeds of the simulations, on all processors. A seed that fails does not stop the others: all
+//! failures are listed at the end. FILE has how far it has come; the next run goes on there, and plays the failed seeds first.
+//!
+//! A program of its own, so that it can be optimised fully without compiling what the other tools need.
+
+#![allow(clippy::print_stdout, reason = "it reports its progress")]
+
+use anyhow::{Context, Result, anyhow, ensure};
+use simulation::{Violation, allocation, cloud, election, segment};
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::num::NonZero;
+use std::panic::catch_unwind;
+use std::thread;
+use std::time::Instant;
+
+/// What is played between two notes of the progress.
+const PORTION: u64 = 2_000;
+
+/// Plays one seed.
+type Simulation = fn(u64) -> Result<(), Violation>;
+
+const SIMULATIONS: [(&str, Simulation); 6] = [
+    ("election", |seed| election::run(seed).map(drop)),
+    ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
+    ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
+    ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
+    ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
+    ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
+];
+
+/// Each failure with its seed.
+type Failures = BTreeSet<(u64, String)>;
+
+fn main() -> Result<()> {
+    let path = std::env::args().nth(1).context("usage: seeds FILE")?;
+    let count = std::env::var("SEEDS").map_or(Ok(100_000), |it| it.parse()).context("SEEDS")?;
+    let (mut done, failed_before): (u64, Failures) = match std::fs::read_to_string(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Default::default(),
+        read => serde_json::from_str(&read?).with_context(|| format!("cannot read {path}"))?,
+    };
+    let again: BTreeSet<u64> = failed_before.into_iter().map(|(seed, _)| seed).collect();
+    let mut failures = play_all(&Vec::from_iter(again))?;
+    while done < count {
+        let (start, end) = (Instant::now(), count.min(done.saturating_add(PORTION)));
+        let new = play_all(&Vec::from_iter(done..end))?;
+        new.iter().for_each(|(_, failure)| println!("{failure}"));
+        println!(
+            "seeds {done} to {}: {} runs failed ({:.0?})",
+            end - 1,
+            new.len(),
+            start.elapsed()
+        );
+        failures.extend(new);
+        done = end;
+        std::fs::write(&path, serde_json::to_string(&(done, &failures))?)?;
+    }
+    let lines: Vec<_> = failures.into_iter().map(|(_, failure)| failure).collect();
+    ensure!(lines.is_empty(), "{} runs failed:\n{}", lines.len(), lines.join("\n"));
+    println!("{done} seeds pass in each of {} simulations", SIMULATIONS.len());
+    Ok(std::fs::remove_file(&path)?)
+}
+
+/// Plays all simulations with each of these seeds, on all processors.
+fn play_all(seeds: &[u64]) -> Result<Failures> {
+    let workers = thread::available_parallelism().map_or(1, NonZero::get);
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..workers)
+            .map(|part| seeds.iter().copied().skip(part).step_by(workers))
+            .map(|seeds| scope.spawn(move || seeds.flat_map(play).collect::<Vec<_>>()))
+            .collect();
+        let parts: Result<Vec<_>, _> = threads.into_iter().map(|it| it.join()).collect();
+        let parts = parts.map_err(|_| anyhow!("a thread panicked; its message is above"))?;
+        Ok(parts.into_iter().flatten().collect())
+    })
+}
+
+/// Returns the failures of `seed`.
+fn play(seed: u64) -> impl Iterator<Item = (u64, String)> {
+    SIMULATIONS.into_iter().filter_map(move |(name, simulation)| {
+        let failure = match catch_unwind(|| simulation(seed)) {
+            Ok(result) => result.err()?.to_string(),
+            Err(_) => format!("seed {seed} panics (SEED={seed} shows it again)"),
+        };
+        Some((seed, format!("{name}: {failure}")))
+    })
+}
