@@ -108,6 +108,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
         // keep.
         ingress: own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec(),
         proxy_ingress: proxies.into_iter().filter_map(parse_ingress).collect(),
+        lacks_ip_mode: entries.iter().any(|it| it.ip.is_some() && it.ip_mode.is_none()),
         deleting: metadata.deletion_timestamp.is_some(),
         created: metadata.creation_timestamp.map_or(0, |it| it.0.as_second()),
         conditions: StatusConditions::parse(conditions).map(Box::new),
@@ -172,7 +173,7 @@ fn parse_port(protocol: Option<&str>, number: i32) -> Option<ServicePort> {
 fn parse_ingress(entry: &core::LoadBalancerIngress) -> Option<Ingress> {
     Some(Ingress {
         ip: entry.ip.as_ref()?.parse().ok()?,
-        is_vip: entry.ip_mode.as_deref() == Some("VIP"),
+        is_vip: entry.ip_mode.as_deref() != Some("Proxy"),
         ports: entry
             .ports
             .iter()

@@ -186,6 +186,7 @@ fn service(number: u32) -> Service {
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        lacks_ip_mode: false,
         created: 0,
         conditions: None,
         exceeded_limit: None,

@@ -4,4 +4,4 @@ description: Gives LoadBalancer Services their addresses on bare-metal clusters
 type: application
 version: 0.3.0
 appVersion: 0.3.0
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.24.0-0"

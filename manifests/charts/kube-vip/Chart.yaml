@@ -4,4 +4,4 @@ description: Makes the addresses of LoadBalancer Services and of the control pla
 type: application
 version: 0.3.0
 appVersion: 0.3.0
-kubeVersion: ">=1.33.0-0"
+kubeVersion: ">=1.24.0-0"

@@ -88,7 +88,7 @@ pub struct ServicePort {
 pub struct Ingress {
     /// `ip`.
     pub ip: IpAddr,
-    /// Whether `ipMode` is `VIP`: packets arrive at the node with this destination address.
+    /// Whether `ipMode` is `VIP` or missing: packets arrive at the node with this destination address.
     pub is_vip: bool,
     /// `ports`.
     pub ports: Vec<ServicePort>,
@@ -212,6 +212,9 @@ pub struct Service {
     /// Entries with `ipMode: Proxy` beside one with `ipMode: VIP`: addresses of a router, not of the Service.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub proxy_ingress: Box<[Ingress]>,
+    /// An entry with an IP address has no `ipMode`: the API server does not store the field, as before Kubernetes 1.30.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_ip_mode: bool,
     /// Whether `metadata.deletionTimestamp` is set: the Service is deleted once it has no finalizers.
     #[serde(default)]
     pub deleting: bool,

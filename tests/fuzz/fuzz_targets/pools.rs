@@ -104,6 +104,7 @@ fn service(number: u8, dual_stack: bool) -> Service {
         ports: vec![ServicePort { protocol: Protocol::Tcp, port: 80 }],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        lacks_ip_mode: false,
         created: 0,
         conditions: None,
         exceeded_limit: None,

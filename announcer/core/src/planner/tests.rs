@@ -66,6 +66,7 @@ pub(crate) fn service(name: &str, addresses: &str) -> Service {
         ports: Vec::new(),
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        lacks_ip_mode: false,
         created: 0,
         conditions: None,
         exceeded_limit: None,

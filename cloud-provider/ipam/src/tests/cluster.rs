@@ -170,6 +170,7 @@ pub(super) fn service(namespace: &str, name: &str) -> Service {
         ports: vec![port(80)],
         ingress: Vec::new(),
         proxy_ingress: Box::default(),
+        lacks_ip_mode: false,
         created: 0,
         conditions: None,
         exceeded_limit: None,

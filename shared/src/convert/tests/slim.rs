@@ -91,6 +91,7 @@ fn a_dual_stack_service_of_a_living_cluster_is_kept_field_by_field() {
             Ingress { ip: "2001:db8::53".parse().unwrap(), is_vip: true, ports: vec![] },
         ],
         proxy_ingress: Box::default(),
+        lacks_ip_mode: false,
         created: 1_740_823_200,
         conditions: None,
         exceeded_limit: None,
@@ -208,17 +209,18 @@ fn an_unknown_family_is_dropped_and_the_order_of_the_others_is_kept() {
 }
 
 #[test]
-fn an_entry_of_the_status_needs_an_address_and_only_the_mode_vip_is_vip() {
+fn an_entry_of_the_status_needs_an_address_and_is_a_vip_unless_its_mode_is_proxy() {
     let object = json!({"status": {"loadBalancer": {"ingress": [
         {"hostname": "web.example"}, {"ip": "not an address"}, {"ip": "192.0.2.1"},
         {"ip": "192.0.2.2", "ipMode": "Proxy"}, {"ip": "192.0.2.3", "ipMode": "VIP", "hostname": "x"},
     ]}}});
     let service = read(object);
     let found: Vec<_> = service.ingress.iter().map(|it| (it.ip.to_string(), it.is_vip)).collect();
-    let expected = [("192.0.2.1", false), ("192.0.2.3", true)];
+    let expected = [("192.0.2.1", true), ("192.0.2.3", true)];
     assert_eq!(found, expected.map(|(ip, is_vip)| (ip.to_owned(), is_vip)));
     let proxies: Vec<_> = service.proxy_ingress.iter().map(|it| it.ip.to_string()).collect();
     assert_eq!(proxies, ["192.0.2.2"]);
+    assert!(service.lacks_ip_mode);
 }
 
 #[test]

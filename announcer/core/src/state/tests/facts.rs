@@ -335,6 +335,7 @@ pub(crate) fn service() -> impl Strategy<Value = Service> {
                 ports,
                 ingress,
                 proxy_ingress: Box::default(),
+                lacks_ip_mode: false,
                 created: uid.into(),
                 conditions: None,
                 exceeded_limit: None,
