@@ -5,11 +5,13 @@ use crate::balancer::BalancerObserver;
 use crate::commands;
 use crate::election::{ElectionReports, ElectionRequest};
 use crate::heartbeat::Heartbeat;
+use crate::net::kernel_features;
 use announcer_core::address_ownership::AddressOwnership;
 use announcer_core::election::InstalledByInterface;
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::{InterfaceInput, InterfaceInputs};
 use announcer_core::host_network::HostNetwork;
+use announcer_core::kernel_features::KernelFeature;
 use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
 use announcer_core::vip_groups::OwnershipByInterface;
@@ -195,6 +197,9 @@ impl StatusCollector {
         let OptionalStatus { balancers, raft_rx, reload_note_rx, cloud_notes_rx } = &self.optional;
         notes.extend(cloud_notes_rx.iter().flat_map(|it| it.borrow().clone()));
         notes.extend(reload_note_rx.as_ref().and_then(|it| it.borrow().clone()));
+        notes.extend(
+            kernel_features::missing().into_iter().filter_map(KernelFeature::cost_sentence),
+        );
         let context = StatusContext { installed_vips: installed.collect(), services, notes };
         Status {
             load_balancers: balancers.as_ref().map(BalancerObserver::statuses).unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! Wiring: creates all parts in their start order and hands them to the controller loop.
 
 mod cluster;
-mod standalone;
+pub(crate) mod standalone;
 
 use crate::address_metrics::AddressMetrics;
 use crate::admin::{OptionalStatus, STALL_TIMEOUT, StatusCollector, Watchdogs};
@@ -21,7 +21,7 @@ use crate::metrics::AllMetrics;
 use crate::net::forwarding::ForwardingTables;
 use crate::net::link_monitor;
 use crate::net::route_table::RouteSyncHandle;
-use crate::net::self_fencing::vips_left_to_kernel;
+use crate::net::self_fencing::PreviousFences;
 use crate::ownership_events::OwnershipReporter;
 use crate::ownership_source::{OwnerRecord, OwnershipChannels, OwnershipSource};
 use crate::raft::RaftOptions;
@@ -394,14 +394,8 @@ fn owner_recorder(daemon_config: &DaemonConfig) -> Recorder {
     }
 }
 
-/// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
-const fn keeps_connections(daemon_config: &DaemonConfig) -> bool {
-    let config = &daemon_config.config;
-    config.keep_connections && config.services && daemon_config.hello.interval.is_some()
-}
-
 fn planner(daemon_config: DaemonConfig) -> Planner {
-    let waits_for_rules = keeps_connections(&daemon_config) && !daemon_config.config.arp;
+    let waits_for_rules = daemon_config.keeps_connections() && !daemon_config.config.arp;
     Planner::new(daemon_config.config).with_first_route_delay(waits_for_rules.then_some(JOIN_TIME))
 }
 
@@ -501,11 +495,12 @@ impl Threads {
         let (network_tx, network_rx) = watch::channel(Arc::default());
         let (vips_shutdown_tx, vips_shutdown_rx) = watch::channel(false);
         let instance = &daemon_config.hello.sender.instance;
-        let left_to_kernel = hello
+        let previous = hello
             .as_ref()
             .filter(|_| daemon_config.config.arp)
-            .map(|_| vips_left_to_kernel(instance))
+            .map(|_| PreviousFences::read(instance))
             .unwrap_or_default();
+        let left_to_kernel = previous.left_to_kernel.clone();
         let vip_options = manager::VipManagerConfig {
             instance: daemon_config.hello.sender.instance.clone(),
             arp: daemon_config.config.arp,
@@ -513,7 +508,7 @@ impl Threads {
             own_hello: hello.as_ref().map(|hello| election::fence_match(hello, boot_id)),
             lease_duration: daemon_config.election.settings.duration,
             fence_timeout: hello.as_ref().map_or(MIN_FENCE_TIME, |hello| hello.fence_timeout),
-            left_to_kernel: left_to_kernel.keys().cloned().collect(),
+            previous,
             announce_interval: Some(daemon_config.arp_interval.0)
                 .filter(|_| daemon_config.standalone.as_ref().is_none_or(|it| it.announces)),
             election_heartbeat: hello_heartbeat.clone(),
@@ -521,7 +516,7 @@ impl Threads {
         };
         let metrics = all_metrics.forwarding.clone();
         let (forwarding_tables, forwarding) =
-            ForwardingTables::start(instance, keeps_connections(daemon_config), clock, metrics)
+            ForwardingTables::start(instance, daemon_config.keeps_connections(), clock, metrics)
                 .unzip();
         let ownership = ownership_rx.clone();
         let inputs = manager::VipManagerInputs {

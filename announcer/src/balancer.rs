@@ -11,6 +11,7 @@
 
 mod connection;
 mod driver;
+mod firewall;
 mod health_check;
 mod listener;
 pub mod metrics;
@@ -19,6 +20,7 @@ mod pool;
 mod redirect;
 mod relay;
 pub(crate) mod status;
+mod tables;
 mod udp;
 mod worker;
 

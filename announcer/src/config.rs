@@ -98,6 +98,12 @@ pub struct DaemonConfig {
 }
 
 impl DaemonConfig {
+    /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
+    #[must_use]
+    pub const fn keeps_connections(&self) -> bool {
+        self.config.keep_connections && self.config.services && self.hello.interval.is_some()
+    }
+
     /// Replaces the name of this node.
     pub fn set_node_name(&mut self, node: NodeName) {
         self.election.settings.identity.clone_from(&node.0);

@@ -45,8 +45,14 @@ async fn run_command() -> ExitCode {
     match action {
         Some(Action::Query(query)) => return query.run(rest, &environment_variables()).await,
         Some(Action::Diagnose) => {
-            return doctor::run(rest, || read_daemon_environment(rest, read_environment(rest)))
-                .await;
+            let (arguments, has_c) = standalone::start_arguments(rest);
+            // For manager, -c is the name of a ConfigMap.
+            let is_file = |it: ConfigFile| it.text.is_ok() || it.path.contains('/');
+            let is_start = has_c && ConfigFile::load(&arguments, &[]).is_some_and(is_file);
+            let arguments = if is_start { &arguments } else { rest };
+            let env =
+                || Environment { is_start, file_of_start: is_start, ..read_environment(arguments) };
+            return doctor::run(arguments, || read_daemon_environment(arguments, env())).await;
         }
         _ => {}
     }

@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod conntrack;
 pub mod forwarding;
+pub mod kernel_features;
 pub mod link_monitor;
 pub mod nftables;
 pub mod packet_socket;

@@ -4,3 +4,4 @@ pub mod gratuitous_arp;
 mod host_addresses;
 pub mod manager;
 pub mod state;
+mod tables;

@@ -424,6 +424,7 @@ impl Run {
                 complete: installed.clone(),
                 present: installed,
                 unfenced: false,
+                must_hand_over: false,
             };
             let input = Rc::new(election::Input::InstalledGroups(groups));
             let life = node.life;

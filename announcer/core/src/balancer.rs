@@ -1,6 +1,7 @@
 //! Rules of the TCP and UDP load balancer: its settings, where it listens ([`listeners`]), and which backend gets a
 //! connection ([`pool`]).
 
+pub mod firewall;
 pub mod listeners;
 pub mod pool;
 
@@ -95,6 +96,17 @@ pub enum Protocol {
     Tcp,
     /// UDP, balanced by flow.
     Udp,
+}
+
+impl Protocol {
+    /// Returns its number in IP headers.
+    #[must_use]
+    pub const fn number(self) -> u8 {
+        match self {
+            Self::Tcp => 6,
+            Self::Udp => 17,
+        }
+    }
 }
 
 impl fmt::Display for Protocol {

@@ -3,11 +3,16 @@
 
 mod cluster;
 mod host;
+mod kernel;
+mod other_programs;
+mod process;
 mod segment;
 
 use crate::config::Config;
 use crate::interface::InterfaceName;
+use crate::kernel_features::KernelFeature;
 use crate::planner::{Plan, Planner, plan};
+use crate::status::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -34,12 +39,14 @@ pub struct Facts {
     pub capabilities: Option<Capabilities>,
     /// Kernel parameters.
     pub sysctls: Sysctls,
-    /// Why the kernel accepts no fence; `None` if it does, or none is needed.
-    pub fence_error: Option<String>,
+    /// What these settings use and the kernel lacks; `None` if it did not answer in time.
+    pub missing_features: Option<Vec<KernelFeature>>,
     /// The process on this host.
     pub process: ProcessState,
-    /// The API server.
-    pub api: ApiFacts,
+    /// Its status, if it answers.
+    pub status: Option<Status>,
+    /// The API server; `None` outside a cluster.
+    pub api: Option<ApiFacts>,
     /// What was heard on each interface.
     pub segments: BTreeMap<InterfaceName, SegmentFacts>,
     /// Other programs on this host that announce addresses.
@@ -117,6 +124,8 @@ pub struct ApiFacts {
     pub denied: BTreeSet<Permission>,
     /// The cluster has MetalLB's API.
     pub has_metallb: bool,
+    /// Addresses that this Node names as its own, each with the field or annotation.
+    pub node_addresses: BTreeMap<IpAddr, String>,
 }
 
 /// Right to use a resource.
@@ -217,7 +226,10 @@ impl Finding {
 pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     let plan = plan(facts.planner.state(), &facts.config);
     let mut findings = host::findings(facts, &plan);
-    findings.extend(cluster::findings(facts));
+    findings.extend(kernel::findings(facts));
+    findings.extend(process::findings(facts));
+    findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api)));
+    findings.extend(other_programs::findings(facts, &plan));
     findings.extend(segment::findings(facts, &plan));
     findings.sort_by_key(|finding| finding.level);
     findings

@@ -481,6 +481,8 @@ pub struct InstalledGroups {
     pub present: BTreeSet<GroupId>,
     /// The interface has no fence: if this process ends, the kernel answers until the addresses expire.
     pub unfenced: bool,
+    /// The kernel cannot fall silent by itself when it hears another owner, so nothing may be left to it during a restart.
+    pub must_hand_over: bool,
 }
 
 /// Action requested by the election. Owned groups are no output but a set: [`HelloElection::ownership`].

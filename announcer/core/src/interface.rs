@@ -98,6 +98,15 @@ impl HostAddress {
         self.is_host_prefix() && (is_marked || self.interface.0 == "kube-ipvs0")
     }
 
+    /// Returns whether it is valid on its link only.
+    #[must_use]
+    pub const fn is_link_local(&self) -> bool {
+        match self.ip {
+            IpAddr::V4(ip) => ip.is_link_local(),
+            IpAddr::V6(ip) => ip.is_unicast_link_local(),
+        }
+    }
+
     /// Returns whether the prefix contains this address only, as for all our addresses.
     #[must_use]
     pub const fn is_host_prefix(&self) -> bool {

@@ -123,7 +123,7 @@ impl HostAddresses {
         for address in state.addresses().iter().filter(|it| it.owner == AddressOwner::OtherProgram)
         {
             if address.is_host_prefix() {
-                // Old kernels drop our mark; our addresses are deprecated, too.
+                // Addresses of another instance have another mark, and are deprecated.
                 if Some(&address.interface) == interface && !address.is_temporary {
                     host.configured.insert(address.ip, "an address of another program on a node");
                 }

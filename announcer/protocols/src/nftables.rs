@@ -19,8 +19,12 @@
 //! - [`forwarding`]: table that sends packets of established connections to former owners of a VIP
 //! - [`mac_translation`]: table that gives leased VIPs the hardware address of their lease
 //! - [`redirect`]: table that leads a port of a VIP to the load balancer
+//! - [`connection_counters`]: table that counts new connections to load balancers before and behind the host's firewall
+//! - [`feature_checks`]: batches that the kernel accepts only if it has a feature
 //! - [`queries`]: queries, and responses of the kernel
 
+pub mod connection_counters;
+pub mod feature_checks;
 pub mod forwarding;
 pub mod mac_translation;
 pub mod port_filter;
@@ -31,7 +35,7 @@ pub mod self_fencing;
 use crate::netlink::{Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message};
 use std::fmt;
 use std::fmt::Display;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use types::address::{Family, MacAddress};
 
@@ -40,6 +44,8 @@ use types::address::{Family, MacAddress};
 pub enum TableFamily {
     /// Hooks of IPv4.
     Ip = 2,
+    /// Hooks of ARP.
+    Arp = 3,
     /// Hooks of a single network device.
     #[default]
     Netdev = 5,
@@ -143,23 +149,15 @@ pub enum Hook {
     Egress = 1,
 }
 
-/// Chain that filters all frames of a device in one direction; its policy is accept.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Chain {
-    /// Name of the chain in its table.
-    pub name: &'static str,
-    /// Direction.
-    pub hook: Hook,
-}
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Request {
+    family: TableFamily,
     kind: NftMessageType,
     flags: u16,
     attributes: Attributes,
 }
 
-/// Transaction in one family, by default `netdev`.
+/// Transaction. Requests are added for one family, by default `netdev`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Batch {
     family: TableFamily,
@@ -180,10 +178,17 @@ impl Batch {
         self.push_request(NftMessageType::NewTable, 0, attributes)
     }
 
-    /// Adds a table that the kernel removes when the socket that sends this is closed (`NFT_TABLE_F_OWNER`).
-    fn add_owned_table(self, name: &str) -> Self {
-        let attributes = Attributes::default().string(table::NAME, name).be32(table::FLAGS, 2);
-        self.push_request(NftMessageType::NewTable, 0, attributes)
+    /// Deletes a table; a missing one is no error.
+    #[must_use]
+    pub fn delete_table_if_present(self, name: &str) -> Self {
+        self.add_table(name).delete_table(name)
+    }
+
+    /// Appends the requests of `other`, which may be of another family.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.requests.extend(other.requests);
+        self
     }
 
     /// Deletes the table with all its contents; the batch fails with ENOENT if there is no such table.
@@ -279,20 +284,12 @@ impl Batch {
         })
     }
 
-    /// Adds `chain` to `table` and attaches it to `devices`, of which there has to be one at least.
+    /// Adds the chain `name`, which filters all frames of `device` in one direction; its policy is accept.
     #[must_use]
-    pub fn add_chain(self, table: &str, chain: &Chain, devices: &[&str]) -> Self {
+    pub fn add_chain(self, table: &str, name: &str, hook: Hook, device: &str) -> Self {
         // Priority 0 is "filter" in `nft`; policy 1 is NF_ACCEPT.
-        let hook = Attributes::default().be32(1, chain.hook as u32).be32(2, 0);
-        let hook = match devices {
-            [device] => hook.string(3, device),
-            devices => hook.nested(
-                4,
-                devices.iter().fold(Attributes::default(), |all, device| all.string(1, device)),
-            ),
-        };
-        let named =
-            Attributes::default().string(chain::TABLE, table).string(chain::NAME, chain.name);
+        let hook = Attributes::default().be32(1, hook as u32).be32(2, 0).string(3, device);
+        let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
         let typed = named.string(chain::TYPE, "filter").be32(chain::POLICY, 1);
         self.push_request(NftMessageType::NewChain, NLM_F_CREATE, typed.nested(chain::HOOK, hook))
     }
@@ -373,6 +370,12 @@ impl Batch {
         })
     }
 
+    /// Deletes all elements of `set`.
+    fn flush_set(self, table: &str, set: &Set) -> Self {
+        let named = Attributes::default().string(1, table).string(2, set.name);
+        self.push_request(NftMessageType::DeleteElements, 0, named)
+    }
+
     /// Returns whether there are no requests.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -389,9 +392,15 @@ impl Batch {
     /// asks for an acknowledgement; errors are reported for every request.
     #[must_use]
     pub fn encode(&self, first_sequence: u32) -> Vec<u8> {
-        let [high, low] = u16::from(NFNL_SUBSYS_NFTABLES).to_be_bytes();
-        let batch_marker =
-            |kind, sequence| encode_message(kind, NLM_F_REQUEST, sequence, &[0, 0, high, low], &[]);
+        let mut octets = self.encode_check(first_sequence);
+        let sequence = self.last_sequence(first_sequence).wrapping_add(1);
+        octets.extend(batch_marker(NFNL_MSG_BATCH_END, sequence));
+        octets
+    }
+
+    /// The same without BATCH_END, as `nft --check` sends it: the kernel answers every request, and applies none.
+    #[must_use]
+    pub fn encode_check(&self, first_sequence: u32) -> Vec<u8> {
         let mut octets = batch_marker(NFNL_MSG_BATCH_BEGIN, first_sequence);
         let last = self.last_sequence(first_sequence);
         let mut sequence = first_sequence;
@@ -404,18 +413,22 @@ impl Batch {
                 kind,
                 flags,
                 sequence,
-                &[self.family as u8, 0, 0, 0],
+                &[request.family as u8, 0, 0, 0],
                 attributes,
             ));
         }
-        octets.extend(batch_marker(NFNL_MSG_BATCH_END, last.wrapping_add(1)));
         octets
     }
 
     fn push_request(mut self, kind: NftMessageType, flags: u16, attributes: Attributes) -> Self {
-        self.requests.push(Request { kind, flags, attributes });
+        self.requests.push(Request { family: self.family, kind, flags, attributes });
         self
     }
+}
+
+fn batch_marker(kind: u16, sequence: u32) -> Vec<u8> {
+    let [high, low] = u16::from(NFNL_SUBSYS_NFTABLES).to_be_bytes();
+    encode_message(kind, NLM_F_REQUEST, sequence, &[0, 0, high, low], &[])
 }
 
 /// Encodes `elements` as the value of `NFTA_SET_ELEM_LIST_ELEMENTS`, numbered like `nft` does.
@@ -536,6 +549,21 @@ pub enum Expression {
     Greater(u8),
     /// Loads the state of the tracked connection, four bytes in host order with one bit set.
     ConntrackState,
+    /// Loads the destination port that the client of the tracked connection has used.
+    ConntrackClientPort,
+    /// Loads the port that the tracked connection is translated to.
+    ConntrackServerPort,
+    /// Writes the loaded data into the packet.
+    Write {
+        /// Header that `offset` is relative to.
+        base: HeaderBase,
+        /// Offset of the first byte.
+        offset: u8,
+        /// Number of bytes.
+        length: u8,
+        /// Whether the checksum of the transport header is updated as for a field of its pseudo header. No other is updated.
+        in_pseudo_header: bool,
+    },
     /// Writes the loaded byte into the network header.
     WriteHeaderByte {
         /// Offset of the byte; it has to be even if there is a checksum.
@@ -562,8 +590,6 @@ pub enum Expression {
     Count(String),
     /// Sends a copy of the packet to the loaded address, on the interface whose index was loaded at offset 16.
     Duplicate,
-    /// Loads the route type of the destination address (`RTN_*`), four bytes in host order.
-    DestinationType,
     /// Translates the destination to the loaded address, and to the port that was loaded at offset 16.
     Dnat(TableFamily),
     /// Continues in the chain of this name, and does not return.
@@ -574,6 +600,26 @@ pub enum Expression {
     Drop,
     /// Accepts the packet; no further rule of this chain is evaluated.
     Accept,
+}
+
+/// Matches IP packets of `protocol` to `destination`.
+fn match_destination(protocol: u8, destination: SocketAddr) -> Vec<Expression> {
+    let Element(address) = Element::from_address(destination.ip());
+    vec![
+        destination_address(Family::of(destination.ip())),
+        Expression::Equal(address),
+        Expression::MetaKey(MetaKey::Transport),
+        Expression::Equal(vec![protocol]),
+        payload(HeaderBase::Transport, 2, 2),
+        Expression::Equal(destination.port().to_be_bytes().to_vec()),
+    ]
+}
+
+const fn destination_address(family: Family) -> Expression {
+    match family {
+        Family::V4 => payload(HeaderBase::Network, 16, 4),
+        Family::V6 => payload(HeaderBase::Network, 24, 16),
+    }
 }
 
 const fn payload(base: HeaderBase, offset: u8, length: u8) -> Expression {
@@ -634,6 +680,14 @@ impl Expression {
             Self::Greater(octet) => ("cmp", encode_cmp(4, &[*octet])),
             // Key 0 is NFT_CT_STATE.
             Self::ConntrackState => ("ct", empty.be32(2, 0).be32(1, register)),
+            // NFT_CT_PROTO_DST of the original direction, and NFT_CT_PROTO_SRC of the reply.
+            Self::ConntrackClientPort => ("ct", empty.be32(2, 12).be32(1, register).bytes(3, &[0])),
+            Self::ConntrackServerPort => ("ct", empty.be32(2, 11).be32(1, register).bytes(3, &[1])),
+            Self::Write { base, offset, length, in_pseudo_header } => {
+                let write = encode_write(*base, *offset, u32::from(*length), None);
+                // NFT_PAYLOAD_L4CSUM_PSEUDOHDR.
+                ("payload", write.be32(8, u32::from(*in_pseudo_header)))
+            }
             Self::WriteHeaderByte { offset, checksum } => {
                 ("payload", encode_write(HeaderBase::Network, *offset, 1, *checksum))
             }
@@ -649,8 +703,6 @@ impl Expression {
             }
             Self::Count(name) => ("objref", empty.be32(1, NFT_OBJECT_COUNTER).string(2, name)),
             Self::Duplicate => ("dup", empty.be32(1, NFT_REG_1).be32(2, register_at(16))),
-            // NFT_FIB_RESULT_ADDRTYPE and NFTA_FIB_F_DADDR.
-            Self::DestinationType => ("fib", empty.be32(1, register).be32(2, 3).be32(3, 2)),
             Self::Dnat(family) => {
                 // NFT_NAT_DNAT and NF_NAT_RANGE_PROTO_SPECIFIED.
                 let address = empty.be32(1, 1).be32(2, *family as u32).be32(3, NFT_REG_1);
@@ -727,6 +779,8 @@ pub enum KeyType {
     Ipv4,
     /// IPv6 addresses.
     Ipv6,
+    /// IPv6 addresses that `nft` takes for numbers, because not all its versions have a name for the field that they are in.
+    RawIpv6,
     /// IPv4 addresses with protocol (`inet_proto` in `nft`) and port.
     Ipv4Port,
     /// IPv6 addresses with protocol and port.
@@ -742,6 +796,7 @@ impl KeyType {
             Self::Mac => (9, 6),
             Self::Ipv4 => (7, 4),
             Self::Ipv6 => (8, 16),
+            Self::RawIpv6 => (4, 16),
             Self::Ipv4Port => (7 << 12 | 12 << 6 | 13, 12),
             Self::Ipv6Port => (8 << 12 | 12 << 6 | 13, 24),
         }
@@ -750,30 +805,18 @@ impl KeyType {
     /// User data that makes `nft list` print `typeof ip saddr : @ll,48,48`. It has no names for the fields that the values are
     /// written to, and would not read its own listing again with the type `ether_addr`.
     fn mac_map_userdata(self) -> Vec<u8> {
-        let numbers = |values: &[u32]| -> Vec<u8> {
-            (0..)
-                .zip(values)
-                .flat_map(|(kind, value)| [kind, 4].into_iter().chain(value.to_ne_bytes()))
-                .collect()
-        };
-        let nested = |kind, inner: Vec<u8>| {
-            [vec![kind, u8::try_from(inner.len()).unwrap_or_default()], inner].concat()
-        };
-        // A payload expression (7): protocol and field, or zeros and then header, offset and length.
-        let payload = |fields: &[u32]| [numbers(&[7]), nested(1, numbers(fields))].concat();
         let source_address = if self == Self::Ipv4 { [12, 11] } else { [13, 8] };
-        [
-            numbers(&[2, 2]),
-            nested(3, payload(&source_address)),
-            nested(4, payload(&[0, 0, 1, 48, 48])),
-        ]
-        .concat()
+        let value = typeof_payload(4, &[0, 0, 1, 48, 48]);
+        [userdata_numbers(&[2, 2]), typeof_payload(3, &source_address), value].concat()
     }
 
     /// User data that only `nft list` evaluates: the byte order of keys (0 for concatenations, 1 for host order, 2 for
     /// network order) as type, length and a number in host order; for concatenations also that the key is one.
     fn userdata(self) -> Vec<u8> {
         let (byte_order, more): (u32, &[u8]) = match self {
+            Self::RawIpv6 => {
+                return [userdata_numbers(&[2]), typeof_payload(3, &[0, 0, 3, 64, 128])].concat();
+            }
             Self::InterfaceIndex => (1, &[]),
             Self::Mac | Self::Ipv4 | Self::Ipv6 => (2, &[]),
             Self::Ipv4Port | Self::Ipv6Port => (0, &[3, 8]),
@@ -788,6 +831,22 @@ impl KeyType {
         }
         userdata
     }
+}
+
+/// Encodes numbers as user data of the types 0, 1 and so on.
+fn userdata_numbers(values: &[u32]) -> Vec<u8> {
+    let entry = |(kind, value): (u8, &u32)| [kind, 4].into_iter().chain(value.to_ne_bytes());
+    (0..).zip(values).flat_map(entry).collect()
+}
+
+/// Encodes `typeof` for the key (`kind` 3) or the value (4) of a set. `fields` are protocol and field, or zeros and then header,
+/// offset and length.
+fn typeof_payload(kind: u8, fields: &[u32]) -> Vec<u8> {
+    let nested = |kind, inner: Vec<u8>| {
+        [vec![kind, u8::try_from(inner.len()).unwrap_or_default()], inner].concat()
+    };
+    // 7 is a payload expression.
+    nested(kind, [userdata_numbers(&[7]), nested(1, userdata_numbers(fields))].concat())
 }
 
 /// Set of a table.
@@ -864,6 +923,8 @@ pub enum TableKind {
     MacTranslation,
     /// [`redirect`].
     Redirect,
+    /// [`connection_counters`].
+    ConnectionCounters,
 }
 
 impl TableKind {
@@ -873,7 +934,9 @@ impl TableKind {
             Self::Fence => "kube-vip-",
             Self::PortFilter => "kube-vip.ports-",
             Self::MacTranslation => "kube-vip.macs-",
-            Self::Redirect => "kube-vip.redirect-",
+            // 0.2.0 has "kube-vip.redirect-", and cannot replace a table that has no owner.
+            Self::Redirect => "kube-vip.nat-",
+            Self::ConnectionCounters => "kube-vip.counters-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

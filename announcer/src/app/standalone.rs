@@ -19,16 +19,16 @@ use types::address::Host;
 use types::kubernetes::{Node, NodeHealth, NodeName};
 
 /// Follows the configuration: its VIPs and its peers.
-pub(super) struct ConfigFollower {
-    pub(super) config_rx: watch::Receiver<Arc<DaemonConfig>>,
-    pub(super) raft_tx: watch::Sender<Option<RaftConfig>>,
-    pub(super) events_tx: mpsc::Sender<Event>,
-    pub(super) clock: Clock,
+pub(crate) struct ConfigFollower {
+    pub(crate) config_rx: watch::Receiver<Arc<DaemonConfig>>,
+    pub(crate) raft_tx: watch::Sender<Option<RaftConfig>>,
+    pub(crate) events_tx: mpsc::Sender<Event>,
+    pub(crate) clock: Clock,
 }
 
 impl ConfigFollower {
     /// Runs until the controller ends.
-    pub(super) async fn run(self) {
+    pub(crate) async fn run(self) {
         let _ = self.follow().await;
     }
 

@@ -1,5 +1,6 @@
 //! Makes listeners, redirects, pools and health checks match the settings, and tells the workers where to accept.
 
+use crate::balancer::firewall::FirewallCheck;
 use crate::balancer::health_check::{CheckTarget, Checker};
 use crate::balancer::listener::Listener;
 use crate::balancer::metrics::BalancerMetrics;
@@ -11,7 +12,7 @@ use crate::balancer::status::PublishedBalancer;
 use crate::balancer::worker::{Command, Workers};
 use crate::balancer::{BalancerInputs, BalancerSettings};
 use announcer_core::balancer::listeners::{Binding, ListenerPlan, Surroundings, plan_listeners};
-use announcer_core::balancer::{BackendState, Frontend, LoadBalancerConfig, Protocol};
+use announcer_core::balancer::{BackendState, Frontend, LoadBalancerConfig, Protocol, firewall};
 use anyhow::Context;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use protocols::nftables::redirect::Redirect;
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::MissedTickBehavior;
-use types::address::Host;
+use types::address::{Family, Host};
 use types::log_once::LogOnce;
 
 /// Time after which failed sockets and tables are tried again, and finished drains are noticed.
@@ -52,6 +53,7 @@ pub(super) struct Driver {
     ports_in_use: BTreeSet<Frontend>,
     balancers: BTreeMap<Frontend, Balancer>,
     redirects: RedirectTables,
+    firewall: FirewallCheck,
     /// Started with the first load balancer.
     workers: Option<Workers>,
     /// Number of connections that the limit of open files allows.
@@ -105,6 +107,7 @@ impl Driver {
             ports_in_use: BTreeSet::new(),
             balancers: BTreeMap::new(),
             redirects: RedirectTables::new(instance)?,
+            firewall: FirewallCheck::new(instance)?,
             workers: None,
             connection_budget: 0,
             served: Vec::new(),
@@ -222,6 +225,7 @@ impl Driver {
         self.open_listeners(!around.vips.is_empty());
         self.update_workers().await?;
         self.sync_redirects();
+        self.check_firewall(&around.vips);
         self.publish();
         Ok(())
     }
@@ -368,12 +372,27 @@ impl Driver {
 
     fn sync_redirects(&mut self) {
         let wanted = self.balancers.values().flat_map(Balancer::redirects).collect();
-        if let Err(error) = self.redirects.sync(wanted) {
+        if let Err(error) = self.redirects.sync(&wanted, &self.local_vips) {
             for balancer in self.balancers.values_mut().filter(|it| it.is_redirected()) {
                 balancer
                     .problems
                     .push(format!("cannot install the nftables rule for its port: {error}"));
             }
+        }
+    }
+
+    fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>) {
+        let ports = self.balancers.values().flat_map(|it| it.ports(vips)).collect();
+        let accepting = self.balancers.iter().filter(|(_, it)| it.is_accepting());
+        let served = accepting
+            .flat_map(|(frontend, _)| {
+                self.local_vips.iter().map(|vip| (*frontend, Family::of(*vip)))
+            })
+            .collect();
+        let blocked = self.firewall.blocked(&ports, &served, self.clock.now());
+        for (frontend, balancer) in self.balancers.iter_mut().filter(|(it, _)| blocked.contains(it))
+        {
+            balancer.problems.push(firewall::problem(*frontend));
         }
     }
 
@@ -442,17 +461,30 @@ impl Balancer {
         self.plan.bindings.iter().any(|it| matches!(it, Binding::Redirected(_)))
     }
 
-    fn redirects(&self) -> impl Iterator<Item = Redirect> {
-        let Frontend { protocol, port } = self.pool.frontend;
+    fn is_accepting(&self) -> bool {
+        self.has_backend && self.listeners.values().any(|it| it.is_listening)
+    }
+
+    fn redirects(&self) -> Vec<Redirect> {
         let is_wanted = self.has_backend || !self.plan.falls_back_to_local_server;
-        self.listeners.iter().filter(move |_| is_wanted).filter_map(move |(binding, bound)| {
-            let Binding::Redirected(vip) = binding else { return None };
-            Some(Redirect {
-                protocol: if protocol == Protocol::Tcp { 6 } else { 17 },
-                from: SocketAddr::new(*vip, port),
+        if is_wanted && self.is_redirected() { self.ports(&BTreeSet::new()) } else { Vec::new() }
+    }
+
+    /// Returns its port on each VIP that it listens on, with the port of that socket.
+    fn ports(&self, vips: &BTreeSet<IpAddr>) -> Vec<Redirect> {
+        let Frontend { protocol, port } = self.pool.frontend;
+        let ports = self.listeners.iter().flat_map(|(binding, bound)| {
+            let vips = match binding {
+                Binding::AllAddresses => vips.clone(),
+                Binding::Vip(vip) | Binding::Redirected(vip) => [*vip].into(),
+            };
+            vips.into_iter().map(move |vip| Redirect {
+                protocol: protocol.number(),
+                from: SocketAddr::new(vip, port),
                 to_port: bound.listener.address.port(),
             })
-        })
+        });
+        ports.collect()
     }
 
     fn published(&self) -> PublishedBalancer {
@@ -460,7 +492,7 @@ impl Balancer {
             pool: Arc::clone(&self.pool),
             listeners: self.listeners.values().map(|it| it.listener.address).collect(),
             redirected: self.is_redirected(),
-            accepting: self.has_backend && self.listeners.values().any(|it| it.is_listening),
+            accepting: self.is_accepting(),
             problems: self.problems.clone(),
         }
     }

@@ -1,52 +1,71 @@
 //! Keeps the tables of [`protocols::nftables::redirect`] installed.
 
+use crate::balancer::tables::Tables;
 use crate::net::conntrack::flush_udp_flows;
-use crate::net::nftables::{NetfilterSocket, netfilter_io_error};
+use crate::net::kernel_features;
+use crate::net::nftables::netfilter_io_error;
+use announcer_core::kernel_features::KernelFeature;
 use protocols::nftables::redirect::{self, Redirect};
 use protocols::nftables::{TableKind, TableName, TableNameError};
 use std::collections::BTreeSet;
 use std::io;
-use types::address::Family;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
 
-/// The tables of both families. The kernel removes them when this is dropped.
+/// Time for which the rules outlive their process.
+const SET_LIFETIME: Duration = Duration::from_secs(5);
+/// Shortest time between two renewals of the set of local VIPs; the driver comes by once a second.
+const RENEW_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The tables of both families.
 #[derive(Debug)]
 pub(super) struct RedirectTables {
-    name: TableName,
-    /// The owner of the tables.
-    socket: Option<NetfilterSocket>,
-    installed: BTreeSet<Redirect>,
-    /// Families that have a table.
-    families: BTreeSet<Family>,
+    tables: Tables,
+    /// The addresses in the set.
+    local_vips: BTreeSet<IpAddr>,
+    renewed_at: Instant,
 }
 
 impl RedirectTables {
     pub(super) fn new(instance: &str) -> Result<Self, TableNameError> {
-        let name = TableName::new(TableKind::Redirect, instance, "all")?;
-        Ok(Self { name, socket: None, installed: BTreeSet::new(), families: BTreeSet::new() })
+        let tables = Tables::new(TableKind::Redirect, instance)?;
+        Ok(Self { tables, local_vips: BTreeSet::new(), renewed_at: Instant::now() })
     }
 
-    /// Installs the `wanted` redirects. A table stays without rules: established connections are translated only while a chain
-    /// for NAT exists.
-    pub(super) fn sync(&mut self, wanted: BTreeSet<Redirect>) -> io::Result<()> {
-        if wanted == self.installed {
-            return Ok(());
+    /// Installs the `wanted` redirects, for the `local_vips` that this host has.
+    pub(super) fn sync(
+        &mut self,
+        wanted: &BTreeSet<Redirect>,
+        local_vips: &BTreeSet<IpAddr>,
+    ) -> io::Result<()> {
+        let renew = |name: &TableName, family| {
+            redirect::set_local_vips(name, family, local_vips, SET_LIFETIME)
+        };
+        if self.tables.has(wanted) {
+            let is_recent = local_vips.is_empty() || self.renewed_at.elapsed() < RENEW_INTERVAL;
+            if *local_vips == self.local_vips && is_recent {
+                return Ok(());
+            }
+            self.tables.change(renew).map_err(netfilter_io_error)?;
+        } else if kernel_features::has(KernelFeature::Redirects) {
+            let before = self.tables.ports().clone();
+            let install = |name: &TableName, family| {
+                redirect::install(name, family, wanted).and(renew(name, family))
+            };
+            self.tables.install(wanted, install).map_err(netfilter_io_error)?;
+            flush_udp(wanted.symmetric_difference(&before));
+        } else {
+            return Err(io::ErrorKind::Unsupported.into());
         }
-        let socket = self.socket.take().map_or_else(NetfilterSocket::open, Ok)?;
-        let socket = self.socket.insert(socket);
-        self.families.extend(wanted.iter().map(|it| Family::of(it.from.ip())));
-        for family in &self.families {
-            let batch = redirect::install(&self.name, *family, &wanted);
-            socket.commit(&batch).map_err(netfilter_io_error)?;
-        }
-        let changed = wanted.symmetric_difference(&self.installed);
-        let udp: BTreeSet<_> = changed
-            .filter(|it| i32::from(it.protocol) == libc::IPPROTO_UDP)
-            .map(|it| it.from)
-            .collect();
-        if let Some(Err(error)) = (!udp.is_empty()).then(|| flush_udp_flows(&udp)) {
-            tracing::warn!(%error, "failed to delete conntrack entries, old UDP flows may get no answer");
-        }
-        self.installed = wanted;
+        (self.local_vips, self.renewed_at) = (local_vips.clone(), Instant::now());
         Ok(())
+    }
+}
+
+fn flush_udp<'a>(changed: impl Iterator<Item = &'a Redirect>) {
+    let udp = changed.filter(|it| i32::from(it.protocol) == libc::IPPROTO_UDP);
+    let udp: BTreeSet<_> = udp.map(|it| it.from).collect();
+    if let Some(Err(error)) = (!udp.is_empty()).then(|| flush_udp_flows(&udp)) {
+        tracing::warn!(%error, "failed to delete conntrack entries, old UDP flows may get no answer");
     }
 }

@@ -15,7 +15,7 @@ use announcer_core::doctor::{Facts, Finding, Level, SegmentFacts, announced_vips
 use announcer_core::interface::InterfaceName;
 use announcer_core::planner::{Plan, plan};
 use announcer_core::state::ClusterState;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use prometheus_client::registry::Registry;
 use protocols::hello::HelloKey;
 use serde::Serialize;
@@ -86,8 +86,9 @@ pub async fn run(arguments: &[String], env: impl FnOnce() -> Environment) -> Exi
 fn help() -> String {
     format!(
         "kube-vip {NAME}: Prints what on this node or in its cluster would keep an address from answering, and the remedy.\n\n\
-         Uses the options of manager (see kube-vip --help), so that it tests what manager would do. Changes nothing, and ends\n\
-         within ten seconds. Exit status: 0 if nothing fails (warnings are allowed), 1 if something does, 2 on a usage error.\n\n{}",
+         Uses the options of manager (see kube-vip --help), so that it tests what manager would do, or with -c FILE those\n\
+         of start. Changes nothing, and ends within ten seconds.\n\
+         Exit status: 0 if nothing fails (warnings are allowed), 1 if something does, 2 on a usage error.\n\n{}",
         help_table(DOCTOR_FLAGS)
     )
 }
@@ -101,33 +102,32 @@ fn parse(arguments: &[String], env: &Environment) -> Result<ParsedArgs, ConfigEr
     let (output, strict) = (parsed.options.get(&OUTPUT_FLAG), parsed.options.get(&STRICT));
     let files = parsed.load_files();
     let daemon_config = parsed.daemon_config?;
-    if daemon_config.standalone.is_some() {
-        let message = "doctor is for clusters; with peers, use kube-vip start -c FILE --dry-run and kube-vip status";
-        return Err(ConfigErrors(vec![message.to_owned()]));
-    }
     Ok(((daemon_config, files), output, strict))
 }
 
 /// Collects all facts. Every part has a timeout: four seconds for the cluster, three for each other.
 async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     let requests = ApiRequestMetrics::register(&mut Registry::default());
-    let connection = kube_client::connect_lazily(&daemon_config.kubeconfig_search, &requests);
-    correct_node_name(&connection.client, &mut daemon_config).await;
+    let connect = || kube_client::connect_lazily(&daemon_config.kubeconfig_search, &requests);
+    let connection = daemon_config.standalone.is_none().then(connect);
+    if let Some(connection) = &connection {
+        correct_node_name(&connection.client, &mut daemon_config).await;
+    }
     let running =
         running_instance(&daemon_config.hello.sender.instance, daemon_config.scope_hash());
     if let Some(name) = &running {
         daemon_config.set_instance(name);
     }
-    let ((planner, unread_lists), api, process) = tokio::join!(
-        read_cluster(&daemon_config, &connection),
-        api_facts(&daemon_config, &connection.client),
+    let ((planner, unread_lists), api, (process, status)) = tokio::join!(
+        read_cluster(&daemon_config, connection.as_ref()),
+        OptionFuture::from(connection.as_ref().map(|it| api_facts(&daemon_config, &it.client))),
         host::process_state(&daemon_config, running.is_some()),
     );
     let plan = plan(planner.state(), &daemon_config.config);
     let key = files.hello_key.map(Arc::new);
-    let (segments, fence_error) = tokio::join!(
+    let (segments, missing_features) = tokio::join!(
         observe_segments(&daemon_config, &plan, planner.state(), key),
-        host::fence_error(&daemon_config),
+        host::missing_features(&daemon_config, &plan),
     );
     Facts {
         sysctls: host::sysctls(plan.vip_groups.keys()),
@@ -139,7 +139,8 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
         config: daemon_config.config,
         planner,
         unread_lists,
-        fence_error,
+        missing_features,
+        status,
         process,
         api,
         segments,

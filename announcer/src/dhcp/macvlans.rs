@@ -1,5 +1,5 @@
-//! The macvlan interface of each lease. It exists on every node, and is up on the holder: there it sends the frames of the DHCP
-//! client, and has the network card accept its hardware address.
+//! The macvlan interface of each lease. It sends the frames of the DHCP client, and has the network card accept its hardware
+//! address. Only the holder has it: elsewhere a network manager would bring it up, and switches would learn the address there.
 //!
 //! Its mode is `source`, without any source: nothing is received on it. So it needs no firewall rules, takes no router
 //! advertisement, and costs no copy of each broadcast. Frames to its address arrive on the parent ([`super::translation`]).
@@ -33,9 +33,9 @@ use types::state_machine::Time;
 
 /// First of the link groups of this program; the low 24 bits stand for the instance.
 const FIRST_GROUP: u32 = 0x6b00_0000;
-/// Time for which an interface stays up after its lease has moved: frames to it are on their way, and taking it down would hold
+/// Time for which an interface stays after its lease has moved: frames to it are on their way, and deleting it would hold
 /// up the removal of addresses.
-const DOWN_DELAY: Duration = Duration::from_secs(1);
+const DELETE_DELAY: Duration = Duration::from_secs(1);
 /// Time until an interface that failed is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Time for which interfaces are changed before the timers of the leases get their turn.
@@ -59,8 +59,8 @@ impl LinkSpec {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum LinkState {
-    Down(u32),
-    /// With the time at which it is taken down.
+    Absent,
+    /// With the time at which it is deleted.
     Up(u32, Option<Time>),
     /// kube-vip has left it here for this very Service. It is used as it is.
     Foreign(u32),
@@ -120,12 +120,12 @@ impl Macvlans {
         if wanted.spec.uses_node_mac {
             return wanted.parent.as_ref().ok().map(|it| it.index);
         }
-        let index = match self.links.get(&wanted.spec.mac)?.1 {
-            LinkState::Foreign(index) => return Some(index),
-            LinkState::Up(index, _) | LinkState::Down(index) => index,
-            LinkState::Failed(..) => return None,
+        let state = match self.links.get(&wanted.spec.mac)? {
+            (_, LinkState::Foreign(index)) => return Some(*index),
+            (_, LinkState::Failed(..)) => return None,
+            (spec, LinkState::Up(index, _)) => self.bring_up(wanted, spec, *index).await,
+            (spec, LinkState::Absent) => self.create(wanted, spec).await,
         };
-        let state = self.bring_up(wanted, &self.links.get(&wanted.spec.mac)?.0, index).await;
         let index = if let Ok(LinkState::Up(index, _)) = state { Some(index) } else { None };
         self.links.get_mut(&wanted.spec.mac)?.1 =
             state.unwrap_or_else(|error| LinkState::Failed(error, Time::START));
@@ -146,9 +146,7 @@ impl Macvlans {
         for mac in
             unwanted.map(|(mac, _)| *mac).collect::<Vec<_>>().into_iter().take_while(|_| has_time())
         {
-            if let Some((_, LinkState::Up(index, _) | LinkState::Down(index))) =
-                self.links.remove(&mac)
-            {
+            if let Some((_, LinkState::Up(index, _))) = self.links.remove(&mac) {
                 self.delete(index).await;
             }
         }
@@ -165,13 +163,13 @@ impl Macvlans {
             // A change leads to another pass, which reports it and takes the next step.
             timeouts.extend((known.as_ref() != Some(&state)).then_some(now));
             match &state {
-                LinkState::Up(_, Some(down_at)) => timeouts.push(*down_at),
+                LinkState::Up(_, Some(delete_at)) => timeouts.push(*delete_at),
                 LinkState::Up(..) | LinkState::Foreign(_) => results.push((*mac, Ok(()))),
                 LinkState::Failed(error, retry_at) if lease.is_active() => {
                     timeouts.push(*retry_at);
                     results.push((*mac, Err(error.clone())));
                 }
-                LinkState::Failed(..) | LinkState::Down(_) => {}
+                LinkState::Failed(..) | LinkState::Absent => {}
             }
             self.links.insert(*mac, (spec, state));
         }
@@ -188,15 +186,13 @@ impl Macvlans {
     ) -> Result<LinkState, String> {
         let is_gone = |index| if_nametoindex(spec.name.as_str()) != Ok(index);
         match (state, lease.is_active()) {
-            (None, _) => self.create(lease.wanted(), spec).await,
+            (None, false) => Ok(self.find_other(lease.wanted())?.unwrap_or(LinkState::Absent)),
+            (None | Some(LinkState::Absent), true) => self.create(lease.wanted(), spec).await,
             (Some(LinkState::Failed(_, retry_at)), true) if now >= retry_at => {
                 self.create(lease.wanted(), spec).await
             }
             (Some(LinkState::Foreign(index)), true) if is_gone(index) => {
                 self.create(lease.wanted(), spec).await
-            }
-            (Some(LinkState::Down(index)), true) => {
-                self.bring_up(lease.wanted(), spec, index).await
             }
             (Some(LinkState::Up(index, _)), true) => {
                 let is_listed = self
@@ -211,35 +207,41 @@ impl Macvlans {
                 }
             }
             (Some(LinkState::Up(index, None)), false) => {
-                Ok(LinkState::Up(index, Some(now + DOWN_DELAY)))
+                Ok(LinkState::Up(index, Some(now + DELETE_DELAY)))
             }
-            (Some(LinkState::Up(index, Some(down_at))), false) if now >= down_at => {
-                self.set_up(index, false).await
+            (Some(LinkState::Up(index, Some(delete_at))), false) if now >= delete_at => {
+                self.delete(index).await;
+                Ok(LinkState::Absent)
             }
             (Some(state), _) => Ok(state),
         }
     }
 
-    async fn create(&self, wanted: &WantedLease, spec: &LinkSpec) -> Result<LinkState, String> {
-        let (name, mac) = (spec.name.as_str(), wanted.spec.mac);
-        let same_mac =
-            self.network_rx.borrow().interfaces().find(|it| it.mac == Some(mac)).cloned();
+    /// Looks for an interface of another program that has the hardware address of the lease.
+    fn find_other(&self, wanted: &WantedLease) -> Result<Option<LinkState>, String> {
+        let (mac, network) = (wanted.spec.mac, self.network_rx.borrow());
+        let same_mac = network.interfaces().find(|it| it.mac == Some(mac));
         // The link monitor may not know yet that we have deleted one.
-        if let Some(other) =
-            same_mac.filter(|it| if_nametoindex(it.name.0.as_str()) == Ok(it.index))
-        {
-            if wanted.spec.service_uids.iter().any(|uid| default_macvlan(uid) == other.name.0) {
-                tracing::warn!(
-                    interface = name,
-                    "interface was left by kube-vip, delete it so that its address can move"
-                );
-                return Ok(LinkState::Foreign(other.index));
-            }
+        let Some(other) = same_mac.filter(|it| if_nametoindex(it.name.0.as_str()) == Ok(it.index))
+        else {
+            return Ok(None);
+        };
+        if !wanted.spec.service_uids.iter().any(|uid| default_macvlan(uid) == other.name.0) {
             return Err(format!(
                 "interface {} has the hardware address {mac}, change or remove {HWADDR}",
                 other.name
             ));
         }
+        tracing::warn!(interface = %other.name, "interface was left by kube-vip, delete it so that its address can move");
+        Ok(Some(LinkState::Foreign(other.index)))
+    }
+
+    /// Creates the interface, and sets it up.
+    async fn create(&self, wanted: &WantedLease, spec: &LinkSpec) -> Result<LinkState, String> {
+        if let Some(foreign) = self.find_other(wanted)? {
+            return Ok(foreign);
+        }
+        let (name, mac) = (spec.name.as_str(), wanted.spec.mac);
         let link = LinkMacVlan::new(name, spec.parent.index, MacVlanMode::Source)
             .address(mac.octets().to_vec());
         let created =
@@ -259,7 +261,7 @@ impl Macvlans {
                 tracing::debug!(interface = name, %error, "failed to set an option of the macvlan interface");
             }
         }
-        Ok(LinkState::Down(index))
+        self.set_up(index).await
     }
 
     /// Sets an interface up, and creates it again if somebody has deleted it.
@@ -269,28 +271,20 @@ impl Macvlans {
         spec: &LinkSpec,
         index: u32,
     ) -> Result<LinkState, String> {
-        if let Ok(state) = self.set_up(index, true).await {
-            return Ok(state);
-        }
-        match self.create(wanted, spec).await? {
-            LinkState::Down(index) => self.set_up(index, true).await,
-            other => Ok(other),
+        match self.set_up(index).await {
+            Ok(state) => Ok(state),
+            Err(_) => self.create(wanted, spec).await,
         }
     }
 
-    /// Sets an interface up or down. One that refuses is deleted.
-    async fn set_up(&self, index: u32, up: bool) -> Result<LinkState, String> {
-        let link = LinkUnspec::new_with_index(index);
-        let (link, state) = if up {
-            (link.up(), LinkState::Up(index, None))
-        } else {
-            (link.down(), LinkState::Down(index))
-        };
+    /// Sets an interface up. One that refuses is deleted.
+    async fn set_up(&self, index: u32) -> Result<LinkState, String> {
+        let link = LinkUnspec::new_with_index(index).up();
         if let Err(error) = request(self.handle.link().set(link.build()).execute()).await {
             self.delete(index).await;
             return Err(format!("cannot change the macvlan interface, creating it again: {error}"));
         }
-        Ok(state)
+        Ok(LinkState::Up(index, None))
     }
 
     async fn delete(&self, index: u32) {
@@ -304,10 +298,10 @@ impl Macvlans {
     ) -> BTreeMap<ParentInterface, MacTranslations> {
         let mut by_parent: BTreeMap<ParentInterface, MacTranslations> = BTreeMap::new();
         for (mac, (spec, state)) in &self.links {
-            let LinkState::Up(_, down_at) = state else { continue };
+            let LinkState::Up(_, delete_at) = state else { continue };
             let translations = by_parent.entry(spec.parent.clone()).or_default();
             translations.accepted.insert(*mac);
-            let lease = leases.all().get(mac).filter(|_| down_at.is_none());
+            let lease = leases.all().get(mac).filter(|_| delete_at.is_none());
             translations
                 .announced
                 .extend(lease.into_iter().flat_map(TrackedLease::addresses).map(|vip| (vip, *mac)));

@@ -2,7 +2,8 @@
 
 use crate::net::packet_socket::bpf::{
     ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, LOAD_HALF, LOAD_OCTET, LOAD_WORD,
-    NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
+    NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_OUTGOING, PACKET_TYPE, RETURN,
+    SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
 use protocols::dhcp::frames::{self, CLIENT_PORT_V4, CLIENT_PORT_V6, Incoming, link_local_address};
@@ -147,11 +148,13 @@ impl Sockets {
     }
 }
 
-/// Returns the socket filter for ARP, NDP and messages to DHCP clients, to any hardware address and without a VLAN.
-fn bpf_program() -> [SockFilter; 20] {
+/// Returns the socket filter for received ARP, NDP and messages to DHCP clients, to any hardware address and without a VLAN.
+fn bpf_program() -> [SockFilter; 22] {
     // A jump counts the instructions to skip; the last two accept and drop the frame.
     let instruction = SockFilter::new;
     [
+        instruction(LOAD_WORD, 0, 0, PACKET_TYPE),
+        instruction(JUMP_IF_EQUAL, 19, 0, PACKET_OUTGOING),
         instruction(LOAD_WORD, 0, 0, VLAN_TAG),
         instruction(JUMP_IF_ANY_BIT, 17, 0, VLAN_ID_MASK),
         instruction(LOAD_HALF, 0, 0, 12),

@@ -1,12 +1,14 @@
 //! Keeps the tables of [`protocols::nftables::mac_translation`] installed. Without one, leased VIPs are announced with the
 //! hardware address of the node.
 
+use crate::net::kernel_features;
 use crate::net::nftables::{NetfilterSocket, netfilter_io_error, remove_stale_tables};
 use crate::net::packet_socket::PacketSocket;
+use announcer_core::kernel_features::KernelFeature;
 use protocols::dhcp::frames::announcement;
 use protocols::dhcp::leases::Leases;
 use protocols::nftables::mac_translation::{self, MacTranslations};
-use protocols::nftables::{TableKind, TableName};
+use protocols::nftables::{TableFamily, TableKind, TableName};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -34,7 +36,9 @@ pub(super) struct TranslationTables {
 impl TranslationTables {
     /// Removes the tables that a crashed process has left.
     pub(super) fn new(instance: String) -> Self {
-        if let Err(error) = remove_stale_tables(TableKind::MacTranslation, &instance, &[]) {
+        if let Err(error) =
+            remove_stale_tables(TableFamily::Netdev, TableKind::MacTranslation, &instance, &[])
+        {
             tracing::debug!(%error, "failed to remove nftables tables of a previous process");
         }
         Self {
@@ -73,7 +77,10 @@ impl TranslationTables {
         let name = TableName::new(TableKind::MacTranslation, &self.instance, &parent.name)
             .map_err(io::Error::other)?;
         let batch = match wanted {
-            Some(translations) => mac_translation::install(&name, translations, ENTRY_LIFETIME),
+            Some(translations) => {
+                let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
+                mac_translation::install(&name, translations, ENTRY_LIFETIME, has_egress_hook)
+            }
             None => mac_translation::uninstall(&name),
         };
         let socket = self.socket.take().map_or_else(NetfilterSocket::open, Ok)?;

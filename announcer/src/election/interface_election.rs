@@ -30,6 +30,8 @@ const REOPEN_DELAY: Duration = Duration::from_secs(1);
 const LINGER_TIME: Duration = Duration::from_secs(2);
 /// Shortest time between two log lines about invalid hellos.
 const INVALID_HELLO_LOG_INTERVAL: Duration = Duration::from_secs(60);
+/// Time without a failure to send after which the next one is logged again.
+const SEND_FAILURE_PAUSE: Duration = Duration::from_secs(10);
 
 /// An interface that carries VIPs, or has carried them. Its state machine is kept: if hellos were numbered from one
 /// again, others would ignore them as old.
@@ -53,7 +55,7 @@ pub(super) struct InterfaceElection {
 #[derive(Debug, Default)]
 struct LoggedErrors {
     open_failed: bool,
-    send_failed: bool,
+    send_failed_at: Option<Time>,
     invalid_hello_at: Option<Time>,
 }
 
@@ -274,23 +276,29 @@ impl InterfaceElection {
             }
             match output {
                 Output::Report(it) => events.push(it),
-                output => self.send(&output, codec, metrics),
+                output => self.send(now, &output, codec, metrics),
             }
         }
         events
     }
 
-    fn send(&mut self, output: &Output, codec: &HelloCodec, metrics: &HelloMetrics) {
+    fn send(&mut self, now: Time, output: &Output, codec: &HelloCodec, metrics: &HelloMetrics) {
         let (Some(socket), Some(source)) = (&self.socket, self.source()) else { return };
         let Some(frame) = codec.encode(output, source) else { return };
-        let sent = socket.send(&frame);
-        let had_failed = std::mem::replace(&mut self.logged.send_failed, sent.is_err());
-        match sent {
+        let opened = match output {
+            Output::SendHello { hello, .. } if hello.owned_count > 0 => {
+                socket.keep_fence_open(hello.process_start)
+            }
+            _ => Ok(()),
+        };
+        match socket.send(&frame).and(opened) {
             Ok(()) => metrics.count_sent(output),
             // Not retried: the next hello follows soon.
             Err(error) => {
                 metrics.send_errors.inc();
-                if !had_failed {
+                // A filter that drops hellos lets probes pass, so a success does not end the failure.
+                let before = self.logged.send_failed_at.replace(now);
+                if before.is_none_or(|at| now.since(at) >= SEND_FAILURE_PAUSE) {
                     tracing::warn!(interface = %self.name, %error, "failed to send hello");
                 }
             }

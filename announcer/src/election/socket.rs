@@ -1,5 +1,6 @@
 //! Packet socket for hellos, ARP and NDP on one interface; frames come with the time at which the kernel received them.
 
+use crate::net::kernel_features;
 use crate::net::packet_socket::bpf::{
     FRAGMENT_MASK, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET,
     LOAD_WORD, NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
@@ -9,22 +10,29 @@ use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
 };
 use crate::receive_time::RxClock;
+use announcer_core::kernel_features::KernelFeature;
 use protocols::ethernet::EtherType;
 use protocols::hello::headers::{MULTICAST_GROUP, MULTICAST_MAC};
+use protocols::nftables::self_fencing::keepalive_frame;
 use shared::clock::Clock;
 use socket2::SockFilter;
 use std::io;
 use std::task::{Context, Poll, ready};
 use tokio::io::unix::AsyncFd;
+use types::hello_message::BootId;
 use types::state_machine::Time;
 
 /// Frames that are read at a time; a flood must not keep this node from sending hellos.
 const MAX_FRAMES_PER_READ: usize = 4_096;
 
+/// Kernel index of `lo`, in every network namespace.
+const LOOPBACK_INDEX: u32 = 1;
+
 /// A socket for one interface. Has to be created inside the runtime that waits for it.
 #[derive(Debug)]
 pub(super) struct HelloSocket {
     socket: AsyncFd<PacketSocket>,
+    index: u32,
     buffer: Vec<u8>,
     rx_clock: RxClock,
     /// Whether the last read stopped before the queue was empty.
@@ -46,7 +54,7 @@ impl HelloSocket {
         let socket = PacketSocket::listen(index, &bpf_program(port), &[MULTICAST_MAC])?;
         let buffer = vec![0; SNAP_LEN as usize];
         let rx_clock = RxClock::new(clock);
-        Ok(Self { socket: socket.into_async_fd()?, buffer, rx_clock, has_more: false })
+        Ok(Self { socket: socket.into_async_fd()?, index, buffer, rx_clock, has_more: false })
     }
 
     /// Ready when a frame or an error is queued.
@@ -85,6 +93,14 @@ impl HelloSocket {
         }
         self.has_more = true;
         Ok(false)
+    }
+
+    /// Opens the fence of the interface on a kernel that cannot see hellos leave.
+    pub(super) fn keep_fence_open(&self, boot: BootId) -> Result<(), SendFrameError> {
+        if !kernel_features::is_known_missing(KernelFeature::EgressHook) {
+            return Ok(());
+        }
+        self.socket.get_ref().send_on(LOOPBACK_INDEX, &keepalive_frame(boot, self.index))
     }
 
     /// Sends one Ethernet frame without blocking.

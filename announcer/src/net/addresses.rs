@@ -1,7 +1,7 @@
 //! Adds and removes addresses on interfaces, over rtnetlink.
 //!
 //! An address of ours is a host prefix (/32 or /128) that
-//! - has our mark in `IFA_PROTO`, so that a later process finds what an earlier one left behind;
+//! - has our mark in `IFA_PROTO` and in its metric, so that a later process finds what an earlier one left behind;
 //! - has a lifetime: it expires if it is not renewed, also after a crash;
 //! - is deprecated from the start (preferred lifetime 0), so that this node never uses it as the source address of a
 //!   new connection (RFC 6724 section 5 rule 3);
@@ -29,6 +29,13 @@ use std::time::Duration;
 pub struct AddressMark(pub u8);
 
 impl AddressMark {
+    /// Returns the mark as a metric of the address (`IFA_RT_PRIORITY`), which kernels keep since Linux 4.18. DHCP clients set
+    /// small metrics, too, so it begins with the hello port. It has no effect, because the address has no prefix route.
+    #[must_use]
+    pub fn metric(self) -> u32 {
+        2_119_000 + u32::from(self.0)
+    }
+
     /// The mark of the instance for Services: 248, the protocol number of kube-vip's routes.
     pub const SERVICES: Self = Self(248);
     /// The mark of the instance for the control plane.
@@ -207,6 +214,7 @@ impl AddressClient {
         lifetime.ifa_valid = u32::try_from(valid.as_secs()).unwrap_or(u32::MAX).max(1);
         message.attributes.push(AddressAttribute::CacheInfo(lifetime));
         message.attributes.push(AddressAttribute::Protocol(self.mark.0.into()));
+        message.attributes.push(AddressAttribute::RoutePriority(self.mark.metric()));
         message.header.flags = AddressHeaderFlags::Nodad;
         message
             .attributes
@@ -286,18 +294,23 @@ impl Lifetime {
     /// Without a fence only the lifetime stops the kernel from answering for a dead process.
     pub(crate) const UNFENCED: Self =
         Self { valid: UNFENCED_LIFETIME, renew_interval: Duration::from_secs(1) };
-    /// The shortest lifetime that the kernel supports.
-    pub(crate) const MINIMUM: Self =
-        Self { valid: Duration::from_secs(1), renew_interval: Duration::ZERO };
 
     /// For an election by Lease alone: the address expires some time before the Lease, so before another node may take
     /// it.
     pub(crate) fn for_lease(duration: Duration) -> Self {
-        let valid = duration.saturating_sub(KERNEL_EXPIRY_SLACK).max(Self::MINIMUM.valid);
+        let valid = duration.saturating_sub(KERNEL_EXPIRY_SLACK).max(Duration::from_secs(1));
         Self { valid, renew_interval: valid / 3 }
     }
 
-    /// How long an address stays in the fence without renewal: longer than its lifetime.
+    /// For an address whose entry in the fence lasts for `remaining`: it has to expire first. `None` if a fence gains nothing.
+    pub(crate) fn behind_fence(remaining: Duration) -> Option<Self> {
+        let margin = Self::FENCE_ENTRY_TIMEOUT.saturating_sub(Self::FENCED.valid);
+        let valid = Duration::from_secs(remaining.saturating_sub(margin).as_secs());
+        let valid = valid.min(Self::FENCED.valid);
+        (valid > Self::UNFENCED.valid).then_some(Self { valid, renew_interval: valid / 3 })
+    }
+
+    /// How long an address has to stay in the fence after its last renewal: longer than its lifetime.
     pub(crate) const FENCE_ENTRY_TIMEOUT: Duration = Duration::from_secs(65);
 }
 

@@ -4,7 +4,6 @@
 //! at once, in any of the four places where an entry has one, and works with every kernel. Requires CAP_NET_ADMIN.
 
 use crate::net::nftables::{NetfilterError, NetfilterSocket, netfilter_io_error};
-use announcer_core::interface::InterfaceAddress;
 use protocols::conntrack;
 use protocols::conntrack::{
     ConntrackEntry, ConntrackMessage, ConntrackMessages, NfProto, dump_request,
@@ -20,8 +19,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 const DELETE_BATCH_SIZE: usize = 100;
 
 /// Deletes the entries of addresses that are about to be installed: later packets do not belong to those connections.
-pub(crate) fn flush_conntrack(addresses: &[InterfaceAddress]) {
-    match flush_addresses(&addresses.iter().map(|it| it.ip).collect()) {
+pub(crate) fn flush_conntrack(addresses: &BTreeSet<IpAddr>) {
+    if addresses.is_empty() {
+        return;
+    }
+    match flush_addresses(addresses) {
         Ok(0) => {}
         Ok(count) => tracing::info!(count, "deleted conntrack entries of new VIPs"),
         Err(error) => tracing::warn!(

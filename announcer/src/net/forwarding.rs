@@ -1,7 +1,7 @@
 //! Installs the tables that forward established connections to former owners of a VIP, and reads their counters.
 //!
 //! ```text
-//!   hello thread --rules--> tables (VIP thread, before any address is added) --counters--> hello thread
+//!   hello thread --rules--> tables (nftables thread, before any address is added) --counters--> hello thread
 //!                     `---> count of open connections (conntrack) -----------------------> hello thread
 //! ```
 //!

@@ -507,10 +507,12 @@ impl KernelState {
     }
 
     fn host_address(&self, address: KernelAddress) -> Option<HostAddress> {
-        let KernelAddress { index, ip, length, protocol, temporary: passing, permanent } = address;
+        let KernelAddress { index, ip, length, protocol, metric, temporary: passing, permanent } =
+            address;
         let link = self.name(index)?;
         // The original kube-vip uses the same mark, and its addresses have no lifetime.
-        let owner = if protocol == Some(self.mark.0) && !permanent {
+        let is_marked = protocol == Some(self.mark.0) || metric == Some(self.mark.metric());
+        let owner = if is_marked && !permanent {
             AddressOwner::ThisProgram
         } else {
             AddressOwner::OtherProgram

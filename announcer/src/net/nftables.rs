@@ -81,13 +81,29 @@ impl NetfilterSocket {
     /// # Errors
     /// [`NetfilterError`]; after [`NetfilterError::Socket`] and [`NetfilterError::Decode`] the batch may have been applied.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+        self.send_batch(batch, Batch::encode)
+    }
+
+    /// Asks whether the kernel would accept `batch`, and changes nothing.
+    ///
+    /// # Errors
+    /// [`NetfilterError`].
+    pub(super) fn check(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+        self.send_batch(batch, Batch::encode_check)
+    }
+
+    fn send_batch(
+        &mut self,
+        batch: &Batch,
+        encode: fn(&Batch, u32) -> Vec<u8>,
+    ) -> Result<(), NetfilterError> {
         if batch.is_empty() {
             return Ok(());
         }
         let first = self.sequence.wrapping_add(1);
         let last = batch.last_sequence(first);
         self.sequence = last.wrapping_add(1);
-        self.send(&batch.encode(first))?;
+        self.send(&encode(batch, first))?;
         let mut rejection = None;
         self.receive_responses(first, last, |response| {
             let place = response.sequence.wrapping_sub(first);
@@ -277,8 +293,9 @@ impl NetfilterSocket {
 
 /// A table that was created.
 #[derive(Debug)]
-pub(super) struct NftablesTable {
+pub(crate) struct NftablesTable {
     socket: NetfilterSocket,
+    family: TableFamily,
     name: TableName,
     /// The kernel's handle of the table; it distinguishes it from another table of the same name.
     handle: u64,
@@ -294,8 +311,7 @@ pub enum TableCondition {
     Damaged,
     /// The table does not exist any more. Create it again.
     Gone,
-    /// Another process of this instance has created its own table in its place. Two processes of one instance should
-    /// not run on one node, so one of them is about to end.
+    /// Another table has its name, such as that of a saved ruleset, which may be of a previous process. Create it again.
     Replaced,
 }
 
@@ -304,35 +320,39 @@ impl NftablesTable {
     ///
     /// # Errors
     /// The error of the kernel.
-    pub(super) fn create(name: TableName, batch: &Batch) -> Result<Self, NetfilterError> {
+    pub(crate) fn create(
+        family: TableFamily,
+        name: TableName,
+        batch: &Batch,
+    ) -> Result<Self, NetfilterError> {
         let mut socket = NetfilterSocket::open()?;
         socket.commit(batch)?;
         let ResponseBody::Table { handle, .. } =
-            socket.request(|sequence| get_table_request(name.table(), sequence))?
+            socket.request(|sequence| get_table_request(family, name.table(), sequence))?
         else {
             return Err(NetfilterError::UnexpectedResponse);
         };
-        Ok(Self { socket, name, handle })
+        Ok(Self { socket, family, name, handle })
     }
 
     /// Applies `batch`, which changes the table.
     ///
     /// # Errors
     /// The error of the kernel.
-    pub(super) fn change(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+    pub(crate) fn change(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
         self.socket.commit(batch)
     }
 
-    /// Checks that the table is as it was created. `chains` has the name and number of rules of each chain.
+    /// Checks that the table is as it was created. `chains` has the name and number of rules of each chain of the family `netdev`.
     ///
     /// # Errors
     /// The error of the kernel.
-    pub(super) fn check(
+    pub(crate) fn check(
         &mut self,
-        chains: &[(&str, u32)],
+        chains: &[(String, u32)],
     ) -> Result<TableCondition, NetfilterError> {
-        let name = self.name.clone();
-        match self.query(|sequence| get_table_request(name.table(), sequence))? {
+        let (family, name) = (self.family, self.name.clone());
+        match self.query(|sequence| get_table_request(family, name.table(), sequence))? {
             None => return Ok(TableCondition::Gone),
             Some(ResponseBody::Table { handle, .. }) if handle == self.handle => {}
             Some(_) => return Ok(TableCondition::Replaced),
@@ -346,6 +366,14 @@ impl NftablesTable {
         Ok(TableCondition::Intact)
     }
 
+    /// Returns the number of packets of each counter.
+    ///
+    /// # Errors
+    /// The error of the kernel.
+    pub(crate) fn counters(&mut self) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        self.socket.counters(self.family, &self.name)
+    }
+
     /// Returns whether `set` has any element.
     ///
     /// # Errors
@@ -354,12 +382,15 @@ impl NftablesTable {
         Ok(!self.socket.elements(TableFamily::Netdev, &self.name, set)?.is_empty())
     }
 
-    /// Removes the table, unless another process has replaced it.
+    /// Removes the table and applies `also`, unless another process has replaced the table.
     ///
     /// # Errors
     /// The error of the kernel; the table may still exist.
-    pub(super) fn remove(&mut self) -> Result<(), NetfilterError> {
-        match self.socket.commit(&Batch::default().delete_table_by_handle(self.handle)) {
+    pub(crate) fn remove(&mut self, also: Batch) -> Result<(), NetfilterError> {
+        match self
+            .socket
+            .commit(&Batch::new(self.family).delete_table_by_handle(self.handle).and(also))
+        {
             Err(error) if !is_missing(&error) => Err(error),
             _ => Ok(()),
         }
@@ -389,13 +420,14 @@ impl NftablesTable {
 /// # Errors
 /// The error of the kernel; some may have been removed.
 pub(crate) fn remove_stale_tables(
+    family: TableFamily,
     purpose: TableKind,
     instance: &str,
     except: &[TableName],
 ) -> io::Result<Vec<TableName>> {
     let mut socket = NetfilterSocket::open()?;
     let tables = socket
-        .dump(|sequence| dump_tables_request(TableFamily::Netdev, sequence))
+        .dump(|sequence| dump_tables_request(family, sequence))
         .map_err(netfilter_io_error)?;
     let mut removed = Vec::new();
     for table in tables {
@@ -404,7 +436,7 @@ pub(crate) fn remove_stale_tables(
         if except.contains(&name) {
             continue;
         }
-        match socket.commit(&Batch::default().delete_table_by_handle(handle)) {
+        match socket.commit(&Batch::new(family).delete_table_by_handle(handle)) {
             Err(error) if !is_missing(&error) => return Err(netfilter_io_error(error)),
             _ => removed.push(name),
         }
@@ -473,54 +505,24 @@ pub(super) fn interface_exists(link: &str) -> bool {
     probe.err().and_then(|error| error.raw_os_error()) != Some(libc::ENODEV)
 }
 
-// Decides after a check whether an nftables table is kept or has to be installed again.
-
-/// Checks, one a second, that find the table of another process in place of ours before ours is installed again.
-const MAX_REPLACED_CHECKS: u32 = 10;
-
-/// Health of all tables of one kind, one for each interface.
-#[derive(Debug)]
-pub(super) struct TableHealth {
-    /// Name of the kind for the log.
-    table_kind: &'static str,
-    /// Consecutive checks that found the table of another process.
-    replaced: BTreeMap<InterfaceName, u32>,
-}
-
-impl TableHealth {
-    pub(super) const fn new(table_kind: &'static str) -> Self {
-        Self { table_kind, replaced: BTreeMap::new() }
-    }
-
-    /// Returns whether the table on `link` is kept, given the result of its check.
-    pub(super) fn is_healthy(
-        &mut self,
-        link: &InterfaceName,
-        result: Result<TableCondition, impl Error>,
-    ) -> bool {
-        let table_kind = self.table_kind;
-        match result {
-            Ok(TableCondition::Intact) => {
-                self.replaced.remove(link);
-                true
-            }
-            // Another process of this instance runs; one of the two is about to end.
-            Ok(TableCondition::Replaced) => {
-                let checks = self.replaced.entry(link.clone()).or_default();
-                *checks = checks.saturating_add(1);
-                *checks < MAX_REPLACED_CHECKS
-            }
-            Ok(TableCondition::Damaged | TableCondition::Gone) => {
-                tracing::warn!(
-                    interface = %link, table = table_kind,
-                    "nftables table was removed by another program, reinstalling it"
-                );
-                false
-            }
-            Err(error) => {
-                tracing::warn!(interface = %link, table = table_kind, %error, "failed to check nftables table");
-                true
-            }
+/// Returns whether a table on `link` is kept, given the result of its check. `table_kind` is for the log.
+pub(super) fn is_kept(
+    table_kind: &str,
+    link: &InterfaceName,
+    result: Result<TableCondition, impl Error>,
+) -> bool {
+    match result {
+        Ok(TableCondition::Intact) => true,
+        Ok(TableCondition::Damaged | TableCondition::Gone | TableCondition::Replaced) => {
+            tracing::warn!(
+                interface = %link, table = table_kind,
+                "nftables table was removed by another program, reinstalling it"
+            );
+            false
+        }
+        Err(error) => {
+            tracing::warn!(interface = %link, table = table_kind, %error, "failed to check nftables table");
+            true
         }
     }
 }

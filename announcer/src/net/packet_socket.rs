@@ -32,13 +32,21 @@ pub struct PacketSocket {
 
 /// Error when a packet socket is opened.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot open a packet socket for interface {index}; the process needs CAP_NET_RAW")]
+#[error("cannot open a packet socket for interface {index}{}", capability_hint(.source))]
 pub struct OpenPacketSocketError {
     /// The kernel's interface index.
     pub index: u32,
     /// Error of the kernel.
     #[source]
     pub source: io::Error,
+}
+
+fn capability_hint(error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::PermissionDenied {
+        "; the process needs CAP_NET_RAW"
+    } else {
+        ""
+    }
 }
 
 /// Error when a frame is sent. All but [`SendFrameError::Refused`] are temporary: the caller sends again later.
@@ -50,8 +58,10 @@ pub enum SendFrameError {
         /// The kernel's interface index.
         index: u32,
     },
-    /// The queue of the interface or the buffer of the socket is full (ENOBUFS, EAGAIN).
-    #[error("the send queue of interface {index} is full; retrying later")]
+    /// The frame was dropped on its way out, or the buffer of the socket is full (ENOBUFS, EAGAIN).
+    #[error(
+        "interface {index} dropped the frame: its queue is full, or a filter in tc or BPF drops it; retrying later"
+    )]
     QueueFull {
         /// The kernel's interface index.
         index: u32,
@@ -203,7 +213,7 @@ pub enum ReceiveFrameError {
 
 impl PacketSocket {
     /// Opens a socket for the interface with the kernel's `index` that receives the frames which `filter` (a classic
-    /// BPF program) accepts, also those to the multicast MAC addresses `groups`, but no outgoing ones.
+    /// BPF program) accepts, also those to the multicast MAC addresses `groups`. The filter has to drop outgoing frames.
     ///
     /// # Errors
     /// [`OpenPacketSocketError`], mostly because CAP_NET_RAW is missing.
@@ -218,7 +228,8 @@ impl PacketSocket {
         // Bound last, so that no frame is queued that has not passed the filter.
         let set_up = || {
             opened.readable_socket().attach_filter(filter)?;
-            opened.set_option(libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING, 1)?;
+            // Saves the kernel a copy of each sent packet since Linux 4.20; without it the filter drops them.
+            drop(opened.set_option(libc::SOL_PACKET, libc::PACKET_IGNORE_OUTGOING, 1));
             opened.set_option(libc::SOL_SOCKET, libc::SO_TIMESTAMPNS, 1)?;
             groups.iter().try_for_each(|group| opened.join_group(*group))?;
             // Exceeding the system's limit requires CAP_NET_ADMIN.

@@ -5,17 +5,19 @@
 //! process replaces it, and one that shuts down in order removes it after its addresses.
 
 use crate::net::addresses::Lifetime;
+use crate::net::kernel_features;
 use crate::net::nftables::{
-    NetfilterError, NftablesTable, TableCondition, TableHealth, interface_exists,
-    netfilter_io_error, remove_stale_tables,
+    NetfilterError, NftablesTable, TableCondition, interface_exists, is_kept, netfilter_io_error,
+    remove_stale_tables,
 };
-use announcer_core::host_network::HostNetwork;
 use announcer_core::interface::InterfaceName;
+use announcer_core::kernel_features::KernelFeature;
 use announcer_core::planner::node::{OpenPorts, TrafficRules};
 use protocols::nftables::port_filter::{AllowedPorts, CHAINS};
-use protocols::nftables::{TableKind, TableName, port_filter};
+use protocols::nftables::{Batch, TableFamily, TableKind, TableName, port_filter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
 
@@ -98,7 +100,8 @@ impl PortFilter {
         let into_error = |error| PortFilterError::from_netfilter("install", name.clone(), error);
         let mut batches = port_filter::install(&name, &rules, lifetime);
         let first = batches.next().unwrap_or_default();
-        let mut table = NftablesTable::create(name.clone(), &first).map_err(into_error)?;
+        let mut table =
+            NftablesTable::create(TableFamily::Netdev, name.clone(), &first).map_err(into_error)?;
         for more in batches {
             table.change(&more).map_err(into_error)?;
         }
@@ -116,7 +119,7 @@ impl PortFilter {
     /// # Errors
     /// [`PortFilterError`] if the kernel does not answer.
     pub fn check(&mut self) -> Result<TableCondition, PortFilterError> {
-        let result = self.table.check(&CHAINS);
+        let result = self.table.check(&CHAINS.map(|(name, rules)| (name.to_owned(), rules)));
         result.map_err(|error| PortFilterError::from_netfilter("check", self.name().clone(), error))
     }
 
@@ -125,7 +128,7 @@ impl PortFilter {
     /// # Errors
     /// [`PortFilterError`]; it may still be installed.
     pub fn uninstall(mut self) -> Result<(), PortFilterError> {
-        let removed = self.table.remove();
+        let removed = self.table.remove(Batch::default());
         removed
             .map_err(|error| PortFilterError::from_netfilter("remove", self.name().clone(), error))
     }
@@ -146,7 +149,7 @@ pub fn uninstall_stale_port_filters(
     instance: &str,
     except: &[TableName],
 ) -> io::Result<Vec<TableName>> {
-    remove_stale_tables(TableKind::PortFilter, instance, except)
+    remove_stale_tables(TableFamily::Netdev, TableKind::PortFilter, instance, except)
 }
 
 // Port filters of all interfaces: installed before the first address, again when somebody removes them, and removed
@@ -157,7 +160,6 @@ pub fn uninstall_stale_port_filters(
 pub(crate) struct PortFilterManager {
     instance: String,
     installed: BTreeMap<InterfaceName, PortFilter>,
-    table_health: TableHealth,
     /// Whether every port filter could be installed with its current rules.
     all_installed: bool,
     /// Whether port filters of a previous process were removed.
@@ -170,7 +172,6 @@ impl PortFilterManager {
         Self {
             instance,
             installed: BTreeMap::new(),
-            table_health: TableHealth::new("port filter"),
             all_installed: true,
             cleaned_up: false,
             error_logged: false,
@@ -183,7 +184,6 @@ impl PortFilterManager {
         &mut self,
         vips: impl Iterator<Item = (&'a InterfaceName, Vip)>,
         port_rules: &TrafficRules,
-        network: &HostNetwork,
     ) {
         let mut wanted: BTreeMap<InterfaceName, AllowedPorts> = BTreeMap::new();
         let nothing_to_filter = port_rules.open_ports.is_empty() && self.installed.is_empty();
@@ -193,10 +193,9 @@ impl PortFilterManager {
                 Some(OpenPorts::Only(allowed_ports)) => Some(allowed_ports),
                 None => self.installed.get(link).and_then(|it| it.rules().get(&vip.ip())),
             };
-            if let Some(allowed_ports) = allowed_ports.filter(|_| network.interface(link).is_some())
-            {
+            if let Some(allowed_ports) = allowed_ports {
                 let rules = wanted.entry(link.clone()).or_default();
-                rules.insert(vip.ip(), allowed_ports.clone());
+                rules.insert(vip.ip(), Arc::clone(allowed_ports));
             }
         }
         self.uninstall_except(&wanted);
@@ -211,7 +210,9 @@ impl PortFilterManager {
     }
 
     fn install(&mut self, link: InterfaceName, rules: AllowedPorts) {
-        if self.installed.get(&link).is_some_and(|it| *it.rules() == rules) {
+        if self.installed.get(&link).is_some_and(|it| *it.rules() == rules)
+            || !kernel_features::has(KernelFeature::PortFilter)
+        {
             return;
         }
         let name = match TableName::new(TableKind::PortFilter, &self.instance, &link.0) {
@@ -244,9 +245,9 @@ impl PortFilterManager {
     /// Checks all port filters. Returns whether all are installed; [`PortFilterManager::sync`] installs missing ones
     /// again.
     pub(crate) fn verify(&mut self) -> bool {
-        let Self { installed, table_health, .. } = self;
-        let count = installed.len();
-        installed.retain(|link, port_filter| table_health.is_healthy(link, port_filter.check()));
+        let count = self.installed.len();
+        self.installed
+            .retain(|link, port_filter| is_kept("port filter", link, port_filter.check()));
         self.all_installed && self.installed.len() == count
     }
 

@@ -17,7 +17,8 @@ use protocols::netlink::{AttributeIter, RawMessage};
 use std::net::IpAddr;
 use types::address::{Family, MacAddress};
 
-/// `IFA_PROTO` of linux/if_addr.h.
+/// `IFA_RT_PRIORITY` and `IFA_PROTO` of linux/if_addr.h.
+const IFA_RT_PRIORITY: u16 = 9;
 const IFA_PROTO: u16 = 11;
 
 /// A decoded message.
@@ -68,6 +69,8 @@ pub(super) struct KernelAddress {
     pub(super) length: u8,
     /// `IFA_PROTO`; `None` if it was not set.
     pub(super) protocol: Option<u8>,
+    /// `IFA_RT_PRIORITY`; `None` if it was not set.
+    pub(super) metric: Option<u32>,
     /// Whether it is temporary or deprecated.
     pub(super) temporary: bool,
     /// Whether it has no lifetime.
@@ -157,11 +160,12 @@ fn kind_of(info: &[u8]) -> InterfaceKind {
 fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     let (header, attributes) = payload.split_first_chunk::<8>()?;
     let [family, length, flags, _, i0, i1, i2, i3] = *header;
-    let (mut local, mut other_end, mut protocol) = (None, None, None);
+    let (mut local, mut other_end, mut protocol, mut metric) = (None, None, None, None);
     for (kind, value) in AttributeIter::new(attributes).flatten() {
         match kind {
             libc::IFA_LOCAL => local = ip(value),
             libc::IFA_ADDRESS => other_end = ip(value),
+            IFA_RT_PRIORITY => metric = u32_at_start(value),
             IFA_PROTO => protocol = value.first().copied(),
             _ => {}
         }
@@ -180,6 +184,7 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
         ip,
         length,
         protocol,
+        metric,
         temporary,
         permanent: has(libc::IFA_F_PERMANENT),
     })

@@ -11,26 +11,27 @@ use std::net::IpAddr;
 #[derive(Debug, Default)]
 pub(super) struct HostAddresses {
     network: HostNetwork,
-    /// Kernels before 5.18 do not store the protocol number that marks an address as ours, so it is remembered here.
-    installed: BTreeSet<(InterfaceName, IpAddr)>,
+    /// Addresses in the fences that a previous process left. Version 0.2.0 had no mark on kernels before 5.18.
+    inherited: BTreeSet<(InterfaceName, IpAddr)>,
 }
 
 impl HostAddresses {
+    pub(super) fn new(inherited: BTreeSet<(InterfaceName, IpAddr)>) -> Self {
+        Self { network: HostNetwork::default(), inherited }
+    }
+
     /// Applies an event of the link monitor.
     pub(super) fn apply(&mut self, mut event: Event) {
         match &mut event {
-            Event::InterfaceRemoved(name) => {
-                self.installed.retain(|(interface, _)| interface != name);
-            }
             Event::AddressUpdated(address)
-                if address.is_host_prefix()
-                    && self.installed.contains(&(address.interface.clone(), address.ip)) =>
+                if !self.network.is_synced()
+                    && address.is_host_prefix()
+                    && address.is_temporary
+                    && self.inherited.contains(&(address.interface.clone(), address.ip)) =>
             {
                 address.owner = AddressOwner::ThisProgram;
             }
-            Event::AddressRemoved(address) if address.is_host_prefix() => {
-                self.installed.remove(&(address.interface.clone(), address.ip));
-            }
+            Event::InterfacesSynced => self.inherited.clear(),
             _ => {}
         }
         self.network.apply(event);
@@ -39,7 +40,6 @@ impl HostAddresses {
     /// Records that the kernel has accepted `address` from this process. The link monitor may report it before or after
     /// this.
     pub(super) fn mark_installed(&mut self, address: &InterfaceAddress) {
-        self.installed.insert((address.interface.clone(), address.ip));
         self.apply(Event::AddressUpdated(our_address(address)));
     }
 
@@ -69,7 +69,7 @@ mod tests {
         InterfaceAddress { interface, index: 2, ip: "192.0.2.1".parse().unwrap(), prefix_len: 32 }
     }
 
-    /// The address as a kernel reports it that does not store the protocol number.
+    /// The address without a mark.
     fn unmarked() -> HostAddress {
         HostAddress { owner: AddressOwner::OtherProgram, ..our_address(&vip("eth0")) }
     }
@@ -79,28 +79,18 @@ mod tests {
     }
 
     #[test]
-    fn an_installed_address_is_ours_even_if_the_kernel_does_not_store_the_protocol() {
-        let mut host = HostAddresses::default();
-        host.apply(Event::AddressUpdated(unmarked()));
-        assert_eq!(owners(&host), [AddressOwner::OtherProgram]);
-        host.mark_installed(&vip("eth0"));
-        assert_eq!(owners(&host), [AddressOwner::ThisProgram]);
-        host.apply(Event::AddressUpdated(unmarked()));
-        assert_eq!(owners(&host), [AddressOwner::ThisProgram], "reported after it was installed");
-    }
-
-    #[test]
-    fn an_address_that_went_and_was_added_by_somebody_else_is_not_ours() {
-        let interface = vip("eth0").interface;
-        for gone in [Event::AddressRemoved(unmarked()), Event::InterfaceRemoved(interface)] {
-            let mut host = HostAddresses::default();
-            host.mark_installed(&vip("eth0"));
-            host.mark_installed(&vip("eth1"));
-            host.apply(gone);
-            assert_eq!(owners(&host), [AddressOwner::ThisProgram], "on the other interface");
-            host.apply(Event::AddressUpdated(unmarked()));
-            assert_eq!(owners(&host), [AddressOwner::OtherProgram, AddressOwner::ThisProgram]);
-        }
+    fn an_unmarked_address_is_ours_if_a_previous_process_had_it_in_its_fence() {
+        let deprecated = || Event::AddressUpdated(HostAddress { is_temporary: true, ..unmarked() });
+        let inheriting = || HostAddresses::new([(vip("eth0").interface, vip("eth0").ip)].into());
+        let after = |mut host: HostAddresses, events: Vec<Event>| {
+            events.into_iter().for_each(|event| host.apply(event));
+            owners(&host)
+        };
+        assert_eq!(after(inheriting(), vec![deprecated()]), [AddressOwner::ThisProgram]);
+        let foreign = [AddressOwner::OtherProgram];
+        assert_eq!(after(HostAddresses::default(), vec![deprecated()]), foreign);
+        assert_eq!(after(inheriting(), vec![Event::AddressUpdated(unmarked())]), foreign);
+        assert_eq!(after(inheriting(), vec![Event::InterfacesSynced, deprecated()]), foreign);
     }
 
     #[test]

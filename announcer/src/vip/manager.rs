@@ -1,42 +1,48 @@
 //! Installs the VIPs that this node owns in the kernel, and removes them.
 //!
-//! Everything runs on one thread ([`start`]): ownership comes in; addresses, fences and announcements follow; the
-//! installed VIPs are reported back.
+//! One thread ([`start`]) does it: ownership comes in; addresses and announcements follow; the installed VIPs are
+//! reported back. Fences and other tables are left to [`super::tables`].
 
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
 use crate::net::forwarding::ForwardingTables;
+use crate::net::link_monitor;
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::net::port_filter::PortFilterManager;
-use crate::net::self_fencing::{FenceManager, FenceMetrics};
+use crate::net::self_fencing::PreviousFences;
+use crate::net::self_fencing::manager::{FenceManager, FenceMetrics};
 use crate::net::strict_arp::StrictArpCheck;
-use crate::net::{conntrack, link_monitor};
 use crate::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use crate::vip::host_addresses::HostAddresses;
-use crate::vip::state::{InstalledState, LifetimeTracker, RoutedVips, TakeoverTimer};
+use crate::vip::state::{
+    InstalledState, LifetimeTracker, ROUND_INTERVAL, RoutedVips, TakeoverTimer,
+};
+use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::election::InstalledByInterface;
+use announcer_core::fence::wanted_fences;
 use announcer_core::host_network::HostNetwork;
 use announcer_core::interface;
 use announcer_core::interface::{InterfaceAddress, InterfaceName};
-use announcer_core::planner::node::TrafficRules;
+use announcer_core::planner::node::{OpenPorts, TrafficRules};
 use announcer_core::state::Event;
 use announcer_core::vip_groups::{
     AnnouncedVip, InterfaceVip, OwnershipByInterface, ShutdownProgress,
 };
 use anyhow::Context;
-use futures::future::OptionFuture;
+use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use protocols::nftables::self_fencing::HelloMatch;
+use shared::clock::sleep_until;
 use shared::signals;
 use shared::tasks;
 use shared::tasks::AbortOnDrop;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use types::address::Vip;
 use types::log_once::LogOnce;
 
@@ -83,8 +89,8 @@ pub struct VipManagerConfig {
     pub lease_duration: Duration,
     /// How long the kernel answers for a process that has stopped sending hellos.
     pub fence_timeout: Duration,
-    /// Interfaces on which the kernel still answers for the process before this one.
-    pub left_to_kernel: BTreeSet<InterfaceName>,
+    /// What the process before this one has left.
+    pub previous: PreviousFences,
     /// Interval of the periodic announcements; `None`: VIPs are never announced.
     pub announce_interval: Option<Duration>,
     /// Heartbeat of the thread that decides on ownership.
@@ -103,6 +109,7 @@ pub struct VipMetrics {
     /// Metrics of the fences.
     pub fences: FenceMetrics,
     first_frame: Histogram,
+    expired: Counter,
 }
 
 impl VipMetrics {
@@ -117,7 +124,13 @@ impl VipMetrics {
             Unit::Seconds,
             first_frame.clone(),
         );
-        Self { frames, links, fences: FenceMetrics::register(registry), first_frame }
+        let expired = Counter::default();
+        registry.register(
+            "addresses_expired",
+            "Owned addresses that the kernel removed because they were not renewed in time",
+            expired.clone(),
+        );
+        Self { frames, links, fences: FenceMetrics::register(registry), first_frame, expired }
     }
 }
 
@@ -156,7 +169,7 @@ pub fn start(
 }
 
 async fn run_vip_manager(
-    config: VipManagerConfig,
+    mut config: VipManagerConfig,
     metrics: VipMetrics,
     inputs: VipManagerInputs,
     outputs: VipManagerOutputs,
@@ -199,27 +212,38 @@ async fn run_vip_manager(
         Some(_) => Lifetime::UNFENCED,
         None => Lifetime::for_lease(config.lease_duration),
     };
-    let instance = config.instance.clone();
-    let port_filters = PortFilterManager::new(instance.clone());
-    let fences = FenceManager::new(
-        instance,
-        own_hello,
-        config.fence_timeout,
-        unfenced_lifetime,
-        config.left_to_kernel.clone(),
-        metrics.fences,
-    );
+    let PreviousFences { left_to_kernel, addresses: inherited } =
+        std::mem::take(&mut config.previous);
+    let (instance, left_open) = (config.instance.clone(), left_to_kernel.into_keys().collect());
+    let tables = TableManager {
+        port_filters: PortFilterManager::new(instance.clone()),
+        fences: FenceManager::new(
+            instance,
+            own_hello,
+            config.fence_timeout,
+            left_open,
+            metrics.fences,
+        ),
+        forwarding: inputs.forwarding,
+        election_heartbeat: config.election_heartbeat.clone(),
+    };
+    let (wanted_tables_tx, wanted_tables_rx) = watch::channel(Arc::default());
+    let tables_rx = tables.start(wanted_tables_rx)?;
     let addresses = AddressClient::new(handle, mark);
     let addresses =
         if config.loopback_is_global { addresses } else { addresses.with_host_scope_on_loopback() };
     let manager = VipManager {
         config,
         addresses,
-        fences,
-        port_filters,
-        forwarding: inputs.forwarding,
+        wanted_tables_tx,
+        tables_rx,
+        tables: InstalledTables::default(),
+        waiting: BTreeMap::new(),
+        needs_fence: own_hello.is_some(),
+        unfenced_lifetime,
+        expired: metrics.expired,
         lifetime_tracker: LifetimeTracker::default(),
-        host: HostAddresses::default(),
+        host: HostAddresses::new(inherited),
         installed_state: InstalledState::default(),
         takeover_timer,
         routed_vips: RoutedVips::new(inputs.routed_vips_rx),
@@ -228,13 +252,11 @@ async fn run_vip_manager(
         announced_tx,
         installed_tx,
         shutting_down: false,
-        cleaned_up: false,
         strict_arp_check: StrictArpCheck::default(),
         in_sync: false,
         logged_errors: LogOnce::new(),
     };
-    manager.run(events_rx, inputs.shutdown_rx).await;
-    Ok(())
+    manager.run(events_rx, inputs.shutdown_rx).await
 }
 
 fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
@@ -250,17 +272,19 @@ fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
 // ```text
 //   ownership (election) ------+
 //   routed VIPs (plan) --------+
-//   port rules (plan) ---------+--> port filter: close ports that no Service has
-//   addresses (kernel) --------+    remove:  remove addresses, then their fence entries
-//                                   add:     add fence entries, then addresses; announce each at once
+//   port rules (plan) ---------+--> request: tell the nftables thread all addresses, also those to come
+//   addresses (kernel) --------+    remove:  remove addresses
+//   tables (nftables thread) --+    add:     add addresses whose tables are there or late; announce each at once
 //                                   publish: report what is installed
 // ```
 //
 // Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
 // hellos nor the API must wait for that.
 
-/// How often lifetimes are renewed, fences and port filters checked, and failed changes retried.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for which an address whose owner was lost waits for its tables.
+const TAKEOVER_WAIT: Duration = Duration::from_millis(25);
+/// The same for any other address. Its former owner mostly still answers, and without the forwarding table connections would end.
+const TABLES_WAIT: Duration = Duration::from_millis(500);
 /// Timeout of a netlink request, so that a lost response does not stop the loop.
 const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Errors that are logged per batch.
@@ -272,9 +296,16 @@ const VIP_BATCH_SIZE: usize = 256;
 pub(crate) struct VipManager {
     config: VipManagerConfig,
     addresses: AddressClient,
-    fences: FenceManager,
-    port_filters: PortFilterManager,
-    forwarding: Option<ForwardingTables>,
+    wanted_tables_tx: watch::Sender<Arc<WantedTables>>,
+    tables_rx: watch::Receiver<InstalledTables>,
+    /// The latest value of that channel.
+    tables: InstalledTables,
+    /// Addresses that are to be added.
+    waiting: BTreeMap<InterfaceAddress, Waiting>,
+    needs_fence: bool,
+    /// Lifetime of addresses that are behind no fence.
+    unfenced_lifetime: Lifetime,
+    expired: Counter,
     lifetime_tracker: LifetimeTracker,
     host: HostAddresses,
     installed_state: InstalledState,
@@ -285,13 +316,28 @@ pub(crate) struct VipManager {
     announced_tx: watch::Sender<BTreeSet<AnnouncedVip>>,
     installed_tx: watch::Sender<Arc<InstalledByInterface>>,
     shutting_down: bool,
-    /// Whether fences of a previous process have been replaced or removed.
-    cleaned_up: bool,
     strict_arp_check: StrictArpCheck,
     /// Whether the last comparison found the kernel as it should be.
     in_sync: bool,
     /// Errors of the last batch.
     logged_errors: LogOnce<String>,
+}
+
+/// What an address waits for before it is added.
+#[derive(Debug, Clone, Copy)]
+struct Waiting {
+    /// The first revision of the tables that has it.
+    revision: u64,
+    needs_flush: bool,
+    /// When it is added without them. `None` if it has a port filter: without that, all ports of this host would be open on it.
+    deadline: Option<Instant>,
+}
+
+impl Waiting {
+    fn is_over(&self, tables: &InstalledTables, now: Instant) -> bool {
+        let done = if self.needs_flush { tables.flushed_revision } else { tables.revision };
+        done >= self.revision || self.deadline.is_some_and(|it| now >= it)
+    }
 }
 
 impl VipManager {
@@ -300,40 +346,77 @@ impl VipManager {
         mut self,
         mut events_rx: mpsc::Receiver<Event>,
         mut shutdown_rx: watch::Receiver<bool>,
-    ) {
-        let mut tick = interval(CHECK_INTERVAL);
+    ) -> anyhow::Result<()> {
+        let mut tick = interval(ROUND_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut next_deadline = None;
         loop {
             self.config.heartbeat.beat();
             tokio::select! {
                 event = events_rx.recv() => match event {
                     Some(event) => self.apply_events(event, &mut events_rx),
-                    None => return,
+                    None => return Ok(()),
                 },
-                changed = self.ownership_rx.changed() => if changed.is_err() { return },
-                changed = self.port_rules_rx.changed() => if changed.is_err() { return },
+                changed = self.ownership_rx.changed() => if changed.is_err() { return Ok(()) },
+                changed = self.port_rules_rx.changed() => if changed.is_err() { return Ok(()) },
                 () = self.routed_vips.changed() => {}
-                Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
-                _ = tick.tick() => if !self.renew_and_verify().await { continue },
+                changed = self.tables_rx.changed() => {
+                    changed.context("the nftables thread failed")?;
+                    if !self.read_tables() { continue }
+                }
+                () = sleep_until(next_deadline) => {}
+                _ = tick.tick() => if !self.renew().await { continue },
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !self.shutting_down => self.shutting_down = true,
             }
+            let started_at = Instant::now();
             self.sync().await;
+            let deadlines = self.waiting.values().filter_map(|it| it.deadline);
+            next_deadline = deadlines.filter(|it| *it > started_at).min();
             if self.shutting_down && self.has_only_vips_that_stay() {
-                return self.uninstall_tables();
+                self.uninstall_tables().await;
+                return Ok(());
             }
         }
     }
 
     fn apply_events(&mut self, first: Event, events_rx: &mut mpsc::Receiver<Event>) {
-        let mut next = Some(first);
-        while let Some(event) = next {
-            if let Event::InterfaceRemoved(name) = &event {
-                self.fences.forget_interface(name);
-                self.port_filters.forget_interface(name);
-            }
-            self.host.apply(event);
-            next = events_rx.try_recv().ok();
+        let queued = std::iter::from_fn(|| events_rx.try_recv().ok());
+        std::iter::once(first).chain(queued).for_each(|event| self.host.apply(event));
+    }
+
+    /// Takes the latest report of the nftables thread. Returns whether the addresses have to be compared again.
+    fn read_tables(&mut self) -> bool {
+        let reported = |it: &Self| (it.unfenced_interfaces(), it.tables.can_restart);
+        let before = reported(self);
+        self.tables = self.tables_rx.borrow_and_update().clone();
+        !self.waiting.is_empty() || reported(self) != before
+    }
+
+    /// Returns the lifetime that `address` may get now.
+    fn lifetime(&self, address: &InterfaceAddress, now: Instant) -> Lifetime {
+        let fenced = self.tables.lifetime(&address.interface, address.ip, now.into_std());
+        fenced.unwrap_or(self.unfenced_lifetime)
+    }
+
+    /// Splits `addresses` into batches of one lifetime each, the shortest first.
+    fn batches(&self, addresses: Vec<InterfaceAddress>) -> Vec<(Lifetime, Vec<InterfaceAddress>)> {
+        let (now, mut by_lifetime) = (Instant::now(), BTreeMap::<_, Vec<_>>::new());
+        for address in addresses {
+            by_lifetime.entry(self.lifetime(&address, now)).or_default().push(address);
         }
+        let batches = by_lifetime.iter().flat_map(|(lifetime, addresses)| {
+            addresses.chunks(VIP_BATCH_SIZE).map(|batch| (*lifetime, batch.to_vec()))
+        });
+        batches.collect()
+    }
+
+    /// Returns the interfaces that should have a fence and have none, or have an address that it did not cover in time.
+    fn unfenced_interfaces(&self) -> BTreeSet<InterfaceName> {
+        let missing =
+            self.tables.fences.iter().filter(|(_, it)| it.is_none()).map(|(name, _)| name);
+        let late = self.lifetime_tracker.interfaces_with(self.unfenced_lifetime);
+        let late = self.host.network().interfaces().filter(|it| late.contains(&it.index));
+        missing.chain(late.map(|it| &it.name)).filter(|_| self.needs_fence).cloned().collect()
     }
 
     /// Returns what this node owns; at shutdown only what stays installed while the process restarts.
@@ -355,10 +438,15 @@ impl VipManager {
     }
 
     /// Removes fences and port filters, except where addresses stay while the process restarts.
-    fn uninstall_tables(&mut self) {
-        let restarting: BTreeSet<InterfaceName> = self.ownership().keys().cloned().collect();
-        self.fences.shut_down(&restarting, self.host.network());
-        self.port_filters.uninstall_all(&restarting);
+    async fn uninstall_tables(&mut self) {
+        let ownership = self.ownership();
+        let fences = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
+        self.wanted_tables_tx.send_modify(|wanted| {
+            let wanted = Arc::make_mut(wanted);
+            (wanted.fences, wanted.restarting) =
+                (fences, Some(ownership.keys().cloned().collect()));
+        });
+        while self.tables_rx.changed().await.is_ok() {}
     }
 
     /// Makes the kernel match what is owned.
@@ -367,43 +455,67 @@ impl VipManager {
             return;
         }
         let ownership = self.ownership();
-        // The rules were published before this ownership, and have to be in place before its addresses.
-        if let Some(forwarding) = &mut self.forwarding {
-            forwarding.sync();
-        }
-        self.fences.take_back(&ownership, self.host.network());
-        if !std::mem::replace(&mut self.cleaned_up, true) {
-            // First fence the addresses that a previous process left behind, then remove its unused fences.
-            let left_behind = self.host.network().our_addresses();
-            let links: BTreeSet<InterfaceName> =
-                left_behind.map(|address| address.interface.clone()).collect();
-            self.fences.ensure_installed(links.iter(), self.host.network());
-            self.fences.uninstall_stale();
-        }
         self.installed_state.update(&ownership);
         self.routed_vips.update(self.shutting_down);
         self.takeover_timer.update(&ownership);
-        // Before any address is added: the first hello after a takeover has to find the fence in place.
-        self.fences.ensure_installed(ownership.keys(), self.host.network());
         let wanted = self.wanted(&ownership);
-        self.sync_port_filters(&wanted);
         let network = self.host.network();
         let index_of = |name: &_| network.interface(name).map(|link| link.index);
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
         self.in_sync = changes.to_remove.is_empty() && changes.to_add.is_empty();
+        self.count_expired(&changes.to_add);
+        self.request_tables(&ownership, &wanted, changes.to_add);
         self.remove_vips(&changes.to_remove).await;
         self.config.heartbeat.beat();
-        self.add_vips(&changes.to_add, &ownership).await;
+        self.add_vips(&ownership).await;
         self.publish(&ownership);
     }
 
-    /// Closes ports before an address is added, and keeps them closed until it is removed.
-    fn sync_port_filters(&mut self, wanted: &BTreeSet<InterfaceVip>) {
-        let Some(port_rules) = self.port_rules_rx.borrow_and_update().clone() else { return };
-        let our_addresses = self.host.network().our_addresses();
-        let installed = our_addresses.filter_map(|it| Some((&it.interface, Vip::new(it.ip).ok()?)));
-        let wanted = wanted.iter().map(|it| (&it.interface, it.vip));
-        self.port_filters.sync(installed.chain(wanted), &port_rules, self.host.network());
+    fn count_expired(&mut self, missing: &[InterfaceAddress]) {
+        let now = self.config.election_heartbeat.now();
+        let mut expired = missing.iter().filter(|it| self.lifetime_tracker.take_expired(it, now));
+        let Some(first) = expired.next() else { return };
+        let count = expired.count().saturating_add(1);
+        self.expired.inc_by(count as u64);
+        tracing::warn!(count, first = %first.ip, "VIPs expired before they were renewed, adding them again");
+    }
+
+    /// Tells the nftables thread what is installed and `wanted`, and lets the addresses `to_add` wait for it.
+    fn request_tables(
+        &mut self,
+        ownership: &OwnershipByInterface,
+        wanted: &BTreeSet<InterfaceVip>,
+        to_add: Vec<InterfaceAddress>,
+    ) {
+        let before = Arc::clone(&self.wanted_tables_tx.borrow());
+        let port_rules = self.port_rules_rx.borrow_and_update().clone();
+        let (revision, rules) =
+            (before.revision.saturating_add(1), port_rules.clone().unwrap_or_default());
+        let (known, now) = (std::mem::take(&mut self.waiting), Instant::now());
+        let has_new = to_add.iter().any(|it| !known.contains_key(it));
+        for address in to_add {
+            let Ok(vip) = Vip::new(address.ip) else { continue };
+            let waiting = known.get(&address).copied().unwrap_or_else(|| {
+                let needs_flush = rules.flush_conntrack.contains(&vip);
+                let is_urgent =
+                    !needs_flush && self.takeover_timer.is_pending(&address.interface, vip);
+                let is_filtered = matches!(rules.open_ports.get(&vip), Some(OpenPorts::Only(_)));
+                let wait = if is_urgent { TAKEOVER_WAIT } else { TABLES_WAIT };
+                Waiting { revision, needs_flush, deadline: (!is_filtered).then(|| now + wait) }
+            });
+            self.waiting.insert(address, waiting);
+        }
+        let fences = wanted_fences(ownership, wanted, self.host.network());
+        if has_new
+            || before.revision == 0
+            || before.fences != fences
+            || before.port_rules != port_rules
+        {
+            let to_flush = self.waiting.iter().filter(|(_, it)| it.needs_flush);
+            let to_flush = to_flush.map(|(address, it)| (address.clone(), it.revision)).collect();
+            let tables = WantedTables { revision, fences, port_rules, to_flush, restarting: None };
+            self.wanted_tables_tx.send_replace(Arc::new(tables));
+        }
     }
 
     /// Addresses that should be installed: those that are owned or routed and, where the election has not settled yet,
@@ -444,65 +556,43 @@ impl VipManager {
                 for it in removes {
                     self.host.mark_removed(it);
                 }
-                self.fences.remove_addresses(removes);
             }
             Ok(errors) => self.log_errors(&errors),
             Err(_) => tracing::warn!("removing VIPs timed out, retrying"),
         }
     }
 
-    async fn add_vips(&mut self, adds: &[InterfaceAddress], ownership: &OwnershipByInterface) {
+    /// Adds the addresses that have waited enough.
+    async fn add_vips(&mut self, ownership: &OwnershipByInterface) {
         // A process that was suspended has missed events and must not act on old ones.
-        if adds.is_empty() || !self.config.election_heartbeat.is_fresh() {
+        if !self.config.election_heartbeat.is_fresh() {
             return;
         }
-        let port_rules = self.port_rules_rx.borrow().clone().unwrap_or_default();
-        let needs_flush = |it: &InterfaceAddress| {
-            Vip::new(it.ip).is_ok_and(|vip| port_rules.flush_conntrack.contains(&vip))
-        };
-        let (to_flush, others): (Vec<_>, Vec<_>) = adds.iter().cloned().partition(needs_flush);
-        // Flushing conntrack takes time; addresses that do not need it come first.
-        if self.install(&others, ownership).await && !to_flush.is_empty() {
-            conntrack::flush_conntrack(&to_flush);
-            if self.config.election_heartbeat.is_fresh()
-                && !self.ownership_rx.has_changed().unwrap_or(true)
-            {
-                self.install(&to_flush, ownership).await;
-            }
-        }
-    }
-
-    /// Adds addresses. Returns whether all of them are installed and still wanted.
-    async fn install(
-        &mut self,
-        adds: &[InterfaceAddress],
-        ownership: &OwnershipByInterface,
-    ) -> bool {
-        let lifetimes = self.fences.protect(adds, self.host.network());
-        let mut all_installed = true;
-        for batch in adds.chunks(VIP_BATCH_SIZE) {
-            let lifetime = lifetimes.shortest(batch);
-            match timeout(NETLINK_TIMEOUT, self.addresses.add(batch, lifetime.valid)).await {
-                Ok(errors) if errors.is_empty() => self.mark_installed(batch),
+        self.tables = self.tables_rx.borrow_and_update().clone();
+        let now = Instant::now();
+        let ready = self.waiting.iter().filter(|(_, it)| it.is_over(&self.tables, now));
+        for (lifetime, batch) in self.batches(ready.map(|(address, _)| address.clone()).collect()) {
+            let now = self.config.election_heartbeat.now();
+            match timeout(NETLINK_TIMEOUT, self.addresses.add(&batch, lifetime.valid)).await {
+                Ok(errors) if errors.is_empty() => {
+                    for address in &batch {
+                        self.waiting.remove(address);
+                        self.lifetime_tracker.mark_renewed(address, now, lifetime);
+                        self.host.mark_installed(address);
+                    }
+                }
                 // One failed address does not hold up the others.
-                Ok(errors) => {
-                    self.log_errors(&errors);
-                    all_installed = false;
-                }
-                Err(_) => {
-                    tracing::warn!("adding VIPs timed out, retrying");
-                    return false;
-                }
+                Ok(errors) => self.log_errors(&errors),
+                Err(_) => return tracing::warn!("adding VIPs timed out, retrying"),
             }
             self.config.heartbeat.beat();
             if self.ownership_rx.has_changed().unwrap_or(true) {
                 // The remaining addresses may not be owned any more, and the added ones must not be announced.
-                return false;
+                return;
             }
             self.publish(ownership);
             tokio::task::yield_now().await;
         }
-        all_installed
     }
 
     /// Logs new errors; one that repeats is logged once.
@@ -513,76 +603,58 @@ impl VipManager {
         }
     }
 
-    fn mark_installed(&mut self, addresses: &[InterfaceAddress]) {
-        for address in addresses {
-            self.lifetime_tracker.mark_renewed(address, self.config.election_heartbeat.now());
-            self.host.mark_installed(address);
-        }
-    }
-
     /// Publishes which VIPs can be announced and which are installed.
     fn publish(&mut self, ownership: &OwnershipByInterface) {
         let (announced, mut installed) =
             self.installed_state.announceable_and_installed(ownership, self.host.network());
-        let unfenced = self.fences.unfenced_interfaces();
+        let unfenced = self.unfenced_interfaces();
         for (link, vips) in &mut installed {
             vips.groups.unfenced = unfenced.contains(link);
+            vips.groups.must_hand_over = self.needs_fence && !self.tables.can_restart;
         }
         self.installed_state.prune(ownership, &installed);
         tasks::send_if_changed(&self.announced_tx, announced);
         tasks::send_if_changed(&self.installed_tx, Arc::new(installed));
     }
 
-    /// Renews lifetimes, and checks fences and port filters. Returns whether the addresses have to be compared again:
-    /// with ten thousand of them that takes too long to do it every second for nothing.
-    async fn renew_and_verify(&mut self) -> bool {
+    /// Renews lifetimes. Returns whether the addresses have to be compared again: with ten thousand of them that takes too
+    /// long to do it every second for nothing.
+    async fn renew(&mut self) -> bool {
         if !self.host.network().is_synced() || self.shutting_down {
             return true;
         }
-        let unfenced = self.fences.unfenced_interfaces();
+        let unfenced = self.unfenced_interfaces();
         let ownership = Arc::clone(&self.ownership_rx.borrow());
-        self.fences.repair(ownership.keys(), self.host.network());
-        let port_filters_installed = self.port_filters.verify();
+        if self.config.election_heartbeat.is_fresh() {
+            self.renew_lifetimes(&ownership).await;
+        }
         if self.config.arp {
             self.strict_arp_check.run(ownership.keys(), self.host.network());
         }
-        if self.config.election_heartbeat.is_fresh() {
-            self.remove_unopened_fences(&ownership);
-            self.renew_lifetimes(&ownership).await;
-        }
-        !self.in_sync || !port_filters_installed || self.fences.unfenced_interfaces() != unfenced
-    }
-
-    fn remove_unopened_fences(&mut self, ownership: &OwnershipByInterface) {
-        let is_owning = |link: &&InterfaceName| {
-            ownership.get(*link).is_some_and(|it| it.settled && !it.groups.is_empty())
-                && self.host.network().interface(link).is_some_and(|it| it.carrier)
-        };
-        self.fences.remove_unopened(ownership.keys().filter(is_owning));
+        !self.in_sync || self.unfenced_interfaces() != unfenced
     }
 
     async fn renew_lifetimes(&mut self, ownership: &OwnershipByInterface) {
         let routed_vips = |link: &InterfaceName, vip| self.routed_vips.contains(link, vip);
         let our_addresses =
             self.installed_state.renewable(ownership, routed_vips, self.host.network());
-        let due = self.lifetime_tracker.due(
-            our_addresses,
-            self.config.election_heartbeat.now(),
-            |link| self.fences.lifetime(link),
-        );
-        for batch in due.chunks(VIP_BATCH_SIZE) {
+        let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
+        let due = tracker
+            .due(our_addresses, self.config.election_heartbeat.now(), |it| self.lifetime(it, now));
+        self.lifetime_tracker = tracker;
+        for (lifetime, batch) in self.batches(due) {
             // Checked for each batch: a late renewal would restore an address that has expired.
             if !self.config.election_heartbeat.is_fresh()
                 || self.ownership_rx.has_changed().unwrap_or(true)
             {
                 return;
             }
-            let lifetimes = self.fences.protect(batch, self.host.network());
-            let lifetime: Lifetime = lifetimes.shortest(batch);
-            match timeout(NETLINK_TIMEOUT, self.addresses.renew(batch, lifetime.valid)).await {
+            let now = self.config.election_heartbeat.now();
+            match timeout(NETLINK_TIMEOUT, self.addresses.renew(&batch, lifetime.valid)).await {
                 Ok(errors) if errors.is_empty() => {
-                    let now = self.config.election_heartbeat.now();
-                    batch.iter().for_each(|it| self.lifetime_tracker.mark_renewed(it, now));
+                    batch
+                        .iter()
+                        .for_each(|it| self.lifetime_tracker.mark_renewed(it, now, lifetime));
                 }
                 Ok(errors) => self.log_errors(&errors),
                 Err(_) => tracing::warn!("renewing the lifetime of VIPs timed out, retrying"),

@@ -37,13 +37,13 @@ async fn life_of_a_lease(
         owner = served_at(segment, *address, &mac).await?;
     }
     for node in NODES {
-        let state = if node == owner { "UP" } else { "DOWN" };
-        succeeds(
-            segment,
-            node,
-            &format!("ip -brief link show {macvlan} | grep ' {state} .*{mac}'"),
-        )
-        .await?;
+        let shown = format!("ip -brief link show {macvlan}");
+        let test = if node == owner {
+            format!("{shown} | grep ' UP .*{mac}'")
+        } else {
+            format!("! {shown}")
+        };
+        succeeds(segment, node, &test).await?;
     }
     if has_dns {
         published(segment, &addresses).await?;

@@ -5,12 +5,12 @@ use crate::kernel::arp_replies::{
 };
 use crate::kernel::vm::passes_in_vm;
 use announcer::net::nftables::TableCondition;
-use announcer::net::self_fencing::{Fence, InstallFenceError};
+use announcer::net::self_fencing::{Fence, InstallFenceError, Opening};
 use protocols::arp::ArpMessage;
 use protocols::hello::encode;
 use protocols::hello::headers::{HelloFrame, MULTICAST_MAC};
 use protocols::ndp::unsolicited_advertisement;
-use protocols::nftables::self_fencing::{HelloMatch, OtherInterfaces};
+use protocols::nftables::self_fencing::{HelloMatch, Layout};
 use protocols::nftables::{TableKind, TableName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -42,22 +42,20 @@ pub(crate) fn try_raise(
     timeout: Duration,
     addresses: &[IpAddr],
 ) -> Result<Fence, InstallFenceError> {
-    try_raise_beside(node, name, OtherInterfaces::default(), (hello, timeout), addresses)
+    try_raise_beside(node, name, Layout::default(), (hello, timeout), addresses)
 }
 
-/// The same with other interfaces on the segment.
-fn try_raise_beside(
+/// The same with another layout.
+pub(crate) fn try_raise_beside(
     node: &Namespace,
     name: TableName,
-    others: OtherInterfaces,
+    layout: Layout,
     (hello, timeout): (HelloMatch, Duration),
     addresses: &[IpAddr],
 ) -> Result<Fence, InstallFenceError> {
-    let addresses = addresses.to_vec();
-    node.start(
-        move || async move { Fence::install(name, others, &hello, timeout, &addresses, ENDLESS) },
-    )
-    .finish()
+    let (addresses, opening) = (addresses.to_vec(), Opening { hello, timeout, begins_open: false });
+    node.start(move || async move { Fence::install(name, layout, &opening, &addresses, ENDLESS) })
+        .finish()
 }
 
 /// A fence of the instance `svc` on the node's `eth0` with [`VIPS`] behind it.
@@ -119,8 +117,7 @@ fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
     node.ip_batch("addr add 192.0.2.12/24 dev eth1\naddr add fd00::12/64 dev eth1");
     let mut second = SecondInterface::prepare(&questions.segment);
     assert!(second.answers(), "without a fence");
-    let others =
-        OtherInterfaces { fenced_index: node.index("eth0"), names: vec!["eth1".to_owned()] };
+    let others = Layout { others: vec!["eth1".to_owned()], without_egress: None };
     let mut fence = try_raise_beside(node, name("svc"), others, (OURS, ENDLESS), &VIPS).unwrap();
     assert!(!second.answers(), "before the first hello");
     questions.send(&hello());

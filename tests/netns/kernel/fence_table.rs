@@ -4,9 +4,9 @@ use crate::kernel::arp_replies::{Datagram, OURS, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all, name, raise, try_raise};
 use announcer::net::nftables::TableCondition;
 use announcer::net::self_fencing::{
-    ChangeFenceError, Fence, InstallFenceError, uninstall_stale_fences,
+    ChangeFenceError, Fence, InstallFenceError, Opening, uninstall_stale_fences,
 };
-use protocols::nftables::self_fencing::{HelloMatch, OtherInterfaces};
+use protocols::nftables::self_fencing::{HelloMatch, Layout};
 use protocols::nftables::{TableKind, TableName};
 use serde_json::Value;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -89,9 +89,8 @@ fn no_question_is_answered_while_a_fence_is_replaced() {
             drop(
                 Fence::install(
                     name("svc"),
-                    OtherInterfaces::default(),
-                    &OURS,
-                    ENDLESS,
+                    Layout::default(),
+                    &Opening { hello: OURS, timeout: ENDLESS, begins_open: false },
                     &VIPS,
                     ENDLESS,
                 )

@@ -158,7 +158,12 @@ impl Speaker {
             panic!("owning: {owning}: not within {PATIENCE:?}: {:?}", self.reports().await);
         }
         let whole: BTreeSet<GroupId> = owning.then(claim).into_iter().collect();
-        let placed = InstalledGroups { present: whole.clone(), complete: whole, unfenced: false };
+        let placed = InstalledGroups {
+            present: whole.clone(),
+            complete: whole,
+            unfenced: false,
+            must_hand_over: false,
+        };
         let here = InstalledVips { groups: placed, vips: BTreeSet::new() };
         self.placed_tx.send_replace(Arc::new(BTreeMap::from([(eth0(), here)])));
     }

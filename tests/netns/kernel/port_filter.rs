@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 use tests::netns::{Namespace, PATIENCE, Segment};
 use types::kubernetes::{Protocol, ServicePort};
@@ -39,8 +40,12 @@ fn name(instance: &str) -> TableName {
     TableName::new(TableKind::PortFilter, instance, "eth0").unwrap()
 }
 
-fn ports(all: &[(Protocol, u16)]) -> BTreeSet<ServicePort> {
-    all.iter().map(|(protocol, port)| ServicePort { protocol: *protocol, port: *port }).collect()
+fn ports(all: &[(Protocol, u16)]) -> Arc<BTreeSet<ServicePort>> {
+    Arc::new(
+        all.iter()
+            .map(|(protocol, port)| ServicePort { protocol: *protocol, port: *port })
+            .collect(),
+    )
 }
 
 /// [`VIPS`], open at these ports.

@@ -5,7 +5,7 @@ use crate::kernel::arp_replies::{OURS, PEER_MAC, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all};
 use announcer::heartbeat::Heartbeat;
 use announcer::net::link_monitor::LinkMonitorMetrics;
-use announcer::net::self_fencing::vips_left_to_kernel;
+use announcer::net::self_fencing::PreviousFences;
 use announcer::vip::manager;
 use announcer::vip::manager::{
     LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
@@ -54,7 +54,7 @@ impl Keeping {
         own_hello: Option<HelloMatch>,
         fence_timeout: Duration,
     ) -> Self {
-        let left_to_kernel = left_to_kernel(&segment).into_keys().collect();
+        let previous = previous_fences(&segment);
         // One beat is enough for a test.
         let pulse = Heartbeat::new(Clock::start(), Duration::from_secs(600));
         eventually("the clock has moved on", || {
@@ -68,7 +68,7 @@ impl Keeping {
             own_hello,
             lease_duration: Duration::from_secs(600),
             fence_timeout,
-            left_to_kernel,
+            previous,
             announce_interval: Some(Duration::from_secs(3)),
             heartbeat: pulse.clone(),
             election_heartbeat: pulse,
@@ -172,8 +172,8 @@ impl Keeping {
 }
 
 /// What the next process finds.
-fn left_to_kernel(segment: &Segment) -> BTreeMap<InterfaceName, BTreeSet<Vip>> {
-    segment.node.start(|| async { vips_left_to_kernel("svc") }).finish()
+fn previous_fences(segment: &Segment) -> PreviousFences {
+    segment.node.start(|| async { PreviousFences::read("svc") }).finish()
 }
 
 fn vip(text: &str) -> Vip {
@@ -181,7 +181,7 @@ fn vip(text: &str) -> Vip {
 }
 
 fn only(port: u16) -> OpenPorts {
-    OpenPorts::Only(BTreeSet::from([ServicePort { protocol: Protocol::Tcp, port }]))
+    OpenPorts::Only(Arc::new([ServicePort { protocol: Protocol::Tcp, port }].into()))
 }
 
 fn open<const N: usize>(ports: [(&str, OpenPorts); N]) -> TrafficRules {
@@ -227,7 +227,7 @@ fn what_routers_lead_to_is_on_its_link_as_long_as_that_is_planned_and_nobody_is_
     let both = [("lo", "192.0.2.40"), ("eth0", "192.0.2.10")].map(place);
     keeping.placements_tx.send_replace(Arc::new(both.into()));
     eventually("both are there", || {
-        let there = shown(&keeping, "lo").contains("192.0.2.40/32 scope host");
+        let there = shown(&keeping, "lo").contains("192.0.2.40/32 metric 2119248 scope host");
         (there && shown(&keeping, "eth0").contains("192.0.2.10/32")).then_some(())
     });
     keeping.until_placed(&[]);
@@ -378,7 +378,7 @@ fn the_kernel_answers_for_a_process_that_restarts_until_another_host_has_an_addr
     let announcement = ArpMessage::gratuitous_request(vip, PEER_MAC);
     questions.send_from_peer(&announcement.frame(MacAddress::BROADCAST));
     assert_eq!(questions.answered(), NONE);
-    assert_eq!(left_to_kernel(&questions.segment), BTreeMap::new());
+    assert_eq!(previous_fences(&questions.segment).left_to_kernel, BTreeMap::new());
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn the_next_process_takes_the_addresses_back_without_a_pause() {
     let segment = segment_during_restart();
     let left: BTreeSet<Vip> = BOTH.into_iter().map(vip).collect();
     let link = InterfaceName("eth0".to_owned());
-    assert_eq!(left_to_kernel(&segment), BTreeMap::from([(link, left)]));
+    assert_eq!(previous_fences(&segment).left_to_kernel, BTreeMap::from([(link, left)]));
     let mut keeping = Keeping::start_with(segment, Some(OURS), ENDLESS);
     keeping.own_in(&[], Ownership::default());
     keeping.until_placed(&[]);

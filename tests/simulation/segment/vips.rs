@@ -151,6 +151,7 @@ impl Run {
             complete: whole.map(|(id, _)| *id).collect(),
             present: any.collect(),
             unfenced: false,
+            must_hand_over: false,
         };
         if placed != process.placed {
             process.placed = placed.clone();

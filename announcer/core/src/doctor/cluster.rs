@@ -1,13 +1,13 @@
-//! The cluster: API server, rights, this Node, Services, and other programs that announce addresses.
+//! The cluster: API server, rights, this Node and Services.
 
-use super::{Facts, Finding, list};
+use super::{ApiFacts, Facts, Finding, list};
 use crate::problems::NotAnnouncedReason;
 use std::collections::BTreeMap;
 use types::kubernetes::NodeHealth;
 
-pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    match &facts.api.error {
+    match &api.error {
         Some(error) => {
             findings.push(api_error(facts, error));
             // Whatever else is not known follows from that.
@@ -15,8 +15,8 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         }
         None => findings.push(Finding::ok("apiServer", "the API server answers")),
     }
-    findings.push(permissions(facts));
-    if facts.api.denied.is_empty() && !facts.unread_lists.is_empty() {
+    findings.push(permissions(api));
+    if api.denied.is_empty() && !facts.unread_lists.is_empty() {
         findings.push(Finding::warning(
             "apiServer",
             format!("the API server did not list {} in time", list(&facts.unread_lists)),
@@ -26,7 +26,6 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     }
     findings.extend(node(facts));
     findings.extend(services(facts));
-    findings.extend(other_programs(facts));
     findings
 }
 
@@ -43,8 +42,8 @@ fn api_error(facts: &Facts, error: &str) -> Finding {
     }
 }
 
-fn permissions(facts: &Facts) -> Finding {
-    let denied = &facts.api.denied;
+fn permissions(api: &ApiFacts) -> Finding {
+    let denied = &api.denied;
     let remedy = "apply the rules that \"kube-vip manifest rbac\" prints with the same settings";
     if denied.is_empty() {
         return Finding::ok("permissions", "it grants all rights that kube-vip needs");
@@ -117,26 +116,4 @@ fn services(facts: &Facts) -> Vec<Finding> {
         Finding::warning("service", message, "no node answers for their addresses", remedy)
     });
     findings.collect()
-}
-
-fn other_programs(facts: &Facts) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    if facts.api.has_metallb && facts.config.services && facts.config.class.accept_unset {
-        findings.push(Finding::warning(
-            "otherProgram",
-            "MetalLB is installed in this cluster (API group metallb.io), and kube-vip announces Services without a class",
-            "both may announce one address from different nodes",
-            "set lb_class_only, or give MetalLB a class of its own (--lb-class)",
-        ));
-    }
-    let programs = facts.programs.iter().map(|program| {
-        Finding::warning(
-            "otherProgram",
-            format!("{program} runs on this host"),
-            "an address that both announce answers from two hosts",
-            format!("make sure that no address of kube-vip is in the configuration of {program}"),
-        )
-    });
-    findings.extend(programs);
-    findings
 }

@@ -1,6 +1,6 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
-use super::{Facts, Finding, ProcessState, announced_vips, list};
+use super::{Facts, Finding, announced_vips, list};
 use crate::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::planner::Plan;
 use crate::problems::NodeError;
@@ -14,11 +14,15 @@ const IPVS_INTERFACE: &str = "kube-ipvs0";
 
 pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let warnings = facts.setting_warnings.iter().map(|warning| {
-        Finding::warning("settings", warning, "the setting has no effect", "correct or remove it")
+        Finding::warning(
+            "settings",
+            warning,
+            "kube-vip may not do what was intended",
+            "correct or remove the setting",
+        )
     });
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(capabilities(facts));
-    findings.push(process(facts));
     // An unknown Node is a finding about the cluster.
     let errors = plan.node_errors.iter().filter(|it| !matches!(it, NodeError::NodeUnknown(_)));
     findings.extend(errors.map(node_error));
@@ -41,7 +45,6 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
         findings.extend(forwarding(facts, interface, &vips));
         findings.extend(ipv6_disabled(facts, interface, &vips));
     }
-    findings.extend(fence(facts));
     findings
 }
 
@@ -69,45 +72,6 @@ fn capabilities(facts: &Facts) -> Option<Finding> {
         ),
         "run it as root, or list them in securityContext.capabilities.add of the pod",
     ))
-}
-
-fn process(facts: &Facts) -> Finding {
-    let instance = &facts.sender.instance;
-    match &facts.process {
-        ProcessState::Ready => Finding::ok("process", "kube-vip runs on this host and is ready"),
-        ProcessState::NotAsked => Finding::ok(
-            "process",
-            "kube-vip runs on this host; whether it is ready was not asked (prometheus_server is empty)",
-        ),
-        ProcessState::NotReady(reason) => Finding::fails(
-            "process",
-            format!("kube-vip runs on this host and is not ready: {}", reason.replace('\n', "; ")),
-            "it announces nothing, or not everything",
-            "see the other findings, and its log",
-        ),
-        ProcessState::Silent(reason) => Finding::fails(
-            "process",
-            format!(
-                "kube-vip with instance_name {instance} runs on this host and does not answer: {reason}"
-            ),
-            "it may hang; a second process with the same instance_name waits for it and does nothing",
-            "see its log; set prometheus_server to the same address for it and for doctor",
-        ),
-        ProcessState::Other(name) => Finding::fails(
-            "process",
-            format!(
-                "at the address of metrics (prometheus_server) answers {name}, not this instance ({instance})"
-            ),
-            "of two processes with one address only the first serves metrics, status and probes",
-            "give each its own prometheus_server, and doctor the settings of the one that is meant",
-        ),
-        ProcessState::NotRunning => Finding::warning(
-            "process",
-            format!("no kube-vip with instance_name {instance} runs on this host"),
-            "this node announces no addresses",
-            "start it, unless other nodes shall announce them alone",
-        ),
-    }
 }
 
 fn node_error(error: &NodeError) -> Finding {
@@ -159,14 +123,7 @@ fn own_addresses<'a>(
     interface: &'a InterfaceName,
 ) -> impl Iterator<Item = &'a HostAddress> + Clone {
     let on_interface = state.addresses().iter().filter(move |it| it.interface == *interface);
-    on_interface.filter(|it| it.owner == AddressOwner::OtherProgram && !is_link_local(it))
-}
-
-const fn is_link_local(address: &HostAddress) -> bool {
-    match address.ip {
-        std::net::IpAddr::V4(ip) => ip.is_link_local(),
-        std::net::IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    }
+    on_interface.filter(|it| it.owner == AddressOwner::OtherProgram && !it.is_link_local())
 }
 
 fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
@@ -362,19 +319,4 @@ fn ipv6_disabled(
             "sysctl -w net.ipv6.conf.{interface}.disable_ipv6=0, or boot without ipv6.disable=1"
         ),
     ))
-}
-
-fn fence(facts: &Facts) -> Option<Finding> {
-    if !facts.config.arp || !facts.hellos {
-        return None;
-    }
-    Some(match &facts.fence_error {
-        None => Finding::ok("nftables", "nftables can fence the addresses of a process that hangs"),
-        Some(error) => Finding::warning(
-            "nftables",
-            error,
-            "the addresses of a process that hangs or dies move after three seconds, not after half a second",
-            "use Linux 5.16 or later with nf_tables, and load the module (modprobe nf_tables)",
-        ),
-    })
 }

@@ -72,9 +72,10 @@ fn healthy() -> Facts {
         unread_lists: Vec::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),
         sysctls: Sysctls(sysctls.map(|(name, value)| (name.to_owned(), value)).into()),
-        fence_error: None,
+        missing_features: Some(Vec::new()),
+        status: None,
         process: ProcessState::Ready,
-        api: ApiFacts::default(),
+        api: Some(ApiFacts::default()),
         segments: BTreeMap::from([(eth0(), segment)]),
         programs: BTreeSet::new(),
     };
@@ -100,6 +101,10 @@ impl Facts {
     fn with_sysctl(mut self, name: &str, value: i64) -> Self {
         self.sysctls.0.insert(name.to_owned(), value);
         self
+    }
+
+    fn api(&mut self) -> &mut ApiFacts {
+        self.api.as_mut().unwrap()
     }
 
     fn segment(&mut self) -> &mut SegmentFacts {
@@ -214,9 +219,56 @@ fn rights_of_the_process() {
     let mut facts = healthy();
     facts.capabilities = status("0");
     facts.has_only(Level::Fails, "capabilities", &["NET_ADMIN, NET_RAW"]);
+}
+
+#[test]
+fn a_feature_that_the_kernel_lacks_is_a_warning_only_without_a_substitute() {
+    let lacking = |missing_features| Facts { missing_features, ..healthy() };
+    lacking(Some(vec![KernelFeature::Fence])).has_only(Level::Warning, "nftables", &["nf_tables"]);
+    lacking(Some(vec![KernelFeature::Duplication])).has_only(
+        Level::Warning,
+        "nftables",
+        &["nft_dup_ipv4"],
+    );
+    lacking(None).has_only(Level::Warning, "nftables", &["in time"]);
+    let without_egress = lacking(Some(vec![KernelFeature::EgressHook]));
+    assert_eq!(without_egress.problems(), []);
+    assert!(diagnose(&without_egress).iter().any(|it| it.message.contains("egress hook")));
+}
+
+#[test]
+fn a_vip_that_the_node_names_as_its_own_address() {
     let mut facts = healthy();
-    facts.fence_error = Some("no nf_tables".to_owned());
-    facts.has_only(Level::Warning, "nftables", &["no nf_tables"]);
+    let annotation = "projectcalico.org/IPv6Address";
+    facts.api().node_addresses.insert("2001:db8::1".parse().unwrap(), annotation.to_owned());
+    assert_eq!(facts.problems(), []);
+    facts.api().node_addresses.insert(VIP6.parse().unwrap(), annotation.to_owned());
+    facts.has_only(Level::Fails, "nodeAddress", &[VIP6, annotation]);
+}
+
+fn interface(name: &str) -> Event {
+    let name = InterfaceName(name.to_owned());
+    Event::InterfaceUpdated(Interface { name, index: 9, mac: Some(mac(9)), carrier: true })
+}
+
+/// Returns the checks that find a problem about other programs, after `events` on a node with a Service that has `address`.
+fn checks_of_other_programs(address: &str, events: Vec<Event>) -> Vec<&'static str> {
+    let mut other = service("other", address);
+    other.uid = "01234567-89ab".to_owned();
+    let facts = healthy().after([endpoint(&other), Event::ServiceUpdated(other)]).after(events);
+    let plan = plan(facts.planner.state(), &facts.config);
+    other_programs::findings(&facts, &plan).into_iter().map(|it| it.check).collect()
+}
+
+#[test]
+fn a_dhcp_lease_beside_a_plugin_in_tc_or_a_network_manager() {
+    assert_eq!(checks_of_other_programs("0.0.0.0", Vec::new()), [""; 0]);
+    for name in ["cilium_host", "bpfin.cali"] {
+        assert_eq!(checks_of_other_programs("0.0.0.0", vec![interface(name)]), ["networkPlugin"]);
+        assert_eq!(checks_of_other_programs("10.0.0.8", vec![interface(name)]), [""; 0]);
+    }
+    let managed = vec![interface("vip-01234567"), address("vip-01234567", "fe80::1", 64)];
+    assert_eq!(checks_of_other_programs("0.0.0.0", managed), ["networkManager"]);
 }
 
 #[test]
@@ -296,7 +348,7 @@ fn hellos_that_do_not_arrive_or_are_refused() {
 #[test]
 fn the_cluster_and_its_rights() {
     let mut facts = healthy();
-    facts.api.error = Some("connection refused".to_owned());
+    facts.api().error = Some("connection refused".to_owned());
     facts.has_only(Level::Fails, "apiServer", &["connection refused"]);
     let permission = |resource: &str| Permission {
         name: None,
@@ -306,9 +358,9 @@ fn the_cluster_and_its_rights() {
         namespace: None,
     };
     let mut facts = healthy();
-    facts.api.denied = BTreeSet::from([permission("events")]);
+    facts.api().denied = BTreeSet::from([permission("events")]);
     facts.has_only(Level::Warning, "permissions", &["patch events"]);
-    facts.api.denied.insert(permission("services/status"));
+    facts.api().denied.insert(permission("services/status"));
     facts.has_only(Level::Fails, "permissions", &["patch services/status"]);
     let mut facts = healthy();
     facts.config.node = NodeName("typo".to_owned());
@@ -336,7 +388,7 @@ fn other_processes_and_programs() {
     let programs = BTreeSet::from(["keepalived".to_owned()]);
     Facts { programs, ..healthy() }.has_only(Level::Warning, "otherProgram", &["keepalived"]);
     let mut facts = healthy();
-    facts.api.has_metallb = true;
+    facts.api().has_metallb = true;
     facts.has_only(Level::Warning, "otherProgram", &["MetalLB"]);
     facts.config.class.accept_unset = false;
     let found = facts.problems();

@@ -87,6 +87,7 @@ impl HelloElection {
             && is_serving
             && !ends_with_process
             && !self.installed.unfenced
+            && !self.installed.must_hand_over
             && self.is_settled(now)
             && self.our_rank_key(group_id, group).is_some_and(|it| it.health.is_healthy())
             && self.members.all().all(|(_, member)| member.answer_time.is_some())

@@ -8,6 +8,7 @@ use crate::problems::NodeError;
 use crate::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{HAS_IP_LABEL, SERVICE_PROVIDED_LABEL};
 use types::kubernetes::{ServiceKey, ServicePort};
@@ -59,7 +60,7 @@ pub enum OpenPorts {
     /// All ports, because a Service with this VIP requests it.
     All,
     /// The ports of the Services with this VIP.
-    Only(BTreeSet<ServicePort>),
+    Only(Arc<BTreeSet<ServicePort>>),
 }
 
 // Labels of this Node that list the Services it announces, in the format of kube-vip.
@@ -190,7 +191,7 @@ pub(super) fn traffic_rules(
             let ports = traffic_rules
                 .open_ports
                 .entry(vip)
-                .or_insert_with(|| OpenPorts::Only(BTreeSet::new()));
+                .or_insert_with(|| OpenPorts::Only(Arc::default()));
             match ports {
                 _ if options.ignore_service_security
                     && eligible.own_vips().any(|own| own == vip) =>
@@ -198,7 +199,9 @@ pub(super) fn traffic_rules(
                     *ports = OpenPorts::All
                 }
                 OpenPorts::All => {}
-                OpenPorts::Only(only) => only.extend(eligible.service.ports.iter().copied()),
+                OpenPorts::Only(only) => {
+                    Arc::make_mut(only).extend(eligible.service.ports.iter().copied())
+                }
             }
         }
     }

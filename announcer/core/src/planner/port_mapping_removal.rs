@@ -73,7 +73,7 @@ impl MappingRemovals {
             }
             if config.port_filter {
                 let rules = Arc::make_mut(&mut plan.traffic_rules);
-                rules.open_ports.entry(vip).or_insert_with(|| OpenPorts::Only(BTreeSet::new()));
+                rules.open_ports.entry(vip).or_insert_with(|| OpenPorts::Only(Default::default()));
                 open_client_ports(rules, std::iter::once(key));
             }
         }

@@ -95,7 +95,7 @@ pub(super) fn open_client_ports<'a>(
     for key in mappings {
         if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&key.vip) {
             for protocol in [Protocol::Tcp, Protocol::Udp] {
-                open.extend(CLIENT_PORTS.map(|port| ServicePort { protocol, port }));
+                Arc::make_mut(open).extend(CLIENT_PORTS.map(|port| ServicePort { protocol, port }));
             }
         }
     }
@@ -124,6 +124,8 @@ pub(super) fn status(
             address = (is_public(told) && told != key.vip.ip()).then_some(told.into());
         }
     }
+    // Without `ipMode`, kube-proxy and this program would take the router's address for one of the Service.
+    let address = address.filter(|_| !eligible.service.lacks_ip_mode);
     let public =
         address.filter(|_| !ports.is_empty()).map(|ip| Ingress { ip, is_vip: false, ports });
     let record = format_record(&grants);

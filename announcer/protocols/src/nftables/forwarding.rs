@@ -128,7 +128,7 @@ pub const fn ttl_limits(wraps_around: bool) -> (u8, u8) {
 /// Removes the table, if there is one.
 #[must_use]
 pub fn remove(name: &TableName, family: Family) -> Batch {
-    Batch::new(family.into()).add_table(name.table()).delete_table(name.table())
+    Batch::new(family.into()).delete_table_if_present(name.table())
 }
 
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and forwards nothing

@@ -22,7 +22,7 @@ use crate::nftables::self_fencing::{
     NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, match_ether_type, match_neighbor_discovery,
 };
 use crate::nftables::{
-    Batch, Chain, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
+    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
     TableName, payload,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,8 +40,8 @@ const fn expiring(name: &'static str, id: u32, key: KeyType) -> Set {
 const MACS: Set = expiring("macs", 1, KeyType::Mac);
 const MACS4: Set = expiring("macs4", 2, KeyType::Ipv4);
 const MACS6: Set = expiring("macs6", 3, KeyType::Ipv6);
-const INGRESS: Chain = Chain { name: "ingress", hook: Hook::Ingress };
-const EGRESS: Chain = Chain { name: "egress", hook: Hook::Egress };
+const INGRESS: &str = "ingress";
+const EGRESS: &str = "egress";
 
 /// Contents of the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -52,9 +52,15 @@ pub struct MacTranslations {
     pub announced: BTreeMap<Vip, MacAddress>,
 }
 
-/// Installs the table in place of an existing one. Its entries expire after `lifetime`.
+/// Installs the table in place of an existing one. Its entries expire after `lifetime`. Unless the kernel `has_egress_hook`, frames to
+/// the addresses are accepted and none is announced.
 #[must_use]
-pub fn install(name: &TableName, translations: &MacTranslations, lifetime: Duration) -> Batch {
+pub fn install(
+    name: &TableName,
+    translations: &MacTranslations,
+    lifetime: Duration,
+    has_egress_hook: bool,
+) -> Batch {
     let table = name.table();
     let accepted: Vec<Element> =
         translations.accepted.iter().map(|it| Element(it.octets().to_vec())).collect();
@@ -77,23 +83,20 @@ pub fn install(name: &TableName, translations: &MacTranslations, lifetime: Durat
         Expression::Immediate(vec![0]),
         Expression::SetMeta(MetaKey::PacketType),
     ];
-    let batch = batch.add_chain(table, &INGRESS, &[name.interface()]).add_chain(
-        table,
-        &EGRESS,
-        &[name.interface()],
-    );
-    let batch = batch.add_rule(
-        table,
-        INGRESS.name,
-        &[is_ethernet(MetaKey::InputType), accept.to_vec()].concat(),
-    );
-    egress_rules().iter().fold(batch, |batch, rule| batch.add_rule(table, EGRESS.name, rule))
+    let accept = [is_ethernet(MetaKey::InputType), accept.to_vec()].concat();
+    let batch = batch.add_chain(table, INGRESS, Hook::Ingress, name.interface());
+    let batch = batch.add_rule(table, INGRESS, &accept);
+    if !has_egress_hook {
+        return batch;
+    }
+    let batch = batch.add_chain(table, EGRESS, Hook::Egress, name.interface());
+    egress_rules().iter().fold(batch, |batch, rule| batch.add_rule(table, EGRESS, rule))
 }
 
 /// Removes the table; a missing one is no error.
 #[must_use]
 pub fn uninstall(name: &TableName) -> Batch {
-    Batch::default().add_table(name.table()).delete_table(name.table())
+    Batch::default().delete_table_if_present(name.table())
 }
 
 /// Always matches here (`ARPHRD_ETHER`); `nft list` needs it to name the fields of the header.

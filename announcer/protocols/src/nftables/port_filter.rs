@@ -28,16 +28,17 @@
 
 use crate::ethernet::EtherType;
 use crate::nftables::{
-    Batch, Chain, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
+    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
     TableName, payload,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use types::kubernetes::{Protocol, ServicePort};
 
 /// Filtered addresses, each with its allowed ports.
-pub type AllowedPorts = BTreeMap<IpAddr, BTreeSet<ServicePort>>;
+pub type AllowedPorts = BTreeMap<IpAddr, Arc<BTreeSet<ServicePort>>>;
 
 /// Maximum number of elements in one transaction. Each has at most 36 bytes, and the batch must fit into the default
 /// socket buffer, for which the kernel allows twice 208 KiB.
@@ -56,10 +57,10 @@ const ALLOWED6_SET: Set =
 const EXPIRING4_SET: Set = Set { lifetime: ElementLifetime::TimeoutPerElement, ..GUARDED4_SET };
 const EXPIRING6_SET: Set = Set { lifetime: ElementLifetime::TimeoutPerElement, ..GUARDED6_SET };
 
-const INGRESS: Chain = Chain { name: "ingress", hook: Hook::Ingress };
+const INGRESS: &str = "ingress";
 
 /// Chain of the port filter and its number of rules, as [`install`] installs them.
-pub const CHAINS: [(&str, u32); 1] = [(INGRESS.name, 10)];
+pub const CHAINS: [(&str, u32); 1] = [(INGRESS, 10)];
 
 /// Port of DHCP clients (RFC 2131 section 4.1), allowed on every address, as in kube-vip.
 const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, port: 68 };
@@ -83,20 +84,19 @@ pub fn install(
 /// Returns the batch that creates the table with empty sets.
 fn empty_table(name: &TableName, lifetime: Option<Duration>) -> Batch {
     let table = name.table();
-    // Add first, because only a table that exists can be deleted.
-    let with_table = Batch::default().add_table(table).delete_table(table).add_table(table);
+    let with_table = Batch::default().delete_table_if_present(table).add_table(table);
     let [guarded4, guarded6] = match lifetime {
         Some(_) => [&EXPIRING4_SET, &EXPIRING6_SET],
         None => [&GUARDED4_SET, &GUARDED6_SET],
     };
     let sets = [guarded4, guarded6, &ALLOWED4_SET, &ALLOWED6_SET];
     let with_sets = sets.into_iter().fold(with_table, |batch, set| batch.add_set(table, set, None));
-    let with_chain = with_sets.add_chain(table, &INGRESS, &[name.interface()]);
+    let with_chain = with_sets.add_chain(table, INGRESS, Hook::Ingress, name.interface());
     let rules = FAMILIES.iter().flat_map(rules);
-    rules.fold(with_chain, |batch, rule| batch.add_rule(table, INGRESS.name, &rule))
+    rules.fold(with_chain, |batch, rule| batch.add_rule(table, INGRESS, &rule))
 }
 
-type Chunk<'a> = Vec<(&'a IpAddr, &'a BTreeSet<ServicePort>)>;
+type Chunk<'a> = Vec<(&'a IpAddr, &'a Arc<BTreeSet<ServicePort>>)>;
 
 /// Splits `guarded` into parts that fit into one transaction each; all ports of an address are in the same part.
 fn split_chunks(allowed_ports: &AllowedPorts) -> Vec<Chunk<'_>> {

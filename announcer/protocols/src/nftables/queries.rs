@@ -85,9 +85,9 @@ pub enum DecodeNftError {
 
 /// Encodes a request for the table `name`. The kernel responds with [`ResponseBody::Table`], or [`ResponseBody::Error`] and ENOENT.
 #[must_use]
-pub fn get_table_request(name: &str, sequence: u32) -> Vec<u8> {
+pub fn get_table_request(family: TableFamily, name: &str, sequence: u32) -> Vec<u8> {
     encode_query(
-        TableFamily::Netdev,
+        family,
         NftMessageType::GetTable,
         0,
         sequence,

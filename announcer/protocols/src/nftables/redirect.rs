@@ -1,29 +1,51 @@
 //! Table that leads a port of a VIP to the port on which the load balancer listens, because a server on this host has the first.
 //!
 //! ```text
-//!   table ip kube-vip.redirect-cp/all {
-//!     flags owner
+//!   table ip kube-vip.nat-cp/all {
+//!     set local { type ipv4_addr; flags timeout; }
 //!     chain prerouting { type nat hook prerouting priority -110
-//!       ip daddr 192.0.2.100 tcp dport 6443 fib daddr type local dnat to 192.0.2.100:40123
+//!       ip daddr 192.0.2.100 tcp dport 6443 ip daddr @local dnat to 192.0.2.100:40123
 //!     }
 //!     chain output { the same, for clients on this host }
+//!     chain before_firewall { type filter hook input priority -1000
+//!       ip daddr 192.0.2.100 tcp dport 40123 ct state new ct original proto-dst 6443 tcp dport set 6443
+//!     }
+//!     chain after_firewall { type filter hook input priority 1000
+//!       ip daddr 192.0.2.100 tcp dport 6443 ct state new ct reply proto-src 40123 tcp dport set 40123
+//!     }
 //!   }
 //! ```
 //!
-//! The rules match only while this host has the VIP, so a takeover does not wait for them. The table belongs to the netlink socket
-//! that has created it (Linux 5.12): the kernel removes it when the process ends, and `nft flush ruleset` leaves it alone.
+//! `local` has the VIPs that this host has. Its elements expire, so the rules end with the process. The table has no owner
+//! (`flags owner`): a saved ruleset with such a table cannot be loaded while the process runs.
+//!
+//! Input rules of a firewall run after the translation, so the last two chains show them the port that the client has used. The
+//! checksum is left alone, because it is right again after the second.
 
-use crate::nftables::{Batch, Element, Expression, HeaderBase, MetaKey, TableName, payload};
+use crate::nftables::{
+    Batch, Element, ElementLifetime, Expression, HeaderBase, KeyType, Set, TableName,
+    destination_address, match_destination,
+};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 use types::address::Family;
 
 /// Chains with their hooks, `NF_INET_PRE_ROUTING` and `NF_INET_LOCAL_OUT`.
-const CHAINS: [(&str, u32); 2] = [("prerouting", 0), ("output", 3)];
+const NAT_CHAINS: [(&str, u32); 2] = [("prerouting", 0), ("output", 3)];
 /// Before `dstnat`, where kube-proxy and port mappings of containers have their rules.
-const PRIORITY: i32 = -110;
+const NAT_PRIORITY: i32 = -110;
+/// `NF_INET_LOCAL_IN`.
+pub(super) const INPUT_HOOK: u32 = 1;
+/// Priorities around those of all firewalls.
+pub(super) const BEFORE_FIREWALL: i32 = -1_000;
+pub(super) const AFTER_FIREWALL: i32 = 1_000;
 
-/// One rule.
+const LOCAL4_SET: Set =
+    Set { name: "local", id: 1, key: KeyType::Ipv4, lifetime: ElementLifetime::TimeoutPerElement };
+const LOCAL6_SET: Set = Set { key: KeyType::Ipv6, ..LOCAL4_SET };
+
+/// A port of a VIP, and the socket that serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Redirect {
     /// IP protocol number.
@@ -34,47 +56,85 @@ pub struct Redirect {
     pub to_port: u16,
 }
 
+impl Redirect {
+    pub(super) const fn to(&self) -> SocketAddr {
+        SocketAddr::new(self.from.ip(), self.to_port)
+    }
+}
+
 /// Installs the table of `family`, with the redirects of that family, in place of an existing one. Established connections keep
 /// their translation.
 #[must_use]
 pub fn install(name: &TableName, family: Family, redirects: &BTreeSet<Redirect>) -> Batch {
     let table = name.table();
-    let mut batch = uninstall(name, family).add_owned_table(table);
-    for (chain, hook) in CHAINS {
-        batch = batch.add_nat_chain(table, chain, hook, PRIORITY);
-        for redirect in redirects.iter().filter(|it| Family::of(it.from.ip()) == family) {
-            batch = batch.add_rule(table, chain, &rule(redirect, family));
+    let redirects = redirects.iter().filter(|it| Family::of(it.from.ip()) == family);
+    let empty = Batch::new(family.into()).delete_table_if_present(table).add_table(table);
+    let mut batch = empty.add_set(table, local_set(family), None);
+    for (chain, hook) in NAT_CHAINS {
+        batch = batch.add_nat_chain(table, chain, hook, NAT_PRIORITY);
+        for redirect in redirects.clone() {
+            batch = batch.add_rule(table, chain, &translate(redirect, family));
         }
+    }
+    let (before, after) = ("before_firewall", "after_firewall");
+    batch = batch.add_ip_chain(table, before, "filter", INPUT_HOOK, BEFORE_FIREWALL);
+    batch = batch.add_ip_chain(table, after, "filter", INPUT_HOOK, AFTER_FIREWALL);
+    for it in redirects {
+        let show = set_port(it.protocol, it.to(), Expression::ConntrackClientPort, it.from.port());
+        let restore = set_port(it.protocol, it.from, Expression::ConntrackServerPort, it.to_port);
+        batch = batch.add_rule(table, before, &show).add_rule(table, after, &restore);
     }
     batch
 }
 
-/// Removes the table of `family`; a missing one is no error.
+/// Replaces the addresses that the rules of `family` match by those of `vips`, for `lifetime`.
 #[must_use]
-pub fn uninstall(name: &TableName, family: Family) -> Batch {
-    Batch::new(family.into()).add_owned_table(name.table()).delete_table(name.table())
+pub fn set_local_vips(
+    name: &TableName,
+    family: Family,
+    vips: &BTreeSet<IpAddr>,
+    lifetime: Duration,
+) -> Batch {
+    let (table, set) = (name.table(), local_set(family));
+    let vips = vips.iter().copied().filter(|it| Family::of(*it) == family);
+    let elements: Vec<_> = vips.map(Element::from_address).collect();
+    Batch::new(family.into()).flush_set(table, set).add_elements(
+        table,
+        set,
+        &elements,
+        Some(lifetime),
+    )
 }
 
-fn rule(redirect: &Redirect, family: Family) -> Vec<Expression> {
-    use Expression::{AtRegisterOffset, Equal, Immediate};
+const fn local_set(family: Family) -> &'static Set {
+    match family {
+        Family::V4 => &LOCAL4_SET,
+        Family::V6 => &LOCAL6_SET,
+    }
+}
+
+fn translate(redirect: &Redirect, family: Family) -> Vec<Expression> {
+    use Expression::{AtRegisterOffset, Dnat, Immediate};
     let Element(vip) = Element::from_address(redirect.from.ip());
-    let destination = match family {
-        Family::V4 => payload(HeaderBase::Network, 16, 4),
-        Family::V6 => payload(HeaderBase::Network, 24, 16),
-    };
-    let port = Immediate(redirect.to_port.to_be_bytes().to_vec());
-    vec![
-        destination,
-        Equal(vip.clone()),
-        Expression::MetaKey(MetaKey::Transport),
-        Equal(vec![redirect.protocol]),
-        payload(HeaderBase::Transport, 2, 2),
-        Equal(redirect.from.port().to_be_bytes().to_vec()),
-        Expression::DestinationType,
-        // RTN_LOCAL.
-        Equal(2_u32.to_ne_bytes().to_vec()),
-        Immediate(vip),
-        AtRegisterOffset { offset: 16, load: Box::new(port) },
-        Expression::Dnat(family.into()),
-    ]
+    let port = Box::new(Immediate(redirect.to_port.to_be_bytes().to_vec()));
+    let dnat = [Immediate(vip), AtRegisterOffset { offset: 16, load: port }, Dnat(family.into())];
+    let is_local = [destination_address(family), Expression::InSet(local_set(family))];
+    [&match_destination(redirect.protocol, redirect.from)[..], &is_local, &dnat].concat()
+}
+
+/// Gives packets of new connections to `destination` the `port`, if that is what conntrack has as `tracked`.
+fn set_port(
+    protocol: u8,
+    destination: SocketAddr,
+    tracked: Expression,
+    port: u16,
+) -> Vec<Expression> {
+    use Expression::{ConntrackState, Equal, Immediate, Mask, NotEqual, Write};
+    let port = port.to_be_bytes().to_vec();
+    // The bit of IP_CT_NEW.
+    let is_new = vec![ConntrackState, Mask(8_u32.to_ne_bytes().to_vec()), NotEqual(vec![0; 4])];
+    let write =
+        Write { base: HeaderBase::Transport, offset: 2, length: 2, in_pseudo_header: false };
+    let change = vec![tracked, Equal(port.clone()), Immediate(port), write];
+    [match_destination(protocol, destination), is_new, change].concat()
 }

@@ -5,28 +5,29 @@
 //!   table netdev kube-vip-svc/eth0 {
 //!     set live  { type iface_index; size 64; flags dynamic,timeout; timeout 500ms; }
 //!     set ours4 { type ipv4_addr; flags timeout; }
-//!     set ours6 { type ipv6_addr; flags timeout; }
+//!     set ours6 { typeof @th,64,128; flags timeout; }
 //!     chain egress { type filter hook egress device "eth0" priority 0; policy accept;
-//!       ip ttl 255 udp sport <port> udp dport <port> <boot id> update @live { oif }
-//!       arp saddr ip @ours4 oif != @live drop
-//!       icmpv6 type nd-neighbor-advert  icmpv6 taddr @ours6 oif != @live drop
-//!       icmpv6 type nd-neighbor-solicit ip6 saddr    @ours6 oif != @live drop
+//!       ip ttl 255 udp sport <port> udp dport <port> <boot id> update @live { oif & 0 }
+//!       arp saddr ip @ours4 oif & 0 != @live drop
+//!       <neighbor advertisement> <target> @ours6 oif & 0 != @live drop
+//!       <neighbor solicitation>  <source> @ours6 oif & 0 != @live drop
 //!     }
 //!     chain ingress { type filter hook ingress device "eth0" priority 0; policy accept;
-//!       arp operation request arp daddr ip @ours4 iif != @live drop
-//!       icmpv6 type nd-neighbor-solicit icmpv6 taddr @ours6 iif != @live drop
+//!       arp operation request arp daddr ip @ours4 iif & 0 != @live drop
+//!       <neighbor solicitation> <target> @ours6 iif & 0 != @live drop
 //!     }
-//!     chain others { type filter hook ingress devices = { "eth1" } priority 0; policy accept;
-//!       # the same two rules, with the index of eth0 in place of iif
+//!     chain other1 { type filter hook ingress device "eth1" priority 0; policy accept;
+//!       # the same two rules
 //!     }
 //!   }
 //! ```
 //!
-//! The chain `others` exists where the node has other interfaces on the same network: with `arp_ignore=0` the kernel answers
+//! There is a chain `other…` for each other interface of the node on the same network: with `arp_ignore=0` the kernel answers
 //! on all of them.
 //!
-//! `live` has at most one element, the interface, which expires after the last hello. The rules add it when a hello
-//! leaves, so the VIPs of a process that was killed or paused are silenced without any action of its own.
+//! `live` has at most one element, zero, which expires after the last hello. The rules add it when a hello leaves, so the
+//! VIPs of a process that was killed or paused are silenced without any action of its own. `iif & 0` is a constant in a form
+//! that `nft` reads again from its own listing.
 //!
 //! Only hellos of this process count, and only while it owns a VIP group: they contain its boot ID, and have the hello
 //! port as source and destination (a process that owns nothing uses another source port, so that VIPs left on the
@@ -37,26 +38,38 @@
 //! element of `live` lasts until the next process is there, and goes when another host is heard with an address:
 //!
 //! ```text
-//!       arp saddr ip @ours4                                delete @live { iif }
-//!       icmpv6 type nd-neighbor-advert icmpv6 taddr @ours6 delete @live { iif }
+//!       arp saddr ip @ours4                      delete @live { iif & 0 }
+//!       <neighbor advertisement> <target> @ours6 delete @live { iif & 0 }
+//! ```
+//!
+//! A kernel without the egress hook sees no hello leave. The process then sends a [`keepalive_frame`] on `lo` with each hello, and
+//! two more tables keep the kernel's own requests from naming a VIP as their sender, which would teach neighbors this node:
+//!
+//! ```text
+//!     chain keepalive { type filter hook ingress device "lo" priority 0; policy accept;
+//!       meta protocol 0x88b5 <boot id> <index of eth0> update @live { iif & 0 }
+//!     }
+//!   table arp kube-vip-svc/eth0 { chain output { arp operation request arp saddr ip @ours4 arp saddr ip set <node> } }
+//!   table ip6 kube-vip-svc/eth0 { chain output { icmpv6 type nd-neighbor-solicit ip6 saddr @ours6 ip6 saddr set <node> } }
 //! ```
 
-use crate::ethernet::EtherType;
+use crate::ethernet::{EtherType, Header};
 use crate::nftables::{
-    Batch, Chain, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableName, payload,
+    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
+    TableFamily, TableName, payload,
 };
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
+use types::address::MacAddress;
 use types::hello_message::BootId;
 
-/// Maximum number of addresses in one transaction of [`add_addresses`] or [`remove_addresses`]: each address occurs up to three times,
+/// Maximum number of addresses in one transaction of [`add_addresses`] or [`remove_addresses`]: each address occurs up to six times,
 /// and the batch must fit into the default socket buffer (208 KiB).
 pub const MAX_ADDRESSES: usize = 500;
 
-/// The interface, while hellos are sent. Expired elements take up space until the kernel removes them, once per second.
-const LIVE_SET: Set = Set {
+/// Has an element while hellos are sent. Expired elements take up space until the kernel removes them, once per second.
+pub(super) const LIVE_SET: Set = Set {
     name: "live",
     id: 1,
     key: KeyType::InterfaceIndex,
@@ -64,23 +77,48 @@ const LIVE_SET: Set = Set {
 };
 const VIPS4_SET: Set =
     Set { name: "ours4", id: 2, key: KeyType::Ipv4, lifetime: ElementLifetime::TimeoutPerElement };
-const VIPS6_SET: Set =
-    Set { name: "ours6", id: 3, key: KeyType::Ipv6, lifetime: ElementLifetime::TimeoutPerElement };
+const VIPS6_SET: Set = Set {
+    name: "ours6",
+    id: 3,
+    key: KeyType::RawIpv6,
+    lifetime: ElementLifetime::TimeoutPerElement,
+};
+/// The same addresses in the tables of the families `arp` and `ip6`.
+const SENDERS4_SET: Set = Set { id: 4, ..VIPS4_SET };
+const SENDERS6_SET: Set = Set { id: 5, key: KeyType::Ipv6, ..VIPS6_SET };
 
-const EGRESS: Chain = Chain { name: "egress", hook: Hook::Egress };
-const INGRESS: Chain = Chain { name: "ingress", hook: Hook::Ingress };
-const OTHERS: Chain = Chain { name: "others", hook: Hook::Ingress };
+/// The families in which a fence may have tables.
+pub const FAMILIES: [TableFamily; 3] = [TableFamily::Netdev, TableFamily::Arp, TableFamily::Ip6];
+/// Local Experimental EtherType 1 of IEEE 802.
+const KEEPALIVE: EtherType = EtherType(0x88b5);
+const LOOPBACK: &str = "lo";
 
-/// Chains of the fence and their number of rules, as [`install`] installs them; the last one only beside other interfaces.
-pub const CHAINS: [(&str, u32); 3] = [(EGRESS.name, 4), (INGRESS.name, 2), (OTHERS.name, 2)];
-
-/// Other interfaces of this node on the network of the interface with the fence.
+/// What the rules of a fence depend on, beside its interface.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct OtherInterfaces {
-    /// Kernel index of the interface with the fence.
-    pub fenced_index: u32,
-    /// Names of the others.
-    pub names: Vec<String>,
+pub struct Layout {
+    /// Other interfaces of this node on the same network.
+    pub others: Vec<String>,
+    /// Set if the kernel has no egress hook.
+    pub without_egress: Option<WithoutEgress>,
+}
+
+/// What takes the place of the egress hook.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WithoutEgress {
+    /// Kernel index of the interface.
+    pub index: u32,
+    /// Sender of ARP requests instead of a VIP. Without one they become probes (RFC 5227).
+    pub ipv4: Option<Ipv4Addr>,
+    /// Source of neighbor solicitations instead of a VIP. Without one they are dropped.
+    pub ipv6: Option<Ipv6Addr>,
+}
+
+/// A chain with its device and its rules.
+struct DeviceChain {
+    name: String,
+    hook: Hook,
+    device: String,
+    rules: Vec<Vec<Expression>>,
 }
 
 /// Name of the set that has an element while the fence is open.
@@ -104,81 +142,137 @@ pub struct HelloMatch {
 #[must_use]
 pub fn install(
     name: &TableName,
-    others: &OtherInterfaces,
+    layout: &Layout,
     hello: &HelloMatch,
     timeout: Duration,
     addresses: &[IpAddr],
     lifetime: Duration,
 ) -> Batch {
-    let egress = [vec![open_at_hello(hello)], egress_rules().to_vec()].concat();
-    let table = create_table(name, others, timeout, (&egress, &ingress_rules(input_interface)));
-    add_initial_addresses(table, name, addresses, lifetime)
+    let tables = create_tables(name, layout, timeout, &chains(name, layout, Some(hello)));
+    tables.and(add_elements(name, layout, addresses, Some(lifetime)))
 }
 
 /// Replaces the fence by one that stays open for `duration` although no hellos are sent: the process restarts. It closes
-/// at once when another host is heard with one of the addresses. `index` is the kernel's index of the interface.
+/// at once when another host is heard with one of the addresses.
 #[must_use]
 pub fn leave_open(
     name: &TableName,
-    others: &OtherInterfaces,
-    index: u32,
+    layout: &Layout,
     duration: Duration,
     addresses: &[IpAddr],
     lifetime: Duration,
 ) -> Batch {
-    let ingress = [close_when_heard().to_vec(), ingress_rules(input_interface).to_vec()].concat();
-    let table = create_table(name, others, duration, (&egress_rules(), &ingress));
-    let table = hold_open(table, name, index, duration);
-    add_initial_addresses(table, name, addresses, lifetime)
+    let tables = create_tables(name, layout, duration, &chains(name, layout, None));
+    tables.and(hold_open(name, duration)).and(add_elements(name, layout, addresses, Some(lifetime)))
 }
 
-/// Lets the fence that `batch` installs begin open, for `duration`.
+/// Opens the fence for `duration`.
 #[must_use]
-pub fn hold_open(batch: Batch, name: &TableName, index: u32, duration: Duration) -> Batch {
-    let interface = [Element::from_interface_index(index)];
-    batch.add_elements(name.table(), &LIVE_SET, &interface, Some(duration))
+pub fn hold_open(name: &TableName, duration: Duration) -> Batch {
+    let zero = [Element::from_interface_index(0)];
+    Batch::default().add_elements(name.table(), &LIVE_SET, &zero, Some(duration))
 }
 
-/// Creates the table, in place of an existing one, with its rules for sent and received frames.
-fn create_table(
+/// Returns name and number of rules of each chain that [`install`] puts into the table of the family `netdev`.
+#[must_use]
+pub fn rule_counts(name: &TableName, layout: &Layout, hello: &HelloMatch) -> Vec<(String, u32)> {
+    let count = |it: DeviceChain| (it.name, u32::try_from(it.rules.len()).unwrap_or(u32::MAX));
+    chains(name, layout, Some(hello)).into_iter().map(count).collect()
+}
+
+/// Returns the frame that opens the fence of the interface `index` when it is sent on `lo`.
+#[must_use]
+pub fn keepalive_frame(boot: BootId, index: u32) -> Vec<u8> {
+    let none = MacAddress::new([0; 6]);
+    let header = Header { destination: none, source: none, ether_type: KEEPALIVE };
+    [&header.encode()[..], &keepalive_payload(boot, index)].concat()
+}
+
+fn keepalive_payload(boot: BootId, index: u32) -> Vec<u8> {
+    [&boot.0.to_be_bytes()[..], &index.to_be_bytes()].concat()
+}
+
+/// Returns the chains of a fence that `hello` opens; without one, those of a process that restarts.
+fn chains(name: &TableName, layout: &Layout, hello: Option<&HelloMatch>) -> Vec<DeviceChain> {
+    let chain = |name: &str, hook, device: &str, rules| DeviceChain {
+        name: name.to_owned(),
+        hook,
+        device: device.to_owned(),
+        rules,
+    };
+    let mut chains = Vec::new();
+    match (layout.without_egress, hello) {
+        (None, _) => {
+            let rules = hello.map(open_at_hello).into_iter().chain(egress_rules()).collect();
+            chains.push(chain("egress", Hook::Egress, name.interface(), rules));
+        }
+        (Some(WithoutEgress { index, .. }), Some(hello)) => {
+            let rules = vec![open_at_keepalive(hello.boot, index)];
+            chains.push(chain("keepalive", Hook::Ingress, LOOPBACK, rules));
+        }
+        (Some(_), None) => {}
+    }
+    let closing = hello.is_none().then(close_when_heard).into_iter().flatten();
+    let rules = closing.chain(ingress_rules()).collect();
+    chains.push(chain("ingress", Hook::Ingress, name.interface(), rules));
+    // One chain for several devices needs Linux 5.5.
+    chains.extend((1_u32..).zip(&layout.others).map(|(number, device)| {
+        chain(&format!("other{number}"), Hook::Ingress, device, ingress_rules().to_vec())
+    }));
+    chains
+}
+
+/// Creates the tables, in place of existing ones.
+fn create_tables(
     name: &TableName,
-    others: &OtherInterfaces,
+    layout: &Layout,
     timeout: Duration,
-    (egress, ingress): (&[Vec<Expression>], &[Vec<Expression>]),
+    chains: &[DeviceChain],
 ) -> Batch {
     let table = name.table();
-    // Add first, because only a table that exists can be deleted.
-    let with_table = Batch::default().add_table(table).delete_table(table).add_table(table);
-    let sets = [&LIVE_SET, &VIPS4_SET, &VIPS6_SET];
-    let with_sets =
-        sets.into_iter().fold(with_table, |batch, set| batch.add_set(table, set, Some(timeout)));
-    let with_chains = [&EGRESS, &INGRESS]
-        .into_iter()
-        .fold(with_sets, |batch, chain| batch.add_chain(table, chain, &[name.interface()]));
-    let with_egress =
-        egress.iter().fold(with_chains, |batch, rule| batch.add_rule(table, EGRESS.name, rule));
-    let with_ingress =
-        ingress.iter().fold(with_egress, |batch, rule| batch.add_rule(table, INGRESS.name, rule));
-    let devices: Vec<&str> = others.names.iter().map(String::as_str).collect();
-    if devices.is_empty() {
-        return with_ingress;
+    let mut batch = Batch::default().delete_table_if_present(table).add_table(table);
+    for set in [&LIVE_SET, &VIPS4_SET, &VIPS6_SET] {
+        batch = batch.add_set(table, set, Some(timeout));
     }
-    let fenced_index = || Expression::Immediate(others.fenced_index.to_ne_bytes().to_vec());
-    let with_others = with_ingress.add_chain(table, &OTHERS, &devices);
-    ingress_rules(fenced_index)
-        .iter()
-        .fold(with_others, |batch, rule| batch.add_rule(table, OTHERS.name, rule))
+    for DeviceChain { name, hook, device, .. } in chains {
+        batch = batch.add_chain(table, name, *hook, device);
+    }
+    for chain in chains {
+        batch = chain.rules.iter().fold(batch, |it, rule| it.add_rule(table, &chain.name, rule));
+    }
+    batch.and(layout.without_egress.map(|it| sender_tables(table, it)).unwrap_or_default())
 }
 
-fn add_initial_addresses(
-    batch: Batch,
-    name: &TableName,
-    addresses: &[IpAddr],
-    lifetime: Duration,
-) -> Batch {
-    group_by_set(addresses).into_iter().fold(batch, |batch, (set, addresses)| {
-        batch.add_elements(name.table(), set, &addresses, Some(lifetime))
+/// Creates the tables that replace a VIP as the sender of the kernel's requests, in place of existing ones.
+pub(super) fn sender_tables(table: &str, node: WithoutEgress) -> Batch {
+    use Expression::{Immediate, InSet, Write};
+    let replace = |set, (offset, length), in_pseudo_header, address: Option<Vec<u8>>| {
+        let write = Write { base: HeaderBase::Network, offset, length, in_pseudo_header };
+        let action = address.map_or(vec![Expression::Drop], |it| vec![Immediate(it), write]);
+        [vec![payload(HeaderBase::Network, offset, length), InSet(set)], action].concat()
+    };
+    let ipv4 = node.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets().to_vec();
+    let arp = [match_arp_request(), replace(&SENDERS4_SET, (14, 4), false, Some(ipv4))].concat();
+    let ipv6 = node.ipv6.map(|it| it.octets().to_vec());
+    let ndp =
+        [match_icmpv6(NEIGHBOR_SOLICITATION), replace(&SENDERS6_SET, (8, 16), true, ipv6)].concat();
+    // The hooks are NF_ARP_OUT and NF_INET_LOCAL_OUT.
+    let both =
+        [(TableFamily::Arp, 1, &SENDERS4_SET, arp), (TableFamily::Ip6, 3, &SENDERS6_SET, ndp)];
+    both.into_iter().fold(Batch::default(), |all, (family, hook, set, rule)| {
+        let empty = Batch::new(family).delete_table_if_present(table).add_table(table);
+        let chain =
+            empty.add_set(table, set, None).add_ip_chain(table, "output", "filter", hook, 0);
+        all.and(chain.add_rule(table, "output", &rule))
     })
+}
+
+/// Removes the tables that a fence has beside that of the family `netdev`.
+#[must_use]
+pub fn remove_sender_tables(name: &TableName, layout: &Layout) -> Batch {
+    let families = layout.without_egress.iter().flat_map(|_| [TableFamily::Arp, TableFamily::Ip6]);
+    let deletions = families.map(|family| Batch::new(family).delete_table_if_present(name.table()));
+    deletions.fold(Batch::default(), Batch::and)
 }
 
 /// Adds `addresses` to the fence, or renews them, for `lifetime` from now.
@@ -186,22 +280,32 @@ fn add_initial_addresses(
 /// Before Linux 6.12, adding an existing element does not renew it, and deleting a missing element fails on every
 /// version. Adding, deleting and adding again works in all cases, and packets only see the final state.
 #[must_use]
-pub fn add_addresses(name: &TableName, addresses: &[IpAddr], lifetime: Duration) -> Batch {
-    group_by_set(addresses).into_iter().fold(Batch::default(), |batch, (set, addresses)| {
-        delete_if_present(batch, name, set, &addresses).add_elements(
-            name.table(),
-            set,
-            &addresses,
-            Some(lifetime),
-        )
+pub fn add_addresses(
+    name: &TableName,
+    layout: &Layout,
+    addresses: &[IpAddr],
+    lifetime: Duration,
+) -> Batch {
+    for_each_set(layout, addresses, |batch, set, elements| {
+        let batch = delete_if_present(batch, name, set, elements);
+        batch.add_elements(name.table(), set, elements, Some(lifetime))
     })
 }
 
 /// Removes `addresses` from the fence; missing ones are no error.
 #[must_use]
-pub fn remove_addresses(name: &TableName, addresses: &[IpAddr]) -> Batch {
-    group_by_set(addresses).into_iter().fold(Batch::default(), |batch, (set, addresses)| {
-        delete_if_present(batch, name, set, &addresses)
+pub fn remove_addresses(name: &TableName, layout: &Layout, addresses: &[IpAddr]) -> Batch {
+    for_each_set(layout, addresses, |batch, set, it| delete_if_present(batch, name, set, it))
+}
+
+fn add_elements(
+    name: &TableName,
+    layout: &Layout,
+    addresses: &[IpAddr],
+    lifetime: Option<Duration>,
+) -> Batch {
+    for_each_set(layout, addresses, |batch, set, it| {
+        batch.add_elements(name.table(), set, it, lifetime)
     })
 }
 
@@ -213,75 +317,95 @@ fn delete_if_present(batch: Batch, name: &TableName, set: &Set, addresses: &[Ele
     )
 }
 
-/// Groups addresses by set, without duplicates; sets without addresses are left out.
-fn group_by_set(addresses: &[IpAddr]) -> Vec<(&'static Set, Vec<Element>)> {
+/// Joins the requests that `change` makes for each set and those of `addresses` that belong into it, without duplicates.
+fn for_each_set(
+    layout: &Layout,
+    addresses: &[IpAddr],
+    change: impl Fn(Batch, &Set, &[Element]) -> Batch,
+) -> Batch {
     let all: BTreeSet<IpAddr> = addresses.iter().copied().collect();
-    let (ipv4, ipv6): (Vec<_>, Vec<_>) = all.into_iter().partition(IpAddr::is_ipv4);
-    let elements =
-        |ips: Vec<IpAddr>| ips.into_iter().map(Element::from_address).collect::<Vec<_>>();
-    let both = [(&VIPS4_SET, elements(ipv4)), (&VIPS6_SET, elements(ipv6))];
-    both.into_iter().filter(|(_, addresses)| !addresses.is_empty()).collect()
+    let [ipv4, ipv6] = [true, false].map(|is_ipv4| {
+        let of_family = all.iter().filter(|it| it.is_ipv4() == is_ipv4);
+        of_family.copied().map(Element::from_address).collect::<Vec<_>>()
+    });
+    let mut sets =
+        vec![(TableFamily::Netdev, &VIPS4_SET, &ipv4), (TableFamily::Netdev, &VIPS6_SET, &ipv6)];
+    if layout.without_egress.is_some() {
+        sets.extend([
+            (TableFamily::Arp, &SENDERS4_SET, &ipv4),
+            (TableFamily::Ip6, &SENDERS6_SET, &ipv6),
+        ]);
+    }
+    let changes = sets.into_iter().map(|(family, set, it)| change(Batch::new(family), set, it));
+    changes.fold(Batch::default(), Batch::and)
 }
 
-const fn input_interface() -> Expression {
-    Expression::MetaKey(MetaKey::InputInterface)
+/// Applies `action` to the key of [`LIVE_SET`]. Old kernels load `interface` only if the packet has it.
+pub(super) fn with_live_key(interface: MetaKey, action: Expression) -> Vec<Expression> {
+    vec![Expression::MetaKey(interface), Expression::Mask(vec![0; 4]), action]
 }
 
 /// Rule that opens the fence when a hello of this process leaves.
 fn open_at_hello(hello: &HelloMatch) -> Vec<Expression> {
-    let output = Expression::MetaKey(MetaKey::OutputInterface);
-    [match_own_hello(hello), vec![output, Expression::Update(&LIVE_SET)]].concat()
+    let open = with_live_key(MetaKey::OutputInterface, Expression::Update(&LIVE_SET));
+    [match_own_hello(hello), open].concat()
 }
+
+/// Rule that opens the fence when its [`keepalive_frame`] arrives.
+fn open_at_keepalive(boot: BootId, index: u32) -> Vec<Expression> {
+    let ours = match_bytes(payload(HeaderBase::Network, 0, 12), &keepalive_payload(boot, index));
+    let open = with_live_key(MetaKey::InputInterface, Expression::Update(&LIVE_SET));
+    [match_ether_type(KEEPALIVE), ours.to_vec(), open].concat()
+}
+
+// Offsets in the headers: see [`crate::arp`] and [`crate::ndp`], and RFC 8200 section 3 for the IPv6 source address.
+const NDP_TARGET: Expression = payload(HeaderBase::Transport, 8, 16);
+const IPV6_SOURCE: Expression = payload(HeaderBase::Network, 8, 16);
 
 /// Rules that close the fence when another host is heard with one of the addresses.
 fn close_when_heard() -> [Vec<Expression>; 2] {
-    use Expression::{InSet, Remove};
-    let close = || vec![input_interface(), Remove(&LIVE_SET)];
-    let sender = vec![payload(HeaderBase::Network, 14, 4), InSet(&VIPS4_SET)];
-    let target = vec![payload(HeaderBase::Transport, 8, 16), InSet(&VIPS6_SET)];
-    [
-        [match_ether_type(EtherType::ARP), sender, close()].concat(),
-        [match_neighbor_discovery(NEIGHBOR_ADVERTISEMENT), target, close()].concat(),
-    ]
+    let close = with_live_key(MetaKey::InputInterface, Expression::Remove(&LIVE_SET));
+    [match_arp_from_vip(), match_ndp_with_vip(NEIGHBOR_ADVERTISEMENT, NDP_TARGET)]
+        .map(|test| [test, close.clone()].concat())
 }
 
 /// Rules for sent frames.
 fn egress_rules() -> [Vec<Expression>; 3] {
-    use Expression::InSet;
-    let match_vip =
-        |kind, address| [match_neighbor_discovery(kind), address, vec![InSet(&VIPS6_SET)]].concat();
-    // Offsets in the headers: see [`crate::arp`] and [`crate::ndp`], and RFC 8200 section 3 for the IPv6 source
-    // address.
-    let target = vec![payload(HeaderBase::Transport, 8, 16)];
-    let source = vec![payload(HeaderBase::Network, 8, 16)];
-    let arp = [
-        match_ether_type(EtherType::ARP),
-        vec![payload(HeaderBase::Network, 14, 4), InSet(&VIPS4_SET)],
-    ]
-    .concat();
-    let output = || Expression::MetaKey(MetaKey::OutputInterface);
     [
-        [arp, drop_unless_live(output())].concat(),
-        [match_vip(NEIGHBOR_ADVERTISEMENT, target), drop_unless_live(output())].concat(),
-        [match_vip(NEIGHBOR_SOLICITATION, source), drop_unless_live(output())].concat(),
+        match_arp_from_vip(),
+        match_ndp_with_vip(NEIGHBOR_ADVERTISEMENT, NDP_TARGET),
+        match_ndp_with_vip(NEIGHBOR_SOLICITATION, IPV6_SOURCE),
     ]
+    .map(|test| [test, drop_unless_live(MetaKey::OutputInterface)].concat())
 }
 
-/// Rules for received frames; `interface` loads the index of the interface that has to be in the set.
-fn ingress_rules(interface: impl Fn() -> Expression) -> [Vec<Expression>; 2] {
-    use Expression::{Equal, InSet};
-    let arp_request = vec![
-        payload(HeaderBase::Network, 6, 2),
-        Equal(vec![0, 1]),
-        payload(HeaderBase::Network, 24, 4),
-        InSet(&VIPS4_SET),
-    ];
-    let target = vec![payload(HeaderBase::Transport, 8, 16), InSet(&VIPS6_SET)];
+/// Rules for received frames.
+fn ingress_rules() -> [Vec<Expression>; 2] {
+    let for_vip = vec![payload(HeaderBase::Network, 24, 4), Expression::InSet(&VIPS4_SET)];
     [
-        [match_ether_type(EtherType::ARP), arp_request, drop_unless_live(interface())].concat(),
-        [match_neighbor_discovery(NEIGHBOR_SOLICITATION), target, drop_unless_live(interface())]
-            .concat(),
+        [match_ether_type(EtherType::ARP), match_arp_request(), for_vip].concat(),
+        match_ndp_with_vip(NEIGHBOR_SOLICITATION, NDP_TARGET),
     ]
+    .map(|test| [test, drop_unless_live(MetaKey::InputInterface)].concat())
+}
+
+fn match_arp_request() -> Vec<Expression> {
+    match_bytes(payload(HeaderBase::Network, 6, 2), &[0, 1]).to_vec()
+}
+
+fn match_arp_from_vip() -> Vec<Expression> {
+    let sender = vec![payload(HeaderBase::Network, 14, 4), Expression::InSet(&VIPS4_SET)];
+    [match_ether_type(EtherType::ARP), sender].concat()
+}
+
+/// The protocols are compared last: once `nft` knows them it prints the names of fields, which differ between its versions, and
+/// does not read them again beside a set of another type.
+fn match_ndp_with_vip(kind: u8, address: Expression) -> Vec<Expression> {
+    let mut rule = match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind]).to_vec();
+    rule.extend([address, Expression::InSet(&VIPS6_SET)]);
+    rule.extend(match_ether_type(EtherType::IPV6));
+    rule.extend(match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]));
+    rule
 }
 
 /// ICMPv6 types, RFC 4861 sections 4.3 and 4.4.
@@ -307,18 +431,20 @@ fn match_own_hello(hello: &HelloMatch) -> Vec<Expression> {
 }
 
 pub(super) fn match_neighbor_discovery(kind: u8) -> Vec<Expression> {
-    let mut rule = match_ether_type(EtherType::IPV6);
-    rule.extend(match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]));
-    rule.extend(match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind]));
-    rule
+    [match_ether_type(EtherType::IPV6), match_icmpv6(kind)].concat()
+}
+
+fn match_icmpv6(kind: u8) -> Vec<Expression> {
+    let protocol = match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]);
+    [protocol, match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind])].concat()
 }
 
 pub(super) fn match_ether_type(ether_type: EtherType) -> Vec<Expression> {
     match_bytes(Expression::MetaKey(MetaKey::Protocol), &ether_type.0.to_be_bytes()).to_vec()
 }
 
-fn drop_unless_live(interface: Expression) -> Vec<Expression> {
-    vec![interface, Expression::NotInSet(&LIVE_SET), Expression::Drop]
+fn drop_unless_live(interface: MetaKey) -> Vec<Expression> {
+    [with_live_key(interface, Expression::NotInSet(&LIVE_SET)), vec![Expression::Drop]].concat()
 }
 
 fn match_bytes(loaded: Expression, octets: &[u8]) -> [Expression; 2] {

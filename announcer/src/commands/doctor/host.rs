@@ -1,14 +1,14 @@
 //! Facts about this host: the running process, kernel parameters, capabilities and other programs.
 
 use crate::config::DaemonConfig;
-use crate::net::self_fencing::check_fence_support;
+use crate::net::kernel_features;
 use announcer_core::doctor::{Capabilities, ProcessState, Sysctls};
 use announcer_core::interface::InterfaceName;
+use announcer_core::kernel_features::KernelFeature;
+use announcer_core::planner::Plan;
 use announcer_core::status::Status;
-use protocols::nftables::{TableKind, TableName};
 use shared::http_admin::{HttpGetError, http_get};
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::fs;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -16,35 +16,42 @@ use tokio::time::timeout;
 /// Programs that announce addresses, by the name of their process.
 const OTHER_PROGRAMS: [(&str, &str); 2] =
     [("keepalived", "keepalived"), ("speaker", "the speaker of MetalLB")];
-/// Time limit for the kernel to accept a fence; it may wait for the transaction of another program.
-const FENCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit for the kernel to answer; it may load modules, or wait for the transaction of another program.
+const KERNEL_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Asks the process of the same instance whether it is ready.
-pub(super) async fn process_state(daemon_config: &DaemonConfig, is_running: bool) -> ProcessState {
+/// Asks the process of the same instance whether it is ready, and for its status.
+pub(super) async fn process_state(
+    daemon_config: &DaemonConfig,
+    is_running: bool,
+) -> (ProcessState, Option<Status>) {
     let sender = &daemon_config.hello.sender;
     let Some(address) = daemon_config.http_address else {
-        return if is_running { ProcessState::NotAsked } else { ProcessState::NotRunning };
+        return (if is_running { ProcessState::NotAsked } else { ProcessState::NotRunning }, None);
     };
     let answer = match http_get(address, "/status").await {
         Ok(answer) => answer,
-        Err(error) if is_running => return ProcessState::Silent(error.to_string()),
-        Err(HttpGetError::ConnectFailed { .. }) => return ProcessState::NotRunning,
-        Err(_) => return ProcessState::Other("another program".to_owned()),
+        Err(error) if is_running => return (ProcessState::Silent(error.to_string()), None),
+        Err(HttpGetError::ConnectFailed { .. }) => return (ProcessState::NotRunning, None),
+        Err(_) => String::new(),
     };
-    match serde_json::from_str::<Status>(&answer) {
+    let other = match serde_json::from_str::<Status>(&answer) {
         Ok(status) if status.instance != sender.instance => {
-            ProcessState::Other(format!("kube-vip with instance_name {}", status.instance))
+            format!("kube-vip with instance_name {}", status.instance)
         }
         Ok(status) if status.node != sender.node.0 => {
-            ProcessState::Other(format!("kube-vip with vip_nodename {}", status.node))
+            format!("kube-vip with vip_nodename {}", status.node)
         }
-        Ok(_) => match http_get(address, "/readyz").await {
-            Ok(_) => ProcessState::Ready,
-            Err(HttpGetError::ErrorStatus { message, .. }) => ProcessState::NotReady(message),
-            Err(error) => ProcessState::Silent(error.to_string()),
-        },
-        Err(_) => ProcessState::Other("another program".to_owned()),
-    }
+        Ok(status) => {
+            let state = match http_get(address, "/readyz").await {
+                Ok(_) => ProcessState::Ready,
+                Err(HttpGetError::ErrorStatus { message, .. }) => ProcessState::NotReady(message),
+                Err(error) => ProcessState::Silent(error.to_string()),
+            };
+            return (state, Some(status));
+        }
+        Err(_) => "another program".to_owned(),
+    };
+    (ProcessState::Other(other), None)
 }
 
 /// Reads the kernel parameters of `interfaces`, and those that are for all.
@@ -79,21 +86,31 @@ pub(super) fn other_programs() -> BTreeSet<String> {
     known.map(str::to_owned).collect()
 }
 
-/// Returns why the kernel accepts no fence; `None` if it does, or none is needed.
-pub(super) async fn fence_error(daemon_config: &DaemonConfig) -> Option<String> {
-    if !daemon_config.config.arp || daemon_config.hello.interval.is_none() {
-        return None;
-    }
-    // A name of its own, on an interface where nobody else has one.
-    let name = TableName::new(TableKind::Fence, "doctor", "lo").ok()?;
-    let check = tokio::task::spawn_blocking(|| {
-        check_fence_support(name).map_err(|error| match error.source() {
-            Some(source) => format!("{error}: {source}"),
-            None => error.to_string(),
-        })
+/// Returns the features that the settings and the plan use, and the kernel lacks; `None` if it does not answer in time.
+pub(super) async fn missing_features(
+    daemon_config: &DaemonConfig,
+    plan: &Plan,
+) -> Option<Vec<KernelFeature>> {
+    use KernelFeature::{
+        Counters, Duplication, MacTranslation, PortFilter, Redirects, SetDeletion,
+    };
+    let config = &daemon_config.config;
+    let has_fence = config.arp && daemon_config.hello.interval.is_some();
+    let has_balancer = !daemon_config.load_balancers.is_empty();
+    let used = [
+        (plan.dhcp.leases.values().any(|it| !it.spec.uses_node_mac), &[MacTranslation][..]),
+        (config.port_filter, &[PortFilter]),
+        (daemon_config.keeps_connections(), &[Duplication]),
+        (has_balancer, &[Redirects, Counters]),
+    ];
+    let used: Vec<_> =
+        used.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, it)| it.to_vec()).collect();
+    let ask = tokio::task::spawn_blocking(move || {
+        let restart = (has_fence && kernel_features::has_fence()).then_some(SetDeletion);
+        for feature in used.into_iter().chain(restart) {
+            kernel_features::has(feature);
+        }
+        kernel_features::missing()
     });
-    match timeout(FENCE_TIMEOUT, check).await {
-        Ok(Ok(result)) => result.err(),
-        _ => Some("the kernel did not accept an nftables fence in time".to_owned()),
-    }
+    timeout(KERNEL_TIMEOUT, ask).await.ok()?.ok()
 }

@@ -1,5 +1,6 @@
 //! Facts about the cluster: its objects, as the planner gets them, and the rights of this identity.
 
+use crate::app::standalone::ConfigFollower;
 use crate::commands::manifest::rbac_options;
 use crate::config::DaemonConfig;
 use crate::dns;
@@ -17,7 +18,8 @@ use futures::future::join_all;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
 };
-use kube::api::PostParams;
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client};
 use prometheus_client::registry::Registry;
 use serde::Deserialize;
@@ -25,11 +27,13 @@ use shared::clock::Clock;
 use shared::kube_client::{KubeConnection, explain};
 use shared::resolver::SystemResolver;
 use shared::tasks::{AbortOnDrop, send_if_changed};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
+use types::kubernetes::NodeName;
 use types::state_machine::StateMachine;
 
 /// Time limit for the API server, for DNS names and for the kernel's interfaces.
@@ -38,14 +42,21 @@ const READ_TIMEOUT: Duration = Duration::from_secs(4);
 const EVENT_QUEUE: usize = 1_024;
 /// API group of MetalLB's custom resources.
 const METALLB_GROUP: &str = "metallb.io";
+/// Annotations in which network plugins write the address of a node.
+const PLUGIN_ANNOTATIONS: [&str; 4] = [
+    "projectcalico.org/IPv4Address",
+    "projectcalico.org/IPv6Address",
+    "flannel.alpha.coreos.com/public-ip",
+    "flannel.alpha.coreos.com/public-ipv6",
+];
 /// Resources of which kube-vip uses only those in the configured namespace of Services.
 const RESOURCES_OF_SERVICES: [&str; 3] = ["services", "services/status", "endpointslices"];
 
 /// Starts the watches of `kube-vip manager` until all lists are complete. Returns a planner that knows them, and the names
-/// of the lists that are missing; it plans as if these were empty.
+/// of the lists that are missing; it plans as if these were empty. Without a `connection`, the peers are the nodes.
 pub(super) async fn read_cluster(
     daemon_config: &DaemonConfig,
-    connection: &KubeConnection,
+    connection: Option<&KubeConnection>,
 ) -> (Planner, Vec<&'static str>) {
     let deadline = Instant::now() + READ_TIMEOUT;
     let clock = Clock::start();
@@ -56,8 +67,10 @@ pub(super) async fn read_cluster(
         watch::channel(Arc::default()).0,
         LinkMonitorMetrics::register(&mut Registry::default()),
     );
-    let (control_plane, mode) =
-        (daemon_config.config.control_plane.clone(), daemon_config.config.dns_mode);
+    let (control_plane, mode) = (
+        daemon_config.config.control_plane.clone().filter(|_| connection.is_some()),
+        daemon_config.config.dns_mode,
+    );
     let names = control_plane.map(|config| {
         dns::resolve_control_plane(config, mode, clock, SystemResolver, events_tx.clone())
     });
@@ -67,23 +80,14 @@ pub(super) async fn read_cluster(
     let _links = AbortOnDrop::spawn(links);
     let _names = names.map(AbortOnDrop::spawn);
     let _service_names = AbortOnDrop::spawn(service_names);
-    let client = &connection.client;
-    let cluster_id = ClusterIdTask::read_only(client.clone(), daemon_config.election.clone());
-    let _watches = watch_cluster(
-        client,
-        daemon_config,
-        (
-            NodeScope::All,
-            UnwatchedAddresses::new(
-                client,
-                &daemon_config.config,
-                watch::channel(Arc::default()).1,
-            ),
-        ),
-        connection.servers.clone(),
-        cluster_id,
-        &events_tx,
-    );
+    let _watches = match connection {
+        Some(connection) => watch_all(daemon_config, connection, &events_tx),
+        None => {
+            let (config_rx, raft_tx) =
+                (watch::channel(Arc::new(daemon_config.clone())).1, watch::channel(None).0);
+            vec![AbortOnDrop::spawn(ConfigFollower { config_rx, raft_tx, events_tx, clock }.run())]
+        }
+    };
     let mut planner = Planner::new(daemon_config.config.clone());
     while !is_complete(&planner, daemon_config) {
         let Ok(Some(event)) = timeout_at(deadline, events_rx.recv()).await else { break };
@@ -104,6 +108,26 @@ pub(super) async fn read_cluster(
         planner.handle_input(clock.now(), event);
     }
     (planner, missing)
+}
+
+fn watch_all(
+    daemon_config: &DaemonConfig,
+    connection: &KubeConnection,
+    events_tx: &mpsc::Sender<Event>,
+) -> Vec<AbortOnDrop<()>> {
+    let client = &connection.client;
+    let cluster_id = ClusterIdTask::read_only(client.clone(), daemon_config.election.clone());
+    let unwatched =
+        UnwatchedAddresses::new(client, &daemon_config.config, watch::channel(Arc::default()).1);
+    let servers = connection.servers.clone();
+    watch_cluster(
+        client,
+        daemon_config,
+        (NodeScope::All, unwatched),
+        servers,
+        cluster_id,
+        events_tx,
+    )
 }
 
 fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
@@ -128,7 +152,36 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
     let needed = needed_permissions(daemon_config).into_iter();
     let answers = join_all(needed.map(|permission| is_denied(&reviews, permission))).await;
     let denied: Vec<Option<Permission>> = answers.into_iter().collect::<Result<_, String>>()?;
-    Ok(ApiFacts { error: None, denied: denied.into_iter().flatten().collect(), has_metallb })
+    let node_addresses = node_addresses(client, &daemon_config.config.node).await;
+    Ok(ApiFacts {
+        error: None,
+        denied: denied.into_iter().flatten().collect(),
+        has_metallb,
+        node_addresses,
+    })
+}
+
+/// Returns the addresses that the kubelet and network plugins use for `node`; none if it cannot be read.
+async fn node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, String> {
+    let own = ListParams::default().fields(&format!("metadata.name={node}"));
+    let listed = Api::<Node>::all(client.clone()).list(&own).await;
+    let Some(node) = listed.ok().and_then(|it| it.items.into_iter().next()) else {
+        return BTreeMap::new();
+    };
+    let annotations = node.metadata.annotations.unwrap_or_default();
+    let annotated = PLUGIN_ANNOTATIONS.iter().filter_map(|name| {
+        Some((annotations.get(*name)?.split('/').next()?.parse().ok()?, (*name).to_owned()))
+    });
+    // Only the first of each family is used; a kubelet may list all that the host has.
+    let addresses = node.status.and_then(|it| it.addresses).unwrap_or_default();
+    let internal = addresses
+        .iter()
+        .filter(|it| it.type_ == "InternalIP")
+        .flat_map(|it| it.address.parse::<IpAddr>());
+    let first = [true, false]
+        .into_iter()
+        .filter_map(|is_ipv4| internal.clone().find(|it| it.is_ipv4() == is_ipv4));
+    annotated.chain(first.map(|ip| (ip, "status.addresses".to_owned()))).collect()
 }
 
 /// An object of the RBAC manifest; only roles have rules.

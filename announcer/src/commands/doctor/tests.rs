@@ -64,9 +64,10 @@ fn facts() -> Facts {
         unread_lists: Vec::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),
         sysctls: Sysctls([("ipv4/conf/eth0/arp_ignore".to_owned(), 0)].into()),
-        fence_error: None,
+        missing_features: Some(Vec::new()),
+        status: None,
         process: ProcessState::NotRunning,
-        api: ApiFacts::default(),
+        api: Some(ApiFacts::default()),
         segments: BTreeMap::from([(eth0, segment)]),
         programs: BTreeSet::new(),
     }

@@ -17,6 +17,7 @@ fn port_updated(link: Interface, kind: InterfaceKind, master: Option<u32>) -> Ne
 
 fn address(index: u32, ip: &str, protocol: Option<u8>) -> KernelAddress {
     KernelAddress {
+        metric: None,
         index,
         ip: ip.parse().unwrap(),
         length: 32,

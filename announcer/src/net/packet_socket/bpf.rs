@@ -9,6 +9,8 @@ pub(crate) const NEIGHBOUR_SOLICITATION: u32 = 135;
 pub(crate) const NEIGHBOUR_ADVERTISEMENT: u32 = 136;
 /// The last of host, broadcast and multicast (`PACKET_*`); frames to other hosts and outgoing ones have higher values.
 pub(crate) const PACKET_MULTICAST: u32 = 2;
+/// Type of a frame that this host sends.
+pub(crate) const PACKET_OUTGOING: u32 = 4;
 /// Mask of the VLAN identifier in a tag; zero is a tag that has only a priority.
 pub(crate) const VLAN_ID_MASK: u32 = 0x0fff;
 /// Mask for "more fragments" and the fragment offset.

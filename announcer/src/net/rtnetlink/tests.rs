@@ -132,6 +132,7 @@ fn a_port_that_leaves_its_bridge_is_not_a_removed_interface() {
 fn an_address_is_read_with_its_mark_and_the_local_end_of_a_point_to_point_link() {
     let ip = "192.0.2.7".parse().unwrap();
     let expected = KernelAddress {
+        metric: None,
         index: 7,
         ip,
         length: 32,

@@ -239,6 +239,7 @@ impl SimulatedNetwork {
             complete: installed_groups.clone(),
             present: installed_groups,
             unfenced,
+            must_hand_over: false,
         };
         if installed_groups != node.installed_groups {
             node.installed_groups = installed_groups.clone();

@@ -11,8 +11,12 @@ fn batches(guarded: &AllowedPorts) -> Vec<Batch> {
     install(&name(), guarded, None).collect()
 }
 
-fn ports(all: &[(Protocol, u16)]) -> BTreeSet<ServicePort> {
-    all.iter().map(|(protocol, port)| ServicePort { protocol: *protocol, port: *port }).collect()
+fn ports(all: &[(Protocol, u16)]) -> Arc<BTreeSet<ServicePort>> {
+    Arc::new(
+        all.iter()
+            .map(|(protocol, port)| ServicePort { protocol: *protocol, port: *port })
+            .collect(),
+    )
 }
 
 /// Returns `addresses` IPv6 addresses, each with `of_each` ports.
@@ -52,7 +56,7 @@ fn an_address_that_has_the_port_of_dhcp_as_its_own_has_it_once() {
     let own = ports(&[(Protocol::Udp, 68)]);
     let ip = "192.0.2.7".parse().unwrap();
     let with = batches(&AllowedPorts::from([(ip, own)]));
-    assert_eq!(with, batches(&AllowedPorts::from([(ip, BTreeSet::new())])));
+    assert_eq!(with, batches(&AllowedPorts::from([(ip, Arc::default())])));
 }
 
 #[test]

@@ -19,14 +19,8 @@ fn both() -> [IpAddr; 2] {
 #[test]
 #[cfg(target_endian = "little")]
 fn the_table_is_made_with_the_octets_that_nft_sends() {
-    let batch = install(
-        &name(),
-        &OtherInterfaces::default(),
-        &HELLO,
-        Duration::from_millis(500),
-        &both(),
-        LIFETIME,
-    );
+    let batch =
+        install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &both(), LIFETIME);
     let nft = parse_recording(include_str!(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/testdata/nft_fence_install.hex"
@@ -42,7 +36,7 @@ fn addresses_are_protected_with_the_octets_that_nft_sends() {
         "/testdata/nft_fence_add_addresses.hex"
     )));
     assert_eq!(
-        split_messages(&add_addresses(&name(), &both(), LIFETIME).encode(0)),
+        split_messages(&add_addresses(&name(), &Layout::default(), &both(), LIFETIME).encode(0)),
         split_messages(&nft)
     );
 }
@@ -50,27 +44,24 @@ fn addresses_are_protected_with_the_octets_that_nft_sends() {
 #[test]
 fn an_address_that_is_named_twice_stands_in_a_batch_once() {
     let [four, six] = both();
-    let once = add_addresses(&name(), &[four, six], LIFETIME);
-    assert_eq!(add_addresses(&name(), &[six, four, six, four], LIFETIME), once);
-    assert_eq!(remove_addresses(&name(), &[four, four]), remove_addresses(&name(), &[four]));
+    let once = add_addresses(&name(), &Layout::default(), &[four, six], LIFETIME);
+    assert_eq!(add_addresses(&name(), &Layout::default(), &[six, four, six, four], LIFETIME), once);
+    assert_eq!(
+        remove_addresses(&name(), &Layout::default(), &[four, four]),
+        remove_addresses(&name(), &Layout::default(), &[four])
+    );
 }
 
 #[test]
 fn without_addresses_the_batch_is_empty() {
-    assert!(add_addresses(&name(), &[], LIFETIME).is_empty());
-    assert!(remove_addresses(&name(), &[]).is_empty());
+    assert!(add_addresses(&name(), &Layout::default(), &[], LIFETIME).is_empty());
+    assert!(remove_addresses(&name(), &Layout::default(), &[]).is_empty());
 }
 
 #[test]
 fn only_the_last_request_of_a_batch_asks_for_an_acknowledgement() {
-    let batch = install(
-        &name(),
-        &OtherInterfaces::default(),
-        &HELLO,
-        Duration::from_millis(500),
-        &[],
-        LIFETIME,
-    );
+    let batch =
+        install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &[], LIFETIME);
     let octets = batch.encode(u32::MAX);
     let mut rest = octets.as_slice();
     let mut asking = Vec::new();
@@ -91,7 +82,8 @@ fn many_addresses_fit_into_the_buffer_of_a_socket() {
     let sixes: Vec<IpAddr> = (0..MAX_ADDRESSES)
         .map(|number| IpAddr::from(u128::try_from(number).unwrap().to_be_bytes()))
         .collect();
-    assert!(add_addresses(&name(), &sixes, LIFETIME).encode(1).len() < 64 << 10);
+    let layout = Layout { without_egress: Some(WithoutEgress::default()), ..Layout::default() };
+    assert!(add_addresses(&name(), &layout, &sixes, LIFETIME).encode(1).len() < 128 << 10);
 }
 
 proptest! {
@@ -99,7 +91,7 @@ proptest! {
     fn a_batch_is_a_sequence_of_complete_messages(
         addresses in prop::collection::vec(any::<IpAddr>(), 0..64), first in any::<u32>(),
     ) {
-        let batch = add_addresses(&name(), &addresses, LIFETIME);
+        let batch = add_addresses(&name(), &Layout::default(), &addresses, LIFETIME);
         let octets = batch.encode(first);
         let read: Vec<_> = NftResponses::new(&octets).map(Result::unwrap).collect();
         let sequences: Vec<u32> = read.iter().map(|message| message.sequence).collect();

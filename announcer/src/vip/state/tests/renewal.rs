@@ -13,10 +13,57 @@ fn address(number: u8) -> InterfaceAddress {
 fn an_address_is_due_after_its_interval_and_at_once_if_it_is_unknown() {
     let mut tracker = LifetimeTracker::default();
     let at = |seconds| Time::at(Duration::from_secs(seconds));
-    tracker.mark_renewed(&address(1), at(5));
+    tracker.mark_renewed(&address(1), at(5), Lifetime::FENCED);
     let due = |tracker: &mut LifetimeTracker, seconds| {
         tracker.due(vec![address(1), address(2)], at(seconds), |_| Lifetime::FENCED)
     };
     assert_eq!(due(&mut tracker, 10), [address(2)]);
     assert_eq!(due(&mut tracker, 25), [address(2), address(1)]);
+}
+
+#[test]
+fn long_lifetimes_are_renewed_in_several_rounds_and_short_ones_all_in_each() {
+    let all: Vec<_> = (0..=255).map(address).collect();
+    for (lifetime, expected) in [(Lifetime::FENCED, MIN_RENEWALS), (Lifetime::UNFENCED, all.len())]
+    {
+        let mut tracker = LifetimeTracker::default();
+        all.iter().for_each(|it| tracker.mark_renewed(it, Time::START, lifetime));
+        let a_little_early = Time::at(lifetime.renew_interval - Duration::from_millis(5));
+        assert_eq!(tracker.due(all.clone(), a_little_early, |_| lifetime).len(), expected);
+    }
+}
+
+#[test]
+fn an_address_is_due_soon_if_it_has_a_short_lifetime_or_has_to_get_one() {
+    for (given, wanted) in
+        [(Lifetime::UNFENCED, Lifetime::FENCED), (Lifetime::FENCED, Lifetime::UNFENCED)]
+    {
+        let mut tracker = LifetimeTracker::default();
+        tracker.mark_renewed(&address(1), Time::START, given);
+        assert_eq!(
+            tracker.due(vec![address(1)], Time::at(ROUND_INTERVAL), |_| wanted),
+            [address(1)]
+        );
+    }
+}
+
+#[test]
+fn an_address_has_expired_only_if_it_is_missed_after_its_lifetime() {
+    for (seconds, has_expired) in [(2, false), (3, true)] {
+        let (mut tracker, now) =
+            (LifetimeTracker::default(), Time::at(Duration::from_secs(seconds)));
+        tracker.mark_renewed(&address(1), Time::START, Lifetime::UNFENCED);
+        assert_eq!(tracker.take_expired(&address(1), now), has_expired);
+        assert!(!tracker.take_expired(&address(1), now), "it counts once");
+    }
+}
+
+#[test]
+fn an_address_expires_before_its_entry_in_the_fence() {
+    let valid =
+        |seconds| Lifetime::behind_fence(Duration::from_secs(seconds)).map(|it| it.valid.as_secs());
+    assert_eq!(
+        [87, 65, 30, 9, 8, 0].map(valid),
+        [Some(60), Some(60), Some(25), Some(4), None, None]
+    );
 }

@@ -1,0 +1,34 @@
+//! Features that the kernel lacks.
+
+use super::{Facts, Finding};
+use crate::kernel_features::{Consequence, KernelFeature};
+
+const CHECK: &str = "nftables";
+
+pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    let Some(missing) = &facts.missing_features else {
+        return vec![Finding::warning(
+            CHECK,
+            "nftables did not answer in time",
+            "what the kernel lacks is not known",
+            "try again, and look for a program that loads many rules",
+        )];
+    };
+    // Without the capability the kernel answers no question.
+    if missing.is_empty() && facts.capabilities.is_none_or(|it| it.net_admin) {
+        return vec![Finding::ok(CHECK, "the kernel has all of nftables that these settings use")];
+    }
+    missing.iter().copied().map(finding).collect()
+}
+
+fn finding(feature: KernelFeature) -> Finding {
+    let message = format!("the kernel lacks {}", feature.name());
+    match feature.consequence() {
+        Consequence::Substitute(substitute) => {
+            Finding::ok(CHECK, format!("{message}; {substitute}"))
+        }
+        Consequence::Cost(cost) => {
+            Finding::warning(CHECK, message, cost, "use a kernel that has it, and restart kube-vip")
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Other programs of the node and the cluster: those that announce addresses, network plugins and network managers.
+
+use super::{Facts, Finding, announced_vips, list};
+use crate::interface::InterfaceName;
+use crate::planner::Plan;
+use std::net::IpAddr;
+
+/// Interface that Cilium has on every node.
+const CILIUM_INTERFACE: &str = "cilium_host";
+/// Network plugins that take packets in tc, before nftables, by an interface that they create.
+const BPF_PLUGINS: [(&str, &str); 2] =
+    [(CILIUM_INTERFACE, "Cilium"), ("bpfin.cali", "Calico in eBPF mode")];
+
+pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
+    let mut findings = other_announcers(facts);
+    findings.extend(vips_as_node_address(facts));
+    findings.extend(leases_behind_bpf(facts, plan));
+    findings.extend(managed_macvlans(facts, plan));
+    findings.extend(masquerading_to_vip(facts, plan));
+    findings
+}
+
+fn other_announcers(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let has_metallb = facts.api.as_ref().is_some_and(|it| it.has_metallb);
+    if has_metallb && facts.config.services && facts.config.class.accept_unset {
+        findings.push(Finding::warning(
+            "otherProgram",
+            "MetalLB is installed in this cluster (API group metallb.io), and kube-vip announces Services without a class",
+            "both may announce one address from different nodes",
+            "set lb_class_only, or give MetalLB a class of its own (--lb-class)",
+        ));
+    }
+    let programs = facts.programs.iter().map(|program| {
+        Finding::warning(
+            "otherProgram",
+            format!("{program} runs on this host"),
+            "an address that both announce answers from two hosts",
+            format!("make sure that no address of kube-vip is in the configuration of {program}"),
+        )
+    });
+    findings.extend(programs);
+    findings
+}
+
+fn has_interface(facts: &Facts, name: &str) -> bool {
+    facts.planner.state().interface(&InterfaceName(name.to_owned())).is_some()
+}
+
+/// The kernel lists a new IPv6 address first, and several programs take the first one for that of the node.
+fn vips_as_node_address(facts: &Facts) -> Vec<Finding> {
+    let state = facts.planner.state();
+    let control_plane = state.control_plane_addresses().into_iter().flatten().copied();
+    let vips = state.services_by_vip().into_keys().chain(control_plane);
+    let taken =
+        vips.filter_map(|vip| Some((vip, facts.api.as_ref()?.node_addresses.get(&vip.ip())?)));
+    let findings = taken.map(|(vip, field)| {
+        Finding::fails(
+            "nodeAddress",
+            format!("Node {} has the VIP {vip} as its own address, in {field}", facts.config.node),
+            "traffic for this node and its pods goes to whichever node has the VIP",
+            "give the kubelet --node-ip, and let the network plugin use that address (Calico: kubernetes-internal-ip)",
+        )
+    });
+    findings.collect()
+}
+
+fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
+    let (_, plugin) = BPF_PLUGINS.iter().find(|(interface, _)| has_interface(facts, interface))?;
+    plan.dhcp.leases.values().any(|it| !it.spec.uses_node_mac).then(|| {
+        Finding::warning(
+            "networkPlugin",
+            format!("{plugin} runs here, and addresses from DHCP have MAC addresses of their own"),
+            "before Linux 6.15, pods on the node that has such an address drop its packets",
+            "set dhcp_node_mac=true",
+        )
+    })
+}
+
+/// kube-vip gives its macvlan interfaces no address, not even a link-local one.
+fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
+    let addresses = facts.planner.state().addresses();
+    let names = plan.dhcp.leases.values().map(|it| &it.spec.macvlan);
+    let managed: Vec<_> =
+        names.filter(|name| addresses.iter().any(|it| it.interface.0 == **name)).collect();
+    (!managed.is_empty()).then(|| {
+        Finding::warning(
+            "networkManager",
+            format!("another program configures the interfaces of DHCP leases: {}", list(managed)),
+            "its DHCP client asks with the MAC address of the lease, and gets no answer",
+            "let it leave them alone: Unmanaged=yes for systemd-networkd, unmanaged-devices for NetworkManager",
+        )
+    })
+}
+
+/// For masquerading in BPF, Cilium prefers any public address of an interface to a private one.
+fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
+    let is_public = |ip| matches!(ip, IpAddr::V4(ip) if types::port_mapping::is_public(ip));
+    let addresses = facts.planner.state().addresses();
+    let has_public = |name| {
+        addresses.iter().any(|it| it.interface == name && !it.may_be_vip() && is_public(it.ip))
+    };
+    let private = announced_vips(plan).into_iter().filter(|(name, _)| !has_public((*name).clone()));
+    let vips: Vec<_> =
+        private.flat_map(|(_, vips)| vips).filter(|vip| is_public(vip.ip())).collect();
+    (has_interface(facts, CILIUM_INTERFACE) && !vips.is_empty()).then(|| {
+        Finding::warning(
+            "networkPlugin",
+            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", list(vips)),
+            "with bpf.masquerade, pods connect from the VIP, and lose those connections when it moves",
+            "set bpf.masquerade=false, or announce these addresses by BGP",
+        )
+    })
+}

@@ -1,0 +1,105 @@
+//! The process on this host: whether it runs, and what it reports of its load balancers and raft peers.
+
+use super::{Facts, Finding, ProcessState, list};
+use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
+use crate::raft::RaftStatus;
+
+pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
+    let mut findings = vec![process(facts)];
+    if let Some(status) = &facts.status {
+        findings.extend(status.load_balancers.iter().flat_map(load_balancer));
+        findings.extend(status.raft.as_ref().map(raft));
+    }
+    findings
+}
+
+fn process(facts: &Facts) -> Finding {
+    let instance = &facts.sender.instance;
+    match &facts.process {
+        ProcessState::Ready => Finding::ok("process", "kube-vip runs on this host and is ready"),
+        ProcessState::NotAsked => Finding::ok(
+            "process",
+            "kube-vip runs on this host; whether it is ready was not asked (prometheus_server is empty)",
+        ),
+        ProcessState::NotReady(reason) => Finding::fails(
+            "process",
+            format!("kube-vip runs on this host and is not ready: {}", reason.replace('\n', "; ")),
+            "it announces nothing, or not everything",
+            "see the other findings, and its log",
+        ),
+        ProcessState::Silent(reason) => Finding::fails(
+            "process",
+            format!(
+                "kube-vip with instance_name {instance} runs on this host and does not answer: {reason}"
+            ),
+            "it may hang; a second process with the same instance_name waits for it and does nothing",
+            "see its log; set prometheus_server to the same address for it and for doctor",
+        ),
+        ProcessState::Other(name) => Finding::fails(
+            "process",
+            format!(
+                "at the address of metrics (prometheus_server) answers {name}, not this instance ({instance})"
+            ),
+            "of two processes with one address only the first serves metrics, status and probes",
+            "give each its own prometheus_server, and doctor the settings of the one that is meant",
+        ),
+        ProcessState::NotRunning => Finding::warning(
+            "process",
+            format!("no kube-vip with instance_name {instance} runs on this host"),
+            "this node announces no addresses",
+            "start it, unless other nodes shall announce them alone",
+        ),
+    }
+}
+
+fn load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
+    let frontend = Frontend { protocol: status.protocol, port: status.port };
+    let problems = status.problems.iter().map(|problem| {
+        let message = |text| format!("load balancer {frontend}: {text}");
+        match problem.split_once(": ").filter(|_| *problem == firewall::problem(frontend)) {
+            Some((cause, remedy)) => {
+                Finding::fails("firewall", message(cause), "clients of the VIP time out", remedy)
+            }
+            None => Finding::warning(
+                "loadBalancer",
+                message(problem),
+                "it does not serve all that is configured",
+                "see \"kube-vip status\" and the log",
+            ),
+        }
+    });
+    let mut findings: Vec<_> = problems.collect();
+    if !status.accepting {
+        findings.push(Finding::warning(
+            "loadBalancer",
+            format!("load balancer {frontend} takes no connections"),
+            "its clients are refused, or reach the server of this host alone",
+            "\"kube-vip status\" shows why each backend is down; their firewalls have to admit this host",
+        ));
+    } else if findings.is_empty() {
+        findings.push(Finding::ok(
+            "loadBalancer",
+            format!("load balancer {frontend} takes connections"),
+        ));
+    }
+    findings
+}
+
+fn raft(status: &RaftStatus) -> Finding {
+    let message = match (&status.leader, status.problems.as_slice()) {
+        (Some(leader), []) => {
+            return Finding::ok("raft", format!("the raft peers follow {leader}"));
+        }
+        (None, []) => "the raft peers have no leader".to_owned(),
+        (_, problems) => format!("problems with raft peers: {}", list(problems)),
+    };
+    Finding::warning(
+        "raft",
+        message,
+        "without a majority, hellos alone decide who has the VIP",
+        format!(
+            "start all peers, and allow TCP to them in their firewalls: {}",
+            list(&status.peers)
+        ),
+    )
+}

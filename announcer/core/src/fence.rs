@@ -1,0 +1,141 @@
+//! Which interfaces need a fence, and what its rules depend on.
+
+use crate::host_network::HostNetwork;
+use crate::interface::{HostAddress, Interface, InterfaceName};
+use crate::vip_groups::{InterfaceVip, OwnershipByInterface};
+use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+/// The fences of this node.
+pub type WantedFences = BTreeMap<InterfaceName, WantedFence>;
+
+/// The fence of one interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WantedFence {
+    /// Kernel index of the interface.
+    pub index: u32,
+    /// Whether hellos can leave it.
+    pub carrier: bool,
+    /// What this node is there.
+    pub role: FenceRole,
+    /// Our addresses that are installed or about to be.
+    pub addresses: Arc<BTreeSet<IpAddr>>,
+    /// Other Ethernet interfaces with an address in one of its subnets, such as a second network card or a macvlan.
+    pub others: Vec<InterfaceName>,
+    /// An IPv4 address of the node on it.
+    pub ipv4: Option<Ipv4Addr>,
+    /// An IPv6 address of the node on it, link-local if there is one.
+    pub ipv6: Option<Ipv6Addr>,
+}
+
+/// What a node is on an interface.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FenceRole {
+    /// The election has not settled.
+    Undecided,
+    /// It owns nothing.
+    Standby,
+    /// It owns a VIP group.
+    Owner,
+}
+
+/// Returns a fence for each interface that has an election, an address of ours, or one of the `wanted` addresses.
+#[must_use]
+pub fn wanted_fences(
+    ownership: &OwnershipByInterface,
+    wanted: &BTreeSet<InterfaceVip>,
+    network: &HostNetwork,
+) -> WantedFences {
+    let mut by_interface: BTreeMap<_, Vec<IpAddr>> =
+        ownership.keys().map(|name| (name, Vec::new())).collect();
+    let installed = network.our_addresses().map(|it| (&it.interface, it.ip));
+    for (name, ip) in installed.chain(wanted.iter().map(|it| (&it.interface, it.vip.ip()))) {
+        by_interface.entry(name).or_default().push(ip);
+    }
+    let of_node: Vec<_> = network.addresses().iter().filter(|it| !it.may_be_vip()).collect();
+    let fences = by_interface.into_iter().filter_map(|(name, addresses)| {
+        let interface = network.interface(name)?;
+        let own = of_node.iter().filter(|it| it.interface == *name).map(|it| it.ip);
+        let ipv6 =
+            own.clone().filter_map(|ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None });
+        let fence = WantedFence {
+            index: interface.index,
+            carrier: interface.carrier,
+            role: match ownership.get(name).filter(|it| it.settled) {
+                None => FenceRole::Undecided,
+                Some(owned) if owned.groups.is_empty() => FenceRole::Standby,
+                Some(_) => FenceRole::Owner,
+            },
+            addresses: Arc::new(addresses.into_iter().collect()),
+            others: other_interfaces(interface, &of_node, network),
+            ipv4: own.clone().find_map(|ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None }),
+            ipv6: ipv6.min_by_key(|ip| !ip.is_unicast_link_local()),
+        };
+        Some((name.clone(), fence))
+    });
+    fences.collect()
+}
+
+fn other_interfaces(
+    interface: &Interface,
+    of_node: &[&HostAddress],
+    network: &HostNetwork,
+) -> Vec<InterfaceName> {
+    let with_subnet = of_node.iter().filter(|it| !it.is_host_prefix() && !it.is_link_local());
+    let subnets =
+        with_subnet.filter_map(|it| Some((&it.interface, IpNet::new(it.ip, it.prefix_len).ok()?)));
+    let (own, others): (Vec<_>, Vec<_>) = subnets.partition(|(name, _)| **name == interface.name);
+    let overlaps = |one: &IpNet| own.iter().any(|(_, it)| it.contains(one) || one.contains(it));
+    let is_ethernet = |name| network.interface(name).is_some_and(|it| it.mac.is_some());
+    let others = others.into_iter().filter(|(name, subnet)| overlaps(subnet) && is_ethernet(*name));
+    others.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::interface::AddressOwner;
+    use crate::state::Event;
+    use crate::vip_groups::Ownership;
+    use types::address::MacAddress;
+
+    fn fence(name: &str) -> WantedFence {
+        let mut network = HostNetwork::default();
+        let addresses = [
+            ("eth0", "192.0.2.7", 32, AddressOwner::ThisProgram),
+            ("eth0", "192.0.2.11", 24, AddressOwner::OtherProgram),
+            ("eth0", "2001:db8::11", 64, AddressOwner::OtherProgram),
+            ("eth0", "fe80::11", 64, AddressOwner::OtherProgram),
+            ("eth1", "192.0.2.12", 25, AddressOwner::OtherProgram),
+            ("eth2", "198.51.100.1", 24, AddressOwner::OtherProgram),
+            ("cali1", "fe80::1", 64, AddressOwner::OtherProgram),
+            ("kube-ipvs0", "192.0.2.7", 32, AddressOwner::OtherProgram),
+        ];
+        for (index, (name, ip, prefix_len, owner)) in (2..).zip(addresses) {
+            let (interface, ip) = (InterfaceName(name.to_owned()), ip.parse().unwrap());
+            let mac = Some(MacAddress::new([2, 0, 0, 0, 0, 1]));
+            let link = Interface { name: interface.clone(), index, mac, carrier: true };
+            network.apply(Event::InterfaceUpdated(link));
+            let address = HostAddress { interface, ip, prefix_len, owner, is_temporary: false };
+            network.apply(Event::AddressUpdated(address));
+        }
+        let name = InterfaceName(name.to_owned());
+        let ownership = [(name.clone(), Ownership::default())].into();
+        wanted_fences(&ownership, &BTreeSet::new(), &network).remove(&name).unwrap()
+    }
+
+    #[test]
+    fn a_fence_covers_interfaces_with_an_address_in_the_same_subnet() {
+        assert_eq!(fence("eth0").others, [InterfaceName("eth1".to_owned())]);
+        assert_eq!(fence("eth2").others, []);
+    }
+
+    #[test]
+    fn the_addresses_of_the_node_are_no_vips() {
+        let WantedFence { addresses, ipv4, ipv6, .. } = fence("eth0");
+        assert_eq!(*addresses, BTreeSet::from(["192.0.2.7".parse().unwrap()]));
+        assert_eq!((ipv4, ipv6), ("192.0.2.11".parse().ok(), "fe80::11".parse().ok()));
+    }
+}

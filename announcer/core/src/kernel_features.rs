@@ -1,0 +1,85 @@
+//! What a kernel may lack, and what follows from that. The log, `status` and `doctor` all use these words.
+
+/// A part of nftables that some kernels do not have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KernelFeature {
+    /// What every fence needs.
+    Fence,
+    /// The egress hook, for the fence.
+    EgressHook,
+    /// What the fence needs without the egress hook.
+    SenderRules,
+    /// Rules that delete from a set: the fence of a process that restarts has them.
+    SetDeletion,
+    /// The egress hook, for the MAC addresses of DHCP leases.
+    MacTranslation,
+    /// The ingress hook, for the port filter.
+    PortFilter,
+    /// What keeps connections when their VIP moves.
+    Duplication,
+    /// What leads the port of a VIP to the load balancer.
+    Redirects,
+    /// Named counters.
+    Counters,
+}
+
+/// What follows if a feature is missing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Consequence {
+    /// Something else takes its place.
+    Substitute(&'static str),
+    /// Something works less well, or not at all.
+    Cost(&'static str),
+}
+
+impl KernelFeature {
+    /// Returns what is missing, with the first version of Linux that has it, or its modules.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Fence => {
+                "nftables for devices, with sets that rules update (module nf_tables, CONFIG_NF_TABLES_NETDEV)"
+            }
+            Self::EgressHook | Self::MacTranslation => "the egress hook of nftables (Linux 5.16)",
+            Self::SenderRules => {
+                "nftables for ARP and IPv6 (CONFIG_NF_TABLES_ARP, CONFIG_NF_TABLES_IPV6)"
+            }
+            Self::SetDeletion => "nftables rules that delete from a set (Linux 5.4)",
+            Self::PortFilter => "nftables for devices (module nf_tables, CONFIG_NF_TABLES_NETDEV)",
+            Self::Duplication => {
+                "nftables rules that copy packets (modules nft_dup_ipv4, nft_dup_ipv6, nft_ct, nft_limit, nft_reject)"
+            }
+            Self::Redirects => "NAT in nftables (modules nft_nat, nft_chain_nat, nft_ct)",
+            Self::Counters => "named counters of nftables (modules nft_objref, nft_counter)",
+        }
+    }
+
+    /// Returns what follows if it is missing.
+    #[must_use]
+    pub const fn consequence(self) -> Consequence {
+        use Consequence::{Cost, Substitute};
+        match self {
+            Self::Fence | Self::SenderRules => Cost(
+                "there is no fence: addresses of a process that hangs or dies move after three seconds, not after half a second",
+            ),
+            Self::EgressHook => Substitute("frames on lo keep the fence open"),
+            Self::SetDeletion => Cost("addresses move to another node when kube-vip restarts"),
+            Self::MacTranslation => {
+                Cost("addresses from DHCP are announced with the MAC address of the node")
+            }
+            Self::PortFilter => Cost("enable_service_security has no effect, all ports are open"),
+            Self::Duplication => Cost("open connections end when their address moves"),
+            Self::Redirects => Cost(
+                "a load balancer on the port of a server of this host gets no connections, that server gets them all",
+            ),
+            Self::Counters => Cost("a firewall that blocks a load balancer is not noticed"),
+        }
+    }
+
+    /// Returns a sentence about its absence, if that has a cost.
+    #[must_use]
+    pub fn cost_sentence(self) -> Option<String> {
+        let Consequence::Cost(cost) = self.consequence() else { return None };
+        Some(format!("the kernel lacks {}: {cost}", self.name()))
+    }
+}

@@ -1,0 +1,82 @@
+//! An nftables table of the load balancers in each address family.
+
+use crate::net::nftables::{NetfilterError, NftablesTable, TableCondition};
+use protocols::nftables::redirect::Redirect;
+use protocols::nftables::{Batch, TableKind, TableName, TableNameError};
+use std::collections::{BTreeMap, BTreeSet};
+use types::address::Family;
+
+/// The tables of one kind. They are removed when this is dropped.
+#[derive(Debug)]
+pub(super) struct Tables {
+    name: TableName,
+    /// A table stays without rules: established connections are translated only while a chain for NAT exists.
+    by_family: BTreeMap<Family, NftablesTable>,
+    ports: BTreeSet<Redirect>,
+}
+
+impl Tables {
+    pub(super) fn new(kind: TableKind, instance: &str) -> Result<Self, TableNameError> {
+        let name = TableName::new(kind, instance, "all")?;
+        Ok(Self { name, by_family: BTreeMap::new(), ports: BTreeSet::new() })
+    }
+
+    /// Returns the ports that the tables were installed for.
+    pub(super) const fn ports(&self) -> &BTreeSet<Redirect> {
+        &self.ports
+    }
+
+    /// Returns whether the tables have `ports`, and no other program has removed or replaced them.
+    pub(super) fn has(&mut self, ports: &BTreeSet<Redirect>) -> bool {
+        let is_intact = |it: &mut NftablesTable| {
+            it.check(&[]).ok().is_none_or(|it| it == TableCondition::Intact)
+        };
+        *ports == self.ports && self.by_family.values_mut().all(is_intact)
+    }
+
+    /// Installs the tables for `ports` with the batches of `install`.
+    pub(super) fn install(
+        &mut self,
+        ports: &BTreeSet<Redirect>,
+        install: impl Fn(&TableName, Family) -> Batch,
+    ) -> Result<(), NetfilterError> {
+        let wanted = ports.iter().map(|it| Family::of(it.from.ip()));
+        for family in wanted.chain(self.by_family.keys().copied()).collect::<BTreeSet<_>>() {
+            let table = NftablesTable::create(
+                family.into(),
+                self.name.clone(),
+                &install(&self.name, family),
+            )?;
+            self.by_family.insert(family, table);
+        }
+        self.ports.clone_from(ports);
+        Ok(())
+    }
+
+    /// Applies the batch of `change` to each table.
+    pub(super) fn change(
+        &mut self,
+        change: impl Fn(&TableName, Family) -> Batch,
+    ) -> Result<(), NetfilterError> {
+        self.by_family
+            .iter_mut()
+            .try_for_each(|(family, table)| table.change(&change(&self.name, *family)))
+    }
+
+    /// Returns the counters of the table of `family`.
+    pub(super) fn counters(
+        &mut self,
+        family: Family,
+    ) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        self.by_family.get_mut(&family).map_or(Ok(BTreeMap::new()), NftablesTable::counters)
+    }
+}
+
+impl Drop for Tables {
+    fn drop(&mut self) {
+        for error in self.by_family.values_mut().filter_map(|it| it.remove(Batch::default()).err())
+        {
+            tracing::debug!(table = %self.name, %error, "failed to remove nftables table, it has no effect for long");
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! The nftables thread: fences, port filters, forwarding tables and conntrack.
+//!
+//! ```text
+//!   VIP thread --WantedTables, numbered--> nftables thread --InstalledTables, with that number--> VIP thread
+//! ```
+//!
+//! A request to nftables waits for the transactions of other programs, and for modules to load: for seconds on a busy host. The
+//! VIP thread therefore makes none. It gives an address a short lifetime until this thread reports it behind a fence.
+
+use crate::heartbeat::Heartbeat;
+use crate::net::addresses::Lifetime;
+use crate::net::forwarding::ForwardingTables;
+use crate::net::port_filter::PortFilterManager;
+use crate::net::self_fencing::manager::{FenceManager, FencedAddresses};
+use crate::net::{conntrack, kernel_features};
+use announcer_core::fence::WantedFences;
+use announcer_core::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::kernel_features::KernelFeature;
+use announcer_core::planner::node::TrafficRules;
+use anyhow::Context;
+use futures::future::OptionFuture;
+use shared::tasks::send_if_changed;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio::time::{MissedTickBehavior, interval};
+use types::address::Vip;
+
+/// How often tables are checked, and failed changes retried.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What the VIP thread needs in the kernel.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct WantedTables {
+    /// Grows with every change; 0 until the interfaces are known.
+    pub(super) revision: u64,
+    pub(super) fences: WantedFences,
+    /// `None` until they are known.
+    pub(super) port_rules: Option<Arc<TrafficRules>>,
+    /// New addresses whose conntrack entries are deleted, with the revision that has first asked for it.
+    pub(super) to_flush: BTreeMap<InterfaceAddress, u64>,
+    /// Set at the end: the interfaces whose addresses stay while the process restarts.
+    pub(super) restarting: Option<BTreeSet<InterfaceName>>,
+}
+
+/// What the kernel has.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct InstalledTables {
+    /// The revision whose tables are installed, as far as that is possible.
+    pub(super) revision: u64,
+    /// The revision whose conntrack entries are deleted.
+    pub(super) flushed_revision: u64,
+    /// `None` for an interface that should have a fence and has none.
+    pub(super) fences: BTreeMap<InterfaceName, Option<FencedAddresses>>,
+    /// Whether the kernel can answer for a process that restarts.
+    pub(super) can_restart: bool,
+}
+
+impl InstalledTables {
+    /// Returns the lifetime that the fence of `interface` allows for `ip`; `None` if it is behind none.
+    pub(super) fn lifetime(
+        &self,
+        interface: &InterfaceName,
+        ip: IpAddr,
+        now: Instant,
+    ) -> Option<Lifetime> {
+        let fenced =
+            self.fences.get(interface)?.as_ref().filter(|it| it.addresses.contains(&ip))?;
+        Lifetime::behind_fence(fenced.until.saturating_duration_since(now))
+    }
+}
+
+/// Owner of all tables of the VIPs.
+pub(super) struct TableManager {
+    pub(super) fences: FenceManager,
+    pub(super) port_filters: PortFilterManager,
+    pub(super) forwarding: Option<ForwardingTables>,
+    pub(super) election_heartbeat: Heartbeat,
+}
+
+impl TableManager {
+    /// Starts the thread. It ends after [`WantedTables::restarting`], or with the sender, and then closes the returned channel.
+    pub(super) fn start(
+        self,
+        wanted_rx: watch::Receiver<Arc<WantedTables>>,
+    ) -> anyhow::Result<watch::Receiver<InstalledTables>> {
+        let (installed_tx, installed_rx) = watch::channel(InstalledTables::default());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let thread = std::thread::Builder::new().name("nftables".to_owned());
+        let run = self.run(wanted_rx, installed_tx);
+        runtime
+            .and_then(|runtime| thread.spawn(move || runtime.block_on(run)))
+            .context("cannot start the nftables thread")?;
+        Ok(installed_rx)
+    }
+
+    async fn run(
+        mut self,
+        mut wanted_rx: watch::Receiver<Arc<WantedTables>>,
+        installed_tx: watch::Sender<InstalledTables>,
+    ) {
+        let mut tick = interval(CHECK_INTERVAL);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut wanted, mut installed) =
+            (Arc::new(WantedTables::default()), InstalledTables::default());
+        loop {
+            tokio::select! {
+                biased;
+                changed = wanted_rx.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let latest = Arc::clone(&wanted_rx.borrow_and_update());
+                    self.sync(&wanted, &latest);
+                    wanted = latest;
+                }
+                _ = tick.tick(), if wanted.revision > 0 => self.check(&wanted),
+                Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
+            }
+            if let Some(restarting) = &wanted.restarting {
+                self.fences.shut_down(restarting);
+                return self.port_filters.uninstall_all(restarting);
+            }
+            if installed.revision == 0 && self.forwarding.is_some() {
+                // Loads the modules now, and not during the first handover.
+                tokio::task::spawn_blocking(|| kernel_features::has(KernelFeature::Duplication));
+            }
+            installed.revision = wanted.revision;
+            installed.fences = self.fences.fenced();
+            installed.can_restart = installed.fences.values().any(Option::is_some)
+                && kernel_features::has(KernelFeature::SetDeletion);
+            send_if_changed(&installed_tx, installed.clone());
+            let new =
+                wanted.to_flush.iter().filter(|(_, since)| **since > installed.flushed_revision);
+            conntrack::flush_conntrack(&new.map(|(address, _)| address.ip).collect());
+            installed.flushed_revision = wanted.revision;
+            send_if_changed(&installed_tx, installed.clone());
+        }
+    }
+
+    fn sync(&mut self, before: &WantedTables, wanted: &WantedTables) {
+        // The rules were published before the ownership that this follows from, and have to be in place before its addresses.
+        if let Some(forwarding) = &mut self.forwarding {
+            forwarding.sync();
+        }
+        self.fences.sync(&wanted.fences);
+        for (link, fence) in &wanted.fences {
+            if before.fences.get(link).is_some_and(|it| it.index != fence.index) {
+                self.port_filters.forget_interface(link);
+            }
+        }
+        self.sync_port_filters(wanted);
+    }
+
+    fn sync_port_filters(&mut self, wanted: &WantedTables) {
+        let Some(port_rules) = &wanted.port_rules else { return };
+        let vips = wanted.fences.iter().flat_map(|(link, fence)| {
+            fence.addresses.iter().filter_map(move |ip| Some((link, Vip::new(*ip).ok()?)))
+        });
+        self.port_filters.sync(vips, port_rules);
+    }
+
+    fn check(&mut self, wanted: &WantedTables) {
+        self.fences.check(&wanted.fences);
+        if self.election_heartbeat.is_fresh() {
+            self.fences.remove_unopened(&wanted.fences);
+        }
+        if !self.port_filters.verify() {
+            self.sync_port_filters(wanted);
+        }
+    }
+}
