@@ -21,6 +21,9 @@ PARTS=(
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'upgrade        a cluster is rolled from 0.1.0 and back'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
+  'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
+  'networks       kube-proxy in the modes iptables and ipvs, Flannel, and a cluster with IPv6 alone'
+  'kubernetes     whole clusters of the oldest and of the newest version'
   'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
   'dockerfiles    both Dockerfiles compile from source, for this machine and across'
 )
@@ -38,6 +41,20 @@ on_cluster() {
 cluster_tests() {
   cargo test --workspace --locked --test cluster --no-run
   on_cluster cargo test --workspace --locked --test cluster -- --test-threads=1 "$1::"
+}
+
+# network_scenario VARIABLE=VALUE...: plays it on a bed with these settings.
+network_scenario() {
+  say "$*"
+  env "$@" "$BED" run tests/on-bed.sh cargo test --workspace --locked --test cluster -- --nocapture networks::
+}
+
+# booted_tests FILTER...: of tests/netns, on Linux 5.10.
+booted_tests() {
+  local program
+  program=$(cargo test --workspace --locked --test netns --no-run --message-format json-render-diagnostics |
+    sed -n 's/.*"name":"netns".*"executable":"\([^"]*\)".*/\1/p')
+  tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
 }
 
 # run PART
@@ -64,6 +81,24 @@ run() {
     e2e)
       build images
       tests/e2e/e2e.sh
+      ;;
+    linux-5.10)
+      "$BED" need
+      build static
+      booted_tests standalone::failover:: older_kernels::a_kernel_without older_kernels::a_load_balancer
+      ;;
+    networks)
+      "$BED" build
+      build images
+      network_scenario BED_PROXY=iptables
+      network_scenario BED_PROXY=iptables BED_NETWORK=flannel
+      network_scenario BED_FAMILY=6
+      booted_tests booted::
+      ;;
+    kubernetes)
+      build images
+      network_scenario KUBERNETES_VERSION=oldest BED_PROXY=iptables
+      network_scenario KUBERNETES_VERSION=newest
       ;;
     arm) tests/platforms/arm.sh ;;
     dockerfiles) tests/platforms/dockerfiles.sh ;;

@@ -46,6 +46,7 @@ unit_tests() {
 fetch_programs() {
   local program
   tests/bed/bed.sh build || return
+  BED_NAME=old KUBERNETES_VERSION=oldest tests/bed/bed.sh build || return
   for program in helm prometheus promtool; do tools/program.sh "$program" || return; done
   tests/released.sh last
 }
@@ -73,7 +74,8 @@ run() {
     compatibility) tests compatibility 3 ;;
     segment) tests netns 4 l2_failover:: ;;
     standalone) tests netns 5 standalone:: ;;
-    peers) tests netns 5 --skip kernel:: --skip l2_failover:: --skip standalone:: ;;
+    platforms) tests netns 5 platforms:: ;;
+    peers) tests netns 5 --skip kernel:: --skip l2_failover:: --skip standalone:: --skip platforms:: --skip booted:: ;;
     cluster)
       # shellcheck disable=SC2016 # for the inner shell
       tests/bed/bed.sh run tests/on-bed.sh bash -ec '
@@ -221,7 +223,7 @@ stages kernel
 await_background
 stages "API server" # leaves no processor time
 beside idle rules simulation lints
-stages compatibility segment standalone peers
+stages compatibility segment standalone platforms peers
 beside normal "control plane"
 stages cluster
 await_background

@@ -57,9 +57,10 @@ install_debs() {
 }
 
 # open_foreign_apt FOLDER ARCHITECTURE...: reads the sources of this machine for these architectures, into lists of its own in FOLDER.
+# FOREIGN_SOURCES may have options for other sources.
 open_foreign_apt() {
   local architecture
-  FOREIGN_APT=(-o "Dir::State=$1" -o "Dir::State::status=$1/status" -o "Dir::Cache=$1" -o APT::Sandbox::User=root)
+  FOREIGN_APT=(-o "Dir::State=$1" -o "Dir::State::status=$1/status" -o "Dir::Cache=$1" -o APT::Sandbox::User=root "${FOREIGN_SOURCES[@]}")
   mkdir -p "$1/lists/partial"
   touch "$1/status"
   for architecture in "${@:2}"; do FOREIGN_APT+=(-o "APT::Architectures::=$architecture"); done

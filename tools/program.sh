@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 from_go() (
   type -P go >/dev/null || die "$NAME needs Go, or micromamba, mamba or conda where conda-forge has it"
   say "compiling $NAME $RELEASE, once"
-  export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=0
+  export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=${WITH_C:-0}
   cd "$NEW"
   { go mod init tool && go get "${@:2}" "$1@v$RELEASE"; } >log 2>&1 || die "$(tail -n 30 log)"
   go build -trimpath -ldflags '-s -w' "${@:2}" -o "$NAME" "$1"
@@ -36,6 +36,7 @@ fetch() {
     # conda-forge has none. It is a package of its own since Debian 13.
     promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
+    flannel) WITH_C=1 from_go github.com/flannel-io/flannel ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
   esac
@@ -50,6 +51,7 @@ case $NAME in
   prometheus) RELEASE=2.34.0 ;;
   promtool) RELEASE=debian ;;
   coredns) RELEASE=1.8.4 ;;
+  flannel) RELEASE=0.28.11 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
   speaker) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;

@@ -350,8 +350,16 @@ async fn check_own_kustomization(bare: &Bare) -> Result<()> {
 
 #[tokio::test]
 async fn the_page_of_installation_is_typed_as_it_stands() -> Result<()> {
+    type_the_page_of_installation(Bare::start().await?).await
+}
+
+#[tokio::test]
+async fn the_page_of_installation_works_on_the_oldest_kubernetes() -> Result<()> {
+    type_the_page_of_installation(Bare::start_oldest().await?).await
+}
+
+async fn type_the_page_of_installation(bare: Bare) -> Result<()> {
     let helm = Helm::built().await?;
-    let bare = Bare::start().await?;
     let kubectl = bare.kubectl(&[]);
     let kubectl = Path::new(kubectl.as_std().get_program()).parent().context("no folder")?;
     let path = std::env::var_os("PATH").unwrap_or_default();

@@ -32,11 +32,11 @@
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a standing bed in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another bed, beside the first.
 # KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
-# family alone.
+# family alone. BED_PROXY=iptables is the other mode of kube-proxy, and BED_NETWORK=flannel connects pods over VXLAN.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for part in common ../../tools/packages need progress build compile image network nodes cluster control-planes commands; do
+for part in common ../../tools/packages need progress build compile image network nodes flannel cluster control-planes commands; do
   # shellcheck source=/dev/null
   . "$HERE/$part.sh"
 done

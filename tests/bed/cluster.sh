@@ -7,6 +7,9 @@ up() {
   [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
   [[ $FAMILY =~ ^[46]?$ ]] || die "BED_FAMILY is 4 or 6, not $FAMILY"
   [[ -z $FAMILY || $CONTROL_PLANES == 1 ]] || die 'BED_FAMILY needs one control plane'
+  [[ $PROXY =~ ^(nf|ip)tables$ ]] || die "BED_PROXY is nftables or iptables, not $PROXY"
+  [[ $NETWORK == routed || $NETWORK$FAMILY$CONTROL_PLANES == flannel1 ]] ||
+    die "BED_NETWORK is routed, or flannel with both families and one control plane; not $NETWORK"
   interruptibly need
   build
   one_at_a_time bed
@@ -15,6 +18,8 @@ up() {
       die "a bed stands whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
     [[ $PEERS == "${BED_PEERS:-}" ]] || die "a bed stands with another BED_PEERS; \"$0 down\" removes it"
     [[ $FAMILY == "${BED_FAMILY:-}" ]] || die "a bed stands with another BED_FAMILY; \"$0 down\" removes it"
+    [[ $PROXY$NETWORK == "${BED_PROXY:-nftables}${BED_NETWORK:-routed}" ]] ||
+      die "a bed stands with another BED_PROXY or BED_NETWORK; \"$0 down\" removes it"
     [[ $KUBERNETES == "$WANTED_KUBERNETES" ]] || die "a bed stands with Kubernetes $KUBERNETES; \"$0 down\" removes it"
     is_healthy || die "a bed stands, but its cluster does not answer; \"$0 down\" removes it"
     say 'the bed is up already'
@@ -35,6 +40,8 @@ start_bed() {
   echo "$CONTROL_PLANES" >"$BED_STATE/control-planes"
   echo "$PEERS" >"$BED_STATE/peers"
   echo "$FAMILY" >"$BED_STATE/family"
+  echo "$PROXY" >"$BED_STATE/proxy"
+  echo "$NETWORK" >"$BED_STATE/network"
   echo "$KUBERNETES" >"$BED_STATE/kubernetes"
   raise_limits
   make_segment
@@ -48,6 +55,7 @@ start_bed() {
     start_control_planes
   fi
   wait_for_cluster
+  [[ $NETWORK == routed ]] || start_flannel
   touch "$BED_STATE/up"
   say 'the bed is up'
 }
@@ -56,7 +64,7 @@ start_bed() {
 init() {
   local node=$1
   shift
-  kubeadm_on "$node" init --config "$BED_STATE/$node/kubeadm.yaml" --skip-phases=addon,show-join-command "$@"
+  kubeadm_on "$node" init --config "$BED_STATE/$node/kubeadm.yaml" --skip-phases=addon "$@"
   # Nodes alone know the name.
   sed "s/$VIP4_NAME/$VIP4/" "$BED_STATE/$node/etc/kubernetes/admin.conf" >"$BED_STATE/kubeconfig"
   chmod 600 "$BED_STATE/kubeconfig"
@@ -96,12 +104,14 @@ kubeadm_on() {
 wait_for_cluster() {
   local node
   admin kubectl wait --for=condition=Ready node "${MEMBERS[@]}" --timeout=60s >/dev/null
-  admin kubectl wait --for=create serviceaccount/default --timeout=60s >/dev/null
+  until_true 60 'the default ServiceAccount' has_service_account
   say 'nodes are ready'
   for node in "${MEMBERS[@]}"; do
     until_true 60 "kube-proxy on $node" kube_proxy_is_synced "$node"
   done
 }
+
+has_service_account() { admin kubectl get serviceaccount/default &>/dev/null; }
 
 # kube-proxy answers 200 once its rules stand. (Not with wget: a static busybox's may crash on the machine's resolver.)
 kube_proxy_is_synced() {

@@ -16,8 +16,10 @@ BED_STATE=${KUBE_VIP_BED_STATE:-/var/tmp/kube-vip-bed}$BED_NAME
 # The newest that conda-forge has. A standing bed goes on with the version that it was started with.
 KUBERNETES=${KUBERNETES_VERSION:-1.34.3}
 KUBERNETES=${KUBERNETES#v}
+[[ $KUBERNETES != oldest ]] || KUBERNETES=1.24.3 # that is supported
+[[ $KUBERNETES != newest ]] || KUBERNETES=1.37.2
 [[ $KUBERNETES =~ ^1\.[0-9]+\.[0-9]+$ ]] || {
-  echo "bed: KUBERNETES_VERSION has three numbers, such as 1.34.3, not \"$KUBERNETES\"" >&2
+  echo "bed: KUBERNETES_VERSION has three numbers, such as 1.34.3, or is oldest or newest, not \"$KUBERNETES\"" >&2
   exit 2
 }
 WANTED_KUBERNETES=$KUBERNETES
@@ -35,6 +37,12 @@ PEERS=${BED_PEERS:-}
 # 4 or 6: nodes, pods and Services have addresses of this family alone. Otherwise they have both, IPv4 first.
 FAMILY=${BED_FAMILY:-}
 [[ ! -e $BED_STATE/up ]] || FAMILY=$(cat "$BED_STATE/family" 2>/dev/null || true)
+# The mode of kube-proxy: nftables or iptables.
+PROXY=${BED_PROXY:-nftables}
+[[ ! -e $BED_STATE/up ]] || PROXY=$(cat "$BED_STATE/proxy" 2>/dev/null || echo nftables)
+# How pods of different nodes reach each other: routed, or by flannel over VXLAN.
+NETWORK=${BED_NETWORK:-routed}
+[[ ! -e $BED_STATE/up ]] || NETWORK=$(cat "$BED_STATE/network" 2>/dev/null || echo routed)
 
 # Every network namespace, and the one cgroup, that the bed makes starts with this: nothing else is ever touched.
 PREFIX=kvb$BED_NAME

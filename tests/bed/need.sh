@@ -12,14 +12,14 @@ declare -A PACKAGE=(
 declare -A TEST_PACKAGE=(
   [keepalived]=keepalived [haproxy]=haproxy ["systemd-analyze"]=systemd ["docker-registry"]=docker-registry [openssl]=openssl [skopeo]=skopeo
   [shellcheck]=shellcheck [valgrind]=valgrind [/usr/lib/frr/bgpd]=frr [bird]=bird2 [gobgpd]=gobgpd
-  [qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [ipvsadm]=ipvsadm
+  [qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [ipvsadm]=ipvsadm [ipset]=ipset [ufw]=ufw
   [dnsmasq]=dnsmasq-base [dhcpd]=isc-dhcp-server [named]=bind9 [dig]=bind9-dnsutils
   ["kea-dhcp4"]=kea-dhcp4-server ["kea-dhcp6"]=kea-dhcp6-server ["kea-dhcp-ddns"]=kea-dhcp-ddns-server
   [miniupnpd]=miniupnpd-nftables # the program alone: its service is in the package miniupnpd
 )
 # Routers and servers run on hosts of the tests alone. What their packages would start on this machine, now and after a boot:
 declare -A SERVICE=(
-  [haproxy]=haproxy ["docker-registry"]=docker-registry [frr]=frr [bird2]=bird [gobgpd]=gobgpd [bind9]=named ["isc-dhcp-server"]=isc-dhcp-server
+  [ufw]=ufw [haproxy]=haproxy ["docker-registry"]=docker-registry [frr]=frr [bird2]=bird [gobgpd]=gobgpd [bind9]=named ["isc-dhcp-server"]=isc-dhcp-server
   ["kea-dhcp4-server"]=kea-dhcp4-server ["kea-dhcp6-server"]=kea-dhcp6-server ["kea-dhcp-ddns-server"]=kea-dhcp-ddns-server
 )
 

@@ -83,7 +83,7 @@ add_node_routes() {
   ip -n "$ns" route add default via "$(ipv4 router)"
   ip -n "$ns" -6 route add default via "$(ipv6 router)"
   for other in "${NODES[@]}"; do
-    [[ $other != "$1" ]] || continue
+    [[ $other != "$1" && $NETWORK == routed ]] || continue
     ip -n "$ns" route add "10.244.${HOSTS[$other]}.0/24" via "$(ipv4 "$other")"
     ip -n "$ns" -6 route add "fd44:0:0:${HOSTS[$other]}::/64" via "$(ipv6 "$other")"
   done

@@ -10,13 +10,23 @@ cgroup_roots() { awk '$(NF-2) ~ /^cgroup2?$/ && $5 ~ "^/sys/fs/cgroup" {print $5
 render() {
   local addresses
   addresses=$(of_family "$(ipv4 "$2")" "$(ipv6 "$2")")
-  sed -e "s/@NODE@/$2/g; s/@IPV4@/$(ipv4 "$2")/g" \
+  sed -e "s/@NODE@/$2/g; s/@PROXY@/$PROXY/g; s/@IPV4@/$(ipv4 "$2")/g" \
     -e "s/@ENDPOINT@/$(endpoint)/g; s/@VIP4@/$VIP4/g; s/@VIP6@/$VIP6/g; s/@KUBERNETES@/$KUBERNETES/g; s/@ETCD@/$(etcd_tag)/g" \
     -e "s/@ADDRESS@/${addresses%,*}/g; s/@ADDRESSES@/$addresses/g" \
     -e "s#@PODS@#$(of_family 10.244.0.0/16 fd44::/48)#g; s#@SERVICES@#$(of_family 10.96.0.0/16 fd96::/112)#g" \
     -e "s#@POD_RANGES@#$(of_family "[{\"subnet\": \"10.244.${HOSTS[$2]}.0/24\"}]" "[{\"subnet\": \"fd44:0:0:${HOSTS[$2]}::/64\"}]")#g" \
     -e "s#@POD_ROUTES@#$(of_family '{"dst": "0.0.0.0/0"}' '{"dst": "::/0"}')#g" \
-    "$HERE/config/$1"
+    "$HERE/config/$1" | for_this_kubeadm
+}
+
+# for_this_kubeadm: before 1.31 it reads v1beta3, which has maps of arguments and no environment; such a kubelet lacks some settings.
+for_this_kubeadm() {
+  if [[ $KUBERNETES =~ ^1\.(2[0-9]|30)\. ]]; then
+    sed -E 's#(kubeadm.k8s.io/v1beta)4#\13#; s/^  - \{name: ([a-z-]*), value: (.*)\}/    \1: \2/; s/, extraEnvs: \[.*\]//' |
+      grep -vE 'extraEnvs|^(failCgroupV1|localStorageCapacityIsolation|featureGates|crashLoopBackOff):'
+  else
+    cat
+  fi
 }
 
 # may_control NODE: whether it is, or may become, a control plane.
@@ -26,8 +36,8 @@ prepare_node() {
   local node=$1 folder=$BED_STATE/$1 other image images=(pause busybox)
   mkdir -p "$folder"/{img,etc/cni/net.d,etc/kubernetes/{audit,manifests,patches},var/log/kubernetes}
   render containerd.toml "$node" >"$folder/containerd.toml"
-  # routed pods (ptp), not bridged ones: a bridge hands answers from pod to pod past the rules of kube-proxy
-  render cni.conflist "$node" >"$folder/etc/cni/net.d/10-bed.conflist"
+  # routed pods have no bridge (ptp): without br_netfilter it hands answers from pod to pod past the rules of kube-proxy
+  render "cni-$NETWORK.conflist" "$node" >"$folder/etc/cni/net.d/10-bed.conflist"
   render kube-proxy.yaml "$node" >"$folder/kube-proxy.yaml"
   render join.yaml "$node" >"$folder/join.yaml"
   cp "$HERE/config/systemctl" "$folder/"

@@ -3,5 +3,6 @@
 mod control_plane;
 mod disruptive;
 mod kubeadm_guide;
+mod networks;
 mod privilege;
 mod services;

@@ -3,5 +3,5 @@
 mod annotations;
 mod control_plane;
 mod faults;
-mod fixture;
+pub(crate) mod fixture;
 mod servers;

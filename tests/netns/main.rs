@@ -1,10 +1,12 @@
 //! Tests in network namespaces, with real peers. They need root; most start an API server, too.
 
 mod bgp;
+mod booted;
 mod cloud;
 mod dhcp;
 mod kernel;
 mod l2_failover;
 mod monitoring;
+mod platforms;
 mod port_mapping;
 mod standalone;

@@ -5,7 +5,7 @@
 mod balancing;
 mod documentation;
 mod failover;
-mod fixture;
+pub(crate) mod fixture;
 mod limits;
 mod listeners;
 mod package;

@@ -8,6 +8,7 @@
 //! probe ask ADDRESS...                       who has these? every 8 ms; whoever listens hears the answers
 //! probe serve ADDRESS PORT NAME              a backend for load balancers: backend.rs
 //! probe load ADDRESS PORT KIND COUNT MILLISECONDS   load on such a backend: load.rs
+//! probe without FEATURES COMMAND...          COMMAND on a kernel that lacks them: older_kernel.rs
 //! ```
 //!
 //! Prints lines, with moments in seconds since 1970:
@@ -27,6 +28,7 @@ mod backend;
 mod connections;
 mod gaps;
 mod load;
+mod older_kernel;
 mod ping;
 mod tls;
 mod web;
@@ -54,6 +56,9 @@ enum Wanted {
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args().skip(1).collect();
     let words: Vec<_> = arguments.iter().map(String::as_str).collect();
+    if let ["without", features, command @ ..] = words.as_slice() {
+        return exit_code(older_kernel::run(features, command));
+    }
     let ended = match wanted(&words) {
         Some(Wanted::Web(target)) => {
             web::watch(target);
@@ -69,11 +74,15 @@ fn main() -> ExitCode {
         }
         None => {
             eprintln!(
-                "usage: probe web ADDRESS PORT | ping ADDRESS [MILLISECONDS] | connections ADDRESS PORT ECHO-PORT | tls ADDRESS PORT | ask ADDRESS... | serve ADDRESS PORT NAME | load ADDRESS PORT KIND COUNT MILLISECONDS"
+                "usage: probe web ADDRESS PORT | ping ADDRESS [MILLISECONDS] | connections ADDRESS PORT ECHO-PORT | tls ADDRESS PORT | ask ADDRESS... | serve ADDRESS PORT NAME | load ADDRESS PORT KIND COUNT MILLISECONDS | without FEATURES COMMAND..."
             );
             return ExitCode::from(2);
         }
     };
+    exit_code(ended)
+}
+
+fn exit_code(ended: anyhow::Result<()>) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

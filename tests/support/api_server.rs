@@ -63,7 +63,7 @@ pub struct Bare {
     provider: ScratchFile,
     announcer: ScratchFile,
     address: SocketAddr,
-    kubectl: PathBuf,
+    programs: Programs,
     // Dropped in this order: whoever uses a thing goes before it.
     api_server: Running,
     etcd: Running,
@@ -86,8 +86,19 @@ impl Bare {
     /// # Errors
     /// As there.
     pub async fn start_with(stack: Stack) -> Result<Self> {
+        Self::start_programs(Programs::built().await?, stack).await
+    }
+
+    /// The same with the oldest version of Kubernetes that is supported.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn start_oldest() -> Result<Self> {
+        Self::start_programs(Programs::oldest().await?, Stack::Dual).await
+    }
+
+    async fn start_programs(programs: Programs, stack: Stack) -> Result<Self> {
         drop(rustls::crypto::ring::default_provider().install_default());
-        let programs = Programs::built().await?;
         let scratch = ScratchFolder::new()?;
         let secure_port = Port::free()?;
         std::fs::write(scratch.join(TOKEN_FILE), TOKENS).context("cannot write the tokens")?;
@@ -121,7 +132,7 @@ impl Bare {
             provider,
             announcer,
             address: secure_port.address(),
-            kubectl: programs.kubectl(),
+            programs,
             api_server,
             etcd,
             port: secure_port,
@@ -192,10 +203,9 @@ impl Bare {
             .current_dir(self.scratch.path())
             .args(["-c", &format!("{script} && rm -f {ETCD_SOCKET}")]);
         output(command).await?;
-        let programs = Programs::built().await?;
-        self.etcd = start_etcd(&programs, &self.scratch).await?;
+        self.etcd = start_etcd(&self.programs, &self.scratch).await?;
         self.api_server =
-            Running::start(programs.api_server(&self.scratch, &self.port, self.stack))?;
+            Running::start(self.programs.api_server(&self.scratch, &self.port, self.stack))?;
         self.client = ready(&self.port, self.admin.path()).await?;
         Ok(())
     }
@@ -206,10 +216,16 @@ impl Bare {
         self.scratch.join(AUDIT_LOG)
     }
 
+    /// Another program of the same version of Kubernetes.
+    #[must_use]
+    pub fn program(&self, name: &str) -> PathBuf {
+        self.programs.path(name)
+    }
+
     /// `kubectl` with every right here.
     #[must_use]
     pub fn kubectl(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.kubectl);
+        let mut command = Command::new(self.program("kubectl"));
         command.arg("--kubeconfig").arg(self.admin()).args(arguments);
         command.env("KUBECACHEDIR", self.scratch.join("kubectl"));
         command

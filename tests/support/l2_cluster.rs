@@ -25,6 +25,7 @@ use crate::scratch::ScratchFolder;
 use anyhow::{Context, Result};
 use api_uplink::{ApiUplink, Way};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 use tokio::process::Command;
@@ -34,6 +35,8 @@ use web::Web;
 pub struct BareSegment {
     /// The API server.
     pub api: Bare,
+    /// Words before the announcers that are started from now on.
+    pub wrapper: Vec<OsString>,
     announcers: BTreeMap<String, Running>,
     seats: BTreeMap<String, LabNode>,
     lan: MadeLan,
@@ -67,8 +70,15 @@ impl BareSegment {
     /// # Errors
     /// Not root, or the bed's programs are not built.
     pub async fn make(count: usize) -> Result<Self> {
+        Self::make_around(Bare::start().await?, count).await
+    }
+
+    /// The same with this API server.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn make_around(api: Bare, count: usize) -> Result<Self> {
         let lan = MadeLan::make(count).await?;
-        let api = Bare::start().await?;
         api.apply(&root().join("manifests/announcer.yaml")).await?;
         api.make_namespace(objects::NAMESPACE).await?;
         let mut seats = BTreeMap::new();
@@ -80,7 +90,7 @@ impl BareSegment {
             };
             seats.insert(node.clone(), seat);
         }
-        let segment = Self { api, announcers: BTreeMap::new(), seats, lan };
+        let segment = Self { api, wrapper: Vec::new(), announcers: BTreeMap::new(), seats, lan };
         for node in segment.nodes() {
             segment.add_node_object(node).await?;
         }
@@ -104,6 +114,19 @@ impl BareSegment {
     /// # Errors
     /// It is not built, or there is no such node.
     pub fn announcer_command(&self, place: &str, settings: &[(&str, &str)]) -> Result<Command> {
+        self.subcommand(place, "manager", settings)
+    }
+
+    /// The same with another subcommand, such as `doctor`.
+    ///
+    /// # Errors
+    /// As there.
+    pub fn subcommand(
+        &self,
+        place: &str,
+        name: &str,
+        settings: &[(&str, &str)],
+    ) -> Result<Command> {
         let (node, instance) = place.split_once('/').unwrap_or((place, ""));
         let seat = self.seats.get(node).with_context(|| format!("there is no node {node}"))?;
         // Its own /run and /sys, as a pod has them; killed with us.
@@ -114,8 +137,9 @@ impl BareSegment {
             .args(["--mount", "--propagation", "private", "--"])
             .args(["setpriv", "--pdeathsig", "KILL", "--", "sh", "-c", script])
             .arg(seat.run.path())
+            .args(&self.wrapper)
             .arg(binary("kube-vip")?)
-            .arg("manager")
+            .arg(name)
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("KUBECONFIG", self.api.announcer())

@@ -9,13 +9,15 @@ use crate::lan::Lan;
 use crate::lan::faults::Frames;
 use crate::lan::netns_lan::MadeLan;
 use crate::local::binary;
-use crate::process::{Running, output};
+use crate::process::{Ended, Running, output, run};
 use crate::scratch::ScratchFolder;
 use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
+use tokio::process::Command;
 
 /// The VIP of the peers.
 pub const VIP: IpAddr = IpAddr::V4(VIP_V4);
@@ -32,6 +34,8 @@ pub struct Peers {
     folder: ScratchFolder,
     /// What is started from now on; at first the program under test.
     pub program: PathBuf,
+    /// Words before that program.
+    pub wrapper: Vec<OsString>,
     /// Environment variables of the processes that are started from now on, beside `PATH`.
     pub variables: Vec<(String, String)>,
     /// The segment.
@@ -53,7 +57,14 @@ impl Peers {
     pub async fn make(count: usize) -> Result<Self> {
         let (lan, folder) = (MadeLan::make(count).await?, ScratchFolder::new()?);
         let program = binary("kube-vip")?;
-        let peers = Self { running: BTreeMap::new(), folder, program, variables: Vec::new(), lan };
+        let peers = Self {
+            running: BTreeMap::new(),
+            folder,
+            program,
+            wrapper: Vec::new(),
+            variables: Vec::new(),
+            lan,
+        };
         let line = |number| format!("fd98:18::{} n{number}.example\n", number + 10);
         peers.set_hosts(&(1..=count).map(line).collect::<String>())?;
         Ok(peers)
@@ -127,7 +138,7 @@ impl Peers {
         self.stop(node);
         let mut command = self.lan.on(node, "unshare");
         command.args(["--mount", "sh", "-c", WITH_HOSTS]).arg(self.folder.path());
-        command.arg(&self.program).args(["start", "-c"]);
+        command.args(&self.wrapper).arg(&self.program).args(["start", "-c"]);
         command.arg(self.path(&format!("{node}.yaml")));
         command
             .env_clear()
@@ -159,9 +170,23 @@ impl Peers {
     /// # Errors
     /// It fails.
     pub async fn command(&self, node: &str, arguments: &[&str]) -> Result<String> {
-        let mut command = self.lan.on(node, &binary("kube-vip")?.to_string_lossy());
-        command.args(arguments);
-        output(command).await
+        output(self.program_on(node, arguments)?).await
+    }
+
+    /// What `kube-vip doctor` prints on `node` for its file.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub async fn doctor(&self, node: &str) -> Result<Ended> {
+        let mut command = self.program_on(node, &["doctor", "-c"])?;
+        command.arg(self.path(&format!("{node}.yaml")));
+        run(command).await
+    }
+
+    fn program_on(&self, node: &str, arguments: &[&str]) -> Result<Command> {
+        let mut command = self.lan.on(node, "env");
+        command.args(&self.wrapper).arg(binary("kube-vip")?).args(arguments);
+        Ok(command)
     }
 
     /// Waits until the status of `node` is as `wanted`.

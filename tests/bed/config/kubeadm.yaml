@@ -17,6 +17,7 @@ nodeRegistration:
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: v@KUBERNETES@
+imageRepository: registry.k8s.io
 controlPlaneEndpoint: "@ENDPOINT@"
 networking: {podSubnet: "@PODS@", serviceSubnet: "@SERVICES@"}
 # Memory for processor time: they collect garbage less often.

@@ -4,6 +4,7 @@ use crate::standalone::fixture::{BOTH, FRONT, Single};
 use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};
+use tests::cluster::{SOON, wait};
 use tests::l2_cluster::netns_socket::on_host;
 use tests::peers::address_of;
 use tests::peers::backends::{Session, serve};
@@ -43,11 +44,19 @@ async fn the_port_of_a_backend_on_this_host_stays_free_and_nftables_leads_the_vi
         single.balancer("no connection", |it| it.connections == 0).await?;
     }
     assert_eq!(Session::open(lan, SocketAddr::new(address_of("n1"), 80)).await?.backend, "local");
-    let mut tables = lan.on("n1", "nft");
-    tables.args(["list", "tables"]);
     single.peers.process("n1")?.kill().await?;
-    let tables = output(tables).await?;
-    ensure!(!tables.contains("redirect"), "a killed process has left {tables}");
+    wait::answer("the end of the rules of a killed process", SOON, || async {
+        let session = Session::open_from(&single.peers.lan, "n1", FRONT).await?;
+        ensure!(session.backend == "local");
+        Ok(())
+    })
+    .await?;
+    single.start_balancer(backends).await?;
+    single.peers.process("n1")?.signal("TERM").await?;
+    single.peers.process("n1")?.ended(SOON).await?;
+    let mut tables = single.peers.lan.on("n1", "nft");
+    tables.args(["list", "tables"]);
+    assert_eq!(output(tables).await?, "");
     Ok(())
 }
 

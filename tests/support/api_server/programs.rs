@@ -51,20 +51,33 @@ pub(super) struct Programs {
 impl Programs {
     /// Where the bed's own script says.
     pub(super) async fn built() -> Result<Self> {
+        Self::of_bed(&[]).await
+    }
+
+    /// Those of the oldest version that is supported. A bed that stands would go on with its own, so this one has a name.
+    pub(super) async fn oldest() -> Result<Self> {
+        Self::of_bed(&[("BED_NAME", "old"), ("KUBERNETES_VERSION", "oldest")]).await
+    }
+
+    async fn of_bed(variables: &[(&str, &str)]) -> Result<Self> {
         let script = root().join("tests/bed/bed.sh");
         let mut ask = Command::new("bash");
+        ask.envs(variables.iter().copied());
         ask.args(["-c", r#"eval "$("$0" env)" && printf %s "$BED_BIN""#]).arg(&script);
         let folder = PathBuf::from(output(ask).await?);
         for program in ["etcd", "kube-apiserver", "kubectl"] {
             let path = folder.join(program);
-            ensure!(path.exists(), "{} is not there: run `tests/bed/bed.sh build`", path.display());
+            ensure!(
+                path.exists(),
+                "{} is not there: run `tests/test.sh \"programs of others\"`",
+                path.display()
+            );
         }
         Ok(Self { folder })
     }
 
-    /// `kubectl` of the same version.
-    pub(super) fn kubectl(&self) -> PathBuf {
-        self.folder.join("kubectl")
+    pub(super) fn path(&self, program: &str) -> PathBuf {
+        self.folder.join(program)
     }
 
     /// An API server that starts takes a processor for seconds. The announcers of other tests come first.

@@ -71,7 +71,11 @@ impl Workspace {
             .await
     }
 
-    async fn start_backend_with(&self, name: &str, replicas: i32, pod: &Value) -> Result<()> {
+    /// The same with `pod` merged into the spec of its pods.
+    ///
+    /// # Errors
+    /// They are not ready in time.
+    pub async fn start_backend_with(&self, name: &str, replicas: i32, pod: &Value) -> Result<()> {
         let deployments: Api<Deployment> = Api::namespaced(self.cluster.client.clone(), &self.name);
         let script = format!(
             "echo {GREETING} $HOSTNAME >/tmp/index.html && nc -ll -p {ECHO_PORT} -e cat & \

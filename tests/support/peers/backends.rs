@@ -5,9 +5,11 @@ use crate::e2e_hosts::CLIENT;
 use crate::l2_cluster::netns_socket::connect;
 use crate::lan::Lan;
 use crate::process::Running;
+use crate::process::dies_with_us;
 use crate::segment::reachability::probe;
 use anyhow::{Context, Result, ensure};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -17,6 +19,23 @@ fn start_probe(lan: &Lan, host: &str, arguments: &[&str]) -> Result<Running> {
     let mut command = lan.on(host, "setpriv");
     command.args(["--pdeathsig", "KILL", "--"]).arg(probe()?).args(arguments);
     Running::start(command)
+}
+
+/// Like [`serve`], in the network of the process `pid`.
+///
+/// # Errors
+/// The port is taken.
+pub async fn serve_beside(pid: &str, port: u16) -> Result<Running> {
+    let mut command = dies_with_us(Path::new("nsenter"));
+    command.arg(format!("--net=/proc/{pid}/ns/net")).arg(probe()?).args([
+        "serve",
+        "::",
+        &port.to_string(),
+        "pod",
+    ]);
+    let mut backend = Running::start(command)?;
+    backend.line(0, |line| (line == "listens").then_some(()), "its socket", SOON).await?;
+    Ok(backend)
 }
 
 /// Starts a backend called `name` on `port` of all addresses of `host`, and waits until it listens.

@@ -1,0 +1,42 @@
+//! The scenario of [`tests::network_scenario`], on whichever bed stands. `make soak` plays it on several.
+
+use anyhow::{Context, Result};
+use serde_json::json;
+use tests::cluster::Cluster;
+use tests::cluster::workspace::Workspace;
+use tests::network_scenario::{BACKEND_PORT, NetworkScenario};
+use tests::peers::backends::serve_beside;
+use tests::process::{kubectl, output};
+
+/// Returns a process of the pod with this name.
+fn process_in(pod: &str) -> Result<String> {
+    let variable = format!("\0HOSTNAME={pod}\0");
+    let is_in_pod = |pid: &String| {
+        let environment = std::fs::read_to_string(format!("/proc/{pid}/environ"));
+        environment.is_ok_and(|it| format!("\0{it}").contains(&variable))
+    };
+    let processes = std::fs::read_dir("/proc")?.flatten();
+    processes
+        .filter_map(|it| it.file_name().into_string().ok())
+        .find(is_in_pod)
+        .context("it has no process")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn services_answer_move_and_lease_addresses() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let workspace = Workspace::empty(&cluster, "networks").await?;
+    // The owner is another node, so packets cross the network of pods.
+    workspace.start_backend_with("web", 1, &json!({"nodeName": "n1"})).await?;
+    let pod =
+        output(kubectl(&["-n", &workspace.name, "get", "pods", "-o=jsonpath={..metadata.name}"]))
+            .await?;
+    let _backend = serve_beside(&process_in(pod.trim())?, BACKEND_PORT).await?;
+    NetworkScenario {
+        lan: &cluster.bed,
+        client: cluster.client.clone(),
+        namespace: &workspace.name,
+    }
+    .play()
+    .await
+}

@@ -1,0 +1,72 @@
+#!/usr/bin/env bash
+# vm.sh COMMAND...: boots Linux 5.10 of Debian 11 in qemu, with the files of this machine, and runs COMMAND there as root, in this folder
+# and with this environment. What it writes is gone afterwards. The machine has no network card.
+set -euo pipefail
+HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+. "$HERE/../../packaging/common.sh"
+. "$HERE/../../tools/packages.sh"
+PATH=$PATH:/usr/sbin:/sbin
+KERNEL=$TOOLS/debian-11-kernel
+
+unpack_kernel() {
+  local new=$KERNEL.new mirror
+  rm -rf "$new"
+  mkdir -p "$new/apt/none"
+  # shellcheck disable=SC2016 # for apt
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sort -u | sed -n 1p)
+  [[ -n $mirror ]] || die 'apt knows no mirror of Debian: run "apt-get update"'
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror bullseye main" >"$new/apt/sources.list"
+  FOREIGN_SOURCES=(-o "Dir::Etc::sourcelist=$new/apt/sources.list" -o "Dir::Etc::sourceparts=$new/apt/none")
+  open_foreign_apt "$new/apt" amd64
+  unpack_foreign "$new" "$(foreign_apt apt-cache depends linux-image-amd64 | sed -n 's/^ *Depends: //p')"
+  rm -rf "$new/apt"
+  depmod --basedir "$new" "$(ls "$new/lib/modules")"
+  mv "$new" "$KERNEL"
+}
+
+# make_initrd COMMAND...
+make_initrd() {
+  local root=$WORK/root module
+  mkdir -p "$root"/{lower,memory,new}
+  install -D "$(type -P busybox)" "$root/bin/busybox"
+  modprobe --dirname "$KERNEL" --set-version "$(ls "$KERNEL/lib/modules")" --show-depends --all virtio_pci 9pnet_virtio 9p overlay |
+    awk '$1 == "insmod" && !seen[$2]++ { print $2 }' >"$WORK/modules"
+  {
+    printf '%s\n' '#!/bin/busybox sh' '/bin/busybox --install -s /bin'
+    while read -r module; do cp "$module" "$root/" && echo "insmod /${module##*/}"; done <"$WORK/modules"
+    cat <<INIT
+mount -t 9p -o ro,trans=virtio,version=9p2000.L,cache=loose,msize=512000 host /lower
+mount -t tmpfs none /memory
+mkdir /memory/upper /memory/work
+mount -t overlay -o lowerdir=/lower,upperdir=/memory/upper,workdir=/memory/work none /new
+cp /command /new/command
+exec switch_root /new /bin/bash /command
+INIT
+  } >"$root/init"
+  chmod +x "$root/init"
+  {
+    export -p
+    printf 'mount -t %s none /%s\n' proc proc sysfs sys devtmpfs dev tmpfs run tmpfs tmp
+    cat <<COMMAND
+ln -s /proc/self/fd /dev/fd
+mkdir -p /lib/modules && mount --bind ${KERNEL@Q}/lib/modules /lib/modules
+ip link set lo up
+echo "Linux \$(uname -r)"
+cd ${PWD@Q} && ${*@Q}
+echo "exit status \$?"
+busybox poweroff -f
+COMMAND
+  } >"$root/command"
+  (cd "$root" && find . | cpio --quiet -o -H newc) >"$WORK/initrd"
+}
+
+[[ -d $KERNEL ]] || unpack_kernel
+WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
+make_initrd "$@"
+# Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
+timeout 1800 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 4096 -smp 2 -accel tcg -cpu max \
+  -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
+  -kernel "$KERNEL"/boot/vmlinuz-* -initrd "$WORK/initrd" -append 'console=ttyS0 quiet panic=-1 mitigations=off' </dev/null |
+  tee "$WORK/output"
+grep -q '^exit status 0' "$WORK/output"
