@@ -39,7 +39,7 @@ groups:
       summary: Node {{ $labels.node }} has no fence on {{ $labels.interface }}
       description: >-
         If kube-vip hangs on this node, its kernel answers for the addresses until they expire, beside their new owner. The log of
-        the pod says why the fence cannot be installed: it needs Linux 5.16 with nf_tables, and CAP_NET_ADMIN.
+        the pod says why the fence cannot be installed: it needs nf_tables and CAP_NET_ADMIN.
   - alert: KubeVipBgpSessionDown
     expr: >-
       (kube_vip_manager_bgp_session_info{state="SESSION_STATE_ESTABLISHED"} == 0)
