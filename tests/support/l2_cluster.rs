@@ -70,15 +70,19 @@ impl BareSegment {
     /// # Errors
     /// Not root, or the bed's programs are not built.
     pub async fn make(count: usize) -> Result<Self> {
-        Self::make_around(Bare::start().await?, count).await
+        Self::make_around(Bare::start(), count).await
     }
 
     /// The same with this API server.
     ///
     /// # Errors
     /// As there.
-    pub async fn make_around(api: Bare, count: usize) -> Result<Self> {
+    pub async fn make_around(
+        api: impl Future<Output = Result<Bare>>,
+        count: usize,
+    ) -> Result<Self> {
         let lan = MadeLan::make(count).await?;
+        let api = api.await?;
         api.apply(&root().join("manifests/announcer.yaml")).await?;
         api.make_namespace(objects::NAMESPACE).await?;
         let mut seats = BTreeMap::new();

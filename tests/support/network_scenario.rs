@@ -1,5 +1,6 @@
 //! What has to work with every proxy, network plugin and version of Kubernetes: an address from the pool, TCP and UDP through it, kept
 //! connections, a DHCP lease, and a pulled cable.
+#![allow(clippy::print_stdout, reason = "the measured gaps belong in the output of the test")]
 
 use crate::cluster::service::{ECHO, NewService, TestService};
 use crate::cluster::{LATER, SYSTEM, wait};

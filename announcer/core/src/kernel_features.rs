@@ -19,6 +19,8 @@ pub enum KernelFeature {
     Duplication,
     /// What leads the port of a VIP to the load balancer.
     Redirects,
+    /// The expression `fib`.
+    RouteTypes,
     /// Named counters.
     Counters,
 }
@@ -50,6 +52,7 @@ impl KernelFeature {
                 "nftables rules that copy packets (modules nft_dup_ipv4, nft_dup_ipv6, nft_ct, nft_limit, nft_reject)"
             }
             Self::Redirects => "NAT in nftables (modules nft_nat, nft_chain_nat, nft_ct)",
+            Self::RouteTypes => "the nftables expression fib (modules nft_fib_ipv4, nft_fib_ipv6)",
             Self::Counters => "named counters of nftables (modules nft_objref, nft_counter)",
         }
     }
@@ -72,6 +75,9 @@ impl KernelFeature {
             Self::Redirects => Cost(
                 "a load balancer on the port of a server of this host gets no connections, that server gets them all",
             ),
+            Self::RouteTypes => {
+                Substitute("the rules of a load balancer follow its VIP a moment after a takeover")
+            }
             Self::Counters => Cost("a firewall that blocks a load balancer is not noticed"),
         }
     }

@@ -32,7 +32,8 @@ pub mod queries;
 pub mod redirect;
 pub mod self_fencing;
 
-use crate::netlink::{Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message};
+use crate::netlink::{Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message, nested_attribute};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
@@ -40,7 +41,7 @@ use std::time::Duration;
 use types::address::{Family, MacAddress};
 
 /// Family of a table (`NFPROTO_*`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum TableFamily {
     /// Hooks of IPv4.
     Ip = 2,
@@ -156,6 +157,9 @@ struct Request {
     flags: u16,
     attributes: Attributes,
 }
+
+/// Numbers of rules, by family and name of their chain.
+pub type RuleCounts = BTreeMap<(TableFamily, String), u32>;
 
 /// Transaction. Requests are added for one family, by default `netdev`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -376,6 +380,19 @@ impl Batch {
         self.push_request(NftMessageType::DeleteElements, 0, named)
     }
 
+    /// Returns the number of rules that it adds to each chain, by family and name.
+    #[must_use]
+    pub fn rule_counts(&self) -> RuleCounts {
+        let mut counts = RuleCounts::new();
+        for request in self.requests.iter().filter(|it| it.kind == NftMessageType::NewRule) {
+            let name = nested_attribute(request.attributes.as_bytes(), &[2]).unwrap_or_default();
+            let name = String::from_utf8_lossy(name).trim_end_matches('\0').to_owned();
+            let count = counts.entry((request.family, name)).or_default();
+            *count = count.saturating_add(1);
+        }
+        counts
+    }
+
     /// Returns whether there are no requests.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -590,6 +607,8 @@ pub enum Expression {
     Count(String),
     /// Sends a copy of the packet to the loaded address, on the interface whose index was loaded at offset 16.
     Duplicate,
+    /// Loads the route type of the destination address (`RTN_*`), four bytes in host order.
+    DestinationType,
     /// Translates the destination to the loaded address, and to the port that was loaded at offset 16.
     Dnat(TableFamily),
     /// Continues in the chain of this name, and does not return.
@@ -703,6 +722,8 @@ impl Expression {
             }
             Self::Count(name) => ("objref", empty.be32(1, NFT_OBJECT_COUNTER).string(2, name)),
             Self::Duplicate => ("dup", empty.be32(1, NFT_REG_1).be32(2, register_at(16))),
+            // NFT_FIB_RESULT_ADDRTYPE and NFTA_FIB_F_DADDR.
+            Self::DestinationType => ("fib", empty.be32(1, register).be32(2, 3).be32(3, 2)),
             Self::Dnat(family) => {
                 // NFT_NAT_DNAT and NF_NAT_RANGE_PROTO_SPECIFIED.
                 let address = empty.be32(1, 1).be32(2, *family as u32).be32(3, NFT_REG_1);

@@ -224,8 +224,8 @@ impl Driver {
         self.update_workers().await?;
         self.open_listeners(!around.vips.is_empty());
         self.update_workers().await?;
-        self.sync_redirects();
-        self.check_firewall(&around.vips);
+        let has_redirects = self.sync_redirects();
+        self.check_firewall(&around.vips, has_redirects);
         self.publish();
         Ok(())
     }
@@ -370,7 +370,8 @@ impl Driver {
         Ok(())
     }
 
-    fn sync_redirects(&mut self) {
+    /// Returns whether they are installed.
+    fn sync_redirects(&mut self) -> bool {
         let wanted = self.balancers.values().flat_map(Balancer::redirects).collect();
         if let Err(error) = self.redirects.sync(&wanted, &self.local_vips) {
             for balancer in self.balancers.values_mut().filter(|it| it.is_redirected()) {
@@ -378,12 +379,17 @@ impl Driver {
                     .problems
                     .push(format!("cannot install the nftables rule for its port: {error}"));
             }
+            return false;
         }
+        true
     }
 
-    fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>) {
+    fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>, has_redirects: bool) {
         let ports = self.balancers.values().flat_map(|it| it.ports(vips)).collect();
-        let accepting = self.balancers.iter().filter(|(_, it)| it.is_accepting());
+        let accepting = self
+            .balancers
+            .iter()
+            .filter(|(_, it)| it.is_accepting() && (has_redirects || !it.is_redirected()));
         let served = accepting
             .flat_map(|(frontend, _)| {
                 self.local_vips.iter().map(|vip| (*frontend, Family::of(*vip)))

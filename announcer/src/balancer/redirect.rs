@@ -5,60 +5,90 @@ use crate::net::conntrack::flush_udp_flows;
 use crate::net::kernel_features;
 use crate::net::nftables::netfilter_io_error;
 use announcer_core::kernel_features::KernelFeature;
-use protocols::nftables::redirect::{self, Redirect};
+use protocols::nftables::redirect::{self, KEEPALIVE_PORT, Options, Redirect};
 use protocols::nftables::{TableKind, TableName, TableNameError};
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::IpAddr;
-use std::time::{Duration, Instant};
-
-/// Time for which the rules outlive their process.
-const SET_LIFETIME: Duration = Duration::from_secs(5);
-/// Shortest time between two renewals of the set of local VIPs; the driver comes by once a second.
-const RENEW_INTERVAL: Duration = Duration::from_millis(500);
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use types::address::Family;
 
 /// The tables of both families.
 #[derive(Debug)]
 pub(super) struct RedirectTables {
     tables: Tables,
-    /// The addresses in the set.
-    local_vips: BTreeSet<IpAddr>,
-    renewed_at: Instant,
+    /// The addresses that the rules match.
+    served: BTreeSet<IpAddr>,
+    /// Send the datagrams that keep those from expiring.
+    keepalive_sockets: BTreeMap<Family, UdpSocket>,
 }
 
 impl RedirectTables {
     pub(super) fn new(instance: &str) -> Result<Self, TableNameError> {
         let tables = Tables::new(TableKind::Redirect, instance)?;
-        Ok(Self { tables, local_vips: BTreeSet::new(), renewed_at: Instant::now() })
+        Ok(Self { tables, served: BTreeSet::new(), keepalive_sockets: BTreeMap::new() })
     }
 
-    /// Installs the `wanted` redirects, for the `local_vips` that this host has.
+    /// Installs the `wanted` redirects; `local_vips` are those that this host has. Has to be called at least once a second.
     pub(super) fn sync(
         &mut self,
         wanted: &BTreeSet<Redirect>,
         local_vips: &BTreeSet<IpAddr>,
     ) -> io::Result<()> {
-        let renew = |name: &TableName, family| {
-            redirect::set_local_vips(name, family, local_vips, SET_LIFETIME)
-        };
-        if self.tables.has(wanted) {
-            let is_recent = local_vips.is_empty() || self.renewed_at.elapsed() < RENEW_INTERVAL;
-            if *local_vips == self.local_vips && is_recent {
-                return Ok(());
-            }
-            self.tables.change(renew).map_err(netfilter_io_error)?;
-        } else if kernel_features::has(KernelFeature::Redirects) {
-            let before = self.tables.ports().clone();
-            let install = |name: &TableName, family| {
-                redirect::install(name, family, wanted).and(renew(name, family))
-            };
-            self.tables.install(wanted, install).map_err(netfilter_io_error)?;
-            flush_udp(wanted.symmetric_difference(&before));
-        } else {
+        let is_installed = self.tables.has(wanted);
+        if !is_installed && !kernel_features::has(KernelFeature::Redirects) {
             return Err(io::ErrorKind::Unsupported.into());
         }
-        (self.local_vips, self.renewed_at) = (local_vips.clone(), Instant::now());
+        let has_fib = !wanted.is_empty() && kernel_features::has(KernelFeature::RouteTypes);
+        let vips = wanted.iter().map(|it| it.from.ip());
+        let served: BTreeSet<_> = vips.filter(|it| has_fib || local_vips.contains(it)).collect();
+        let serve = |name: &TableName, family| redirect::set_served(name, family, &served);
+        if !is_installed {
+            let (before, ports) = (self.tables.ports().clone(), self.keepalive_ports(wanted)?);
+            let install = |name: &TableName, family| {
+                let keepalive_port = ports.get(&family).copied().unwrap_or_default();
+                redirect::install(name, family, wanted, Options { keepalive_port, has_fib })
+                    .and(serve(name, family))
+            };
+            self.tables.install(wanted, install).map_err(netfilter_io_error)?;
+            // Without a change the table was gone, and flows have begun without it.
+            flush_udp(
+                wanted
+                    .symmetric_difference(&before)
+                    .chain(wanted.iter().filter(|_| before == *wanted)),
+            );
+        } else if served != self.served {
+            self.tables.change(serve).map_err(netfilter_io_error)?;
+            flush_udp(wanted.iter().filter(|it| !self.served.contains(&it.from.ip())));
+        }
+        for vip in &served {
+            // The rule drops the datagram, which is reported as an error.
+            let socket = self.keepalive_sockets.get(&Family::of(*vip));
+            drop(socket.map(|it| it.send_to(&[], (*vip, KEEPALIVE_PORT))));
+        }
+        self.served = served;
         Ok(())
+    }
+
+    /// Opens the missing sockets for the families of `redirects`, and returns the ports of all.
+    fn keepalive_ports(
+        &mut self,
+        redirects: &BTreeSet<Redirect>,
+    ) -> io::Result<BTreeMap<Family, u16>> {
+        for ip in redirects.iter().map(|it| it.from.ip()) {
+            if let Entry::Vacant(entry) = self.keepalive_sockets.entry(Family::of(ip)) {
+                let any: IpAddr = if ip.is_ipv4() {
+                    Ipv4Addr::UNSPECIFIED.into()
+                } else {
+                    Ipv6Addr::UNSPECIFIED.into()
+                };
+                entry.insert(UdpSocket::bind((any, 0))?).set_nonblocking(true)?;
+            }
+        }
+        self.keepalive_sockets
+            .iter()
+            .map(|(family, it)| Ok((*family, it.local_addr()?.port())))
+            .collect()
     }
 }
 

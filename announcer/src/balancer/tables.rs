@@ -1,6 +1,6 @@
 //! An nftables table of the load balancers in each address family.
 
-use crate::net::nftables::{NetfilterError, NftablesTable, TableCondition};
+use crate::net::nftables::{NetfilterError, NftablesTable, TableCondition, remove_stale_tables};
 use protocols::nftables::redirect::Redirect;
 use protocols::nftables::{Batch, TableKind, TableName, TableNameError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,8 +16,14 @@ pub(super) struct Tables {
 }
 
 impl Tables {
+    /// Removes the tables that a crashed process has left.
     pub(super) fn new(kind: TableKind, instance: &str) -> Result<Self, TableNameError> {
         let name = TableName::new(kind, instance, "all")?;
+        for family in [Family::V4, Family::V6] {
+            if let Err(error) = remove_stale_tables(family.into(), kind, instance, &[]) {
+                tracing::debug!(%error, "failed to remove nftables tables of a previous process");
+            }
+        }
         Ok(Self { name, by_family: BTreeMap::new(), ports: BTreeSet::new() })
     }
 
@@ -28,9 +34,8 @@ impl Tables {
 
     /// Returns whether the tables have `ports`, and no other program has removed or replaced them.
     pub(super) fn has(&mut self, ports: &BTreeSet<Redirect>) -> bool {
-        let is_intact = |it: &mut NftablesTable| {
-            it.check(&[]).ok().is_none_or(|it| it == TableCondition::Intact)
-        };
+        let is_intact =
+            |it: &mut NftablesTable| it.check().ok().is_none_or(|it| it == TableCondition::Intact);
         *ports == self.ports && self.by_family.values_mut().all(is_intact)
     }
 

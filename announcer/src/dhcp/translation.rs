@@ -2,13 +2,14 @@
 //! hardware address of the node.
 
 use crate::net::kernel_features;
-use crate::net::nftables::{NetfilterSocket, netfilter_io_error, remove_stale_tables};
+use crate::net::nftables::{NftablesTable, is_kept, netfilter_io_error, remove_stale_tables};
 use crate::net::packet_socket::PacketSocket;
+use announcer_core::interface::InterfaceName;
 use announcer_core::kernel_features::KernelFeature;
 use protocols::dhcp::frames::announcement;
 use protocols::dhcp::leases::Leases;
 use protocols::nftables::mac_translation::{self, MacTranslations};
-use protocols::nftables::{TableFamily, TableKind, TableName};
+use protocols::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -19,6 +20,8 @@ use types::state_machine::Time;
 /// Entries expire, so that a crashed process leaves nothing that has an effect.
 const ENTRY_LIFETIME: Duration = Duration::from_secs(65);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(20);
+/// Interval at which it is checked that no other program has removed a table.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Rounds of announcements at shutdown, and the time after each in which frames to the old address are still accepted.
 const SHUTDOWN_ROUNDS: u32 = 3;
 const SHUTDOWN_ROUND_TIME: Duration = Duration::from_millis(50);
@@ -26,10 +29,11 @@ const SHUTDOWN_ROUND_TIME: Duration = Duration::from_millis(50);
 /// The tables of all interfaces.
 pub(super) struct TranslationTables {
     instance: String,
-    /// Kept open: closing it waits until the kernel has freed the replaced table.
-    socket: Option<NetfilterSocket>,
+    /// By the name of their interface.
+    tables: BTreeMap<String, NftablesTable>,
     installed: BTreeMap<ParentInterface, MacTranslations>,
     refresh_at: Time,
+    check_at: Time,
     errors: LogOnce<String>,
 }
 
@@ -43,7 +47,8 @@ impl TranslationTables {
         }
         Self {
             instance,
-            socket: None,
+            tables: BTreeMap::new(),
+            check_at: Time::START,
             installed: BTreeMap::new(),
             refresh_at: Time::START,
             errors: LogOnce::new(),
@@ -51,40 +56,47 @@ impl TranslationTables {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        (!self.installed.is_empty()).then_some(self.refresh_at)
+        (!self.installed.is_empty()).then_some(self.check_at)
     }
 
     pub(super) fn sync(&mut self, wanted: BTreeMap<ParentInterface, MacTranslations>, now: Time) {
+        if now >= self.check_at {
+            self.check_at = now + CHECK_INTERVAL;
+            let is_kept = |(name, it): (&String, &mut NftablesTable)| {
+                is_kept("MAC translation", &InterfaceName(name.clone()), it.check())
+            };
+            if !self.tables.iter_mut().all(is_kept) {
+                self.refresh_at = now;
+            }
+        }
         if wanted == self.installed && now < self.refresh_at {
             return;
         }
-        let before = std::mem::take(&mut self.installed);
-        let parents = before.keys().filter(|it| !wanted.contains_key(it)).chain(wanted.keys());
-        let errors: Vec<String> = parents
-            .filter_map(|it| Some(self.replace(it, wanted.get(it)).err()?.to_string()))
+        let unused =
+            self.tables.extract_if(.., |name, _| !wanted.keys().any(|it| it.name == *name));
+        let mut results: Vec<_> = unused
+            .map(|(_, mut it)| it.remove(Batch::default()).map_err(netfilter_io_error))
             .collect();
+        results.extend(wanted.iter().map(|(parent, it)| self.install(&parent.name, it)));
+        let errors = results.into_iter().filter_map(|it| Some(it.err()?.to_string()));
         for error in self.errors.update(errors) {
             tracing::warn!(%error, "failed to install nftables table, leased VIPs have the MAC address of this node");
         }
         (self.installed, self.refresh_at) = (wanted, now + REFRESH_INTERVAL);
     }
 
-    fn replace(
-        &mut self,
-        parent: &ParentInterface,
-        wanted: Option<&MacTranslations>,
-    ) -> io::Result<()> {
-        let name = TableName::new(TableKind::MacTranslation, &self.instance, &parent.name)
+    fn install(&mut self, parent: &str, translations: &MacTranslations) -> io::Result<()> {
+        let name = TableName::new(TableKind::MacTranslation, &self.instance, parent)
             .map_err(io::Error::other)?;
-        let batch = match wanted {
-            Some(translations) => {
-                let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
-                mac_translation::install(&name, translations, ENTRY_LIFETIME, has_egress_hook)
-            }
-            None => mac_translation::uninstall(&name),
-        };
-        let socket = self.socket.take().map_or_else(NetfilterSocket::open, Ok)?;
-        self.socket.insert(socket).commit(&batch).map_err(netfilter_io_error)
+        let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
+        let batch = mac_translation::install(&name, translations, ENTRY_LIFETIME, has_egress_hook);
+        if let Some(table) = self.tables.get_mut(parent) {
+            return table.replace(&batch).map_err(netfilter_io_error);
+        }
+        let table =
+            NftablesTable::create(TableFamily::Netdev, name, &batch).map_err(netfilter_io_error)?;
+        self.tables.insert(parent.to_owned(), table);
+        Ok(())
     }
 
     /// Tells neighbors that the VIPs are at the hardware address of the node, and removes the tables.

@@ -176,6 +176,11 @@ impl ForwardingTables {
         Some((tables, ForwarderChannels { inherited, rules_tx, tables_rx, connections_rx }))
     }
 
+    /// Returns a receiver of the rules.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<RulesByInterface> {
+        self.rules_rx.clone()
+    }
+
     /// Keeps the tables up to date; never ends, and may be cancelled.
     pub(crate) async fn run(&mut self) {
         loop {

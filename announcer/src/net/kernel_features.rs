@@ -80,6 +80,7 @@ fn check(feature: KernelFeature) -> Batch {
         KernelFeature::PortFilter => feature_checks::device_chain(Hook::Ingress),
         KernelFeature::Duplication => feature_checks::duplication(),
         KernelFeature::Redirects => feature_checks::redirects(),
+        KernelFeature::RouteTypes => feature_checks::route_types(),
         KernelFeature::Counters => feature_checks::counters(),
     }
 }

@@ -10,7 +10,7 @@ use protocols::nftables::queries::{
     DecodeNftError, NftResponse, NftResponses, ResponseBody, dump_counters_request,
     dump_elements_request, dump_tables_request, get_chain_request, get_table_request,
 };
-use protocols::nftables::{Batch, TableFamily, TableKind, TableName};
+use protocols::nftables::{Batch, RuleCounts, TableFamily, TableKind, TableName};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -299,6 +299,7 @@ pub(crate) struct NftablesTable {
     name: TableName,
     /// The kernel's handle of the table; it distinguishes it from another table of the same name.
     handle: u64,
+    rule_counts: RuleCounts,
 }
 
 /// Result of a check.
@@ -325,14 +326,26 @@ impl NftablesTable {
         name: TableName,
         batch: &Batch,
     ) -> Result<Self, NetfilterError> {
-        let mut socket = NetfilterSocket::open()?;
-        socket.commit(batch)?;
+        let socket = NetfilterSocket::open()?;
+        let mut table = Self { socket, family, name, handle: 0, rule_counts: RuleCounts::new() };
+        table.replace(batch)?;
+        Ok(table)
+    }
+
+    /// Creates the table anew by applying `batch`. The socket stays open: closing it waits until the kernel has freed the old one.
+    ///
+    /// # Errors
+    /// The error of the kernel.
+    pub(crate) fn replace(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+        self.socket.commit(batch)?;
+        let (family, table) = (self.family, self.name.table());
         let ResponseBody::Table { handle, .. } =
-            socket.request(|sequence| get_table_request(family, name.table(), sequence))?
+            self.socket.request(|sequence| get_table_request(family, table, sequence))?
         else {
             return Err(NetfilterError::UnexpectedResponse);
         };
-        Ok(Self { socket, family, name, handle })
+        (self.handle, self.rule_counts) = (handle, batch.rule_counts());
+        Ok(())
     }
 
     /// Applies `batch`, which changes the table.
@@ -343,23 +356,21 @@ impl NftablesTable {
         self.socket.commit(batch)
     }
 
-    /// Checks that the table is as it was created. `chains` has the name and number of rules of each chain of the family `netdev`.
+    /// Checks that the table, and those of its name that the same batch created in other families, are as they were created.
     ///
     /// # Errors
     /// The error of the kernel.
-    pub(crate) fn check(
-        &mut self,
-        chains: &[(String, u32)],
-    ) -> Result<TableCondition, NetfilterError> {
+    pub(crate) fn check(&mut self) -> Result<TableCondition, NetfilterError> {
         let (family, name) = (self.family, self.name.clone());
         match self.query(|sequence| get_table_request(family, name.table(), sequence))? {
             None => return Ok(TableCondition::Gone),
             Some(ResponseBody::Table { handle, .. }) if handle == self.handle => {}
             Some(_) => return Ok(TableCondition::Replaced),
         }
-        for (chain, rules) in chains {
-            let seen = self.query(|sequence| get_chain_request(name.table(), chain, sequence))?;
-            if seen != Some(ResponseBody::Chain { rules: *rules }) {
+        for ((family, chain), rules) in self.rule_counts.clone() {
+            let seen =
+                self.query(|sequence| get_chain_request(family, name.table(), &chain, sequence))?;
+            if seen != Some(ResponseBody::Chain { rules }) {
                 return Ok(TableCondition::Damaged);
             }
         }
@@ -506,7 +517,7 @@ pub(super) fn interface_exists(link: &str) -> bool {
 }
 
 /// Returns whether a table on `link` is kept, given the result of its check. `table_kind` is for the log.
-pub(super) fn is_kept(
+pub(crate) fn is_kept(
     table_kind: &str,
     link: &InterfaceName,
     result: Result<TableCondition, impl Error>,

@@ -13,7 +13,7 @@ use crate::net::nftables::{
 use announcer_core::interface::InterfaceName;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::planner::node::{OpenPorts, TrafficRules};
-use protocols::nftables::port_filter::{AllowedPorts, CHAINS};
+use protocols::nftables::port_filter::AllowedPorts;
 use protocols::nftables::{Batch, TableFamily, TableKind, TableName, port_filter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -119,7 +119,7 @@ impl PortFilter {
     /// # Errors
     /// [`PortFilterError`] if the kernel does not answer.
     pub fn check(&mut self) -> Result<TableCondition, PortFilterError> {
-        let result = self.table.check(&CHAINS.map(|(name, rules)| (name.to_owned(), rules)));
+        let result = self.table.check();
         result.map_err(|error| PortFilterError::from_netfilter("check", self.name().clone(), error))
     }
 

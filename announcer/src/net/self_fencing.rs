@@ -40,8 +40,6 @@ const MAX_INITIAL_ADDRESSES: usize = 4_000;
 pub struct Fence {
     table: NftablesTable,
     layout: Layout,
-    /// Its chains, with their numbers of rules.
-    rule_counts: Vec<(String, u32)>,
 }
 
 /// What opens a fence.
@@ -77,8 +75,7 @@ impl Fence {
         if *begins_open {
             batch = batch.and(self_fencing::hold_open(&name, *timeout));
         }
-        let rule_counts = self_fencing::rule_counts(&name, &layout, hello);
-        Ok(Self { rule_counts, ..Self::create(name, layout, &batch, more, lifetime)? })
+        Self::create(name, layout, &batch, more, lifetime)
     }
 
     /// Creates the table with `batch`, and adds `more` addresses.
@@ -103,7 +100,7 @@ impl Fence {
                 .change(&self_fencing::add_addresses(&name, &layout, chunk, lifetime))
                 .map_err(into_error)?;
         }
-        Ok(Self { table, layout, rule_counts: Vec::new() })
+        Ok(Self { table, layout })
     }
 
     /// Adds any number of `addresses` to the fence, or renews them, for `lifetime` from now.
@@ -148,7 +145,7 @@ impl Fence {
     /// # Errors
     /// [`ChangeFenceError::Refused`] if the kernel does not answer.
     pub fn check(&mut self) -> Result<TableCondition, ChangeFenceError> {
-        let result = self.table.check(&self.rule_counts);
+        let result = self.table.check();
         result.map_err(|error| self.error("check", error))
     }
 

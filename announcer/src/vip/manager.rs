@@ -5,7 +5,7 @@
 
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
-use crate::net::forwarding::ForwardingTables;
+use crate::net::forwarding::{ForwardingTables, RulesByInterface};
 use crate::net::link_monitor;
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::net::port_filter::PortFilterManager;
@@ -19,7 +19,7 @@ use crate::vip::state::{
 };
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::election::InstalledByInterface;
-use announcer_core::fence::wanted_fences;
+use announcer_core::fence::{WantedFences, wanted_fences};
 use announcer_core::host_network::HostNetwork;
 use announcer_core::interface;
 use announcer_core::interface::{InterfaceAddress, InterfaceName};
@@ -215,6 +215,7 @@ async fn run_vip_manager(
     let PreviousFences { left_to_kernel, addresses: inherited } =
         std::mem::take(&mut config.previous);
     let (instance, left_open) = (config.instance.clone(), left_to_kernel.into_keys().collect());
+    let forwarding_rx = inputs.forwarding.as_ref().map(ForwardingTables::subscribe);
     let tables = TableManager {
         port_filters: PortFilterManager::new(instance.clone()),
         fences: FenceManager::new(
@@ -239,6 +240,8 @@ async fn run_vip_manager(
         tables_rx,
         tables: InstalledTables::default(),
         waiting: BTreeMap::new(),
+        leaving_fence: BTreeMap::new(),
+        forwarding_rx,
         needs_fence: own_hello.is_some(),
         unfenced_lifetime,
         expired: metrics.expired,
@@ -281,9 +284,9 @@ fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
 // Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
 // hellos nor the API must wait for that.
 
-/// Time for which an address whose owner was lost waits for its tables.
+/// Time for which an address whose owner was lost waits for its fence.
 const TAKEOVER_WAIT: Duration = Duration::from_millis(25);
-/// The same for any other address. Its former owner mostly still answers, and without the forwarding table connections would end.
+/// The same for any other address. Its former owner mostly still answers, or has connections that need the forwarding table.
 const TABLES_WAIT: Duration = Duration::from_millis(500);
 /// Timeout of a netlink request, so that a lost response does not stop the loop.
 const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -302,6 +305,9 @@ pub(crate) struct VipManager {
     tables: InstalledTables,
     /// Addresses that are to be added.
     waiting: BTreeMap<InterfaceAddress, Waiting>,
+    /// Addresses that were taken out of a fence, with that revision. An older report may still list them.
+    leaving_fence: BTreeMap<(InterfaceName, IpAddr), u64>,
+    forwarding_rx: Option<watch::Receiver<RulesByInterface>>,
     needs_fence: bool,
     /// Lifetime of addresses that are behind no fence.
     unfenced_lifetime: Lifetime,
@@ -329,7 +335,8 @@ struct Waiting {
     /// The first revision of the tables that has it.
     revision: u64,
     needs_flush: bool,
-    /// When it is added without them. `None` if it has a port filter: without that, all ports of this host would be open on it.
+    /// When it is added without them. `None` if its Service asks for what must not come late: without its port filter all ports
+    /// of this host would be open on it, and a late flush would end new connections.
     deadline: Option<Instant>,
 }
 
@@ -395,7 +402,13 @@ impl VipManager {
     /// Returns the lifetime that `address` may get now.
     fn lifetime(&self, address: &InterfaceAddress, now: Instant) -> Lifetime {
         let fenced = self.tables.lifetime(&address.interface, address.ip, now.into_std());
-        fenced.unwrap_or(self.unfenced_lifetime)
+        let is_leaving = || {
+            let since = self.leaving_fence.get(&(address.interface.clone(), address.ip));
+            since.is_some_and(|it| *it > self.tables.revision)
+        };
+        fenced
+            .filter(|_| self.leaving_fence.is_empty() || !is_leaving())
+            .unwrap_or(self.unfenced_lifetime)
     }
 
     /// Splits `addresses` into batches of one lifetime each, the shortest first.
@@ -497,11 +510,15 @@ impl VipManager {
             let Ok(vip) = Vip::new(address.ip) else { continue };
             let waiting = known.get(&address).copied().unwrap_or_else(|| {
                 let needs_flush = rules.flush_conntrack.contains(&vip);
-                let is_urgent =
-                    !needs_flush && self.takeover_timer.is_pending(&address.interface, vip);
+                let is_urgent = self.takeover_timer.is_pending(&address.interface, vip)
+                    && !self.is_forwarded(&address.interface, vip);
                 let is_filtered = matches!(rules.open_ports.get(&vip), Some(OpenPorts::Only(_)));
                 let wait = if is_urgent { TAKEOVER_WAIT } else { TABLES_WAIT };
-                Waiting { revision, needs_flush, deadline: (!is_filtered).then(|| now + wait) }
+                Waiting {
+                    revision,
+                    needs_flush,
+                    deadline: (!is_filtered && !needs_flush).then(|| now + wait),
+                }
             });
             self.waiting.insert(address, waiting);
         }
@@ -511,11 +528,28 @@ impl VipManager {
             || before.fences != fences
             || before.port_rules != port_rules
         {
+            self.note_leaving(&before.fences, &fences, revision);
             let to_flush = self.waiting.iter().filter(|(_, it)| it.needs_flush);
             let to_flush = to_flush.map(|(address, it)| (address.clone(), it.revision)).collect();
             let tables = WantedTables { revision, fences, port_rules, to_flush, restarting: None };
             self.wanted_tables_tx.send_replace(Arc::new(tables));
         }
+    }
+
+    fn note_leaving(&mut self, before: &WantedFences, after: &WantedFences, revision: u64) {
+        self.leaving_fence.retain(|_, since| *since > self.tables.revision);
+        for (interface, old) in before {
+            let new = after.get(interface).filter(|it| it.index == old.index);
+            let gone =
+                old.addresses.iter().filter(|ip| new.is_none_or(|it| !it.addresses.contains(ip)));
+            self.leaving_fence.extend(gone.map(|ip| ((interface.clone(), *ip), revision)));
+        }
+    }
+
+    /// Returns whether a former owner may still serve connections to `vip`. One packet without the forwarding table would reset them.
+    fn is_forwarded(&self, interface: &InterfaceName, vip: Vip) -> bool {
+        let rules = self.forwarding_rx.as_ref().and_then(|it| it.borrow().get(interface).cloned());
+        rules.is_some_and(|it| it.next_hops.values().any(|vips| vips.contains(&vip)))
     }
 
     /// Addresses that should be installed: those that are owned or routed and, where the election has not settled yet,

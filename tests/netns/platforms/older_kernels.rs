@@ -206,6 +206,11 @@ async fn a_load_balancer_has_the_port_of_a_local_server_on_rhel_8_and_talos() ->
             )
             .await?;
         single.up(&[true, true]).await?;
+        // Longer than the rules match without being renewed. iptables reads all its rules anew after each transaction.
+        let monitor = "timeout 5 nft monitor || true";
+        let transactions =
+            shell(&single.peers.lan, "n1", monitor).await?.matches("new generation").count();
+        ensure!(transactions <= 1, "{transactions} transactions at rest");
         let sessions = Session::open_many(&single.peers.lan, FRONT, 2).await?;
         let mut names: Vec<_> = sessions.iter().map(|it| it.backend.as_str()).collect();
         names.sort_unstable();

@@ -14,12 +14,12 @@ use tests::process::{output, run};
 
 #[tokio::test]
 async fn a_service_gets_an_address_that_answers_and_moves_and_is_then_left_alone() -> Result<()> {
-    let api = Bare::start_oldest().await?;
+    let mut segment = BareSegment::make_around(Bare::start_oldest(), 2).await?;
+    let api = &segment.api;
     output(api.kubectl(&["apply", "-k", &root().join("manifests").to_string_lossy()])).await?;
     let pool = "--from-literal=range-global=198.18.0.100-198.18.0.110";
     output(api.kubectl(&["create", "configmap", "--namespace=kube-system", "kubevip", pool]))
         .await?;
-    let mut segment = BareSegment::make_around(api, 2).await?;
     let provider = cloud_provider(segment.api.provider())?;
     segment.start_announcers(&[])?;
     let service = segment.api.create(NAMESPACE, NewService::called("web")).await?;

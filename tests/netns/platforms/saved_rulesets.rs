@@ -4,6 +4,7 @@ use super::shell;
 use crate::dhcp::fixture::{BOTH, expose, leased};
 use crate::standalone::fixture::Single;
 use anyhow::{Context, Result, ensure};
+use std::time::Duration;
 use tests::cluster::{SOON, wait};
 use tests::dhcp_servers::DhcpServer;
 use tests::failover::vip_owner::{Announcers, VipOwner};
@@ -56,6 +57,10 @@ async fn the_tables_of_services_load_again_with_and_without_the_egress_hook() ->
         ];
         load(&segment, second, &save(&segment, second, &tables).await?).await?;
 
+        // Less than the time after which tables are renewed anyway.
+        shell(&segment, second, "nft flush ruleset").await?;
+        tokio::time::timeout(Duration::from_secs(8), save(&segment, second, &tables)).await??;
+
         // The tables that a process leaves for its restart.
         segment.set_cordoned(first, false).await?;
         save(&segment, second, &["update @live"]).await?;
@@ -81,5 +86,7 @@ async fn the_ruleset_of_a_previous_process_loads_and_is_replaced() -> Result<()>
     single.peers.logs("n1", &["reinstalling it", "fence"]).await?;
     save(&single.peers.lan, "n1", &[&format!("dnat to 198.18.0.100:{port}")]).await?;
     ensure!(single.open(2).await?.iter().any(|it| it.backend == "b"));
+    shell(&single.peers.lan, "n1", "nft flush table ip kube-vip.nat-cp/all").await?;
+    save(&single.peers.lan, "n1", &["dnat to"]).await?;
     Ok(())
 }

@@ -133,8 +133,7 @@ impl Run {
     /// The same where the kernel goes on until the fence: it is asked every interval, three times 10 ms apart.
     pub(super) fn gap_after_fence(&self) -> Duration {
         let interval = self.scene.intervals.first().copied().unwrap_or_default();
-        let asked = interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + LOOK * 2;
-        asked.max(self.gap_after_silence())
+        interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + LOOK * 2
     }
 
     /// The same for an owner that leaves on purpose.

@@ -51,7 +51,19 @@ pub fn sender_rules() -> Batch {
 /// The table of [`redirect`].
 #[must_use]
 pub fn redirects() -> Batch {
-    redirect::install(&name(), Family::V4, &ports())
+    let options = redirect::Options { keepalive_port: 1, has_fib: false };
+    redirect::install(&name(), Family::V4, &ports(), options)
+}
+
+/// Rules that ask the routing table whether an address is local.
+#[must_use]
+pub fn route_types() -> Batch {
+    let [ipv4, ipv6] = [Family::V4, Family::V6].map(|family| {
+        let chain =
+            Batch::new(family.into()).add_table(TABLE).add_prerouting_chain(TABLE, CHAIN, 0);
+        chain.add_rule(TABLE, CHAIN, &[Expression::DestinationType])
+    });
+    ipv4.and(ipv6)
 }
 
 /// The table of [`connection_counters`].

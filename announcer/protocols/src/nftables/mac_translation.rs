@@ -64,12 +64,11 @@ pub fn install(
     let table = name.table();
     let accepted: Vec<Element> =
         translations.accepted.iter().map(|it| Element(it.octets().to_vec())).collect();
-    let mut batch = uninstall(name).add_table(table).add_set(table, &MACS, None).add_elements(
-        table,
-        &MACS,
-        &accepted,
-        Some(lifetime),
-    );
+    let mut batch = Batch::default()
+        .delete_table_if_present(table)
+        .add_table(table)
+        .add_set(table, &MACS, None)
+        .add_elements(table, &MACS, &accepted, Some(lifetime));
     for (map, family) in [(&MACS4, Family::V4), (&MACS6, Family::V6)] {
         let entries = translations.announced.iter().filter(|(vip, _)| vip.family() == family);
         let entries: Vec<_> =
@@ -91,12 +90,6 @@ pub fn install(
     }
     let batch = batch.add_chain(table, EGRESS, Hook::Egress, name.interface());
     egress_rules().iter().fold(batch, |batch, rule| batch.add_rule(table, EGRESS, rule))
-}
-
-/// Removes the table; a missing one is no error.
-#[must_use]
-pub fn uninstall(name: &TableName) -> Batch {
-    Batch::default().delete_table_if_present(name.table())
 }
 
 /// Always matches here (`ARPHRD_ETHER`); `nft list` needs it to name the fields of the header.

@@ -59,9 +59,6 @@ const EXPIRING6_SET: Set = Set { lifetime: ElementLifetime::TimeoutPerElement, .
 
 const INGRESS: &str = "ingress";
 
-/// Chain of the port filter and its number of rules, as [`install`] installs them.
-pub const CHAINS: [(&str, u32); 1] = [(INGRESS, 10)];
-
 /// Port of DHCP clients (RFC 2131 section 4.1), allowed on every address, as in kube-vip.
 const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, port: 68 };
 

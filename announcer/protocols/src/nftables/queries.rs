@@ -105,9 +105,9 @@ pub fn dump_tables_request(family: TableFamily, sequence: u32) -> Vec<u8> {
 /// Encodes a request for one chain of a table. The kernel responds with [`ResponseBody::Chain`], or [`ResponseBody::Error`] and
 /// ENOENT.
 #[must_use]
-pub fn get_chain_request(table: &str, name: &str, sequence: u32) -> Vec<u8> {
+pub fn get_chain_request(family: TableFamily, table: &str, name: &str, sequence: u32) -> Vec<u8> {
     let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
-    encode_query(TableFamily::Netdev, NftMessageType::GetChain, 0, sequence, &named)
+    encode_query(family, NftMessageType::GetChain, 0, sequence, &named)
 }
 
 /// Encodes a request for all elements of a set. The kernel responds with [`ResponseBody::Elements`] for each part of them,

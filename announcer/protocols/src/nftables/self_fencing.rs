@@ -173,13 +173,6 @@ pub fn hold_open(name: &TableName, duration: Duration) -> Batch {
     Batch::default().add_elements(name.table(), &LIVE_SET, &zero, Some(duration))
 }
 
-/// Returns name and number of rules of each chain that [`install`] puts into the table of the family `netdev`.
-#[must_use]
-pub fn rule_counts(name: &TableName, layout: &Layout, hello: &HelloMatch) -> Vec<(String, u32)> {
-    let count = |it: DeviceChain| (it.name, u32::try_from(it.rules.len()).unwrap_or(u32::MAX));
-    chains(name, layout, Some(hello)).into_iter().map(count).collect()
-}
-
 /// Returns the frame that opens the fence of the interface `index` when it is sent on `lo`.
 #[must_use]
 pub fn keepalive_frame(boot: BootId, index: u32) -> Vec<u8> {

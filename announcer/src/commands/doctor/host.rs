@@ -101,7 +101,7 @@ pub(super) async fn missing_features(
         (plan.dhcp.leases.values().any(|it| !it.spec.uses_node_mac), &[MacTranslation][..]),
         (config.port_filter, &[PortFilter]),
         (daemon_config.keeps_connections(), &[Duplication]),
-        (has_balancer, &[Redirects, Counters]),
+        (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
     ];
     let used: Vec<_> =
         used.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, it)| it.to_vec()).collect();
