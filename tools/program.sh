@@ -10,10 +10,22 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 from_go() (
   type -P go >/dev/null || die "$NAME needs Go, or micromamba, mamba or conda where conda-forge has it"
   say "compiling $NAME $RELEASE, once"
-  export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=${WITH_C:-0}
+  export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=0
   cd "$NEW"
   { go mod init tool && go get "${@:2}" "$1@v$RELEASE"; } >log 2>&1 || die "$(tail -n 30 log)"
   go build -trimpath -ldflags '-s -w' "${@:2}" -o "$NAME" "$1"
+)
+
+# Without the backend for Tencent's cloud: no test needs it, and not every module proxy has its SDK.
+flannel_from_go() (
+  type -P go >/dev/null || die "$NAME needs Go"
+  say "compiling $NAME $RELEASE, once"
+  export GOFLAGS=-buildvcs=false GOTOOLCHAIN=local CGO_ENABLED=1
+  cd "$NEW"
+  module=$(go mod download -json "github.com/flannel-io/flannel@v$RELEASE" | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
+  cp -r --no-preserve=mode "${module:?cannot download the module}" source
+  sed -i /backend.tencentvpc/d source/main.go
+  go build -C source -trimpath -ldflags '-s -w' -o "../$NAME"
 )
 
 # These have little to do, so they are not optimised.
@@ -36,7 +48,7 @@ fetch() {
     # conda-forge has none. It is a package of its own since Debian 13.
     promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
-    flannel) WITH_C=1 from_go github.com/flannel-io/flannel ;;
+    flannel) flannel_from_go ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
   esac
