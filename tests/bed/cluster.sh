@@ -62,9 +62,10 @@ start_bed() {
 
 # init NODE OPTION...: the first control plane of a cluster.
 init() {
-  local node=$1
+  local node=$1 skipped=addon
   shift
-  kubeadm_on "$node" init --config "$BED_STATE/$node/kubeadm.yaml" --skip-phases=addon "$@"
+  ! is_old_kubeadm || skipped+=,preflight # which needs crictl
+  kubeadm_on "$node" init --config "$BED_STATE/$node/kubeadm.yaml" "--skip-phases=$skipped" "$@"
   # Nodes alone know the name.
   sed "s/$VIP4_NAME/$VIP4/" "$BED_STATE/$node/etc/kubernetes/admin.conf" >"$BED_STATE/kubeconfig"
   chmod 600 "$BED_STATE/kubeconfig"

@@ -10,7 +10,7 @@ start_flannel() {
 CONFIG
   for node in "${NODES[@]}"; do
     admin kubectl patch node "$node" --patch \
-      "{spec: {podCIDR: 10.244.${HOSTS[$node]}.0/24, podCIDRs: [10.244.${HOSTS[$node]}.0/24, 'fd44:0:0:${HOSTS[$node]}::/64']}}" >/dev/null
+      "spec: {podCIDR: 10.244.${HOSTS[$node]}.0/24, podCIDRs: [10.244.${HOSTS[$node]}.0/24, 'fd44:0:0:${HOSTS[$node]}::/64']}" >/dev/null
     in_node "$node" env NODE_NAME="$node" setsid --fork "$BED_STATE/flannel" --kube-subnet-mgr --ip-masq --iface eth0 \
       --kubeconfig-file "$BED_STATE/kubeconfig" --net-config-path "$BED_STATE/flannel.json" >"$BED_STATE/$node/flannel.log" 2>&1
   done

@@ -19,9 +19,11 @@ render() {
     "$HERE/config/$1" | for_this_kubeadm
 }
 
+is_old_kubeadm() { [[ $KUBERNETES =~ ^1\.(2[0-9]|30)\. ]]; }
+
 # for_this_kubeadm: before 1.31 it reads v1beta3, which has maps of arguments and no environment; such a kubelet lacks some settings.
 for_this_kubeadm() {
-  if [[ $KUBERNETES =~ ^1\.(2[0-9]|30)\. ]]; then
+  if is_old_kubeadm; then
     sed -E 's#(kubeadm.k8s.io/v1beta)4#\13#; s/^  - \{name: ([a-z-]*), value: (.*)\}/    \1: \2/; s/, extraEnvs: \[.*\]//' |
       grep -vE 'extraEnvs|^(failCgroupV1|localStorageCapacityIsolation|featureGates|crashLoopBackOff):'
   else
@@ -45,7 +47,7 @@ prepare_node() {
     render kubeadm.yaml "$node" >"$folder/kubeadm.yaml"
     render join-control-plane.yaml "$node" >"$folder/join-control-plane.yaml"
     cp "$HERE/config/audit-policy.yaml" "$folder/etc/kubernetes/audit/policy.yaml"
-    cp "$HERE/config/etcd-probes.yaml" "$folder/etc/kubernetes/patches/etcd.yaml"
+    is_old_kubeadm || cp "$HERE/config/etcd-probes.yaml" "$folder/etc/kubernetes/patches/etcd.yaml"
     images+=(etcd kube-apiserver kube-controller-manager kube-scheduler)
   fi
   for image in "${images[@]}"; do

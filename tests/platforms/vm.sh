@@ -65,7 +65,8 @@ WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
 make_initrd "$@"
 # Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
-timeout 1800 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 4096 -smp 2 -accel tcg -cpu max \
+# Its clock counts a nanosecond for each instruction. By the real one, ranks for an address would pass while code is translated.
+timeout 3600 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 4096 -accel tcg -icount shift=0 -cpu max \
   -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
   -kernel "$KERNEL"/boot/vmlinuz-* -initrd "$WORK/initrd" -append 'console=ttyS0 quiet panic=-1 mitigations=off' </dev/null |
   tee "$WORK/output"
