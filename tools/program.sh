@@ -20,12 +20,11 @@ from_go() (
 flannel_from_go() (
   type -P go >/dev/null || die "$NAME needs Go"
   say "compiling $NAME $RELEASE, once"
-  export GOFLAGS=-buildvcs=false GOTOOLCHAIN=local CGO_ENABLED=1
   cd "$NEW"
   module=$(go mod download -json "github.com/flannel-io/flannel@v$RELEASE" | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
   cp -r --no-preserve=mode "${module:?cannot download the module}" source
   sed -i /backend.tencentvpc/d source/main.go
-  go build -C source -trimpath -ldflags '-s -w' -o "../$NAME"
+  CGO_ENABLED=1 go build -C source -buildvcs=false -trimpath -ldflags '-s -w' -o "../$NAME"
 )
 
 # These have little to do, so they are not optimised.

@@ -3,7 +3,9 @@
 # and with this environment. What it writes is gone afterwards. The machine has no network card.
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=packaging/common.sh
 . "$HERE/../../packaging/common.sh"
+# shellcheck source=tools/packages.sh
 . "$HERE/../../tools/packages.sh"
 PATH=$PATH:/usr/sbin:/sbin
 KERNEL=$TOOLS/debian-11-kernel

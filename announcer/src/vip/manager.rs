@@ -1,7 +1,7 @@
 //! Installs the VIPs that this node owns in the kernel, and removes them.
 //!
 //! One thread ([`start`]) does it: ownership comes in; addresses and announcements follow; the installed VIPs are
-//! reported back. Fences and other tables are left to [`super::tables`].
+//! reported back. Fences and other tables are left to the module `tables`.
 
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
