@@ -58,7 +58,7 @@ const RAFT_REGRESSIONS: &[u64] = &[
 const RESTART_SHARE: u64 = 20;
 /// Seeds of those runs that have shown a fault.
 const RESTART_REGRESSIONS: &[u64] =
-    &[65, 482, 540, 650, 880, 892, 1_261, 1_533, 1_592, 1_676, 1_780, 2_044, 2_771];
+    &[65, 482, 540, 650, 880, 892, 1_261, 1_533, 1_592, 1_676, 1_780, 2_044, 2_771, 88_537];
 
 /// The same for nodes that identify their cluster: each run takes minutes.
 const CLUSTER_ID_SHARE: u64 = 40;

@@ -488,12 +488,29 @@ impl AddressProbes {
                 }
             }
         }
+        let mut silent_hosts = BTreeSet::new();
         for (group_id, vip) in &free_vips {
             if let Some(probe) = self.probes.remove(vip) {
                 self.free.insert(*vip, (*group_id, probe.role, now));
+                silent_hosts.extend(probe.left_to);
             }
         }
+        if !silent_hosts.is_empty() {
+            self.probe_as_new_hosts(&silent_hosts, now);
+        }
         free_vips
+    }
+
+    /// Probes the other addresses of hosts that no longer answer for one as often as at first. Such a host may be the kernel of a
+    /// process that restarts, which gives up all its addresses when that one is announced.
+    fn probe_as_new_hosts(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
+        let is_theirs = |it: &&mut AddressProbe| it.left_to.is_some_and(|mac| macs.contains(&mac));
+        for probe in self.probes.values_mut().filter(is_theirs) {
+            probe.started_at = now;
+            if probe.sent == 0 {
+                probe.next_probe_at = probe.next_probe_at.min(now + NEW_HOST_RETRY_DELAY);
+            }
+        }
     }
 }
 
@@ -682,6 +699,26 @@ mod tests {
             now = probes.next_probe_at().unwrap();
         }
         assert_eq!(now.since_start(), MEMBER_RETRY_DELAY + ADDRESS_PROBE_SPACING * 3);
+    }
+
+    #[test]
+    fn a_host_that_has_given_up_one_address_is_soon_asked_for_its_others() {
+        let vips: [Vip; 2] = ["192.0.2.7", "192.0.2.8"].map(|it| it.parse().unwrap());
+        let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+        vips.iter().for_each(|it| probes.start(*it, (GroupId(1), Role::Services), Time::START));
+        let mut freed_at = Vec::new();
+        while let Some(now) = probes.next_probe_at() {
+            let free = probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+            freed_at.extend(free.iter().map(|_| now));
+            // It falls silent when the first address is announced, for which its answers are lost after a while.
+            let answered = if now.since_start() < Duration::from_secs(3) { 0 } else { 1 };
+            if freed_at.last().is_none_or(|at| now.since(*at) < ADDRESS_PROBE_SPACING * 4) {
+                for vip in &vips[answered..] {
+                    probes.on_answer(vip.ip(), Responder::UnknownHost(MAC));
+                }
+            }
+        }
+        assert!(freed_at[1].since(freed_at[0]) < NEW_HOST_RETRY_DELAY * 2, "{freed_at:?}");
     }
 
     #[test]
