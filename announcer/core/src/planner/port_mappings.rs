@@ -124,8 +124,10 @@ pub(super) fn status(
             address = (is_public(told) && told != key.vip.ip()).then_some(told.into());
         }
     }
-    // Without `ipMode`, kube-proxy and this program would take the router's address for one of the Service.
-    let address = address.filter(|_| !eligible.service.lacks_ip_mode);
+    // Without `ipMode`, kube-proxy and this program would take the router's address for one of the Service. Only an entry that
+    // was written shows whether the API server keeps that field.
+    let has_ip_mode = !eligible.service.ingress.is_empty() && !eligible.service.lacks_ip_mode;
+    let address = address.filter(|_| has_ip_mode);
     let public =
         address.filter(|_| !ports.is_empty()).map(|ip| Ingress { ip, is_vip: false, ports });
     let record = format_record(&grants);
