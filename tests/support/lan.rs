@@ -84,8 +84,20 @@ impl Lan {
     /// # Errors
     /// The host is not there.
     pub async fn addresses(&self, host: &str) -> Result<Vec<IpAddr>> {
+        self.list_addresses(host, &[]).await
+    }
+
+    /// The addresses that `host` has on the segment.
+    ///
+    /// # Errors
+    /// The host is not there.
+    pub async fn addresses_on_segment(&self, host: &str) -> Result<Vec<IpAddr>> {
+        self.list_addresses(host, &["dev", "eth0"]).await
+    }
+
+    async fn list_addresses(&self, host: &str, selector: &[&str]) -> Result<Vec<IpAddr>> {
         let mut command = self.on(host, "ip");
-        command.args(["-json", "address", "show"]);
+        command.args(["-json", "address", "show"]).args(selector);
         let links: Vec<serde_json::Value> = serde_json::from_str(&output(command).await?)?;
         let entries = links.iter().filter_map(|link| link.get("addr_info")?.as_array()).flatten();
         Ok(entries.filter_map(|entry| entry.get("local")?.as_str()?.parse().ok()).collect())

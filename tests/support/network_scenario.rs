@@ -106,7 +106,7 @@ impl NetworkScenario<'_> {
 
     async fn await_removal(&self, node: &str, addresses: &[IpAddr]) -> Result<()> {
         wait::answer(&format!("{node} to give the addresses away"), LATER, || async {
-            let has = self.lan.addresses(node).await?;
+            let has = self.lan.addresses_on_segment(node).await?;
             (!addresses.iter().any(|it| has.contains(it))).then_some(()).context("it has them")
         })
         .await

@@ -36,6 +36,8 @@ impl AddressMark {
         2_119_000 + u32::from(self.0)
     }
 
+    /// The value of addresses that belong to no instance.
+    pub const NONE: Self = Self(0);
     /// The mark of the instance for Services: 248, the protocol number of kube-vip's routes.
     pub const SERVICES: Self = Self(248);
     /// The mark of the instance for the control plane.

@@ -8,6 +8,7 @@
 //! Tables stay when the process ends, so that a restart breaks no connection. Their elements expire.
 
 mod connections;
+pub(crate) mod ipvs;
 
 use crate::net::nftables::{NetfilterError, NetfilterSocket, address_from_key, netfilter_io_error};
 use announcer_core::forwarding::{MAX_SILENCE, TableState};

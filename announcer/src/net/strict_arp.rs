@@ -21,8 +21,7 @@ impl StrictArpCheck {
         mut links: impl Iterator<Item = &'a InterfaceName> + Clone,
         network: &HostNetwork,
     ) {
-        let has_ipvs = || network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
-        if self.is_logged || !has_ipvs() {
+        if self.is_logged || !has_ipvs(network) {
             return;
         }
         if let Some(interface) = links.clone().find(|link| sysctl(link, "arp_ignore") == Some(0)) {
@@ -43,6 +42,15 @@ impl StrictArpCheck {
             );
         }
     }
+}
+
+fn has_ipvs(network: &HostNetwork) -> bool {
+    network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some()
+}
+
+/// Returns whether kube-proxy runs in mode ipvs, and `interface` answers ARP only for its own addresses.
+pub(crate) fn has_ipvs_with_strict_arp(interface: &InterfaceName, network: &HostNetwork) -> bool {
+    has_ipvs(network) && matches!(sysctl(interface, "arp_ignore"), Some(1 | 2))
 }
 
 /// Returns the value that applies to `link`: the higher one of its own and that of `all`.

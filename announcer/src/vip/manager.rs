@@ -5,9 +5,9 @@
 
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
+use crate::net::forwarding::ipvs::LoopbackVips;
 use crate::net::forwarding::{ForwardingTables, RulesByInterface};
-use crate::net::link_monitor;
-use crate::net::link_monitor::LinkMonitorMetrics;
+use crate::net::link_monitor::{self, LinkMonitorMetrics};
 use crate::net::port_filter::PortFilterManager;
 use crate::net::self_fencing::PreviousFences;
 use crate::net::self_fencing::manager::{FenceManager, FenceMetrics};
@@ -21,8 +21,7 @@ use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::election::InstalledByInterface;
 use announcer_core::fence::{WantedFences, wanted_fences};
 use announcer_core::host_network::HostNetwork;
-use announcer_core::interface;
-use announcer_core::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::interface::{self, InterfaceAddress, InterfaceName};
 use announcer_core::planner::node::{OpenPorts, TrafficRules};
 use announcer_core::state::Event;
 use announcer_core::vip_groups::{
@@ -35,8 +34,7 @@ use prometheus_client::registry::{Registry, Unit};
 use protocols::nftables::self_fencing::HelloMatch;
 use shared::clock::sleep_until;
 use shared::signals;
-use shared::tasks;
-use shared::tasks::AbortOnDrop;
+use shared::tasks::{self, AbortOnDrop};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -230,7 +228,7 @@ async fn run_vip_manager(
     };
     let (wanted_tables_tx, wanted_tables_rx) = watch::channel(Arc::default());
     let tables_rx = tables.start(wanted_tables_rx)?;
-    let addresses = AddressClient::new(handle, mark);
+    let addresses = AddressClient::new(handle.clone(), mark);
     let addresses =
         if config.loopback_is_global { addresses } else { addresses.with_host_scope_on_loopback() };
     let manager = VipManager {
@@ -242,6 +240,7 @@ async fn run_vip_manager(
         waiting: BTreeMap::new(),
         leaving_fence: BTreeMap::new(),
         forwarding_rx,
+        loopback_vips: LoopbackVips::new(handle),
         needs_fence: own_hello.is_some(),
         unfenced_lifetime,
         expired: metrics.expired,
@@ -308,6 +307,7 @@ pub(crate) struct VipManager {
     /// Addresses that were taken out of a fence, with that revision. An older report may still list them.
     leaving_fence: BTreeMap<(InterfaceName, IpAddr), u64>,
     forwarding_rx: Option<watch::Receiver<RulesByInterface>>,
+    loopback_vips: LoopbackVips,
     needs_fence: bool,
     /// Lifetime of addresses that are behind no fence.
     unfenced_lifetime: Lifetime,
@@ -585,6 +585,7 @@ impl VipManager {
             });
             announced.len() < before
         });
+        self.keep_former_vips_local().await;
         match timeout(NETLINK_TIMEOUT, self.addresses.remove(removes)).await {
             Ok(errors) if errors.is_empty() => {
                 for it in removes {
@@ -593,6 +594,12 @@ impl VipManager {
             }
             Ok(errors) => self.log_errors(&errors),
             Err(_) => tracing::warn!("removing VIPs timed out, retrying"),
+        }
+    }
+
+    async fn keep_former_vips_local(&mut self) {
+        if let Some(rules_rx) = &self.forwarding_rx {
+            self.loopback_vips.sync(rules_rx, self.host.network()).await;
         }
     }
 
@@ -662,6 +669,7 @@ impl VipManager {
         if self.config.election_heartbeat.is_fresh() {
             self.renew_lifetimes(&ownership).await;
         }
+        self.keep_former_vips_local().await;
         if self.config.arp {
             self.strict_arp_check.run(ownership.keys(), self.host.network());
         }

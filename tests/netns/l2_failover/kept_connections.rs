@@ -2,14 +2,12 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use tests::cluster::{LATER, SOON, wait};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
 use tests::l2_cluster::BareSegment;
 use tests::local::binary;
 use tests::process::output;
-use tests::segment::carrying;
 use tests::segment::echo_clients::{EchoClients, connect, transfer};
 
 const VIPS: [IpAddr; 2] = [ipv4(100), ipv6(100)];
@@ -53,9 +51,10 @@ async fn move_to(segment: &BareSegment, owner: &str) -> Result<()> {
         segment.set_cordoned(node, true).await?;
     }
     wait::answer(&format!("all addresses on {owner}"), SOON, || async {
-        for address in VIPS.into_iter().chain([FLUSHED]) {
-            let nodes = carrying(segment, address).await?;
-            ensure!(nodes == BTreeSet::from([owner.to_owned()]), "{nodes:?} have {address}");
+        for node in NODES {
+            let has = segment.addresses_on_segment(node).await?;
+            let is_right = |vip: &IpAddr| has.contains(vip) == (node == owner);
+            ensure!(VIPS.iter().chain([&FLUSHED]).all(is_right), "{node} has {has:?}");
         }
         Ok(())
     })
@@ -135,6 +134,26 @@ async fn connections_outlive_moves_and_restarts_and_their_tables_go_with_the_las
         .await?;
         assert_eq!(times_turned_off(&mut segment, node)?, 0, "{node}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn former_owner_keeps_its_vips_local_for_ipvs_only_with_strict_arp() -> Result<()> {
+    let segment = start().await?;
+    for node in ["n1", "n2"] {
+        run_on(&segment, node, "ip link add kube-ipvs0 type bridge").await?;
+    }
+    run_on(&segment, "n1", "sysctl -qw net.ipv4.conf.all.arp_ignore=1").await?;
+    let clients = clients(&segment, &VIPS).await?;
+    move_to(&segment, "n2").await?;
+    let on_loopback = run_on(&segment, "n1", "ip -oneline address show dev lo dynamic").await?;
+    let [ipv4, ipv6, flushed] =
+        [VIPS[0], VIPS[1], FLUSHED].map(|vip| on_loopback.contains(&format!(" {vip}/")));
+    ensure!(ipv4 && ipv6 && !flushed, "{on_loopback}");
+    clients.ensure_kept("a move to n2").await?;
+    move_to(&segment, "n3").await?;
+    let on_loopback = run_on(&segment, "n2", "ip -oneline address show dev lo dynamic").await?;
+    ensure!(on_loopback.is_empty(), "n2 would answer ARP: {on_loopback}");
     Ok(())
 }
 

@@ -183,8 +183,13 @@ fn left_behind(
     let is_vip = |it: &&HostAddress| {
         it.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == it.ip)
     };
-    let foreign =
-        state.addresses().iter().filter(is_vip).filter(|it| it.interface.0 != IPVS_INTERFACE);
+    // A former owner keeps a VIP on `lo` for IPVS.
+    let has_ipvs = state.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
+    let is_for_ipvs = |address: &HostAddress| {
+        address.interface.0 == IPVS_INTERFACE
+            || has_ipvs && address.interface.0 == "lo" && address.is_temporary
+    };
+    let foreign = state.addresses().iter().filter(is_vip).filter(|address| !is_for_ipvs(address));
     let foreign: Vec<_> =
         foreign.map(|it| format!("{}/{} on {}", it.ip, it.prefix_len, it.interface)).collect();
     let first = foreign.first()?;
