@@ -22,7 +22,7 @@ PARTS=(
   'upgrade        a cluster is rolled from 0.1.0 and back'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
-  'networks       kube-proxy in the modes iptables and ipvs, Flannel, and a cluster with IPv6 alone'
+  'networks       kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
   'kubernetes     whole clusters of the oldest and of the newest version'
   'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
   'dockerfiles    both Dockerfiles compile from source, for this machine and across'
@@ -92,6 +92,8 @@ run() {
       build images
       network_scenario BED_PROXY=iptables
       network_scenario BED_PROXY=iptables BED_NETWORK=flannel
+      network_scenario BED_PROXY=iptables BED_NETWORK=cilium
+      network_scenario BED_PROXY=none BED_NETWORK=cilium
       network_scenario BED_FAMILY=6
       booted_tests booted::
       ;;

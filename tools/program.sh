@@ -27,6 +27,20 @@ flannel_from_go() (
   CGO_ENABLED=1 go build -C source -buildvcs=false -trimpath -ldflags '-s -w' -o "../$NAME"
 )
 
+# With its CNI plugin, its CRDs and the sources of its programs for the kernel, beside it. Not optimised, which saves a third of the time.
+cilium_from_go() (
+  type -P go >/dev/null || die "$NAME needs Go"
+  say "compiling $NAME $RELEASE, once"
+  cd "$NEW"
+  module=$(go mod download -json "github.com/cilium/cilium@v$RELEASE" | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
+  CGO_ENABLED=0 go build -C "${module:?cannot download the module}" -trimpath '-gcflags=all=-N -l -dwarf=false -d=gcstart=1000' -ldflags '-s -w' \
+    -o "$NEW/" ./daemon ./plugins/cilium-cni
+  mv daemon "$NAME"
+  mkdir -p "${PROGRAM%/*}"
+  cp -r --no-preserve=mode "$module"/{bpf,pkg/k8s/apis/cilium.io/client/crds} "${PROGRAM%/*}/"
+  mv cilium-cni "${PROGRAM%/*}/"
+)
+
 # These have little to do, so they are not optimised.
 from_cargo() {
   say "compiling $NAME $RELEASE, once"
@@ -48,6 +62,7 @@ fetch() {
     promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
     flannel) flannel_from_go ;;
+    cilium) cilium_from_go ;;
     kube-vip) from_go github.com/kube-vip/kube-vip ;;
     speaker) from_go go.universe.tf/metallb/speaker ;;
   esac
@@ -63,6 +78,7 @@ case $NAME in
   promtool) RELEASE=debian ;;
   coredns) RELEASE=1.8.4 ;;
   flannel) RELEASE=0.28.11 ;;
+  cilium) RELEASE=1.20.5 ;;
   kube-vip) RELEASE=1.2.2 ;; # the original
   speaker) RELEASE=0.16.1 ;; # of MetalLB
   *) die "there is no program \"$NAME\"" ;;

@@ -32,11 +32,12 @@
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a standing bed in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another bed, beside the first.
 # KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
-# family alone. BED_PROXY=iptables is the other mode of kube-proxy, and BED_NETWORK=flannel connects pods over VXLAN.
+# family alone. BED_PROXY=iptables is the other mode of kube-proxy, and BED_NETWORK=flannel or cilium connects pods over VXLAN;
+# with BED_PROXY=none Cilium replaces kube-proxy.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for part in common ../../tools/packages need progress build compile image network nodes flannel cluster control-planes commands; do
+for part in common ../../tools/packages need progress build compile image network nodes flannel cilium cluster control-planes commands; do
   # shellcheck source=/dev/null
   . "$HERE/$part.sh"
 done
@@ -52,6 +53,7 @@ BED_ENV=(
   "BED_STATE=$BED_STATE"
   "BED_NODES=${NODES[*]}"
   "BED_CONTROL_PLANES=$CONTROL_PLANES"
+  "BED_PROXY=$PROXY"
   "BED_BIN=$BED_BIN"
   "BED_AUDIT_LOG=$BED_STATE/n1/var/log/kubernetes/audit.log"
   "PATH=$PATH"

@@ -7,9 +7,9 @@ up() {
   [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
   [[ $FAMILY =~ ^[46]?$ ]] || die "BED_FAMILY is 4 or 6, not $FAMILY"
   [[ -z $FAMILY || $CONTROL_PLANES == 1 ]] || die 'BED_FAMILY needs one control plane'
-  [[ $PROXY =~ ^(nf|ip)tables$ ]] || die "BED_PROXY is nftables or iptables, not $PROXY"
-  [[ $NETWORK == routed || $NETWORK$FAMILY$CONTROL_PLANES == flannel1 ]] ||
-    die "BED_NETWORK is routed, or flannel with both families and one control plane; not $NETWORK"
+  [[ $PROXY =~ ^(nf|ip)tables$ || $PROXY$NETWORK == nonecilium ]] || die "BED_PROXY is nftables or iptables, or none with Cilium; not $PROXY"
+  [[ $NETWORK == routed || $NETWORK$FAMILY$CONTROL_PLANES =~ ^(flannel|cilium)1$ ]] ||
+    die "BED_NETWORK is routed, or flannel or cilium with both families and one control plane; not $NETWORK"
   interruptibly need
   build
   one_at_a_time bed
@@ -55,7 +55,7 @@ start_bed() {
     start_control_planes
   fi
   wait_for_cluster
-  [[ $NETWORK == routed ]] || start_flannel
+  [[ $NETWORK == routed ]] || "start_$NETWORK"
   touch "$BED_STATE/up"
   say 'the bed is up'
 }
@@ -82,7 +82,7 @@ join() {
 }
 
 # node.sh starts it as soon as it has credentials.
-start_kube_proxy() { cp "$BED_STATE/kube-proxy.conf" "$BED_STATE/$1/etc/kubernetes/"; }
+start_kube_proxy() { [[ $PROXY == none ]] || cp "$BED_STATE/kube-proxy.conf" "$BED_STATE/$1/etc/kubernetes/"; }
 
 join_workers() {
   local node jobs=()
@@ -108,7 +108,7 @@ wait_for_cluster() {
   until_true 60 'the default ServiceAccount' has_service_account
   say 'nodes are ready'
   for node in "${MEMBERS[@]}"; do
-    until_true 60 "kube-proxy on $node" kube_proxy_is_synced "$node"
+    [[ $PROXY == none ]] || until_true 60 "kube-proxy on $node" kube_proxy_is_synced "$node"
   done
 }
 

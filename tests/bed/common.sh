@@ -37,10 +37,10 @@ PEERS=${BED_PEERS:-}
 # 4 or 6: nodes, pods and Services have addresses of this family alone. Otherwise they have both, IPv4 first.
 FAMILY=${BED_FAMILY:-}
 [[ ! -e $BED_STATE/up ]] || FAMILY=$(cat "$BED_STATE/family" 2>/dev/null || true)
-# The mode of kube-proxy: nftables or iptables.
+# The mode of kube-proxy: nftables, iptables or none.
 PROXY=${BED_PROXY:-nftables}
 [[ ! -e $BED_STATE/up ]] || PROXY=$(cat "$BED_STATE/proxy" 2>/dev/null || echo nftables)
-# How pods of different nodes reach each other: routed, or by flannel over VXLAN.
+# How pods of different nodes reach each other: routed, or by flannel or cilium over VXLAN.
 NETWORK=${BED_NETWORK:-routed}
 [[ ! -e $BED_STATE/up ]] || NETWORK=$(cat "$BED_STATE/network" 2>/dev/null || echo routed)
 

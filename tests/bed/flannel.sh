@@ -9,8 +9,7 @@ start_flannel() {
 {"Network": "10.244.0.0/16", "EnableIPv6": true, "IPv6Network": "fd44::/48", "Backend": {"Type": "vxlan"}}
 CONFIG
   for node in "${NODES[@]}"; do
-    admin kubectl patch node "$node" --patch \
-      "spec: {podCIDR: 10.244.${HOSTS[$node]}.0/24, podCIDRs: [10.244.${HOSTS[$node]}.0/24, 'fd44:0:0:${HOSTS[$node]}::/64']}" >/dev/null
+    give_pod_networks "$node"
     in_node "$node" env NODE_NAME="$node" setsid --fork "$BED_STATE/flannel" --kube-subnet-mgr --ip-masq --iface eth0 \
       --kubeconfig-file "$BED_STATE/kubeconfig" --net-config-path "$BED_STATE/flannel.json" >"$BED_STATE/$node/flannel.log" 2>&1
   done

@@ -49,6 +49,7 @@ need() {
   if [[ -z ${BED_DEMO:-} ]]; then
     for thing in "${!TEST_PACKAGE[@]}"; do PACKAGE[$thing]=${TEST_PACKAGE[$thing]}; done
   fi
+  [[ $NETWORK != cilium ]] || PACKAGE[clang-19]=clang-19 # its agent compiles programs for the kernel
   PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin # a user's PATH on Debian lacks them
   mapfile -t packages < <(missing_packages | sort -u)
   if ((${#packages[@]} > 0 && EUID == 0)) && type -P apt-get >/dev/null; then

@@ -73,12 +73,13 @@ share_controllers() {
   done
 }
 
-# A kubelet sets these in the kernel, for the whole machine and for good, unless they already read as it wants them.
-show_kubelet_sysctls() {
+# A kubelet or Cilium sets these in the kernel, for the whole machine and for good, unless they already read as it wants them.
+show_machine_sysctls() {
   local pair
   mkdir -p /run/sysctls
   for pair in vm/overcommit_memory=1 vm/panic_on_oom=0 kernel/panic=10 kernel/panic_on_oops=1 \
-    kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000; do
+    kernel/keys/root_maxkeys=1000000 kernel/keys/root_maxbytes=25000000 kernel/unprivileged_bpf_disabled=1 kernel/timer_migration=0; do
+    [[ -e /proc/sys/${pair%=*} ]] || continue
     echo "${pair#*=}" >"/run/sysctls/${pair//\//.}"
     mount --bind "/run/sysctls/${pair//\//.}" "/proc/sys/${pair%=*}"
   done
@@ -164,7 +165,7 @@ keep_running() {
 
 make_root
 share_controllers
-show_kubelet_sysctls
+show_machine_sysctls
 name_itself
 masquerade
 take_the_place_of_systemd

@@ -31,6 +31,12 @@ for_this_kubeadm() {
   fi
 }
 
+# give_pod_networks NODE: for a network plugin that reads them from the Node.
+give_pod_networks() {
+  admin kubectl patch node "$1" --patch \
+    "spec: {podCIDR: 10.244.${HOSTS[$1]}.0/24, podCIDRs: [10.244.${HOSTS[$1]}.0/24, 'fd44:0:0:${HOSTS[$1]}::/64']}" >/dev/null
+}
+
 # may_control NODE: whether it is, or may become, a control plane.
 may_control() { [[ $CONTROL_PLANES == 3 || $1 == n1 ]]; }
 

@@ -36,6 +36,7 @@ async fn services_answer_move_and_lease_addresses() -> Result<()> {
         lan: &cluster.bed,
         client: cluster.client.clone(),
         namespace: &workspace.name,
+        keeps_connections: std::env::var("BED_PROXY")? != "none",
     }
     .play()
     .await

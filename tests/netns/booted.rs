@@ -53,7 +53,11 @@ async fn services_answer_move_and_lease_addresses_beside_kube_proxy_in_mode_ipvs
     }
     let _provider = cloud_provider(segment.api.provider())?;
     segment.start_announcers(&SLOW_HELLOS)?;
-    let scenario =
-        NetworkScenario { lan: &segment, client: segment.api.client.clone(), namespace: NAMESPACE };
+    let scenario = NetworkScenario {
+        lan: &segment,
+        client: segment.api.client.clone(),
+        namespace: NAMESPACE,
+        keeps_connections: true,
+    };
     scenario.play().await.with_context(|| segment.last_lines())
 }

@@ -33,6 +33,8 @@ pub struct NetworkScenario<'a> {
     pub client: Client,
     /// Where the Services are made.
     pub namespace: &'a str,
+    /// Packets pass netfilter. Otherwise connections may end at a move, but must not hang.
+    pub keeps_connections: bool,
 }
 
 impl NetworkScenario<'_> {
@@ -59,8 +61,12 @@ impl NetworkScenario<'_> {
         let next = next_owner(&service, &owner).await?;
         self.await_removal(&owner, &addresses).await?;
         self.reach(&addresses, "a cordon").await?;
-        clients.ensure_kept("a cordon").await?;
-        println!("passed: kept connections");
+        if self.keeps_connections {
+            clients.ensure_kept("a cordon").await?;
+            println!("passed: kept connections");
+        } else {
+            println!("passed: no connection hangs, {} have ended", clients.report().await?.broken);
+        }
         drop(clients);
         self.set_cordoned(&owner, false).await?;
 
