@@ -1,8 +1,8 @@
 //! Asks by ARP and NDP for addresses that no node announces, before they go into the status of a Service.
 
 use crate::election::observer::answered_addresses;
+use announcer_core::planner::state::Event;
 use announcer_core::planner::unannounced::{ProbeResults, WantedProbes};
-use announcer_core::state::Event;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};

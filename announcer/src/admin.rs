@@ -1,26 +1,26 @@
 //! Health, readiness and status endpoints of the process.
 
-use crate::address_metrics::AddressMetrics;
 use crate::balancer::BalancerObserver;
-use crate::commands;
+use crate::election::address_metrics::AddressMetrics;
 use crate::election::{ElectionReports, ElectionRequest};
 use crate::heartbeat::Heartbeat;
-use crate::net::kernel_features;
-use announcer_core::address_ownership::AddressOwnership;
-use announcer_core::election::InstalledByInterface;
+use crate::{commands, kernel_features};
+use announcer_core::election::address_ownership::AddressOwnership;
 use announcer_core::election::report::ElectionReport;
-use announcer_core::election::{InterfaceInput, InterfaceInputs};
-use announcer_core::host_network::HostNetwork;
 use announcer_core::kernel_features::KernelFeature;
+use announcer_core::model::hello::Sender;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface_input::{
+    InstalledByInterface, InterfaceInput, InterfaceInputs,
+};
+use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
-use announcer_core::vip_groups::OwnershipByInterface;
 use shared::cli::OutputFormat;
 use shared::clock::Clock;
 use shared::http_admin::{AddressFilter, Handlers, MetricsUpdate, StatusHandler};
 use shared::log;
-use std::collections::BTreeMap;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -28,7 +28,6 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::timeout;
-use types::hello_message::Sender;
 use types::state_machine::Time;
 
 /// A thread or loop that reports no progress for this time counts as stuck; each wakes at least once a second.

@@ -28,7 +28,7 @@ use crate::balancer::driver::Driver;
 use crate::balancer::metrics::BalancerMetrics;
 use crate::balancer::status::PublishedBalancer;
 use announcer_core::balancer::{LoadBalancerConfig, LoadBalancerStatus};
-use announcer_core::host_network::HostNetwork;
+use announcer_core::model::host_network::HostNetwork;
 use anyhow::Context;
 use shared::clock::Clock;
 use std::collections::BTreeSet;

@@ -11,11 +11,12 @@ pub mod socket;
 
 use crate::bfd::socket::{ReceivedPacket, RxSockets, TxSocket};
 use crate::timer::OneShotTimer;
+use announcer_core::bfd::packet::{BfdPacket, Discriminator, MULTIHOP_PORT, SINGLE_HOP_PORT, TTL};
+use announcer_core::bfd::session::{BfdFsm, BfdInput, BfdOutput, PathState};
+use announcer_core::model::bgp_peer::{Bfd, PeerDistance};
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-use protocols::bfd::packet::{BfdPacket, Discriminator, MULTIHOP_PORT, SINGLE_HOP_PORT, TTL};
-use protocols::bfd::session::{BfdFsm, BfdInput, BfdOutput, PathState};
 use shared::clock::Clock;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -23,7 +24,6 @@ use std::net::{SocketAddr, SocketAddrV6};
 use std::num::NonZeroU32;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-use types::bgp::{Bfd, PeerDistance};
 use types::state_machine::{StateMachine, Time};
 
 /// Handle of the BFD thread. The thread ends when all clones and all path watches are dropped.

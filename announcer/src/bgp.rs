@@ -20,14 +20,15 @@ pub mod socket_options;
 pub mod status;
 pub mod unnumbered;
 
-use crate::bfd;
-use crate::bfd::{BfdHandle, BfdMetrics};
+use crate::bfd::{self, BfdHandle, BfdMetrics};
 use crate::bgp::events::{PeerEvent, run_event_reporter};
 use crate::bgp::listener::{IncomingConnection, Md5Keys, run_listener};
 use crate::bgp::metrics::{BgpMetrics, PeerMetrics};
 use crate::bgp::peer::{DesiredSession, PeerHandle, SpeakerContext};
 use crate::bgp::status::BgpStatus;
-use protocols::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
+use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
+use announcer_core::bgp::routes::Routes;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use shared::clock::Clock;
 use shared::events::EventRecorder;
 use shared::http_admin::StatusHandler;
@@ -41,7 +42,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use types::bgp::{PeerConfig, PeerName, Routes};
 use types::kubernetes::NodeName;
 
 /// Capacity of the queue of incoming connections; the listener waits while it is full.

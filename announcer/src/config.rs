@@ -28,10 +28,10 @@ use crate::config::options::{
 };
 use crate::config::standalone::StandaloneConfig;
 use announcer_core::balancer::LoadBalancerConfig;
-use announcer_core::config::{
+use announcer_core::election::frame::HelloKey;
+use announcer_core::model::config::{
     ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
 };
-use protocols::hello::HelloKey;
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::cloud_client::secrets::read_bytes;
 use shared::kube_client::local_api_server::HealthClient;
@@ -41,7 +41,7 @@ use std::collections::BTreeSet;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use types::hello_message::hash64;
+use types::hash::hash64;
 use types::kubernetes::{NodeName, is_dns_label, is_dns_subdomain};
 use types::settings::{
     ParsedSettings, Setting, SettingSource, ValueKind, parse_as, unknown_variables,

@@ -5,39 +5,38 @@ use crate::bgp::{Advertisements, SpeakerHandle};
 use crate::cloud::CloudHandle;
 use crate::dhcp::DhcpHandle;
 use crate::election::OwnershipEvent;
+use crate::election::reporter::OwnershipReporter;
 use crate::heartbeat::Heartbeat;
 use crate::k8s::service_status::StatusPatch;
 use crate::metrics::ControllerMetrics;
-use crate::net::route_table::RouteSyncHandle;
-use crate::ownership_events::OwnershipReporter;
+use crate::routing_table::RouteSyncHandle;
 use crate::service_warnings::WarningReporter;
 use crate::vip::manager::LatestPortRules;
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::InterfaceInput;
-use announcer_core::election::InterfaceInputs;
-use announcer_core::election::{DesiredState, ElectionEvent, InterfaceState};
-use announcer_core::forwarding::ForwardingPlan;
-use announcer_core::interface::{AddressOwner, InterfaceName};
+use announcer_core::election::ElectionEvent;
+use announcer_core::model::forwarding_advert::NodeAddresses;
+use announcer_core::model::hello::{CandidateGroups, GroupId};
+use announcer_core::model::interface::{AddressOwner, InterfaceName, InterfaceVip};
+use announcer_core::model::interface_input::{
+    DesiredState, ForwardingPlan, InstalledByInterface, InterfaceInput, InterfaceInputs,
+    InterfaceState,
+};
+use announcer_core::model::problems::NodeError;
+use announcer_core::model::vip_groups::{
+    Ownership, OwnershipByInterface, ShutdownProgress, VipGroup,
+};
 use announcer_core::planner::node::LabelChanges;
+use announcer_core::planner::readiness::not_ready_reason;
+use announcer_core::planner::state::{ClusterState, Event};
 use announcer_core::planner::unannounced::WantedProbes;
 use announcer_core::planner::{Plan, Planner, VipHost};
-use announcer_core::port_mapping::PlannedMappings;
-use announcer_core::problems::NodeError;
-use announcer_core::readiness::not_ready_reason;
-use announcer_core::state::{ClusterState, Event};
+use announcer_core::port_mapping::plan::PlannedMappings;
 use announcer_core::status::ServiceReport;
-use announcer_core::vip_groups::{
-    InterfaceVip, Ownership, OwnershipByInterface, ShutdownProgress, VipGroup,
-};
 use anyhow::Context;
 use futures::future::OptionFuture;
-use shared::clock::Clock;
-use shared::clock::sleep_until;
+use shared::clock::{Clock, sleep_until};
 use shared::service_writer::WriteResult;
 use shared::signals;
-use shared::tasks::AbortOnDrop;
-use shared::tasks::join_any;
-use shared::tasks::send_if_changed;
+use shared::tasks::{AbortOnDrop, join_any, send_if_changed};
 use shared::work_queue::{PatchOutcome, PatchQueue};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -46,8 +45,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use types::address::Vip;
-use types::forwarding::NodeAddresses;
-use types::hello_message::{CandidateGroups, GroupId};
 use types::kubernetes::Role;
 use types::log_once::LogOnce;
 use types::state_machine::{StateMachine, Time};

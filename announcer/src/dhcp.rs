@@ -1,4 +1,4 @@
-//! Runs the DHCP clients of this node ([`protocols::dhcp::leases`]), and gives them interfaces and sockets.
+//! Runs the DHCP clients of this node ([`announcer_core::dhcp::leases`]), and gives them interfaces and sockets.
 //!
 //! It has a thread of its own: the kernel takes tens of milliseconds to take an interface down or to close a packet socket.
 
@@ -10,10 +10,11 @@ mod translation;
 use crate::dhcp::macvlans::Macvlans;
 use crate::dhcp::sockets::Sockets;
 use crate::dhcp::translation::TranslationTables;
-use announcer_core::host_network::HostNetwork;
-use announcer_core::state::Event;
+use announcer_core::dhcp::leases::{Input, Leases, Output};
+use announcer_core::dhcp::plan::{DhcpPlan, LeaseStatuses};
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::planner::state::Event;
 use anyhow::Context;
-use protocols::dhcp::leases::{Input, Leases, Output};
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::{AbortOnDrop, send_if_changed};
 use std::hash::{BuildHasher, RandomState};
@@ -22,7 +23,6 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 use types::address::MacAddress;
-use types::dhcp::{DhcpPlan, LeaseStatuses};
 use types::state_machine::StateMachine;
 
 /// Conflicts that wait for the thread; more are dropped.

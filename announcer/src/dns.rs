@@ -1,14 +1,12 @@
 //! Resolves the DNS names of the control plane and of Services periodically, and reports their addresses.
 
-use announcer_core::config::{ControlPlaneConfig, DnsMode};
 use announcer_core::dns::{DnsChange, DnsEvent, DnsTracker, LookupResult, Output};
-use announcer_core::state::Event;
+use announcer_core::model::config::{ControlPlaneConfig, DnsMode};
+use announcer_core::planner::state::Event;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use shared::clock;
-use shared::clock::Clock;
-use shared::resolver;
-use shared::resolver::Resolve;
+use shared::clock::{self, Clock};
+use shared::resolver::{self, Resolve};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use types::state_machine::{StateMachine, Time};

@@ -7,31 +7,34 @@
 //!   received frames -------------------+
 //! ```
 
+pub mod address_metrics;
 mod forwarder;
 pub mod frame_codec;
 pub mod interface_election;
 pub mod metrics;
 pub mod observer;
+pub mod reporter;
 pub mod socket;
 
 use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::HelloCodec;
 use crate::election::interface_election::InterfaceElection;
 use crate::election::metrics::HelloMetrics;
+use crate::forwarding::ForwarderChannels;
 use crate::heartbeat::Heartbeat;
-use crate::net::forwarding::ForwarderChannels;
 use crate::timer::OneShotTimer;
-use announcer_core::address_ownership::UnownedGroups;
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::heard::HeardMembers;
+use announcer_core::election::address_ownership::UnownedGroups;
+use announcer_core::election::frame::{HelloKey, check_sender};
 use announcer_core::election::report::ElectionReport;
-use announcer_core::election::{ElectionEvent, ElectionOptions, ElectionPolicy, InterfaceInputs};
-use announcer_core::interface::InterfaceName;
-use announcer_core::owner_leases::RecordedOwners;
-use announcer_core::vip_groups::OwnershipByInterface;
+use announcer_core::election::{ElectionEvent, ElectionOptions, ElectionPolicy};
+use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::heard_members::HeardMembers;
+use announcer_core::model::hello::{BootId, Sender};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{InstalledByInterface, InterfaceInputs};
+use announcer_core::model::recorded_owners::RecordedOwners;
+use announcer_core::model::vip_groups::OwnershipByInterface;
 use anyhow::Context;
-use protocols::hello::{HelloKey, check_sender};
-use protocols::nftables::self_fencing::HelloMatch;
 use shared::clock::Clock;
 use shared::tasks::send_if_changed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +45,6 @@ use std::time::Duration;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use types::address::Vip;
-use types::hello_message::{BootId, Sender};
 use types::state_machine::Time;
 
 /// An event of the election for the log, Events and metrics.
@@ -159,7 +161,11 @@ pub fn start(
 /// How the fence recognises hellos of this process.
 #[must_use]
 pub const fn fence_match(hello: &HelloConfig, boot_id: BootId) -> HelloMatch {
-    HelloMatch { port: hello.port, boot: boot_id, boot_offset: protocols::hello::BOOT_ID_OFFSET }
+    HelloMatch {
+        port: hello.port,
+        boot: boot_id,
+        boot_offset: announcer_core::election::frame::BOOT_ID_OFFSET,
+    }
 }
 
 /// Returns a random number that distinguishes this process from earlier ones and from others of the same name.

@@ -8,13 +8,13 @@
 //! time and the kernel releases when the process ends. Another one says what the process announces:
 //! `kube-vip/svc#00f3a9c07c1d55e2`. Version 0.1.0 has the first alone.
 
+use announcer_core::model::hello::INSTANCE_NUMBER_SEPARATOR;
 use anyhow::Context;
 use std::io::ErrorKind;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::time::Duration;
 use tokio::time::sleep;
-use types::hello_message::INSTANCE_NUMBER_SEPARATOR;
 
 /// How often a lock that another process holds is tried.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(200);

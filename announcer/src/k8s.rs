@@ -1,7 +1,5 @@
 //! Reads from and writes to the API server.
 
-pub mod cluster_id;
-pub mod leases;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;

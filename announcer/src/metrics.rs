@@ -1,19 +1,19 @@
 //! Metrics of the announcer, with kube-vip's names where it has them; docs/reference/metrics.md has the list.
 
-use crate::address_metrics::AddressMetrics;
 use crate::balancer::metrics::BalancerMetrics;
 use crate::bfd::BfdMetrics;
 use crate::bgp::metrics::BgpMetrics;
 use crate::cloud::CloudMetrics;
 use crate::config::DaemonConfig;
+use crate::election::address_metrics::AddressMetrics;
 use crate::election::metrics::HelloMetrics;
-use crate::k8s::leases::LeaseMetrics;
-use crate::net::forwarding::ForwardingMetrics;
+use crate::forwarding::ForwardingMetrics;
+use crate::leases::LeaseMetrics;
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::raft::RaftMetrics;
 use crate::reload::ReloadMetrics;
 use crate::vip::manager::VipMetrics;
-use announcer_core::state::ClusterState;
+use announcer_core::planner::state::ClusterState;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;

@@ -2,15 +2,10 @@
 
 pub mod addresses;
 pub mod conntrack;
-pub mod forwarding;
-pub mod kernel_features;
 pub mod link_monitor;
 pub mod nftables;
 pub mod packet_socket;
-pub mod port_filter;
-pub mod route_table;
 pub mod rtnetlink;
-pub mod self_fencing;
 pub(crate) mod send_queue;
 pub(crate) mod strict_arp;
 pub(crate) mod tls;

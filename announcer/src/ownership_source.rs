@@ -6,27 +6,24 @@
 //!   no hellos  Lease election ---> ownership
 //! ```
 
+use crate::cluster_id::{ClusterIdState, ClusterIdTask};
 use crate::config::DaemonConfig;
-use crate::election;
 use crate::election::metrics::HelloMetrics;
-use crate::election::{ElectionRequest, HelloConfig, OwnershipEvent};
+use crate::election::{self, ElectionRequest, HelloConfig, OwnershipEvent};
+use crate::forwarding::ForwarderChannels;
 use crate::heartbeat::Heartbeat;
-use crate::k8s::cluster_id::{ClusterIdState, ClusterIdTask};
-use crate::k8s::leases;
+use crate::leases;
 use crate::metrics::AllMetrics;
-use crate::net::forwarding::ForwarderChannels;
 use crate::raft::{RaftOptions, RaftTask, RecordChannels};
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::InterfaceInputs;
 use announcer_core::election::ReleaseReason;
-use announcer_core::election::heard::HeardMembers;
-use announcer_core::interface::InterfaceName;
-use announcer_core::owner_leases::RecordedOwners;
-use announcer_core::state::Event;
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{
-    LeadershipTerm, Ownership, ownership_events, ownership_of_leader,
-};
+use announcer_core::election::by_lease::{LeadershipTerm, ownership_events, ownership_of_leader};
+use announcer_core::model::heard_members::HeardMembers;
+use announcer_core::model::hello::BootId;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{InstalledByInterface, InterfaceInputs};
+use announcer_core::model::recorded_owners::RecordedOwners;
+use announcer_core::model::vip_groups::{Ownership, OwnershipByInterface};
+use announcer_core::planner::state::Event;
 use shared::clock::Clock;
 use shared::leader_election::{LeaderElection, Leadership};
 use shared::tasks::AbortOnDrop;
@@ -36,7 +33,6 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::MissedTickBehavior;
 use types::address::Vip;
-use types::hello_message::BootId;
 use types::kubernetes::NodeName;
 
 /// Ownership events that can be queued; more are dropped.

@@ -4,16 +4,17 @@
 mod exchange;
 pub(crate) mod status;
 
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::InterfaceName;
-use announcer_core::port_mapping::PlannedMappings;
-use announcer_core::state::Event;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::planner::state::Event;
+use announcer_core::port_mapping::client::{Client, Input, Output};
+use announcer_core::port_mapping::plan::PlannedMappings;
+use announcer_core::port_mapping::record::{Outcome, Outcomes};
+use announcer_core::port_mapping::{Link, Reply};
 use exchange::Exchange;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use ipnet::IpNet;
-use protocols::port_mapping::client::{Client, Input, Output};
-use protocols::port_mapping::{Link, Reply};
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::AbortOnDrop;
 use std::collections::BTreeMap;
@@ -21,7 +22,6 @@ use std::sync::Arc;
 use std::task::Poll;
 use tokio::sync::{mpsc, watch};
 use types::address::Family;
-use types::port_mapping::{Outcome, Outcomes};
 use types::state_machine::{StateMachine, Time};
 
 type LinkKey = (InterfaceName, Family);

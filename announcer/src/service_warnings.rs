@@ -1,7 +1,7 @@
 //! Reports the warnings of Services, in the log and as Events.
 
-use announcer_core::problems::Warnings;
-use announcer_core::warning_schedule::{DueWarning, WarningSchedule};
+use announcer_core::model::problems::Warnings;
+use announcer_core::planner::warning_schedule::{DueWarning, WarningSchedule};
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,18 +1,20 @@
 //! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it.
 
 use announcer::bgp::metrics::PeerMetrics;
-use announcer::config;
-use announcer::config::Environment;
+use announcer::config::{self, Environment};
 use announcer::metrics::AllMetrics;
-use announcer_core::address_ownership::{AddressOwnership, WantedAddress};
 use announcer_core::balancer::pool::Refusal;
 use announcer_core::balancer::{Frontend, Protocol};
-use announcer_core::interface::InterfaceName;
+use announcer_core::election::address_ownership::{AddressOwnership, WantedAddress};
+use announcer_core::model::bgp_peer::{
+    NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
+};
+use announcer_core::model::interface::InterfaceName;
 use prometheus_client::registry::Registry;
 use shared::metrics_docs::metrics_markdown;
 use std::net::Ipv4Addr;
 use std::time::Duration;
-use types::bgp::{AsNumber, NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource};
+use types::bgp::AsNumber;
 use types::kubernetes::ServiceKey;
 use types::state_machine::Time;
 

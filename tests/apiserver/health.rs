@@ -1,9 +1,9 @@
 //! The health of a real API server, as it is asked on a node of the control plane: at 127.0.0.1, for the name that every
 //! API server has in its certificate.
 
-use announcer::health_probes;
-use announcer_core::api_server_health::ApiServerHealth;
-use announcer_core::state::Event;
+use announcer::health;
+use announcer_core::health::api_server::ApiServerHealth;
+use announcer_core::planner::state::Event;
 use anyhow::{Context, Result, bail, ensure};
 use shared::clock::Clock;
 use shared::kube_client::local_api_server::LocalApiServer;
@@ -32,8 +32,7 @@ impl Asking {
         let connection = connect_lazily(&kubeconfigs, &ApiRequestMetrics::default());
         let local = connection.local.context("no local API server")?;
         let (events_tx, events_rx) = mpsc::channel(8);
-        let following =
-            health_probes::run_api_server_probe(local.clone(), Clock::start(), events_tx);
+        let following = health::run_api_server_probe(local.clone(), Clock::start(), events_tx);
         let mut asking = Self { local, events_rx, _following: AbortOnDrop::spawn(following) };
         ensure!(
             asking.told().await?.is_serving(),

@@ -1,7 +1,7 @@
 //! The Leases that record who owns what, on a real API server: several nodes, and peers that know nothing but Leases.
 
 use crate::lease_sync_node::{History, Recorder, ours};
-use announcer_core::owner_leases::GroupHolder;
+use announcer_core::model::recorded_owners::GroupHolder;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -70,12 +70,12 @@ async fn create(api: &Api<Lease>, name: &str, mut lease: Lease) -> Result<Lease>
 fn is_ours(
     node: &str,
     epoch: u64,
-) -> impl Fn(Option<&announcer_core::owner_leases::RecordedOwner>) -> bool {
+) -> impl Fn(Option<&announcer_core::model::recorded_owners::RecordedOwner>) -> bool {
     let wanted = ours(node, epoch);
     move |record| record.is_some_and(|record| record.holder == wanted)
 }
 
-fn is_peers(record: Option<&announcer_core::owner_leases::RecordedOwner>) -> bool {
+fn is_peers(record: Option<&announcer_core::model::recorded_owners::RecordedOwner>) -> bool {
     record.is_some_and(|record| record.holder == GroupHolder::LegacyKubeVip("go".to_owned()))
 }
 

@@ -1,17 +1,16 @@
 //! Nodes without links, told what they own, that record it; and everything that is ever written on a Lease.
 
-use announcer::k8s::cluster_id::ClusterIdState;
-use announcer::k8s::leases;
-use announcer::k8s::leases::{LeaseMetrics, LeaseSyncConfig, LeaseSyncInputs, LeaseView};
-use announcer_core::config::ElectionConfig;
-use announcer_core::election::InterfaceInput;
-use announcer_core::election::InterfaceInputs;
-use announcer_core::election::{DesiredState, InterfaceState};
-use announcer_core::interface::InterfaceName;
-use announcer_core::owner_leases::{GroupHolder, RecordedOwner};
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{
-    EligibleNodes, OwnedGroup, Ownership, TakeoverReason, VipGroup, VipGroups,
+use announcer::cluster_id::ClusterIdState;
+use announcer::leases::{self, LeaseMetrics, LeaseSyncConfig, LeaseSyncInputs, LeaseView};
+use announcer_core::model::config::ElectionConfig;
+use announcer_core::model::hello::{Epoch, GroupId, GroupName};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{
+    DesiredState, InterfaceInput, InterfaceInputs, InterfaceState,
+};
+use announcer_core::model::recorded_owners::{GroupHolder, RecordedOwner};
+use announcer_core::model::vip_groups::{
+    EligibleNodes, OwnedGroup, Ownership, OwnershipByInterface, TakeoverReason, VipGroup, VipGroups,
 };
 use anyhow::{Context, Result};
 use futures::stream::BoxStream;
@@ -22,9 +21,8 @@ use kube::runtime::watcher::{self, Event, watcher};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
-use shared::kube_client;
-use shared::kube_client::KubeClientOptions;
 use shared::kube_client::metrics::ApiRequestMetrics;
+use shared::kube_client::{self, KubeClientOptions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,10 +31,7 @@ use tests::cluster::{LATER, SYSTEM};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use types::hello_message::{Epoch, GroupId, GroupName};
-use types::kubernetes::ObjectKey;
-use types::kubernetes::ServiceKey;
-use types::kubernetes::{NodeName, Role};
+use types::kubernetes::{NodeName, ObjectKey, Role, ServiceKey};
 use types::leader_election::LeaseSettings;
 use types::state_machine::Time;
 

@@ -1,6 +1,7 @@
 //! What the announcer tells Services: a real API server takes address and node in one write of the status.
 
 use announcer::k8s::service_status::StatusPatch;
+use announcer_core::model::hello::Epoch;
 use announcer_core::planner::{StatusUpdate, VipHost};
 use anyhow::{Context, Result};
 use kube::ResourceExt;
@@ -15,10 +16,7 @@ use tests::cluster::service::{NewService, TestService};
 use tests::process::output;
 use tokio::sync::watch;
 use types::annotations::VIP_HOST;
-use types::hello_message::Epoch;
-use types::kubernetes::NodeName;
-use types::kubernetes::ResourceVersion;
-use types::kubernetes::{Ingress, Protocol, ServiceKey, ServicePort};
+use types::kubernetes::{Ingress, NodeName, Protocol, ResourceVersion, ServiceKey, ServicePort};
 
 /// Tells `service` that `n1` announces it under 192.0.2.7, with the rights of the announcer's account.
 async fn told(bare: &Bare, service: &TestService) -> Result<WriteResult> {

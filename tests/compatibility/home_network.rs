@@ -4,6 +4,8 @@
 
 use crate::facts::{Facts, files, read_json, recording, write};
 use crate::objects::add_service;
+use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::port_mapping::record::{Method, format_record, parse_record};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
@@ -22,9 +24,9 @@ use tests::scratch::ScratchFolder;
 use tests::stats::now;
 use tokio::process::Command;
 use types::annotations::{DHCP_LEASE, FORWARD_UPNP, HOSTNAME, HWADDR, PORT_MAPPINGS};
-use types::dhcp::{LeaseRecord, derived_mac};
-use types::hello_message::hash64;
-use types::port_mapping::{Method, PortMappingOptions, format_record};
+use types::dhcp::derived_mac;
+use types::hash::hash64;
+use types::port_mapping::PortMappingOptions;
 
 const BOTH: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 /// dnsmasq runs it for each lease, and logs what it prints. The second argument is a MAC address or a DUID.
@@ -148,7 +150,7 @@ fn recorded_annotations_are_written_as_they_are_read() -> Result<()> {
         for text in &recorded[PORT_MAPPINGS] {
             let annotations = BTreeMap::from([(PORT_MAPPINGS.to_owned(), text.clone())]);
             let options = PortMappingOptions::parse(&annotations).context("not read")?;
-            assert_eq!(&format_record(&options.recorded()), text, "{name}");
+            assert_eq!(&format_record(&parse_record(&options.record)), text, "{name}");
         }
     }
     Ok(())

@@ -2,11 +2,12 @@
 //! plane's address needs no API server, so hosts on a segment are enough; needs root.
 
 use crate::facts::{Facts, files, read_json, recording, write};
+use announcer_core::election::frame::decode;
+use announcer_core::election::frame::headers::HelloFrame;
+use announcer_core::model::hello::{HelloKind, ReportedState};
 use anyhow::{Context, Result, anyhow, ensure};
 use futures::TryStreamExt;
 use nix::sched::{CloneFlags, setns};
-use protocols::hello::decode;
-use protocols::hello::headers::HelloFrame;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressMessage, AddressProtocol};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -20,8 +21,6 @@ use tests::process::{Running, output};
 use tests::routers::{Program, Router};
 use tests::scratch::ScratchFolder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use types::hello_message::HelloKind;
-use types::hello_message::ReportedState;
 
 /// The port of metrics and probes.
 const PAGES: u16 = 2112;

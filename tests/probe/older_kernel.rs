@@ -12,9 +12,9 @@
 
 #![allow(unsafe_code, reason = "no crate in use wraps notifications of seccomp")]
 
+use announcer_core::wire::netlink::{AttributeIter, RawMessage, RawMessages};
 use anyhow::{Result, ensure};
 use nix::libc;
-use protocols::netlink::{AttributeIter, RawMessage, RawMessages};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;

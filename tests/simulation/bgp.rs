@@ -21,10 +21,12 @@ mod tcp_link;
 use super::Violation;
 use super::event_queue::Agenda;
 use super::rng::Chance;
+use announcer_core::bgp::fsm::{
+    PeerFsm, PeerInput, PreviousSpeaker, ShutdownReason, ShutdownRequest,
+};
+use announcer_core::bgp::message::{RefreshSubtype, RouteRefresh};
+use announcer_core::bgp::session_status::SessionState;
 use endpoint::{Both, Side};
-use protocols::bgp::fsm::{PeerFsm, PeerInput, PreviousSpeaker, ShutdownReason, ShutdownRequest};
-use protocols::bgp::message::{RefreshSubtype, RouteRefresh};
-use protocols::bgp::session_status::SessionState;
 use speaker::{Speaker, lasting};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -14,18 +14,16 @@ use super::Violation;
 use super::event_queue::Agenda;
 use super::rng::Chance;
 use announcer_core::cluster_id::{ClusterIdentity, Input, LeaseNote, Output, group_name_suffix};
-use announcer_core::election::{
-    self, DesiredState, ElectionOptions, ElectionPolicy, HelloElection, InstalledGroups,
-    InterfaceState,
-};
-use announcer_core::vip_groups::{EligibleNodes, VipGroup};
+use announcer_core::election::{self, ElectionOptions, ElectionPolicy, HelloElection};
+use announcer_core::model::hello::{BootId, CandidateGroups, GroupId, GroupName, Sender};
+use announcer_core::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
+use announcer_core::model::vip_groups::{EligibleNodes, VipGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{BootId, CandidateGroups, GroupId, GroupName, Sender};
 use types::kubernetes::{NodeName, ObjectKey, ResourceVersion, Role};
 use types::state_machine::{StateMachine, Time};
 

@@ -7,15 +7,16 @@
 use crate::Violation;
 use crate::event_queue::Agenda;
 use crate::rng::Chance;
-use protocols::dhcp::frames::{Incoming, Outgoing};
-use protocols::dhcp::leases::{Input, Leases, Output};
-use protocols::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server, ServerMessage};
+use announcer_core::dhcp::frames::{Incoming, Outgoing};
+use announcer_core::dhcp::leases::{Input, Leases, Output};
+use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
+use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server, ServerMessage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::dhcp::{ClientSpec, DhcpPlan, LeaseRecord, ParentInterface, WantedLease};
 use types::state_machine::{StateMachine, Time};
 
 const NODES: usize = 3;

@@ -7,19 +7,21 @@
 use crate::Violation;
 use crate::event_queue::Agenda;
 use crate::rng::Chance;
-use announcer_core::forwarding::{Forwarder, ForwardingPlan, Input, Output, TableState};
-use announcer_core::vip_groups::{EligibleNodes, VipGroup};
-use protocols::nftables::forwarding::ttl_limits;
+use announcer_core::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
+use announcer_core::forwarding::table::ttl_limits;
+use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
+use announcer_core::model::forwarding_advert::NodeAddresses;
+use announcer_core::model::hello::{
+    BootId, CandidateGroups, Epoch, GroupId, GroupName, Hello, HelloKind, ReportedState, Sender,
+    Statement,
+};
+use announcer_core::model::interface_input::ForwardingPlan;
+use announcer_core::model::vip_groups::{EligibleNodes, VipGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::forwarding::{ForwardingRules, MAX_RING_NODES, NodeAddresses};
-use types::hello_message::{
-    BootId, CandidateGroups, Epoch, GroupId, GroupName, Hello, HelloKind, ReportedState, Sender,
-    Statement,
-};
 use types::kubernetes::{NodeHealthByRole, NodeName, Role};
 use types::state_machine::{StateMachine, Time};
 

@@ -43,6 +43,7 @@ pub use bounds_table::bounds_table;
 use super::Violation;
 use super::event_queue::Agenda;
 use super::rng::Chance;
+use announcer_core::model::hello::Hello;
 use api::{Api, Claim};
 use host::Node;
 use network::{Frame, Hosts, Network, only};
@@ -53,7 +54,6 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 use time_limits::LOOK;
-use types::hello_message::Hello;
 use types::kubernetes::NodeName;
 
 /// What is taken for granted about everything outside of the machine; each can be taken away to see what breaks.
@@ -422,7 +422,10 @@ impl Run {
     /// A hello must be one that can be sent.
     fn check_hello(&mut self, who: usize, hello: &Hello) {
         let sizes = (hello.macs.len(), hello.recent_senders.len(), hello.statements.len());
-        if sizes.0 > 16 || sizes.1 > 64 || sizes.2 > types::hello_message::STATEMENTS_PER_HELLO {
+        if sizes.0 > 16
+            || sizes.1 > 64
+            || sizes.2 > announcer_core::model::hello::STATEMENTS_PER_HELLO
+        {
             self.wrong(format!("n{who} sends a hello that is too long: {sizes:?}"));
         }
     }

@@ -6,10 +6,10 @@ use crate::lan::Lan;
 use crate::lan::remote_hosts::Beyond;
 use crate::process::{Running, output, put_back};
 use crate::scratch::ScratchFolder;
+use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
 use std::net::{IpAddr, Ipv4Addr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use types::port_mapping::Method;
 
 /// miniupnpd takes addresses for documentation as private. This one exists only between two namespaces.
 pub const PUBLIC: IpAddr = IpAddr::V4(Ipv4Addr::new(11, 0, 0, 1));

@@ -19,6 +19,9 @@ pub use path::Path;
 use crate::cluster::wait;
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
+use announcer_core::model::bgp_peer::{
+    NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
+};
 use anyhow::{Result, ensure};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -27,7 +30,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tokio::process::Command;
 use types::address::Family;
-use types::bgp::{AsNumber, NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource};
+use types::bgp::AsNumber;
 
 /// How long a router may take until it answers.
 const START: Duration = Duration::from_secs(20);

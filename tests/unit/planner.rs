@@ -104,9 +104,8 @@ mod group;
 mod port_mapping;
 mod view;
 
-use announcer::config;
-use announcer::config::Environment;
-use announcer_core::config::Config;
+use announcer::config::{self, Environment};
+use announcer_core::model::config::Config;
 use announcer_core::planner::{Plan, Planner};
 use anyhow::{Context, Result, anyhow, ensure};
 use given::Given;

@@ -13,8 +13,7 @@ use std::path::{Path, PathBuf};
 use tests::cluster::programs::root;
 
 /// Packages that decide and never act.
-const PURE: [&str; 4] =
-    ["shared/types", "cloud-provider/ipam", "announcer/core", "announcer/protocols"];
+const PURE: [&str; 3] = ["shared/types", "cloud-provider/ipam", "announcer/core"];
 /// Crates that reach outside, and what begins like them.
 const ACTING_CRATES: [&str; 12] = [
     "tokio",
@@ -180,8 +179,7 @@ fn pure_packages_depend_on_no_io_and_not_on_each_other() -> Result<()> {
                 .iter()
                 .any(|acting| name == *acting || name.starts_with(&format!("{acting}-")));
             assert!(!acts, "{package} lists {name}, which acts");
-            let sees = name == "protocols"
-                || name == "ipam"
+            let sees = name == "ipam"
                 || name == "announcer-core"
                 || name == "announcer"
                 || name == "cloud-provider";

@@ -6,19 +6,20 @@
 
 #![allow(clippy::print_stdout, reason = "figures are printed on standard output")]
 
-use announcer_core::config::{
+use announcer_core::model::bgp_peer::UpdateSource;
+use announcer_core::model::config::{
     Aggregates, BgpConfig, Config, OwnershipMode, PeerSource, RouterIdSource,
 };
-use announcer_core::interface::{Interface, InterfaceName};
+use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::planner::state::Event;
 use announcer_core::planner::{Plan, Planner};
-use announcer_core::state::Event;
 use anyhow::{Context, Result, bail, ensure};
 use nix::time::{ClockId, clock_gettime};
 use std::hint::black_box;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use types::address::MacAddress;
-use types::bgp::{AsNumber, UpdateSource};
+use types::bgp::AsNumber;
 use types::kubernetes::{
     EndpointSlice, FamilyPolicy, NodeName, ObjectKey, Protocol, ResourceVersion, Service,
     ServicePort, ServiceType, TrafficPolicy,

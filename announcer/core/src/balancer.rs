@@ -1,9 +1,12 @@
 //! Rules of the TCP and UDP load balancer: its settings, where it listens ([`listeners`]), and which backend gets a
 //! connection ([`pool`]).
 
+pub mod connection_counters;
 pub mod firewall;
 pub mod listeners;
 pub mod pool;
+pub mod proxy_protocol;
+pub mod redirect;
 
 use serde::{Deserialize, Serialize};
 use std::fmt;

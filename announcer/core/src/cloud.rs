@@ -14,16 +14,16 @@ pub mod mover;
 pub mod notifier;
 mod template;
 
-use crate::election::InterfaceInputs;
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::vip_groups::{OwnershipByInterface, TakeoverReason};
+use crate::model::hello::Epoch;
+use crate::model::interface_input::InterfaceInputs;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::vip_groups::{OwnershipByInterface, TakeoverReason};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 use types::address::Vip;
 use types::cloud_request::Request;
-use types::hello_message::Epoch;
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::Time;
 

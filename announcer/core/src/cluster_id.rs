@@ -11,10 +11,10 @@
 //! Nodes with different identities would own the same addresses. Hellos show who uses which: nodes of version 0.1.0
 //! follow the Service, and where one of them is heard after the Service was replaced, the note follows as well.
 
+use crate::model::hello::{GroupId, GroupName};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::backoff::Backoff;
-use types::hello_message::{GroupId, GroupName};
 use types::kubernetes::{NodeName, ObjectKey, ResourceVersion};
 use types::leader_election::with_jitter;
 use types::state_machine::{StateMachine, Time};

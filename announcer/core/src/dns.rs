@@ -14,7 +14,9 @@
 //! For Services the tracker keeps the whole answer. The planner chooses from it by the same rule (`choose_addresses`):
 //! each Service has its own address families, and its status tells all nodes which address is in use.
 
-use crate::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+pub mod service_names;
+
+use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;

@@ -8,9 +8,10 @@ mod other_programs;
 mod process;
 mod segment;
 
-use crate::config::Config;
-use crate::interface::InterfaceName;
 use crate::kernel_features::KernelFeature;
+use crate::model::config::Config;
+use crate::model::hello::Sender;
+use crate::model::interface::InterfaceName;
 use crate::planner::{Plan, Planner, plan};
 use crate::status::Status;
 use serde::Serialize;
@@ -18,7 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 use types::address::{MacAddress, Vip};
-use types::hello_message::Sender;
 
 /// What was seen.
 #[derive(Debug)]

@@ -17,6 +17,9 @@
 //! [`StateMachine::handle_input`] only records input; all decisions are made in [`StateMachine::handle_timeout`]. So a delayed process handles
 //! everything that is queued for it before it sends anything or takes over.
 
+pub mod address_ownership;
+pub mod by_lease;
+pub mod frame;
 pub mod handover;
 pub mod heard;
 pub mod lease_conflicts;
@@ -32,7 +35,6 @@ pub mod transmit;
 mod unheard;
 mod witnesses;
 
-use crate::election::heard::HeardMembers;
 use crate::election::members::{Members, SegmentConnectivity};
 use crate::election::node_macs::NodeMacs;
 use crate::election::probe::{AddressProbes, KernelProbe};
@@ -41,17 +43,22 @@ use crate::election::restart::Restart;
 use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardProbes;
 use crate::election::witnesses::Witnesses;
-use crate::forwarding::ForwardingPlan;
-use crate::interface::InterfaceName;
-use crate::owner_leases::RecordedOwners;
-use crate::vip_groups::{OwnedGroup, Ownership, ShutdownProgress, TakeoverReason, VipGroups};
+use crate::model::heard_members::HeardMembers;
+use crate::model::hello::{BootId, CandidateGroups, Epoch, GroupId, Hello, Sender, SenderId};
+use crate::model::interface::InterfaceName;
+use crate::model::interface_input::{
+    DesiredState, ForwardingPlan, InstalledGroups, InterfaceState,
+};
+use crate::model::recorded_owners::RecordedOwners;
+use crate::model::vip_groups::{
+    OwnedGroup, Ownership, ShutdownProgress, TakeoverReason, VipGroups,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{BootId, CandidateGroups, Epoch, GroupId, Hello, Sender, SenderId};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 use types::state_machine::{StateMachine, Time};
 
@@ -436,55 +443,6 @@ pub enum Input {
     InstalledGroups(InstalledGroups),
 }
 
-/// Groups that this node may own on this interface, and its own state.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct DesiredState {
-    /// The groups.
-    pub groups: Arc<VipGroups>,
-    /// The set is incomplete: the cluster state is not fully known yet. Leases and labels that name more groups are
-    /// left alone until it is.
-    pub incomplete: bool,
-    /// Health of this node.
-    pub health: NodeHealthByRole,
-    /// Other nodes that are not healthy according to the API. Groups reached by routes may be taken from them, even
-    /// where their hellos are not received here.
-    pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
-    /// Groups that show which cluster and Services this process is a candidate for.
-    pub candidate_groups: CandidateGroups,
-    /// This is the only node of the cluster.
-    pub is_single_node: bool,
-    /// The process is shutting down: all groups are handed over.
-    pub shutting_down: bool,
-}
-
-/// State of the interface, as far as the election needs it.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct InterfaceState {
-    /// The interface is up and has carrier, including the ports below it.
-    pub carrier: bool,
-    /// Hardware address.
-    pub mac: Option<MacAddress>,
-    /// Next hops of the default route, if it uses this interface.
-    pub gateways: BTreeSet<IpAddr>,
-    /// Addresses of other nodes of the cluster in the subnets of the interface, whether kube-vip runs there or not.
-    pub nodes: BTreeSet<IpAddr>,
-    /// VIPs from DHCP with the hardware addresses of their leases, which every owner uses.
-    pub leased: BTreeSet<(Vip, MacAddress)>,
-}
-
-/// Groups whose addresses the kernel has.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct InstalledGroups {
-    /// Groups with every address on the interface.
-    pub complete: BTreeSet<GroupId>,
-    /// Groups with at least one address on the interface.
-    pub present: BTreeSet<GroupId>,
-    /// The interface has no fence: if this process ends, the kernel answers until the addresses expire.
-    pub unfenced: bool,
-    /// The kernel cannot fall silent by itself when it hears another owner, so nothing may be left to it during a restart.
-    pub must_hand_over: bool,
-}
-
 /// Action requested by the election. Owned groups are no output but a set: [`HelloElection::ownership`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
@@ -725,38 +683,6 @@ impl ReleaseReason {
     const fn notifies_members(&self) -> bool {
         !matches!(self, Self::NoCarrier | Self::Isolated)
     }
-}
-
-// State of all interfaces, as passed between the controller, the election and the VIP manager.
-
-/// State of all interfaces that carry VIPs.
-pub type InterfaceInputs = BTreeMap<InterfaceName, InterfaceInput>;
-
-/// What the hello thread needs to know about an interface.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InterfaceInput {
-    /// The kernel's interface index.
-    pub index: u32,
-    /// An IPv4 address of this node on it, if there is one.
-    pub ip: Option<Ipv4Addr>,
-    /// Carrier, MAC address and gateways.
-    pub state: InterfaceState,
-    /// The VIP groups that this node is a candidate for.
-    pub desired: DesiredState,
-    /// The VIPs whose connections are kept when they move.
-    pub forwarding: ForwardingPlan,
-}
-
-/// Installed VIPs, by interface.
-pub type InstalledByInterface = BTreeMap<InterfaceName, InstalledVips>;
-
-/// Installed VIPs of one interface.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct InstalledVips {
-    /// VIP groups that are installed in whole or in part.
-    pub groups: InstalledGroups,
-    /// Owned addresses that are installed.
-    pub vips: BTreeSet<Vip>,
 }
 
 #[cfg(test)]

@@ -1,8 +1,10 @@
 //! Which interfaces need a fence, and what its rules depend on.
 
-use crate::host_network::HostNetwork;
-use crate::interface::{HostAddress, Interface, InterfaceName};
-use crate::vip_groups::{InterfaceVip, OwnershipByInterface};
+pub mod table;
+
+use crate::model::host_network::HostNetwork;
+use crate::model::interface::{HostAddress, Interface, InterfaceName, InterfaceVip};
+use crate::model::vip_groups::OwnershipByInterface;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -96,9 +98,9 @@ fn other_interfaces(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interface::AddressOwner;
-    use crate::state::Event;
-    use crate::vip_groups::Ownership;
+    use crate::model::interface::AddressOwner;
+    use crate::model::vip_groups::Ownership;
+    use crate::planner::state::Event;
     use types::address::MacAddress;
 
     fn fence(name: &str) -> WantedFence {

@@ -16,19 +16,21 @@
 //! ring, and keeps them for a while after it has left. Nothing here has an influence on who owns a VIP.
 
 mod peers;
+pub mod rules;
+pub mod table;
 
 use crate::forwarding::peers::Peers;
-use crate::planner::node::TrafficRules;
-use crate::vip_groups::VipGroups;
+use crate::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
+use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
+use crate::model::hello::{GroupId, Hello, ReportedState, Sender};
+use crate::model::interface_input::ForwardingPlan;
+use crate::model::traffic_rules::TrafficRules;
+use crate::model::vip_groups::VipGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::forwarding::{
-    ForwardingAdvert, ForwardingRules, MAX_RING_NODES, NodeAddresses, VipBuckets,
-};
-use types::hello_message::{GroupId, Hello, ReportedState, Sender};
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::{StateMachine, Time};
 
@@ -54,51 +56,6 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONFIRM_TIME: Duration = Duration::from_secs(1);
 /// Pause between two updates for changed Services, for each VIP in the rules: they are installed as a whole.
 const UPDATE_PAUSE_PER_VIP: Duration = Duration::from_micros(200);
-
-/// VIPs and addresses of one interface.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ForwardingPlan {
-    /// Kernel index of the interface.
-    pub interface_index: u32,
-    /// Addresses of this node on it.
-    pub addresses: NodeAddresses,
-    /// Default group of the Services, which tells this cluster from others; `None` until they are known.
-    pub default_group: Option<GroupId>,
-    /// All VIP groups.
-    pub groups: Arc<VipGroups>,
-    /// VIPs that are reached by routes, and those whose connections must not be kept.
-    pub traffic_rules: Arc<TrafficRules>,
-}
-
-impl ForwardingPlan {
-    fn is_routed(&self) -> bool {
-        self.default_group.and_then(|id| self.groups.get(&id)).is_some_and(|group| group.routed)
-    }
-
-    fn is_kept(&self, vip: Vip) -> bool {
-        !self.traffic_rules.flush_conntrack.contains(&vip)
-    }
-
-    /// Returns the layer 2 VIPs of these groups. Connections to the control plane end in sockets, which need the address.
-    fn l2_vips<'a>(
-        &'a self,
-        groups: impl IntoIterator<Item = &'a GroupId>,
-    ) -> impl Iterator<Item = &'a Vip> {
-        let groups = groups.into_iter().filter_map(|id| self.groups.get(id));
-        let vips = groups.filter(|it| it.role == Role::Services).flat_map(|it| it.l2_vips());
-        vips.filter(|vip| self.is_kept(**vip))
-    }
-
-    /// Returns the VIPs that are reached by routes, and whether this node announces each.
-    fn routed_vips(&self) -> impl Iterator<Item = (&Vip, &bool)> {
-        let routed = self.is_routed().then_some(&self.traffic_rules.routed);
-        routed.into_iter().flatten().filter(|(vip, _)| self.is_kept(**vip))
-    }
-
-    fn all_vips(&self) -> impl Iterator<Item = &Vip> {
-        self.l2_vips(self.groups.keys()).chain(self.routed_vips().map(|(vip, _)| vip))
-    }
-}
 
 /// State of the forwarding tables of one interface in the kernel.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

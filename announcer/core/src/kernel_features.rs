@@ -1,5 +1,7 @@
 //! What a kernel may lack, and what follows from that. The log, `status` and `doctor` all use these words.
 
+pub mod checks;
+
 /// A part of nftables that some kernels do not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KernelFeature {

@@ -14,6 +14,8 @@ pub mod node;
 mod ownerless;
 mod port_mapping_removal;
 mod port_mappings;
+pub mod readiness;
+pub mod reserved_addresses;
 mod route_delay;
 mod route_withdrawal;
 pub mod routes;
@@ -23,32 +25,36 @@ mod service_report;
 mod service_status;
 mod service_warnings;
 mod sharing;
+pub mod state;
 mod status_limiter;
 pub mod unannounced;
+pub mod warning_schedule;
 
-use crate::config::{Config, RouterIdSource};
-use crate::health_checks;
-use crate::interface::InterfaceName;
+use crate::bgp::routes::Routes;
+use crate::dhcp::plan::DhcpPlan;
+use crate::health::checks;
+use crate::model::bgp_peer::PeerConfig;
+use crate::model::config::{Config, RouterIdSource};
+use crate::model::hello::{Epoch, GroupName};
+use crate::model::interface::{InterfaceName, InterfaceVip};
+use crate::model::problems::{NodeError, Warnings};
+use crate::model::tenants::TenantRules;
+use crate::model::traffic_rules::TrafficRules;
+use crate::model::vip_groups::VipGroups;
 use crate::planner::groups::PlannedGroups;
-use crate::planner::node::{LabelChanges, TrafficRules};
+use crate::planner::node::LabelChanges;
 use crate::planner::port_mapping_removal::MappingRemovals;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
+use crate::planner::state::{ClusterState, Event};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
-use crate::port_mapping::PlannedMappings;
-use crate::problems::{NodeError, Warnings};
-use crate::state::{ClusterState, Event};
+use crate::port_mapping::plan::PlannedMappings;
 use crate::status::ServiceReport;
-use crate::tenants::TenantRules;
-use crate::vip_groups::{InterfaceVip, VipGroups};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use types::bgp::{PeerConfig, Routes};
-use types::dhcp::DhcpPlan;
-use types::hello_message::{Epoch, GroupName};
 use types::kubernetes::{
     Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, Service, ServiceKey,
 };
@@ -212,7 +218,7 @@ pub struct Plan {
     pub traffic_rules: Arc<TrafficRules>,
     /// BGP peers with the parameters of their sessions.
     pub peers: Vec<PeerConfig>,
-    /// Routes to advertise by BGP; peers add their own attributes ([`PeerOptions::attributes`](types::bgp::PeerOptions)). Incomplete while initial
+    /// Routes to advertise by BGP; peers add their own attributes ([`PeerOptions::attributes`](crate::model::bgp_peer::PeerOptions)). Incomplete while initial
     /// lists are missing. Kept during shutdown: packets are served until the sessions are closed.
     pub routes: Routes,
     /// Service routes to withdraw because healthier nodes serve the same Services. They are first advertised with
@@ -297,7 +303,7 @@ fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Conf
         return plan;
     }
     let health = NodeHealthByRole {
-        services: health_checks::kube_proxy_health(state)
+        services: checks::kube_proxy_health(state)
             .max(state.node(&config.node).map(|node| node.health).unwrap_or_default()),
         control_plane: control_plane::health(state, config),
     };

@@ -1,80 +1,108 @@
-//! Port mappings in the plan and in `kube-vip status`.
+//! Asks a router to forward ports, by PCP, NAT-PMP or UPnP.
+//!
+//! ```text
+//!   client: what is due, by which method -> discovery: finds the router  -> Request -> driver -> Reply
+//!                                        -> attempt:   maps or removes one port
+//! ```
+//!
+//! [`pcp`], [`nat_pmp`], [`ssdp`] and [`igd`] are the wire formats.
 
-use crate::interface::InterfaceName;
-use crate::state::ClusterState;
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+mod attempt;
+pub mod client;
+mod discovery;
+pub mod igd;
+pub mod nat_pmp;
+pub mod pcp;
+pub mod plan;
+pub mod record;
+pub mod ssdp;
+
+use ipnet::IpNet;
 use std::net::IpAddr;
-use std::ops::Range;
-use types::address::Vip;
-use types::kubernetes::Service;
-use types::port_mapping::{MappingKey, MappingSpec, Outcomes};
+use types::kubernetes::Protocol;
 
-/// Source ports of requests from a VIP. They are fixed because the port filter is stateless and has to let the answers
-/// in, and lie above the ephemeral ports of Linux and the node ports of Kubernetes.
-pub const CLIENT_PORTS: Range<u16> = 61_350..61_358;
+/// UDP port of PCP and NAT-PMP servers.
+pub const SERVER_PORT: u16 = 5351;
 
-/// Port mappings of all Services. Includes those of other nodes, which tells a mapping that moves from one that ends.
-pub type PlannedMappings = BTreeMap<MappingKey, PlannedMapping>;
-
-/// A port mapping in the plan.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlannedMapping {
-    /// What to ask of the router.
-    pub spec: MappingSpec,
-    /// Interface to the router; `None` if this node does not have the VIP, and so must not ask.
-    pub interface: Option<InterfaceName>,
+/// The network of one interface, in one address family.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Link {
+    /// Gateway of the default route.
+    pub gateway: Option<IpAddr>,
+    /// Subnets of the interface.
+    pub subnets: Vec<IpNet>,
 }
 
-/// Returns the VIPs of the outcomes that differ.
-pub(crate) fn changed_vips<'a>(
-    before: &'a Outcomes,
-    after: &'a Outcomes,
-) -> impl Iterator<Item = Vip> {
-    let keys = before.keys().chain(after.keys());
-    keys.filter(|key| before.get(key) != after.get(key)).map(|key| key.vip)
-}
-
-/// A port of a Service on the router.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PortMappingStatus {
-    /// VIP, port and transport protocol, such as `192.0.2.10:80/TCP`.
-    pub internal: String,
-    /// Address that clients outside connect to.
-    pub external_address: Option<IpAddr>,
-    /// Port that they connect to, if it is forwarded.
-    pub external_port: Option<u16>,
-    /// `PCP`, `NAT-PMP` or `UPnP`, if it is forwarded.
-    pub method: Option<String>,
-    /// What is wrong and what to do. Only the owner knows it.
-    pub problem: Option<String>,
-}
-
-/// Returns the mappings of `service`: as the router has answered this node, else as the Service records them.
-pub(crate) fn statuses(service: &Service, state: &ClusterState) -> Vec<PortMappingStatus> {
-    let Some(options) = &service.options.port_mapping else { return Vec::new() };
-    let recorded = options.recorded();
-    let mut keys: BTreeSet<MappingKey> = recorded.keys().copied().collect();
-    for vip in state.addresses_of(service).unwrap_or_default().iter().filter_map(|it| it.vip()) {
-        let ports = service.ports.iter().map(|&port| MappingKey { vip, port });
-        keys.extend(ports.filter(|key| state.port_mappings().contains_key(key)));
+impl Link {
+    fn contains(&self, ip: IpAddr) -> bool {
+        self.gateway == Some(ip) || self.subnets.iter().any(|subnet| subnet.contains(&ip))
     }
-    let status = |key: MappingKey| {
-        let outcome = state.port_mappings().get(&key);
-        let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |it| it.grant);
-        let told = outcome.and_then(|it| it.external_address).map(IpAddr::V4);
-        let external_address = match key.vip.ip() {
-            IpAddr::V4(_) => told.or_else(|| service.proxy_ingress.first().map(|it| it.ip)),
-            ip @ IpAddr::V6(_) => Some(ip),
-        };
-        PortMappingStatus {
-            internal: key.to_string(),
-            external_address: grant.and(external_address),
-            external_port: grant.map(|it| it.external_port),
-            method: grant.map(|it| it.method.name().to_owned()),
-            problem: outcome.and_then(|it| it.problem).map(|it| it.to_string()),
-        }
-    };
-    keys.into_iter().map(status).collect()
 }
+
+/// An exchange that the driver makes. It ends with one [`Reply`], within a bounded time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// Send a datagram to [`SERVER_PORT`], and repeat it until an answer passes [`is_answer`].
+    Datagram {
+        /// The VIP to send from.
+        source: IpAddr,
+        /// The router.
+        server: IpAddr,
+        /// PCP or NAT-PMP message.
+        payload: Vec<u8>,
+    },
+    /// Make one [`ssdp::Search`].
+    Search,
+    /// Make an HTTP request, without following redirects.
+    Http {
+        /// The VIP to connect from; `None`: the address of the node.
+        source: Option<IpAddr>,
+        /// Where to send it.
+        url: igd::Url,
+        /// What to POST; `None`: GET.
+        call: Option<igd::Call>,
+    },
+    /// Read the hardware address of this neighbor from the kernel.
+    Neighbor(IpAddr),
+}
+
+/// Result of a [`Request`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reply {
+    /// Nothing in time, or an error of the network.
+    None,
+    /// A datagram, the body of an HTTP response, or a hardware address.
+    Data(Vec<u8>),
+    /// Devices that have answered a search.
+    Devices(Vec<ssdp::Device>),
+}
+
+impl Reply {
+    fn data(&self) -> &[u8] {
+        if let Self::Data(data) = self { data } else { &[] }
+    }
+}
+
+/// Returns whether the datagram `answer` belongs to `request`, and not to an earlier one from the same port.
+#[must_use]
+pub fn is_answer(request: &[u8], answer: &[u8]) -> bool {
+    // Both protocols have "unsupported version" in the same place (RFC 6887 section 9).
+    matches!(answer, [_, 128..=255, _, 1, ..])
+        || pcp::is_answer(request, answer)
+        || nat_pmp::is_answer(request, answer)
+}
+
+fn octets<const N: usize>(message: &[u8], offset: usize) -> Option<[u8; N]> {
+    message.get(offset..)?.first_chunk().copied()
+}
+
+const fn protocol_number(protocol: Protocol) -> u8 {
+    match protocol {
+        Protocol::Tcp => 6,
+        Protocol::Udp => 17,
+        Protocol::Sctp => 132,
+    }
+}
+
+#[cfg(test)]
+mod tests;

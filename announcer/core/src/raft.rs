@@ -9,13 +9,13 @@
 //!
 //! The raft leader only orders the writes. It need not be the owner.
 
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::hello::{Epoch, GroupId};
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 use types::address::Host;
-use types::hello_message::{Epoch, GroupId};
 use types::kubernetes::NodeName;
 use types::state_machine::{StateMachine, Time};
 

@@ -1,17 +1,20 @@
 //! Status document for `kube-vip status` and, as JSON, for other programs. Fields may be added, but existing ones never
 //! change their meaning (docs/reference/cli.md).
 
+pub mod drain;
+
 use crate::balancer::LoadBalancerStatus;
+use crate::dhcp::plan::DhcpLeaseStatus;
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
-use crate::interface::InterfaceName;
-use crate::port_mapping::PortMappingStatus;
+use crate::model::hello::Sender;
+use crate::model::interface::InterfaceName;
+use crate::model::vip_groups::TakeoverReason;
+use crate::port_mapping::plan::PortMappingStatus;
 use crate::raft::RaftStatus;
-use crate::vip_groups::TakeoverReason;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use types::address::{Family, Vip};
-use types::hello_message::Sender;
 use types::kubernetes::{Role, ServiceKey};
 use types::state_machine::Time;
 
@@ -157,24 +160,6 @@ pub struct KeptConnections {
     pub connections: u32,
 }
 
-/// DHCP lease of one address.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DhcpLeaseStatus {
-    /// Its Services, as `namespace/name`; none for the control plane.
-    pub services: Vec<String>,
-    /// Address family.
-    pub family: Family,
-    /// Its hardware address, unless it uses that of the node.
-    pub mac: Option<String>,
-    /// The leased address.
-    pub address: Option<IpAddr>,
-    /// End of the lease in Unix seconds.
-    pub expires_at: Option<u64>,
-    /// What is wrong; only the node that holds the lease knows.
-    pub problem: Option<String>,
-}
-
 /// Whether a Service is announced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -183,7 +168,7 @@ pub struct ServiceStatus {
     pub service: String,
     /// Nothing prevents announcing it. Which node does is part of its VIP group.
     pub announced: bool,
-    /// Reason why it is not announced: a label of [`NotAnnouncedReason`](crate::problems::NotAnnouncedReason), `interface`
+    /// Reason why it is not announced: a label of [`NotAnnouncedReason`](crate::model::problems::NotAnnouncedReason), `interface`
     /// or `starting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,

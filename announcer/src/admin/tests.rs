@@ -1,23 +1,23 @@
 use super::*;
 use crate::commands::status;
 use crate::election::ElectionReports;
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::InstalledVips;
-use announcer_core::election::InterfaceInput;
-use announcer_core::election::InterfaceInputs;
 use announcer_core::election::report::{ElectionReport, GroupReport, MemberReport};
-use announcer_core::election::{DesiredState, InterfaceState};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::hello::{Epoch, GroupId, GroupName, Sender};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{
+    DesiredState, InstalledByInterface, InstalledVips, InterfaceInput, InterfaceInputs,
+    InterfaceState,
+};
+use announcer_core::model::vip_groups::{
+    EligibleNodes, OwnedGroup, Ownership, OwnershipByInterface, TakeoverReason, VipGroup,
+};
 use announcer_core::status::{ServiceStatus, Status};
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{EligibleNodes, OwnedGroup, Ownership, TakeoverReason, VipGroup};
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
 use shared::tasks;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::{mpsc, oneshot};
 use types::address::Vip;
-use types::hello_message::{Epoch, GroupId, GroupName, Sender};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role, ServiceKey};
 use types::state_machine::Time;
 

@@ -8,9 +8,9 @@ use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::watch_cluster;
 use crate::k8s::{node_labels, node_name, provider_id};
 use crate::metrics::AllMetrics;
-use crate::{address_probes, dns, health_probes};
-use announcer_core::config::{Config, PeerSource};
-use announcer_core::state::Event;
+use crate::{address_probes, dns, health};
+use announcer_core::model::config::{Config, PeerSource};
+use announcer_core::planner::state::Event;
 use shared::clock::Clock;
 use shared::events::EventRecorder;
 use shared::kube_client::local_api_server::{HealthClient, LocalApiServer};
@@ -159,11 +159,11 @@ fn spawn_host_probes(
             SystemResolver,
             events_tx.clone(),
         );
-        let health = local
-            .map(|server| health_probes::run_api_server_probe(server, clock, events_tx.clone()));
+        let health =
+            local.map(|server| health::run_api_server_probe(server, clock, events_tx.clone()));
         let health_probe = daemon_config.health_check.clone().zip(health_client);
         let health_probe = health_probe.map(|(it, http_client)| {
-            health_probes::run_control_plane_check(it, http_client, events_tx.clone())
+            health::run_control_plane_check(it, http_client, events_tx.clone())
         });
         background_tasks.extend(
             std::iter::once(AbortOnDrop::spawn(names)).chain(health.map(AbortOnDrop::spawn)),
@@ -171,9 +171,9 @@ fn spawn_host_probes(
         background_tasks.extend(health_probe.map(AbortOnDrop::spawn));
     }
     if daemon_config.config.services {
-        background_tasks.push(AbortOnDrop::spawn(health_probes::run_kube_proxy_probe(
-            health_probes::KUBE_PROXY_HEALTHZ,
-            health_probes::KUBE_PROXY_PROBE_INTERVAL,
+        background_tasks.push(AbortOnDrop::spawn(health::run_kube_proxy_probe(
+            health::KUBE_PROXY_HEALTHZ,
+            health::KUBE_PROXY_PROBE_INTERVAL,
             events_tx.clone(),
         )));
         background_tasks.push(AbortOnDrop::spawn(dns::resolve_service_names(

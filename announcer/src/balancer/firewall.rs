@@ -1,14 +1,14 @@
-//! Finds load balancers that the firewall of this host blocks, by the tables of [`protocols::nftables::connection_counters`].
+//! Finds load balancers that the firewall of this host blocks, by the tables of [`announcer_core::balancer::connection_counters`].
 
 use crate::balancer::tables::Tables;
-use crate::net::kernel_features;
+use crate::kernel_features;
 use crate::net::nftables::NetfilterError;
 use announcer_core::balancer::Frontend;
+use announcer_core::balancer::connection_counters::{self, ARRIVED, PASSED, counter_name};
 use announcer_core::balancer::firewall::{ConnectionCounts, DropDetector};
+use announcer_core::balancer::redirect::Redirect;
 use announcer_core::kernel_features::KernelFeature;
-use protocols::nftables::connection_counters::{self, ARRIVED, PASSED, counter_name};
-use protocols::nftables::redirect::Redirect;
-use protocols::nftables::{TableKind, TableNameError};
+use announcer_core::wire::nftables::{TableKind, TableNameError};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Family;
 use types::state_machine::Time;

@@ -1,12 +1,12 @@
-//! Keeps the tables of [`protocols::nftables::redirect`] installed.
+//! Keeps the tables of [`announcer_core::balancer::redirect`] installed.
 
 use crate::balancer::tables::Tables;
+use crate::kernel_features;
 use crate::net::conntrack::flush_udp_flows;
-use crate::net::kernel_features;
 use crate::net::nftables::netfilter_io_error;
+use announcer_core::balancer::redirect::{self, KEEPALIVE_PORT, Options, Redirect};
 use announcer_core::kernel_features::KernelFeature;
-use protocols::nftables::redirect::{self, KEEPALIVE_PORT, Options, Redirect};
-use protocols::nftables::{TableKind, TableName, TableNameError};
+use announcer_core::wire::nftables::{TableKind, TableName, TableNameError};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,8 +1,8 @@
 //! An nftables table of the load balancers in each address family.
 
 use crate::net::nftables::{NetfilterError, NftablesTable, TableCondition, remove_stale_tables};
-use protocols::nftables::redirect::Redirect;
-use protocols::nftables::{Batch, TableKind, TableName, TableNameError};
+use announcer_core::balancer::redirect::Redirect;
+use announcer_core::wire::nftables::{Batch, TableKind, TableName, TableNameError};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Family;
 

@@ -1,13 +1,12 @@
 //! Sockets that receive BFD packets: one for each address family and port in use.
 
 use crate::receive_time::RxClock;
+use announcer_core::bfd::packet::{BfdPacket, DecodeBfdError, PACKET_LENGTH, SOURCE_PORTS, TTL};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sockopt};
-use protocols::bfd::packet::{BfdPacket, DecodeBfdError, PACKET_LENGTH, SOURCE_PORTS, TTL};
 use shared::clock::Clock;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
-use std::io::IoSliceMut;
+use std::io::{self, IoSliceMut};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::task::Poll;

@@ -1,7 +1,7 @@
 //! One TCP connection to a peer, or the attempt to open one.
 
-use protocols::bgp::fsm::{ConnectionId, PeerInput};
-use protocols::bgp::update::encode::LocalAddresses;
+use announcer_core::bgp::fsm::{ConnectionId, PeerInput};
+use announcer_core::bgp::update::encode::LocalAddresses;
 use shared::tasks::AbortOnDrop;
 use std::future::Future;
 use std::io;

@@ -1,13 +1,13 @@
 //! Reports BGP session changes in the log and as Events on the Node.
 
-use protocols::bgp::fsm::SessionEvent;
-use protocols::bgp::notification::ErrorCode;
-use protocols::bgp::session_status::{CloseReason, SessionParams};
+use announcer_core::bgp::fsm::SessionEvent;
+use announcer_core::bgp::notification::ErrorCode;
+use announcer_core::bgp::session_status::{CloseReason, SessionParams};
+use announcer_core::model::bgp_peer::PeerConfig;
 use shared::events::{EventRecorder, EventRequest, Severity, Subject};
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::mpsc;
-use types::bgp::PeerConfig;
 use types::kubernetes::NodeName;
 
 /// An event of the session with one peer.
@@ -176,10 +176,13 @@ fn hint(config: &PeerConfig, close_reason: &CloseReason) -> &'static str {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use protocols::bgp::notification::Notification;
+    use announcer_core::bgp::notification::Notification;
+    use announcer_core::model::bgp_peer::{
+        NextHops, PeerName, PeerOptions, RouterId, UpdateSource,
+    };
     use std::net::Ipv4Addr;
     use std::time::Duration;
-    use types::bgp::{AsNumber, NextHops, PeerName, PeerOptions, RouterId, UpdateSource};
+    use types::bgp::AsNumber;
 
     pub(crate) fn peer() -> PeerConfig {
         PeerConfig {

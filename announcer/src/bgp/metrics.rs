@@ -1,14 +1,16 @@
 //! Metrics of BGP sessions. The label `peer` has the format of kube-vip: `192.0.2.1:179`.
 
+use announcer_core::bgp::session_status::{
+    CloseReason, MessageCounts, SessionState, SessionStatus,
+};
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
-use protocols::bgp::session_status::{CloseReason, MessageCounts, SessionState, SessionStatus};
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
-use types::bgp::{PeerConfig, PeerName};
 
 /// Session states with the label values of kube-vip.
 const STATES: [(SessionState, &str); 6] = [

@@ -7,16 +7,15 @@ use crate::bgp::listener::IncomingConnection;
 use crate::bgp::metrics::PeerMetrics;
 use crate::bgp::status::PeerStatus;
 use crate::bgp::{socket, unnumbered};
-use protocols::bfd::session::PathState;
-use protocols::bgp::fsm::{
+use announcer_core::bfd::session::PathState;
+use announcer_core::bgp::fsm::{
     ConnectionId, DesiredRoutes, PeerFsm, PeerInput, PeerOutput, PreviousSpeaker, SessionEvent,
     SessionSettings, ShutdownReason, ShutdownRequest,
 };
-use protocols::bgp::update::encode::LocalAddresses;
-use shared::clock;
-use shared::clock::Clock;
-use shared::tasks;
-use shared::tasks::AbortOnDrop;
+use announcer_core::bgp::update::encode::LocalAddresses;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
+use shared::clock::{self, Clock};
+use shared::tasks::{self, AbortOnDrop};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -27,7 +26,6 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use types::bgp::{PeerConfig, PeerName};
 use types::state_machine::StateMachine;
 
 /// Capacity of the queue of incoming connections of the peer.
@@ -406,13 +404,12 @@ fn local_addresses(stream: &TcpStream, config: &PeerConfig) -> io::Result<LocalA
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bfd;
-    use crate::bfd::BfdMetrics;
+    use crate::bfd::{self, BfdMetrics};
     use crate::bgp::events::tests::peer;
+    use announcer_core::bgp::fsm::{PreviousSpeaker, ShutdownReason, ShutdownRequest};
+    use announcer_core::bgp::message::{BgpMessage, MessageReader};
+    use announcer_core::bgp::notification::ErrorCode;
     use prometheus_client::registry::Registry;
-    use protocols::bgp::fsm::{PreviousSpeaker, ShutdownReason, ShutdownRequest};
-    use protocols::bgp::message::{BgpMessage, MessageReader};
-    use protocols::bgp::notification::ErrorCode;
     use std::net::Ipv4Addr;
     use std::time::Duration;
     use tokio::io::AsyncReadExt;

@@ -1,13 +1,15 @@
 //! Status of BGP sessions, as JSON at `/bgp` and for `kube-vip bgp`.
 
 use crate::bgp::events::CloseReasonText;
+use announcer_core::bgp::fsm::PeerFsm;
+use announcer_core::bgp::routes::family_of;
+use announcer_core::bgp::session_status::{MessageCounts, SessionState};
+use announcer_core::model::bgp_peer::{PeerConfig, RouterId};
 use ipnet::IpNet;
-use protocols::bgp::fsm::PeerFsm;
-use protocols::bgp::session_status::{MessageCounts, SessionState};
 use serde::{Deserialize, Serialize};
 use shared::cli::{format_duration, format_table};
 use std::fmt::Display;
-use types::bgp::{AsNumber, Attributes, PeerConfig, RouterId, family_of};
+use types::bgp::{AsNumber, Attributes};
 use types::state_machine::Time;
 
 /// Status of all BGP sessions of this node.
@@ -214,9 +216,10 @@ fn or_dash(value: Option<&impl Display>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use announcer_core::model::bgp_peer::RouterId;
     use std::net::Ipv4Addr;
     use types::bgp::community::Community;
-    use types::bgp::{AsNumber, Attributes, RouterId};
+    use types::bgp::{AsNumber, Attributes};
 
     const PRINTED: &str = "\
 PEER        AS      STATE         SINCE   PFX SENT   PFX RCVD   MSG SENT   MSG RCVD   SESSIONS   NOTE

@@ -3,11 +3,11 @@
 //! Routers with unnumbered peers learn their neighbors from router advertisements and connect only to those. So this
 //! node sends a router advertisement, too, with each attempt.
 
-use nix::net::if_::if_nametoindex;
-use protocols::ndp::{
+use announcer_core::wire::ndp::{
     ALL_NODES, ALL_ROUTERS, ECHO_REQUEST, ROUTER_ADVERTISEMENT, ROUTER_SOLICITATION, SenderKind,
     classify_sender,
 };
+use nix::net::if_::if_nametoindex;
 use socket2::{Domain, Protocol, Socket, Type};
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddrV6};

@@ -3,7 +3,7 @@
 use crate::cloud::CloudMetrics;
 use crate::config::cloud::{ApiConfig, CloudConfig};
 use announcer_core::cloud::metal_bgp::MetalBgp;
-use announcer_core::state::Event;
+use announcer_core::planner::state::Event;
 use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::CloudClient;
 use shared::tasks::AbortOnDrop;

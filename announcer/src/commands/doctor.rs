@@ -12,12 +12,12 @@ use crate::election::observer::observe_segment;
 use crate::instance_lock::running_instance;
 use crate::k8s::node_name::correct_node_name;
 use announcer_core::doctor::{Facts, Finding, Level, SegmentFacts, announced_vips, diagnose};
-use announcer_core::interface::InterfaceName;
+use announcer_core::election::frame::HelloKey;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::planner::state::ClusterState;
 use announcer_core::planner::{Plan, plan};
-use announcer_core::state::ClusterState;
 use futures::future::{OptionFuture, join_all};
 use prometheus_client::registry::Registry;
-use protocols::hello::HelloKey;
 use serde::Serialize;
 use shared::cli::{
     OUTPUT_FLAG, OutputFormat, exit_with_usage_error, handle_help_and_version, print_stdout,

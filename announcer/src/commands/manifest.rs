@@ -17,11 +17,11 @@ use crate::config::{
     ADMIN_CONF, ConfigErrors, DaemonConfig, Environment, ParsedConfig, http_address, is_enabled,
     other_options, parse_sources,
 };
-use announcer_core::config::{BgpConfig, PeerSource};
 use announcer_core::manifest::{
     BGP_SECRET, Credentials, NodeSelection, ObjectNames, PodOptions, RbacOptions, RbacScope,
     SecretDir, Variable, daemonset, pod, rbac,
 };
+use announcer_core::model::config::{BgpConfig, PeerSource};
 use std::path::Path;
 use types::settings::{ParsedSettings, Setting, ValueKind, parse_go_bool};
 use types::text::without_url_passwords;

@@ -8,8 +8,8 @@ use crate::config::options::{
 };
 use crate::config::{ConfigErrors, DaemonConfig, Environment, all_options, parse_config};
 use announcer_core::balancer::{Backends, LoadBalancerConfig};
-use announcer_core::config::ControlPlaneAddress;
 use announcer_core::manifest::{standalone_pod, yaml_string};
+use announcer_core::model::config::ControlPlaneAddress;
 use announcer_core::raft::Peer;
 use types::settings::{ParsedSettings, Setting};
 

@@ -1,23 +1,21 @@
 //! `kube-vip status` and `kube-vip bgp`: query the process on this host and print the answer as a table or as JSON.
 
 use crate::bgp::status;
-use crate::config;
 use crate::config::file::ConfigFile;
 use crate::config::options::HTTP_ADDRESS;
-use crate::config::{Environment, http_address};
+use crate::config::{self, Environment, http_address};
 use crate::{balancer, dhcp, port_mapping, raft};
-use announcer_core::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::manifest::CONFIG_PATH;
+use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
     AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
     VipGroupStatus,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use shared::cli;
 use shared::cli::{
-    OUTPUT_FLAG, OutputFormat, exit_with_usage_error, format_duration, format_table, print_stderr,
-    print_stdout, to_json,
+    self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, format_duration, format_table,
+    print_stderr, print_stdout, to_json,
 };
 use shared::http_admin::http_get;
 use std::net::SocketAddr;

@@ -12,7 +12,7 @@ use announcer_core::balancer::{
     Algorithm, BackendConfig, Backends, CheckKind, Frontend, HealthCheck, LoadBalancerConfig,
     Protocol, ProxyProtocol,
 };
-use announcer_core::config::ControlPlaneConfig;
+use announcer_core::model::config::ControlPlaneConfig;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::time::Duration;

@@ -8,11 +8,12 @@ use crate::config::options::{
     PEER_AS, PEER_PASSWORD, PEER_PASSWORD_FILE, ROUTER_ID, ROUTER_INTERFACE, SOURCE_ADDRESS,
     SOURCE_INTERFACE,
 };
-use announcer_core::config::{
-    Aggregates, BgpConfig, NextHopMode, PeerSource, PeerSpec, RouterIdSource,
+use announcer_core::model::bgp_peer::{
+    BGP_PORT, Bfd, BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance, PeerName,
+    PeerOptions, PeerSpec, RouterId, UpdateSource,
 };
-use announcer_core::interface::InterfaceName;
-use announcer_core::node_bgp_peers::MULTIHOP_DISTANCE;
+use announcer_core::model::config::{Aggregates, BgpConfig, PeerSource, RouterIdSource};
+use announcer_core::model::interface::InterfaceName;
 use ipnet::IpNet;
 use serde_json::{Map, Value};
 use shared::cloud_client::secrets::read_bytes;
@@ -23,10 +24,7 @@ use std::num::NonZeroU8;
 use std::str::FromStr;
 use std::time::Duration;
 use types::bgp::service_annotations::{parse_communities, parse_next_hops, parse_prepend};
-use types::bgp::{
-    AsNumber, Attributes, BGP_PORT, Bfd, BgpRole, NextHops, Password, PeerDistance, PeerName,
-    PeerOptions, RouterId, UpdateSource,
-};
+use types::bgp::{AsNumber, Attributes, Password};
 use types::settings::{ParsedSettings, parse_go_bool};
 
 /// Returns the BGP configuration, or `None` if BGP is off. The options are validated in any case. With `from_metal`, the

@@ -6,8 +6,8 @@ use crate::config::options::{
     HEALTH_CHECK_THRESHOLD, HEALTH_CHECK_TIMEOUT, HEALTH_CHECK_URL, LEASE_ANNOTATIONS, LEASE_NAME,
     PORT, SERVICES,
 };
-use announcer_core::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use announcer_core::model::interface::InterfaceName;
 use shared::kube_client::local_api_server::HealthUrl;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -2,8 +2,7 @@
 
 use crate::config::control_plane::parse_dns_mode;
 use crate::config::options::{DDNS, DHCP_ATTEMPTS, DHCP_MODE, DHCP_NODE_MAC};
-use announcer_core::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
-use announcer_core::dhcp::DhcpConfig;
+use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DhcpConfig, DnsMode};
 use types::address::Family;
 use types::settings::ParsedSettings;
 

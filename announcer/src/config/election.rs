@@ -5,10 +5,11 @@ use crate::config::options::{
     HELLO_INTERVAL, HELLO_PORT, INSTANCE_NAME, LEASE_DURATION, LEASE_RENEW_DEADLINE,
     LEASE_RETRY_PERIOD, NAMESPACE, PRESERVE_VIP,
 };
-use announcer_core::config::HelloConfig;
+use announcer_core::model::config::HelloConfig;
+use announcer_core::model::hello::Sender;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
-use types::hello_message::{Sender, hash64};
+use types::hash::hash64;
 use types::kubernetes::{NodeName, ObjectKey, is_dns_label, is_dns_subdomain};
 use types::leader_election::{LeaseSettings, validate_lease_timing};
 use types::settings::{ParsedSettings, TypedSetting, parse_as, parse_go_duration};

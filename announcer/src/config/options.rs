@@ -3,16 +3,17 @@
 //! Each option is one constant with names, default, description and parser. Its value is read with
 //! [`ParsedSettings::get`](types::settings::ParsedSettings::get).
 
-use crate::config::balancer::BalancerType;
-use crate::config::election::LeaseName;
+use crate::config::balancer::{self, BalancerType};
+use crate::config::election::{self, LeaseName};
 use crate::config::{
-    ADMIN_CONF, PrefixLengths, balancer, bgp, cloud, control_plane, election, parse_http_address,
-    parse_log_level, parse_namespace, parse_prefix_lengths, parse_probes_port, services,
+    ADMIN_CONF, PrefixLengths, bgp, cloud, control_plane, parse_http_address, parse_log_level,
+    parse_namespace, parse_prefix_lengths, parse_probes_port, services,
 };
 use ValueKind::{Bool, Object, Secret, Text};
-use announcer_core::config::{ControlPlaneAddress, DnsMode, RouteType};
-use announcer_core::interface::InterfaceName;
 use announcer_core::manifest::image::image_reference;
+use announcer_core::model::bgp_peer::RouterId;
+use announcer_core::model::config::{ControlPlaneAddress, DnsMode, RouteType};
+use announcer_core::model::interface::InterfaceName;
 use ipnet::IpNet;
 use shared::cli::OUTPUT_FLAG;
 use shared::kube_client::ServerAddress;
@@ -22,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
-use types::bgp::{AsNumber, RouterId};
+use types::bgp::AsNumber;
 use types::metal::config::parse_url;
 use types::settings::{
     Setting, TypedSetting, ValueKind, parse_as, parse_from_str, parse_go_bool, parse_text,

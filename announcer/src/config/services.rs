@@ -7,8 +7,8 @@ use crate::config::options::{
     ROUTING_TABLE_ID, SERVICES_ELECTION, SERVICES_INTERFACE, TENANT_ISOLATION,
 };
 use crate::net::addresses::AddressMark;
-use announcer_core::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
+use announcer_core::model::interface::InterfaceName;
 use types::kubernetes::{NodeName, ObjectKey};
 use types::settings::ParsedSettings;
 

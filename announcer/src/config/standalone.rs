@@ -7,7 +7,7 @@ use crate::config::options::{
     LOCAL_PEER, REMOTE_PEERS, SERVICES, SINGLE_NODE, START_AS_LEADER,
 };
 use crate::config::{Environment, list_items, warn_without_effect};
-use announcer_core::config::ControlPlaneAddress;
+use announcer_core::model::config::ControlPlaneAddress;
 use announcer_core::raft::{Peer, RaftConfig};
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -7,12 +7,13 @@
 //! Our interfaces are in a link group of their own. No other interface is changed or deleted.
 
 use crate::net::addresses::rtnetlink_io_error;
-use announcer_core::dhcp::default_macvlan;
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::InterfaceName;
+use announcer_core::dhcp::leases::{Leases, TrackedLease};
+use announcer_core::dhcp::mac_translation::MacTranslations;
+use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
+use announcer_core::dhcp::services::default_macvlan;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::InterfaceName;
 use nix::net::if_::if_nametoindex;
-use protocols::dhcp::leases::{Leases, TrackedLease};
-use protocols::nftables::mac_translation::MacTranslations;
 use rtnetlink::packet_core::{DefaultNla, NLA_F_NESTED};
 use rtnetlink::packet_route::link::{
     AfSpecInet, AfSpecInet6, AfSpecUnspec, In6AddrGenMode, LinkAttribute, MacVlanMode,
@@ -27,8 +28,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use types::address::MacAddress;
 use types::annotations::{DHCP_NODE_MAC, HWADDR, MACVLAN_NAME};
-use types::dhcp::{ParentInterface, WantedLease};
-use types::hello_message::hash64;
+use types::hash::hash64;
 use types::state_machine::Time;
 
 /// First of the link groups of this program; the low 24 bits stand for the instance.

@@ -6,10 +6,13 @@ use crate::net::packet_socket::bpf::{
     SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
-use protocols::dhcp::frames::{self, CLIENT_PORT_V4, CLIENT_PORT_V6, Incoming, link_local_address};
-use protocols::dhcp::leases::{Input, Leases};
-use protocols::ethernet::EtherType;
-use protocols::ndp::solicited_node_address;
+use announcer_core::dhcp::frames::{
+    self, CLIENT_PORT_V4, CLIENT_PORT_V6, Incoming, link_local_address,
+};
+use announcer_core::dhcp::leases::{Input, Leases};
+use announcer_core::dhcp::plan::ParentInterface;
+use announcer_core::wire::ethernet::EtherType;
+use announcer_core::wire::ndp::solicited_node_address;
 use socket2::{Domain, SockFilter, Socket, Type};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,7 +20,6 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::task::Poll;
 use tokio::io::unix::AsyncFd;
 use types::address::Family;
-use types::dhcp::ParentInterface;
 use types::log_once::LogOnce;
 
 /// Frames that are read from a socket at a time; a flood must not keep leases from expiring.

@@ -1,6 +1,6 @@
 //! The table of DHCP leases in `kube-vip status`.
 
-use announcer_core::status::DhcpLeaseStatus;
+use announcer_core::dhcp::plan::DhcpLeaseStatus;
 use k8s_openapi::jiff::Timestamp;
 use shared::cli::format_table;
 

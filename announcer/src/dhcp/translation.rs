@@ -1,19 +1,19 @@
-//! Keeps the tables of [`protocols::nftables::mac_translation`] installed. Without one, leased VIPs are announced with the
+//! Keeps the tables of [`announcer_core::dhcp::mac_translation`] installed. Without one, leased VIPs are announced with the
 //! hardware address of the node.
 
-use crate::net::kernel_features;
+use crate::kernel_features;
 use crate::net::nftables::{NftablesTable, is_kept, netfilter_io_error, remove_stale_tables};
 use crate::net::packet_socket::PacketSocket;
-use announcer_core::interface::InterfaceName;
+use announcer_core::dhcp::frames::announcement;
+use announcer_core::dhcp::leases::Leases;
+use announcer_core::dhcp::mac_translation::{self, MacTranslations};
+use announcer_core::dhcp::plan::ParentInterface;
 use announcer_core::kernel_features::KernelFeature;
-use protocols::dhcp::frames::announcement;
-use protocols::dhcp::leases::Leases;
-use protocols::nftables::mac_translation::{self, MacTranslations};
-use protocols::nftables::{Batch, TableFamily, TableKind, TableName};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
-use types::dhcp::ParentInterface;
 use types::log_once::LogOnce;
 use types::state_machine::Time;
 

@@ -1,5 +1,5 @@
 use super::*;
-use announcer_core::config::{ControlPlaneAddress, DnsMode};
+use announcer_core::model::config::{ControlPlaneAddress, DnsMode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;

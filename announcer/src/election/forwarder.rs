@@ -1,10 +1,10 @@
 //! Drives the [`Forwarder`] of an interface on the hello thread: its messages are a part of hellos.
 
 use crate::election::HelloThreadConfig;
-use crate::net::forwarding::{ForwarderChannels, RulesByInterface};
+use crate::forwarding::{ForwarderChannels, RulesByInterface};
 use announcer_core::election::{self, HelloElection};
 use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::interface::InterfaceName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;

@@ -1,16 +1,15 @@
 //! Encodes and decodes hello, ARP and NDP frames.
 
+use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
+use announcer_core::election::frame::{self, HelloKey};
 use announcer_core::election::{Input, Output};
-use protocols::arp::ArpMessage;
-use protocols::ethernet::{EtherType, Header};
-use protocols::hello::HelloKey;
-use protocols::hello::headers::{HelloFrame, MULTICAST_MAC};
-use protocols::ndp::NdpMessage;
-use protocols::{hello, ndp};
+use announcer_core::model::hello::Hello;
+use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::ethernet::{EtherType, Header};
+use announcer_core::wire::ndp::{self, NdpMessage};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use types::address::MacAddress;
-use types::hello_message::Hello;
 
 /// Port and key of hellos.
 #[derive(Debug, Clone)]
@@ -55,7 +54,7 @@ impl HelloCodec {
             Ok((_, payload)) => payload,
             Err(error) => return DecodedFrame::InvalidHello(mac, error.to_string()),
         };
-        match hello::decode(payload, self.key.as_deref()) {
+        match frame::decode(payload, self.key.as_deref()) {
             Ok(hello) => DecodedFrame::Input(Input::HelloReceived { hello, mac }),
             Err(error) => DecodedFrame::InvalidHello(mac, error.to_string()),
         }
@@ -80,7 +79,7 @@ impl HelloCodec {
         to: Option<MacAddress>,
         source: FrameSource,
     ) -> Option<Vec<u8>> {
-        let payload = hello::encode(hello, self.key.as_deref())
+        let payload = frame::encode(hello, self.key.as_deref())
             .inspect_err(|error| tracing::error!(%error, "cannot encode hello, not sending it"))
             .ok()?;
         let envelope = HelloFrame {
@@ -125,11 +124,12 @@ fn decode_ndp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use protocols::ndp;
-    use protocols::ndp::{NeighborAdvertisement, NeighborSolicitation, solicited_node_address};
+    use announcer_core::model::hello::{BootId, CandidateGroups, HelloKind, Sender};
+    use announcer_core::wire::ndp::{
+        self, NeighborAdvertisement, NeighborSolicitation, solicited_node_address,
+    };
     use std::net::Ipv6Addr;
     use std::time::Duration;
-    use types::hello_message::{BootId, CandidateGroups, HelloKind, Sender};
     use types::kubernetes::{NodeHealthByRole, NodeName};
 
     const MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 0x0a]);

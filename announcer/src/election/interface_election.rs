@@ -4,24 +4,23 @@ use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec};
 use crate::election::metrics::HelloMetrics;
 use crate::election::socket::HelloSocket;
-use announcer_core::election::InterfaceInput;
-use announcer_core::election::heard::HeardMembers;
 use announcer_core::election::report::ElectionReport;
-use announcer_core::election::{
-    DesiredState, ElectionEvent, ElectionOptions, HelloElection, Input, InstalledGroups,
-    InterfaceState, Output,
-};
+use announcer_core::election::{ElectionEvent, ElectionOptions, HelloElection, Input, Output};
 use announcer_core::forwarding;
-use announcer_core::interface::InterfaceName;
-use announcer_core::owner_leases::RecordedOwners;
-use announcer_core::vip_groups::Ownership;
+use announcer_core::model::heard_members::HeardMembers;
+use announcer_core::model::hello::GroupId;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{
+    DesiredState, InstalledGroups, InterfaceInput, InterfaceState,
+};
+use announcer_core::model::recorded_owners::RecordedOwners;
+use announcer_core::model::vip_groups::Ownership;
 use shared::clock::Clock;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::MacAddress;
-use types::hello_message::GroupId;
 use types::state_machine::{StateMachine, Time};
 
 /// Pause before opening a failed socket is retried.

@@ -1,7 +1,7 @@
 //! Metrics of the hello election.
 
 use announcer_core::election::{ElectionEvent, Input, Output, ReleaseReason};
-use announcer_core::vip_groups::TakeoverReason;
+use announcer_core::model::vip_groups::TakeoverReason;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

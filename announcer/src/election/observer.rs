@@ -3,10 +3,10 @@
 use crate::election::frame_codec::{DecodedFrame, FrameSource, HelloCodec};
 use crate::election::socket::HelloSocket;
 use announcer_core::doctor::SegmentFacts;
+use announcer_core::election::frame::HelloKey;
 use announcer_core::election::{Input, Output};
-use announcer_core::interface::Interface;
+use announcer_core::model::interface::Interface;
 use announcer_core::planner::unannounced::ProbeResults;
-use protocols::hello::HelloKey;
 use shared::clock::Clock;
 use std::collections::BTreeSet;
 use std::future::poll_fn;

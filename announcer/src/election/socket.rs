@@ -1,6 +1,6 @@
 //! Packet socket for hellos, ARP and NDP on one interface; frames come with the time at which the kernel received them.
 
-use crate::net::kernel_features;
+use crate::kernel_features;
 use crate::net::packet_socket::bpf::{
     FRAGMENT_MASK, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET,
     LOAD_WORD, NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
@@ -10,16 +10,16 @@ use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
 };
 use crate::receive_time::RxClock;
+use announcer_core::election::frame::headers::{MULTICAST_GROUP, MULTICAST_MAC};
+use announcer_core::fence::table::keepalive_frame;
 use announcer_core::kernel_features::KernelFeature;
-use protocols::ethernet::EtherType;
-use protocols::hello::headers::{MULTICAST_GROUP, MULTICAST_MAC};
-use protocols::nftables::self_fencing::keepalive_frame;
+use announcer_core::model::hello::BootId;
+use announcer_core::wire::ethernet::EtherType;
 use shared::clock::Clock;
 use socket2::SockFilter;
 use std::io;
 use std::task::{Context, Poll, ready};
 use tokio::io::unix::AsyncFd;
-use types::hello_message::BootId;
 use types::state_machine::Time;
 
 /// Frames that are read at a time; a flood must not keep this node from sending hellos.

@@ -2,15 +2,14 @@
 //! this would load the API servers with the square of their number, so a large cluster is watched in part.
 
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
-use announcer_core::config::{Config, OwnershipMode};
-use announcer_core::reserved_addresses::{NodeAddressKind, NodeAddresses};
-use announcer_core::state::Event;
+use announcer_core::model::config::{Config, OwnershipMode};
+use announcer_core::planner::reserved_addresses::{NodeAddressKind, NodeAddresses};
+use announcer_core::planner::state::Event;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
 use kube::runtime::watcher;
 use kube::{Api, Client};
-use shared::convert;
-use shared::convert::NodeObject;
+use shared::convert::{self, NodeObject};
 use shared::kube_client::REQUEST_TIMEOUT;
 use shared::retry::RequestBackoff;
 use shared::watch::{WatchUpdate, watch_objects};

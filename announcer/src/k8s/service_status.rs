@@ -86,8 +86,8 @@ fn ingress_json(ingress: &Ingress) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use announcer_core::model::hello::Epoch;
     use announcer_core::planner::VipHost;
-    use types::hello_message::Epoch;
     use types::kubernetes::{NodeName, Protocol, ServicePort};
 
     fn ingress(ip: &str) -> Option<Vec<Ingress>> {

@@ -3,10 +3,10 @@
 //! address: only then can it matter.
 
 use crate::k8s::nodes::{AddressesByNode, node_addresses};
-use announcer_core::config::Config;
-use announcer_core::election::InstalledByInterface;
+use announcer_core::model::config::Config;
+use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::planner::groups::CONTROL_PLANE_LEASE;
-use announcer_core::state::Event;
+use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::ListParams;
 use kube::{Api, Client};

@@ -1,18 +1,17 @@
 //! Watches for changes of the cluster and of this node, and sends them as events.
 
+use crate::cluster_id::{self, ClusterIdTask};
 use crate::config::DaemonConfig;
-use crate::k8s::cluster_id;
-use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::{NodeScope, watch_nodes};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
-use announcer_core::node_bgp_peers::{NodePeers, read};
-use announcer_core::state::Event;
+use announcer_core::bgp::node_peers::read;
+use announcer_core::model::bgp_peer::NodePeers;
+use announcer_core::planner::state::Event;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
 use kube::{Api, Client};
-use shared::convert;
-use shared::convert::NodeObject;
 use shared::convert::service_without_managed_fields::ServiceObject;
+use shared::convert::{self, NodeObject};
 use shared::kube_client::connector::ApiServers;
 use shared::tasks::AbortOnDrop;
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};

@@ -12,7 +12,7 @@
 //! Success does not mean that an address is present: that is reported by [`crate::net::link_monitor`].
 
 use announcer_core::election::UNFENCED_LIFETIME;
-use announcer_core::interface::InterfaceAddress;
+use announcer_core::model::interface::InterfaceAddress;
 use futures::future::join_all;
 use rtnetlink::packet_route::address::{
     AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, AddressScope, CacheInfo,
@@ -51,7 +51,7 @@ impl AddressMark {
             "svc" => Self::SERVICES,
             "cp" => Self::CONTROL_PLANE,
             other => {
-                let number = types::hello_message::hash64(other.as_bytes()) % 100;
+                let number = types::hash::hash64(other.as_bytes()) % 100;
                 Self(u8::try_from(number).unwrap_or_default().saturating_add(100))
             }
         }

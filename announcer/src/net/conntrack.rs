@@ -4,9 +4,8 @@
 //! at once, in any of the four places where an entry has one, and works with every kernel. Requires CAP_NET_ADMIN.
 
 use crate::net::nftables::{NetfilterError, NetfilterSocket, netfilter_io_error};
-use protocols::conntrack;
-use protocols::conntrack::{
-    ConntrackEntry, ConntrackMessage, ConntrackMessages, NfProto, dump_request,
+use announcer_core::wire::conntrack::{
+    self, ConntrackEntry, ConntrackMessage, ConntrackMessages, NfProto, dump_request,
 };
 use std::collections::BTreeSet;
 use std::io;
@@ -87,7 +86,7 @@ fn check_deadline(deadline: Instant) -> io::Result<()> {
 }
 
 /// Passes each entry of `family` to `on_entry`.
-pub(super) fn for_each_entry(
+pub(crate) fn for_each_entry(
     socket: &mut NetfilterSocket,
     family: NfProto,
     deadline: Instant,

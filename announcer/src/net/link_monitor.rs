@@ -15,16 +15,16 @@ use crate::net::rtnetlink::{
     DefaultRoute, InterfaceKind, KernelAddress, KernelInterface, NetlinkEvent, decode_message,
     group_mask,
 };
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use announcer_core::state::Event;
-use futures::FutureExt;
-use prometheus_client::metrics::counter::Counter;
-use prometheus_client::registry::Registry;
-use protocols::netlink::{
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::planner::state::Event;
+use announcer_core::wire::netlink::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, encode_message,
     errno,
 };
+use futures::FutureExt;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::registry::Registry;
 use rtnetlink::packet_core::{NLM_F_DUMP_INTR, NLMSG_OVERRUN};
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};

@@ -4,18 +4,17 @@
 //! The kernel processes a request while it is sent, so the response is there when sending returns. Sending blocks while
 //! another process's transaction is running; so this must not be used on a thread that must not be late.
 
-use announcer_core::interface::InterfaceName;
-use protocols::conntrack::DecodeConntrackError;
-use protocols::nftables::queries::{
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::wire::conntrack::DecodeConntrackError;
+use announcer_core::wire::nftables::queries::{
     DecodeNftError, NftResponse, NftResponses, ResponseBody, dump_counters_request,
     dump_elements_request, dump_tables_request, get_chain_request, get_table_request,
 };
-use protocols::nftables::{Batch, RuleCounts, TableFamily, TableKind, TableName};
+use announcer_core::wire::nftables::{Batch, RuleCounts, TableFamily, TableKind, TableName};
 use socket2::{Domain, Protocol, Socket, Type};
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::io;
-use std::io::Read;
+use std::io::{self, Read};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -88,7 +87,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`].
-    pub(super) fn check(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
+    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
         self.send_batch(batch, Batch::encode_check)
     }
 
@@ -145,7 +144,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`].
-    pub(super) fn elements(
+    pub(crate) fn elements(
         &mut self,
         family: TableFamily,
         table: &TableName,
@@ -164,7 +163,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`].
-    pub(super) fn tables(
+    pub(crate) fn tables(
         &mut self,
         family: TableFamily,
         purpose: TableKind,
@@ -182,7 +181,7 @@ impl NetfilterSocket {
     ///
     /// # Errors
     /// [`NetfilterError`].
-    pub(super) fn counters(
+    pub(crate) fn counters(
         &mut self,
         family: TableFamily,
         table: &TableName,
@@ -389,7 +388,7 @@ impl NftablesTable {
     ///
     /// # Errors
     /// The error of the kernel.
-    pub(super) fn has_elements(&mut self, set: &str) -> Result<bool, NetfilterError> {
+    pub(crate) fn has_elements(&mut self, set: &str) -> Result<bool, NetfilterError> {
         Ok(!self.socket.elements(TableFamily::Netdev, &self.name, set)?.is_empty())
     }
 
@@ -408,7 +407,7 @@ impl NftablesTable {
     }
 
     /// Returns the name of the table.
-    pub(super) const fn name(&self) -> &TableName {
+    pub(crate) const fn name(&self) -> &TableName {
         &self.name
     }
 
@@ -456,18 +455,18 @@ pub(crate) fn remove_stale_tables(
 }
 
 /// Contents of a table.
-pub(super) struct TableContents {
+pub(crate) struct TableContents {
     /// Name of the table.
-    pub(super) name: TableName,
+    pub(crate) name: TableName,
     /// Keys of the elements of each set.
-    pub(super) sets: Vec<SetKeys>,
+    pub(crate) sets: Vec<SetKeys>,
 }
 
 /// Keys of the elements of a set.
-pub(super) type SetKeys = Vec<Vec<u8>>;
+pub(crate) type SetKeys = Vec<Vec<u8>>;
 
 /// Parses the key of an element of a set of addresses.
-pub(super) fn address_from_key(key: &[u8]) -> Option<IpAddr> {
+pub(crate) fn address_from_key(key: &[u8]) -> Option<IpAddr> {
     let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
     ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
 }
@@ -476,7 +475,7 @@ pub(super) fn address_from_key(key: &[u8]) -> Option<IpAddr> {
 ///
 /// # Errors
 /// The error of the kernel.
-pub(super) fn read_tables(
+pub(crate) fn read_tables(
     purpose: TableKind,
     instance: &str,
     sets: &[&str],
@@ -505,12 +504,12 @@ fn is_missing(error: &NetfilterError) -> bool {
     matches!(error, NetfilterError::Rejected { source, .. } if is_not_found(source))
 }
 
-pub(super) fn is_not_found(error: &io::Error) -> bool {
+pub(crate) fn is_not_found(error: &io::Error) -> bool {
     error.raw_os_error() == Some(libc::ENOENT)
 }
 
 /// Returns whether this network namespace has an interface `link`; true if that cannot be determined.
-pub(super) fn interface_exists(link: &str) -> bool {
+pub(crate) fn interface_exists(link: &str) -> bool {
     let probe = Socket::new(Domain::IPV4, Type::DGRAM, None)
         .and_then(|socket| socket.bind_device(Some(link.as_bytes())));
     probe.err().and_then(|error| error.raw_os_error()) != Some(libc::ENODEV)

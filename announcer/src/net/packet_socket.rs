@@ -11,8 +11,7 @@
 
 pub(crate) mod bpf;
 
-use protocols::ethernet;
-use protocols::ethernet::EtherType;
+use announcer_core::wire::ethernet::{self, EtherType};
 use socket2::{Domain, Protocol, SockAddr, SockAddrStorage, SockFilter, Socket, Type};
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};

@@ -1,7 +1,7 @@
 //! Decodes the kernel's messages about interfaces, addresses and default routes (rtnetlink(7)): only the fields that
 //! are needed, and safe for any input.
 //!
-//! Every message is a fixed header followed by attributes ([`protocols::netlink`]), in native byte order:
+//! Every message is a fixed header followed by attributes ([`announcer_core::wire::netlink`]), in native byte order:
 //!
 //! ```text
 //!  ifinfomsg:  family u8, pad u8, hardware type u16 | index i32 | flags u32 | change u32
@@ -12,8 +12,8 @@
 //! The decoder of netlink-packet-route rejects a whole message for one attribute that it does not understand, which a
 //! newer kernel may well send; an interface must not be missed for that.
 
-use announcer_core::interface::{Interface, InterfaceName};
-use protocols::netlink::{AttributeIter, RawMessage};
+use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::wire::netlink::{AttributeIter, RawMessage};
 use std::net::IpAddr;
 use types::address::{Family, MacAddress};
 
@@ -23,7 +23,7 @@ const IFA_PROTO: u16 = 11;
 
 /// A decoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum NetlinkEvent {
+pub(crate) enum NetlinkEvent {
     /// An interface was added or changed.
     InterfaceUpdated(KernelInterface),
     /// The interface with this index was removed.
@@ -42,16 +42,16 @@ pub(super) enum NetlinkEvent {
 
 /// An interface as the kernel reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct KernelInterface {
-    pub(super) interface: Interface,
-    pub(super) kind: InterfaceKind,
+pub(crate) struct KernelInterface {
+    pub(crate) interface: Interface,
+    pub(crate) kind: InterfaceKind,
     /// Index of the bridge, bond or VRF that it belongs to.
-    pub(super) master: Option<u32>,
+    pub(crate) master: Option<u32>,
 }
 
 /// Kinds of interfaces, as far as bridges need them (`IFLA_INFO_KIND`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum InterfaceKind {
+pub(crate) enum InterfaceKind {
     /// A bridge.
     Bridge,
     /// An interface to a pod or virtual machine on this host: veth, tap.
@@ -63,46 +63,46 @@ pub(super) enum InterfaceKind {
 
 /// An address as the kernel reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct KernelAddress {
-    pub(super) index: u32,
-    pub(super) ip: IpAddr,
-    pub(super) length: u8,
+pub(crate) struct KernelAddress {
+    pub(crate) index: u32,
+    pub(crate) ip: IpAddr,
+    pub(crate) length: u8,
     /// `IFA_PROTO`; `None` if it was not set.
-    pub(super) protocol: Option<u8>,
+    pub(crate) protocol: Option<u8>,
     /// `IFA_RT_PRIORITY`; `None` if it was not set.
-    pub(super) metric: Option<u32>,
+    pub(crate) metric: Option<u32>,
     /// Whether it is temporary or deprecated.
-    pub(super) temporary: bool,
+    pub(crate) temporary: bool,
     /// Whether it has no lifetime.
-    pub(super) permanent: bool,
+    pub(crate) permanent: bool,
 }
 
 impl KernelAddress {
     /// Returns what identifies the address: interface index, address and prefix length.
-    pub(super) const fn key(&self) -> (u32, IpAddr, u8) {
+    pub(crate) const fn key(&self) -> (u32, IpAddr, u8) {
         (self.index, self.ip, self.length)
     }
 }
 
 /// A unicast default route of the main table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct DefaultRoute {
-    pub(super) family: Family,
-    pub(super) metric: u32,
+pub(crate) struct DefaultRoute {
+    pub(crate) family: Family,
+    pub(crate) metric: u32,
     /// The interface of its first next hop.
-    pub(super) index: Option<u32>,
+    pub(crate) index: Option<u32>,
     /// The gateway; `None` if there are several or none.
-    pub(super) gateway: Option<IpAddr>,
+    pub(crate) gateway: Option<IpAddr>,
 }
 
 /// Returns the mask that subscribes a socket to multicast `groups`. These are numbered from one, and the mask starts at
 /// bit zero.
-pub(super) fn group_mask(groups: &[u32]) -> u32 {
+pub(crate) fn group_mask(groups: &[u32]) -> u32 {
     groups.iter().fold(0, |mask, group| mask | 1_u32.wrapping_shl(group.wrapping_sub(1)))
 }
 
 /// Decodes `message`; `None` if it is truncated.
-pub(super) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
+pub(crate) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     match message.message_type {
         libc::RTM_NEWLINK | libc::RTM_DELLINK => decode_interface(message),
         libc::RTM_NEWADDR => decode_address(message.body).map(NetlinkEvent::AddressUpdated),

@@ -1,8 +1,8 @@
 //! Finds kube-proxy in mode ipvs without strictARP: it puts the addresses of all Services on every node, and then the kernel
 //! of every node answers ARP for them, or names them as the sender of its own ARP requests.
 
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::InterfaceName;
 use std::fs;
 
 /// Interface that kube-proxy creates in mode ipvs, with the addresses of all Services.

@@ -1,14 +1,14 @@
 //! Makes one request to a router, bounded in time and size.
 
-use announcer_core::port_mapping::CLIENT_PORTS;
+use announcer_core::port_mapping::igd::{Call, MAX_DOCUMENT_LEN, Url};
+use announcer_core::port_mapping::plan::CLIENT_PORTS;
+use announcer_core::port_mapping::{Link, Reply, Request, SERVER_PORT, is_answer, ssdp};
 use anyhow::{Context, Result, anyhow, bail};
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use protocols::port_mapping::igd::{Call, MAX_DOCUMENT_LEN, Url};
-use protocols::port_mapping::{Link, Reply, Request, SERVER_PORT, is_answer, ssdp};
 use rtnetlink::packet_route::neighbour::{NeighbourAddress, NeighbourAttribute};
 use shared::tasks::AbortOnDrop;
 use socket2::{Domain, Socket, Type};

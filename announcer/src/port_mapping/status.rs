@@ -1,6 +1,6 @@
 //! The table of port mappings in `kube-vip status`.
 
-use announcer_core::port_mapping::PortMappingStatus;
+use announcer_core::port_mapping::plan::PortMappingStatus;
 use announcer_core::status::ServiceStatus;
 use shared::cli::format_table;
 use std::net::SocketAddr;

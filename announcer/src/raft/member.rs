@@ -14,7 +14,7 @@ use shared::tasks::AbortOnDrop;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
-use types::hello_message::hash64;
+use types::hash::hash64;
 use types::kubernetes::NodeName;
 
 /// Time between two heartbeats of the leader, in milliseconds.

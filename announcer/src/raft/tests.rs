@@ -3,16 +3,16 @@
 use super::member::{ABSTENTION_TIME, SNAPSHOT_ENTRIES, raft_id};
 use super::wire::{Envelope, Request, Response};
 use super::*;
-use announcer_core::owner_leases::GroupHolder;
+use announcer_core::model::hello::{Epoch, GroupId, GroupName};
+use announcer_core::model::recorded_owners::GroupHolder;
+use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use announcer_core::raft::{Peer, RecordWrite};
-use announcer_core::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use openraft::{CommittedLeaderId, Entry, EntryPayload, LogId, Vote};
 use std::net::{Ipv4Addr, TcpListener};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 use types::address::Host;
-use types::hello_message::{Epoch, GroupId, GroupName};
 use types::state_machine::Time;
 
 const GROUP: GroupId = GroupId(1);

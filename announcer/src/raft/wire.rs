@@ -2,10 +2,10 @@
 
 use crate::net::tls;
 use crate::raft::store::RaftTypes;
+use announcer_core::election::frame::HelloKey;
 use announcer_core::raft::{OwnerRecords, RecordWrite};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use openraft::{LogId, Vote};
-use protocols::hello::HelloKey;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;

@@ -1,22 +1,20 @@
 //! Announces VIPs by gratuitous ARP and unsolicited neighbour advertisements, as scheduled by
-//! [`announcer_core::announce_schedule`].
+//! [`announcer_core::vip::announce_schedule`].
 //!
 //! One task that always works with the latest set of VIPs. A frame that cannot be sent is not queued, because the
 //! schedule repeats each announcement soon enough.
 
 use crate::net::packet_socket::{OpenPacketSocketError, PacketSocket, SendFrameError};
-use announcer_core::announce_schedule::{AnnounceSchedule, FrameKind, Input, Output};
-use announcer_core::interface::InterfaceName;
-use announcer_core::vip_groups::AnnouncedVip;
+use announcer_core::dhcp::mac_translation::ANNOUNCEMENT_PRIORITY;
+use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
+use announcer_core::vip::announce_schedule::{AnnounceSchedule, FrameKind, Input, Output};
+use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::ndp::unsolicited_advertisement;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family as Labelled;
 use prometheus_client::registry::Registry;
-use protocols::arp::ArpMessage;
-use protocols::ndp::unsolicited_advertisement;
-use protocols::nftables::mac_translation::ANNOUNCEMENT_PRIORITY;
-use shared::clock;
-use shared::clock::Clock;
+use shared::clock::{self, Clock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;

@@ -1,9 +1,11 @@
 //! Addresses of this host as the VIP manager needs them: it knows what it has just changed before the link monitor
 //! reports it.
 
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::{AddressOwner, HostAddress, InterfaceAddress, InterfaceName};
-use announcer_core::state::Event;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::{
+    AddressOwner, HostAddress, InterfaceAddress, InterfaceName,
+};
+use announcer_core::planner::state::Event;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

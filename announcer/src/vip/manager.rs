@@ -3,35 +3,35 @@
 //! One thread ([`start`]) does it: ownership comes in; addresses and announcements follow; the installed VIPs are
 //! reported back. Fences and other tables are left to the module `tables`.
 
+use crate::fence::PreviousFences;
+use crate::fence::manager::{FenceManager, FenceMetrics};
+use crate::forwarding::ipvs::LoopbackVips;
+use crate::forwarding::{ForwardingTables, RulesByInterface};
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
-use crate::net::forwarding::ipvs::LoopbackVips;
-use crate::net::forwarding::{ForwardingTables, RulesByInterface};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
-use crate::net::port_filter::PortFilterManager;
-use crate::net::self_fencing::PreviousFences;
-use crate::net::self_fencing::manager::{FenceManager, FenceMetrics};
 use crate::net::strict_arp::StrictArpCheck;
+use crate::port_filter::PortFilterManager;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use crate::vip::host_addresses::HostAddresses;
 use crate::vip::state::{
     InstalledState, LifetimeTracker, ROUND_INTERVAL, RoutedVips, TakeoverTimer,
 };
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
-use announcer_core::election::InstalledByInterface;
+use announcer_core::fence::table::HelloMatch;
 use announcer_core::fence::{WantedFences, wanted_fences};
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::{self, InterfaceAddress, InterfaceName};
-use announcer_core::planner::node::{OpenPorts, TrafficRules};
-use announcer_core::state::Event;
-use announcer_core::vip_groups::{
-    AnnouncedVip, InterfaceVip, OwnershipByInterface, ShutdownProgress,
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::{
+    self, AnnouncedVip, InterfaceAddress, InterfaceName, InterfaceVip,
 };
+use announcer_core::model::interface_input::InstalledByInterface;
+use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
+use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
+use announcer_core::planner::state::Event;
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
-use protocols::nftables::self_fencing::HelloMatch;
 use shared::clock::sleep_until;
 use shared::signals;
 use shared::tasks::{self, AbortOnDrop};

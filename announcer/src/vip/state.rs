@@ -2,12 +2,13 @@
 //! in part.
 
 use crate::net::addresses::Lifetime;
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::InstalledGroups;
-use announcer_core::host_network::HostNetwork;
-use announcer_core::interface::{HostAddress, InterfaceAddress, InterfaceName};
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{AnnouncedVip, InterfaceVip};
+use announcer_core::model::hello::{Epoch, GroupId};
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::{
+    AnnouncedVip, HostAddress, InterfaceAddress, InterfaceName, InterfaceVip,
+};
+use announcer_core::model::interface_input::{InstalledByInterface, InstalledGroups};
+use announcer_core::model::vip_groups::OwnershipByInterface;
 use prometheus_client::metrics::histogram::Histogram;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -15,7 +16,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use types::address::Vip;
-use types::hello_message::{Epoch, GroupId};
 use types::state_machine::Time;
 
 /// Remembers the addresses of each group until the last of them is removed from the interface.

@@ -7,16 +7,17 @@
 //! A request to nftables waits for the transactions of other programs, and for modules to load: for seconds on a busy host. The
 //! VIP thread therefore makes none. It gives an address a short lifetime until this thread reports it behind a fence.
 
+use crate::fence::manager::{FenceManager, FencedAddresses};
+use crate::forwarding::ForwardingTables;
 use crate::heartbeat::Heartbeat;
+use crate::kernel_features;
 use crate::net::addresses::Lifetime;
-use crate::net::forwarding::ForwardingTables;
-use crate::net::port_filter::PortFilterManager;
-use crate::net::self_fencing::manager::{FenceManager, FencedAddresses};
-use crate::net::{conntrack, kernel_features};
+use crate::net::conntrack;
+use crate::port_filter::PortFilterManager;
 use announcer_core::fence::WantedFences;
-use announcer_core::interface::{InterfaceAddress, InterfaceName};
 use announcer_core::kernel_features::KernelFeature;
-use announcer_core::planner::node::TrafficRules;
+use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::model::traffic_rules::TrafficRules;
 use anyhow::Context;
 use futures::future::OptionFuture;
 use shared::tasks::send_if_changed;

@@ -45,7 +45,7 @@ pub const RP_FILTER: &str = "kube-vip.io/rp_filter";
 pub const DDNS: &str = "kube-vip.io/ddns";
 /// `true`: the DHCP lease uses the hardware address of the node.
 pub const DHCP_NODE_MAC: &str = "kube-vip.io/dhcp-node-mac";
-/// The DHCP lease of the Service ([`crate::dhcp::LeaseRecord`]), written by the announcer.
+/// The DHCP lease of the Service, written by the announcer.
 pub const DHCP_LEASE: &str = "kube-vip.io/dhcp-lease";
 /// BGP communities of any kind, comma-separated: `65000:100,no-export`.
 pub const BGP_COMMUNITIES: &str = "bgp.kube-vip.io/communities";

@@ -5,6 +5,7 @@
 //!   n1, n2, n3 kube-vip --- router (FRR) --- far
 //! ```
 
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -20,7 +21,7 @@ use tests::local::binary;
 use tests::process::{kubectl, output, put_back};
 use tests::routers::{Program, Router, neighbour, next_hops_in_kernel};
 use tokio::process::Command;
-use types::bgp::{AsNumber, PeerConfig, PeerName};
+use types::bgp::AsNumber;
 
 /// The first router in the document, and the one here; nobody is the second.
 const ROUTER: (&str, &str) = ("192.168.0.1", "198.18.0.1");

@@ -1,6 +1,8 @@
 //! A cluster is rolled from a released version to this one and back, and nodes of both stand side by side: addresses stay, and one node
 //! at a time answers for them.
 
+use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
@@ -22,8 +24,6 @@ use tests::process::{kubectl, output, put_back};
 use tests::released::{self, LONGEST_GAP, LONGEST_OVERLAP};
 use tests::segment::reachability::Reach;
 use types::annotations::{DHCP_LEASE, FORWARD_UPNP, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST};
-use types::dhcp::LeaseRecord;
-use types::port_mapping::Method;
 
 /// The version that clusters are rolled from: the last one, or that in `UPGRADE_FROM`.
 fn version() -> String {

@@ -9,11 +9,9 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::wire::arp::{ArpMessage, MESSAGE_LENGTH};
+use announcer_core::wire::ethernet::{HEADER_LENGTH, Header};
 use libfuzzer_sys::fuzz_target;
-use protocols::arp::ArpMessage;
-use protocols::arp::MESSAGE_LENGTH;
-use protocols::ethernet::HEADER_LENGTH;
-use protocols::ethernet::Header;
 
 fuzz_target!(|octets: &[u8]| {
     let Ok((header, payload)) = Header::decode(octets) else { return };

@@ -9,17 +9,13 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::bfd::packet::{BfdPacket, Discriminator, PACKET_LENGTH};
+use announcer_core::bfd::session::{BfdFsm, BfdInput};
+use announcer_core::model::bgp_peer::Bfd;
 use libfuzzer_sys::fuzz_target;
-use protocols::bfd::packet::BfdPacket;
-use protocols::bfd::packet::Discriminator;
-use protocols::bfd::packet::PACKET_LENGTH;
-use protocols::bfd::session::BfdFsm;
-use protocols::bfd::session::BfdInput;
 use std::num::{NonZeroU8, NonZeroU32};
 use std::time::Duration;
-use types::bgp::Bfd;
-use types::state_machine::StateMachine;
-use types::state_machine::Time;
+use types::state_machine::{StateMachine, Time};
 
 const SETTINGS: Bfd = Bfd {
     transmit: Duration::from_millis(50),

@@ -9,11 +9,8 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::bgp::message::{BgpMessage, KEEPALIVE, MessageError, MessageReader};
 use libfuzzer_sys::fuzz_target;
-use protocols::bgp::message::BgpMessage;
-use protocols::bgp::message::KEEPALIVE;
-use protocols::bgp::message::MessageError;
-use protocols::bgp::message::MessageReader;
 
 fuzz_target!(|octets: &[u8]| {
     check(octets);

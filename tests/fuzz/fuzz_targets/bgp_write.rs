@@ -9,27 +9,19 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::bgp::message::{BgpMessage, MessageReader, Negotiated};
+use announcer_core::bgp::open::{Capability, Open};
+use announcer_core::bgp::update::encode::{LocalAddresses, NotAdvertisedReason, encode_updates};
+use announcer_core::model::bgp_peer::RouterId;
 use ipnet::IpNet;
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use protocols::bgp::message::BgpMessage;
-use protocols::bgp::message::MessageReader;
-use protocols::bgp::message::Negotiated;
-use protocols::bgp::open::Capability;
-use protocols::bgp::open::Open;
-use protocols::bgp::update::encode::LocalAddresses;
-use protocols::bgp::update::encode::NotAdvertisedReason;
-use protocols::bgp::update::encode::encode_updates;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Family;
-use types::bgp::AsNumber;
-use types::bgp::Attributes;
-use types::bgp::RouterId;
-use types::bgp::community::Community;
-use types::bgp::community::ExtendedCommunity;
-use types::bgp::community::LargeCommunity;
+use types::bgp::community::{Community, ExtendedCommunity, LargeCommunity};
+use types::bgp::{AsNumber, Attributes};
 
 #[expect(clippy::type_complexity, reason = "input of the fuzzer, built nowhere else")]
 #[derive(Debug, Arbitrary)]

@@ -2,9 +2,9 @@
 
 #![no_main]
 
+use announcer_core::dhcp::client::{Client, Input, Start};
+use announcer_core::dhcp::frames::Incoming;
 use libfuzzer_sys::fuzz_target;
-use protocols::dhcp::client::{Client, Input, Start};
-use protocols::dhcp::frames::Incoming;
 use types::state_machine::{StateMachine, Time};
 
 /// Puts valid headers in front of a message: a fuzzer would not find them by itself. Its first octet selects the family.

@@ -9,13 +9,10 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::election::frame::headers::HelloFrame;
+use announcer_core::election::frame::{HelloKey, MAGIC, decode, encode};
+use announcer_core::model::hello::STATEMENTS_PER_HELLO;
 use libfuzzer_sys::fuzz_target;
-use protocols::hello::HelloKey;
-use protocols::hello::MAGIC;
-use protocols::hello::decode;
-use protocols::hello::encode;
-use protocols::hello::headers::HelloFrame;
-use types::hello_message::STATEMENTS_PER_HELLO;
 
 const PORT: u16 = 2119;
 

@@ -11,8 +11,8 @@
     reason = "a panic is what a fuzzer looks for"
 )]
 
+use announcer_core::wire::ndp::NdpMessage;
 use libfuzzer_sys::fuzz_target;
-use protocols::ndp::NdpMessage;
 
 fuzz_target!(|octets: &[u8]| {
     let mut packet = octets.to_vec();

@@ -3,12 +3,12 @@
 #![no_main]
 #![allow(clippy::unwrap_used, reason = "a panic is what a fuzzer looks for")]
 
+use announcer_core::port_mapping::client::{Client, Input, Output};
+use announcer_core::port_mapping::record::{MappingKey, MappingSpec, parse_record};
+use announcer_core::port_mapping::{Link, Reply, Request, igd, is_answer, ssdp};
 use libfuzzer_sys::fuzz_target;
-use protocols::port_mapping::client::{Client, Input, Output};
-use protocols::port_mapping::{Link, Reply, Request, igd, is_answer, ssdp};
 use std::net::{IpAddr, Ipv4Addr};
 use types::kubernetes::ServiceKey;
-use types::port_mapping::{MappingKey, MappingSpec, PortMappingOptions};
 use types::state_machine::{StateMachine, Time};
 
 const GATEWAY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
@@ -18,8 +18,7 @@ const FOUND: &str = "HTTP/1.1 200 OK\r\nST: urn:schemas-upnp-org:device:Internet
 
 fuzz_target!(|input: (u32, bool, bool, String, Vec<&[u8]>)| {
     let (lease_seconds, allow_other_port, remove, record, answers) = input;
-    let recorded =
-        PortMappingOptions { record, ..Default::default() }.recorded().into_values().next();
+    let recorded = parse_record(&record).into_values().next();
     let service = ServiceKey::new("shop", "web");
     let spec = MappingSpec {
         cluster: String::new(),

@@ -11,11 +11,12 @@
 
 mod texts;
 
-use announcer_core::config::Config;
-use announcer_core::interface::{Interface, InterfaceName};
+use announcer_core::model::config::Config;
+use announcer_core::model::hello::Epoch;
+use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason, VipGroup};
 use announcer_core::planner::plan;
-use announcer_core::state::{ClusterState, Event};
-use announcer_core::vip_groups::{OwnedGroup, Ownership, TakeoverReason, VipGroup};
+use announcer_core::planner::state::{ClusterState, Event};
 use libfuzzer_sys::arbitrary::{self, Arbitrary, Unstructured};
 use libfuzzer_sys::fuzz_target;
 use serde_json::{Value, json};
@@ -24,7 +25,6 @@ use shared::convert::service_without_managed_fields::ServiceObject;
 use texts::Text;
 use types::address::{MacAddress, parse_address_list};
 use types::annotations::{IGNORE, IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, VIP_HOST};
-use types::hello_message::Epoch;
 use types::kubernetes::{EndpointSlice, NodeName, ObjectKey, Service};
 use types::state_machine::Time;
 

@@ -1,6 +1,7 @@
 //! The control plane's address on `lo`, told to a router as long as the health check of that node says so.
 
 use super::fixture::{NODE, OURS, THEIRS, VIPS, none, one, told};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,6 @@ use tests::l2_cluster::netns_socket::listen;
 use tests::routers::{Program, Router, neighbour};
 use tests::segment::carrying;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use types::bgp::PeerName;
 
 #[tokio::test]
 async fn the_address_is_told_while_the_control_plane_serves() -> Result<()> {

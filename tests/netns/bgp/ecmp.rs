@@ -6,6 +6,7 @@
 //! ```
 
 use super::fixture::{OURS, SOON, THEIRS, VIPS};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,7 +16,6 @@ use tests::process::output;
 use tests::routers::{Program, Router, neighbour, next_hops_in_kernel};
 use tests::segment::echo_clients::EchoClients;
 use tests::segment::reachability::Reach;
-use types::bgp::PeerName;
 
 const NODES: [(&str, &str); 2] = [("n1", "198.18.0.11"), ("n2", "198.18.0.12")];
 const ROUTER: &str = "router";

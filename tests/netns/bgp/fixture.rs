@@ -5,6 +5,7 @@
 //!                  +--- router --- far2, far3, far4        the same three behind a router
 //! ```
 
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName, RouterId};
 use anyhow::{Result, ensure};
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
 use tests::routers::{Path, Program, Router, neighbour};
-use types::bgp::{AsNumber, PeerConfig, PeerName, RouterId};
+use types::bgp::AsNumber;
 
 /// Anything that must happen.
 pub(crate) const SOON: Duration = Duration::from_secs(20);

@@ -6,12 +6,12 @@
 //! ```
 
 use super::fixture::{OURS, SOON, THEIRS, VIPS, one, told};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Path, Program, Router, neighbour};
-use types::bgp::PeerName;
 
 const NODES: [(&str, &str); 2] = [("n1", "198.18.0.11"), ("n2", "198.18.0.12")];
 

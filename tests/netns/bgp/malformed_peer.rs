@@ -1,9 +1,10 @@
 //! A peer that misbehaves costs its own session, and nobody else's.
 
 use super::fixture::{NODE, OURS, SOON, THEIRS, VIPS, one, told};
+use announcer_core::bgp::message::KEEPALIVE;
+use announcer_core::bgp::open::Open;
+use announcer_core::model::bgp_peer::RouterId;
 use anyhow::{Context, Result, ensure};
-use protocols::bgp::message::KEEPALIVE;
-use protocols::bgp::open::Open;
 use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -16,7 +17,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use types::address::Family;
-use types::bgp::RouterId;
 
 /// Where the bad one is, and where the good one is.
 const BAD: &str = "198.18.0.12";

@@ -1,12 +1,12 @@
 //! Peers that annotations of the Node name, as Equinix Metal writes them: waited for, and followed without a new start.
 
 use super::fixture::{NODE, OURS, THEIRS, VIPS, none, one, told};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result};
 use serde_json::json;
 use std::net::IpAddr;
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbour};
-use types::bgp::PeerName;
 
 #[tokio::test]
 async fn peers_in_annotations_are_waited_for_and_followed() -> Result<()> {

@@ -5,13 +5,14 @@
 //! ```
 
 use super::fixture::{NODE, VIPS, none, one, told};
+use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use anyhow::{Context, Result};
 use std::net::IpAddr;
 use tests::cluster::programs::root;
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbour};
 use types::address::Family;
-use types::bgp::{AsNumber, PeerConfig, PeerName};
+use types::bgp::AsNumber;
 
 /// Addresses of the router in the document, and here.
 const ROUTER: [(&str, &str); 2] = [("192.168.0.1", "198.18.0.1"), ("fd00::1", "fd98:18::1")];

@@ -1,5 +1,6 @@
 //! Services that ask for DHCP, and what a client sees of them.
 
+use announcer_core::dhcp::record::LeaseRecord;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
@@ -11,7 +12,6 @@ use tests::l2_cluster::BareSegment;
 use tests::process::output;
 use tests::segment::{curl, forget};
 use types::annotations::DHCP_LEASE;
-use types::dhcp::LeaseRecord;
 
 pub(crate) const IPV4: &[IpAddr] = &[IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
 pub(crate) const IPV6: &[IpAddr] = &[IpAddr::V6(Ipv6Addr::UNSPECIFIED)];

@@ -2,10 +2,9 @@
 
 use crate::kernel::link_monitor_model::{View, shown};
 use announcer::net::addresses::{AddressClient, AddressMark};
-use announcer_core::interface;
-use announcer_core::interface::InterfaceAddress;
-use announcer_core::interface::{AddressOwner, InterfaceName};
-use announcer_core::vip_groups::InterfaceVip;
+use announcer_core::model::interface::{
+    self, AddressOwner, InterfaceAddress, InterfaceName, InterfaceVip,
+};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -1,8 +1,7 @@
 //! Announcements as a neighbour sees them.
 
 use announcer::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
-use announcer_core::interface::InterfaceName;
-use announcer_core::vip_groups::AnnouncedVip;
+use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
 use prometheus_client::registry::Registry;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;

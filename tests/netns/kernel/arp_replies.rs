@@ -4,16 +4,16 @@
 //! is always answered, and frames keep their order.
 
 use announcer::net::packet_socket::{PacketSocket, SendFrameError};
-use protocols::arp::{ArpMessage, Operation};
-use protocols::ethernet::{EtherType, Header};
-use protocols::hello::BOOT_ID_OFFSET;
-use protocols::nftables::self_fencing::HelloMatch;
+use announcer_core::election::frame::BOOT_ID_OFFSET;
+use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::hello::BootId;
+use announcer_core::wire::arp::{ArpMessage, Operation};
+use announcer_core::wire::ethernet::{EtherType, Header};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::Stdio;
 use tests::netns::{Capture, Frame, Namespace, Segment};
 use types::address::MacAddress;
-use types::hello_message::BootId;
 
 pub(crate) const NODE_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 1]);
 pub(crate) const PEER_MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 2]);

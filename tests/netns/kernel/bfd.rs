@@ -1,10 +1,10 @@
 //! BFD between two kernels: with itself, with BIRD and with FRR, and what a broken path, a dead daemon and one that was
 //! switched off look like.
 
-use announcer::bfd;
-use announcer::bfd::{BfdHandle, BfdMetrics, PathWatch};
+use announcer::bfd::{self, BfdHandle, BfdMetrics, PathWatch};
+use announcer_core::bfd::session::PathState;
+use announcer_core::model::bgp_peer::{Bfd, PeerDistance};
 use prometheus_client::registry::Registry;
-use protocols::bfd::session::PathState;
 use shared::clock::Clock;
 use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU8;
@@ -15,7 +15,6 @@ use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;
 use tokio::time::timeout;
-use types::bgp::{Bfd, PeerDistance};
 
 /// A path breaks after half a second without a packet: a busy machine may keep a daemon waiting for shorter.
 const FAST: Bfd = Bfd {

@@ -4,20 +4,20 @@ use crate::kernel::arp_replies::{
     Datagram, NODE_MAC, OURS, PEER_MAC, Questions, SecondInterface, VIPS, socket, solicitation,
 };
 use crate::kernel::vm::passes_in_vm;
+use announcer::fence::{Fence, InstallFenceError, Opening};
 use announcer::net::nftables::TableCondition;
-use announcer::net::self_fencing::{Fence, InstallFenceError, Opening};
-use protocols::arp::ArpMessage;
-use protocols::hello::encode;
-use protocols::hello::headers::{HelloFrame, MULTICAST_MAC};
-use protocols::ndp::unsolicited_advertisement;
-use protocols::nftables::self_fencing::{HelloMatch, Layout};
-use protocols::nftables::{TableKind, TableName};
+use announcer_core::election::frame::encode;
+use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
+use announcer_core::fence::table::{HelloMatch, Layout};
+use announcer_core::model::hello::{BootId, CandidateGroups, Hello, HelloKind, Sender};
+use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::ndp::unsolicited_advertisement;
+use announcer_core::wire::nftables::{TableKind, TableName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::{Duration, Instant};
 use tests::netns::{Namespace, Segment, eventually};
 use types::address::MacAddress;
-use types::hello_message::{BootId, CandidateGroups, Hello, HelloKind, Sender};
 use types::kubernetes::{NodeHealthByRole, NodeName};
 
 /// What the fence waits by default.

@@ -2,19 +2,19 @@
 
 use crate::kernel::arp_replies::{Datagram, OURS, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all, name, raise, try_raise};
-use announcer::net::nftables::TableCondition;
-use announcer::net::self_fencing::{
+use announcer::fence::{
     ChangeFenceError, Fence, InstallFenceError, Opening, uninstall_stale_fences,
 };
-use protocols::nftables::self_fencing::{HelloMatch, Layout};
-use protocols::nftables::{TableKind, TableName};
+use announcer::net::nftables::TableCondition;
+use announcer_core::fence::table::{HelloMatch, Layout};
+use announcer_core::model::hello::BootId;
+use announcer_core::wire::nftables::{TableKind, TableName};
 use serde_json::Value;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tests::netns::{Namespace, Segment};
-use types::hello_message::BootId;
 
 /// The hellos of another life, or of another instance.
 const OTHERS: HelloMatch = HelloMatch { boot: BootId(0xfedc_ba98_7654_3210), ..OURS };

@@ -1,23 +1,21 @@
 //! A node that says hello: the segment thread in a namespace, with the rest of the program played by the test.
 
-use announcer::election;
 use announcer::election::metrics::HelloMetrics;
 use announcer::election::{
-    ElectionReports, ElectionRequest, HelloConfig, HelloThreadConfig, HelloThreadInputs,
+    self, ElectionReports, ElectionRequest, HelloConfig, HelloThreadConfig, HelloThreadInputs,
     HelloThreadOutputs, OwnershipEvent,
 };
 use announcer::heartbeat::Heartbeat;
-use announcer_core::election::InstalledByInterface;
-use announcer_core::election::InstalledVips;
-use announcer_core::election::InterfaceInput;
-use announcer_core::election::InterfaceInputs;
-use announcer_core::election::{DesiredState, InstalledGroups, InterfaceState};
-use announcer_core::interface::InterfaceName;
-use announcer_core::owner_leases::RecordedOwners;
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{EligibleNodes, VipGroup, VipGroups};
+use announcer_core::election::frame::HelloKey;
+use announcer_core::model::hello::{GroupId, GroupName, Sender};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface_input::{
+    DesiredState, InstalledByInterface, InstalledGroups, InstalledVips, InterfaceInput,
+    InterfaceInputs, InterfaceState,
+};
+use announcer_core::model::recorded_owners::RecordedOwners;
+use announcer_core::model::vip_groups::{EligibleNodes, OwnershipByInterface, VipGroup, VipGroups};
 use prometheus_client::registry::Registry;
-use protocols::hello::HelloKey;
 use shared::clock::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -27,8 +25,6 @@ use tests::netns::{Namespace, PATIENCE};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use types::address::MacAddress;
-use types::hello_message::Sender;
-use types::hello_message::{GroupId, GroupName};
 use types::kubernetes::{NodeName, Role};
 
 pub(crate) const PORT: u16 = 2119;

@@ -3,13 +3,12 @@
 use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
 use crate::kernel::hello_thread_fixture::{PORT, Speaker, eth0, facts};
 use announcer::election::ElectionReports;
-use protocols::hello;
-use protocols::hello::HelloKey;
-use protocols::hello::headers::{HelloFrame, MULTICAST_MAC};
+use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
+use announcer_core::election::frame::{self, HelloKey};
+use announcer_core::model::hello::{BootId, CandidateGroups, Hello, HelloKind, Sender};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 use tests::netns::{Capture, Segment, eventually};
-use types::hello_message::{BootId, CandidateGroups, Hello, HelloKind, Sender};
 use types::kubernetes::{NodeHealthByRole, NodeName};
 
 const KEY: &str = "0123456789abcdef";
@@ -73,7 +72,7 @@ fn envelope() -> HelloFrame {
 
 fn frame(sequence: u64, key: Option<&str>) -> Vec<u8> {
     let key = key.map(|key| HelloKey::new(key.as_bytes()).unwrap());
-    envelope().encode(&hello::encode(&hello(sequence), key.as_ref()).unwrap())
+    envelope().encode(&frame::encode(&hello(sequence), key.as_ref()).unwrap())
 }
 
 #[tokio::test]
@@ -162,7 +161,7 @@ async fn what_was_routed_or_damaged_is_refused_and_what_is_for_others_is_not_hea
     let mut to_another_host = frame(3, None);
     to_another_host[..6].copy_from_slice(&[2, 0, 0, 0, 0, 9]);
     let other_port =
-        HelloFrame { port: 53, ..envelope() }.encode(&hello::encode(&hello(3), None).unwrap());
+        HelloFrame { port: 53, ..envelope() }.encode(&frame::encode(&hello(3), None).unwrap());
     let mut fragment = frame(3, None);
     fragment[20] = 0x20;
     let mut of_a_vlan = frame(3, None);

@@ -2,8 +2,8 @@
 
 use announcer::net::addresses::AddressMark;
 use announcer::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
-use announcer_core::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use announcer_core::state::Event;
+use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::planner::state::Event;
 use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! Links, addresses and default routes as the monitor tells them.
 
 use crate::kernel::link_monitor_model::{View, shown};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::interface::InterfaceName;
 use std::fmt::Write;
 use tests::netns::Segment;
 use types::address::MacAddress;

@@ -4,8 +4,8 @@ use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
 use announcer::net::packet_socket::{
     PacketSocket, ReceiveFrameError, ReceivedFrame, SendFrameError,
 };
-use protocols::arp::ArpMessage;
-use protocols::hello::headers::MULTICAST_MAC;
+use announcer_core::election::frame::headers::MULTICAST_MAC;
+use announcer_core::wire::arp::ArpMessage;
 use socket2::SockFilter;
 use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

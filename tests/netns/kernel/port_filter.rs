@@ -2,9 +2,9 @@
 
 use crate::kernel::arp_replies::nft;
 use announcer::net::nftables::TableCondition;
-use announcer::net::port_filter::{PortFilter, uninstall_stale_port_filters};
-use protocols::nftables::port_filter::AllowedPorts;
-use protocols::nftables::{TableKind, TableName};
+use announcer::port_filter::{PortFilter, uninstall_stale_port_filters};
+use announcer_core::port_filter::AllowedPorts;
+use announcer_core::wire::nftables::{TableKind, TableName};
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};

@@ -1,8 +1,7 @@
 //! The routing table that daemons of this host read: what stands in it, as `ip`, BIRD and FRR see it.
 
-use announcer::net::route_table;
-use announcer::net::route_table::WantedRoutes;
-use announcer_core::config::{RouteType, RoutingTable};
+use announcer::routing_table::{self, WantedRoutes};
+use announcer_core::model::config::{RouteType, RoutingTable};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tests::netns::{Inside, Segment, eventually};
@@ -48,7 +47,7 @@ impl Kept {
         let (wanted_tx, wanted_rx) = watch::channel(Arc::default());
         let (leave_tx, leave_rx) = watch::channel(false);
         let keeping =
-            segment.node.start(move || route_table::run_route_sync(table, wanted_rx, leave_rx));
+            segment.node.start(move || routing_table::run_route_sync(table, wanted_rx, leave_rx));
         Self { segment, wanted_tx, leave_tx, keeping }
     }
 
@@ -153,7 +152,7 @@ fn two_who_keep_one_table_under_one_number_come_to_rest() {
     let (other_tx, other_rx) = watch::channel(Arc::default());
     let (leave_tx, leave_rx) = watch::channel(false);
     let other =
-        one.segment.node.start(move || route_table::run_route_sync(TABLE, other_rx, leave_rx));
+        one.segment.node.start(move || routing_table::run_route_sync(TABLE, other_rx, leave_rx));
     one.want(&["198.51.100.1"], true);
     one.becomes(&["198.51.100.1 eth0 248"]);
     let link = one.segment.node.index("eth0");

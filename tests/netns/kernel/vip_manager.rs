@@ -3,22 +3,22 @@
 
 use crate::kernel::arp_replies::{OURS, PEER_MAC, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all};
+use announcer::fence::PreviousFences;
 use announcer::heartbeat::Heartbeat;
 use announcer::net::link_monitor::LinkMonitorMetrics;
-use announcer::net::self_fencing::PreviousFences;
-use announcer::vip::manager;
 use announcer::vip::manager::{
-    LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
+    self, LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
 };
-use announcer_core::election::InstalledByInterface;
-use announcer_core::interface::InterfaceName;
-use announcer_core::planner::node::{OpenPorts, TrafficRules};
-use announcer_core::vip_groups::InterfaceVip;
-use announcer_core::vip_groups::OwnershipByInterface;
-use announcer_core::vip_groups::{OwnedGroup, Ownership, ShutdownProgress, TakeoverReason};
+use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::hello::{Epoch, GroupId, GroupName};
+use announcer_core::model::interface::{InterfaceName, InterfaceVip};
+use announcer_core::model::interface_input::InstalledByInterface;
+use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
+use announcer_core::model::vip_groups::{
+    OwnedGroup, Ownership, OwnershipByInterface, ShutdownProgress, TakeoverReason,
+};
+use announcer_core::wire::arp::ArpMessage;
 use prometheus_client::registry::Registry;
-use protocols::arp::ArpMessage;
-use protocols::nftables::self_fencing::HelloMatch;
 use shared::clock::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -27,7 +27,6 @@ use std::time::Duration;
 use tests::netns::{PATIENCE, Segment, eventually};
 use tokio::sync::{oneshot, watch};
 use types::address::{MacAddress, Vip};
-use types::hello_message::{Epoch, GroupId, GroupName};
 use types::kubernetes::{Protocol, ServicePort};
 use types::state_machine::Time;
 

@@ -7,6 +7,7 @@
 
 use super::prometheus::Prometheus;
 use super::promtool::{Scrape, samples};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
@@ -23,7 +24,7 @@ use tests::process::{Running, output};
 use tests::routers::{Program, Router, neighbour};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
-use types::bgp::{AsNumber, PeerName};
+use types::bgp::AsNumber;
 
 const OURS: AsNumber = AsNumber(65_001);
 const THEIRS: AsNumber = AsNumber(65_002);

@@ -1,10 +1,10 @@
 //! One router that leases the address and forwards its port.
 
 use crate::port_mapping::fixture::{ENABLED, Home, PUBLIC, await_record};
+use announcer_core::port_mapping::record::Method;
 use anyhow::Result;
 use serde_json::json;
 use tests::dhcp_servers::DhcpServer;
-use types::port_mapping::Method;
 
 #[tokio::test]
 async fn the_mapping_of_a_leased_address_is_removed_before_the_lease_is_released() -> Result<()> {

@@ -3,6 +3,7 @@
 use crate::port_mapping::fixture::{
     ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress, with_ports,
 };
+use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use kube::ResourceExt;
@@ -16,7 +17,6 @@ use tests::local::binary;
 use types::annotations::{
     FORWARD_UPNP, LOADBALANCER_IPS, PORT_MAPPINGS, UPNP_LEASE_DURATION, VIP_HOST,
 };
-use types::port_mapping::Method;
 
 /// What miniupnpd logs for a request to map, and for a removal.
 const fn log_texts(method: Method) -> (&'static str, &'static str) {

@@ -4,12 +4,12 @@ use crate::port_mapping::fixture::{
     ENABLED, Home, PUBLIC, annotated, await_record, await_warning, ingress,
 };
 use crate::port_mapping::router_double::{self, RouterDouble};
+use announcer_core::port_mapping::record::Method;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::cluster::{SOON, wait};
 use tests::e2e_hosts::ipv4;
 use types::annotations::{UPNP_ALLOW_OTHER_PORT, UPNP_LEASE_DURATION};
-use types::port_mapping::Method;
 
 const FAILED: &str = "PortMappingFailed";
 

@@ -1,5 +1,6 @@
 //! An IGD 1 with the faults that miniupnpd does not have. The port of a mapping selects the fault.
 
+use announcer_core::port_mapping::igd::MAX_DOCUMENT_LEN;
 use anyhow::Result;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -7,7 +8,6 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use protocols::port_mapping::igd::MAX_DOCUMENT_LEN;
 use shared::tasks::AbortOnDrop;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};

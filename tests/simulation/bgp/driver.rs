@@ -2,12 +2,12 @@
 
 use super::tcp_link::{End, Load, opposite};
 use super::{Run, Side, SimEvent, Violation};
-use protocols::bgp::fsm::{
+use announcer_core::bgp::fsm::{
     ConnectionId, PeerFsm, PeerInput, PeerOutput, PreviousSpeaker, SessionEvent,
 };
-use protocols::bgp::notification::ErrorCode;
-use protocols::bgp::session_status::CloseReason;
-use protocols::bgp::update::encode::LocalAddresses;
+use announcer_core::bgp::notification::ErrorCode;
+use announcer_core::bgp::session_status::CloseReason;
+use announcer_core::bgp::update::encode::LocalAddresses;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 use types::state_machine::{StateMachine, Time};

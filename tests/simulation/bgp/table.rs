@@ -1,12 +1,12 @@
 //! What a router keeps of what its neighbour tells it: the receiving half of BGP, which the product does not have.
 
+use announcer_core::bgp::message::{BgpMessage, MessageReader, RefreshSubtype, RouteRefresh};
+use announcer_core::bgp::open::{ForwardingState, Open};
+use announcer_core::bgp::routes::family_of;
+use announcer_core::bgp::update::decode::ReceivedUpdate;
 use ipnet::IpNet;
-use protocols::bgp::message::{BgpMessage, MessageReader, RefreshSubtype, RouteRefresh};
-use protocols::bgp::open::{ForwardingState, Open};
-use protocols::bgp::update::decode::ReceivedUpdate;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Family;
-use types::bgp::family_of;
 
 /// The code of `MULTI_EXIT_DISC`, in which each route says its version.
 const MED: u8 = 4;

@@ -1,7 +1,7 @@
 //! Connections between two speakers: octets arrive in order, late, and cut anywhere.
 
 use super::{Run, Side, SimEvent};
-use protocols::bgp::fsm::ConnectionId;
+use announcer_core::bgp::fsm::ConnectionId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

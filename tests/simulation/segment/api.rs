@@ -3,16 +3,16 @@
 use super::process::ms_between;
 use super::scenario::ms;
 use super::{Run, SimEvent};
-use announcer_core::election::{DesiredState, Input};
-use announcer_core::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
-use announcer_core::vip_groups::{EligibleNodes, VipGroup, VipGroups};
+use announcer_core::election::Input;
+use announcer_core::model::hello::{CandidateGroups, Epoch, GroupId, GroupName};
+use announcer_core::model::interface_input::DesiredState;
+use announcer_core::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
+use announcer_core::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::hello_message::CandidateGroups;
-use types::hello_message::{Epoch, GroupId, GroupName};
 use types::kubernetes::{NodeHealthByRole, Role};
 
 /// How long a record holds after it was last seen to change.

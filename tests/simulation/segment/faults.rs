@@ -9,7 +9,7 @@ use super::process::ms_between;
 use super::scenario::{FAULTS, ms};
 use super::{FaultMix, Run, SimEvent};
 use announcer_core::election::Input;
-use announcer_core::vip_groups::EligibleNodes;
+use announcer_core::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::kubernetes::NodeHealth;

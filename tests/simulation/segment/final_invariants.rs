@@ -8,7 +8,7 @@ use super::process::ms_between;
 use super::scenario::{FaultPlan, ms};
 use super::time_limits::{CONVERGED, GAP_WITHOUT_WITNESS, IMPOSTOR, PLANNED_MOVES, STRANGER};
 use super::{Records, Run, SimEvent, Violation};
-use announcer_core::election::restart::RESTART_TIME;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
 use types::kubernetes::{NodeHealth, Role};
 

@@ -2,7 +2,7 @@
 
 use super::network::mac_of;
 use super::process::Process;
-use announcer_core::election::restart::RESTART_TIME;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;

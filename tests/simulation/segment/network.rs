@@ -2,12 +2,12 @@
 
 use super::scenario::{Order, ms};
 use super::{Run, SimEvent};
+use announcer_core::model::hello::Hello;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 use types::address::MacAddress;
-use types::hello_message::Hello;
 
 /// A set of hosts, one bit each.
 pub(super) type Hosts = u64;

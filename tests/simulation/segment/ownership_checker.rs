@@ -3,7 +3,7 @@
 use super::Run;
 use super::network::{GATEWAY, Hosts, Path, each, only};
 use super::time_limits::{OVERLAP_BOTH_RESTARTING, STRANGER};
-use announcer_core::vip_groups::TakeoverReason;
+use announcer_core::model::vip_groups::TakeoverReason;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::kubernetes::NodeName;

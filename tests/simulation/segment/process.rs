@@ -7,16 +7,14 @@
 use super::network::{Frame, Hosts, Said, node_ip, only};
 use super::raft::Member;
 use super::{Records, Run, SimEvent};
-use announcer_core::election::{
-    DesiredState, ElectionOptions, ElectionPolicy, HelloElection, Input, InstalledGroups,
-    InterfaceState, Output,
-};
+use announcer_core::election::{ElectionOptions, ElectionPolicy, HelloElection, Input, Output};
+use announcer_core::model::hello::{BootId, Hello, Sender};
+use announcer_core::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
+use announcer_core::model::vip_groups::{Ownership, ShutdownProgress, TakeoverReason};
 use announcer_core::raft::RecordSync;
-use announcer_core::vip_groups::{Ownership, ShutdownProgress, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::discriminant;
 use std::time::Duration;
-use types::hello_message::{BootId, Hello, Sender};
 use types::state_machine::{StateMachine, Time};
 
 /// How long the fence lets the kernel answer for a silent process.
@@ -283,10 +281,10 @@ impl Run {
         }
     }
 
-    fn said(&self, statement: &types::hello_message::Statement) -> String {
+    fn said(&self, statement: &announcer_core::model::hello::Statement) -> String {
         let claim = self.claims.iter().position(|claim| claim.id == statement.group);
         let says = match statement.state {
-            types::hello_message::ReportedState::HandingOver(id) => {
+            announcer_core::model::hello::ReportedState::HandingOver(id) => {
                 let to = self.nodes.iter().position(|node| {
                     Sender { node: node.name.clone(), instance: "svc".to_owned() }.id() == id
                 });
@@ -353,7 +351,7 @@ impl Run {
         &mut self,
         who: usize,
         claim: usize,
-        epoch: types::hello_message::Epoch,
+        epoch: announcer_core::model::hello::Epoch,
         cause: &TakeoverReason,
     ) {
         self.note(|| format!("n{who} takes c{claim} in {epoch}: {cause:?}"));

@@ -4,7 +4,7 @@ use super::Run;
 use super::api::LEASE;
 use super::process::FENCE;
 use super::scenario::ms;
-use announcer_core::election::restart::RESTART_TIME;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
 
 /// Time between two looks at the segment: what is measured is known no finer.

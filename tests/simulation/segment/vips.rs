@@ -2,7 +2,8 @@
 
 use super::network::Said;
 use super::{Run, SimEvent};
-use announcer_core::election::{Input, InstalledGroups};
+use announcer_core::election::Input;
+use announcer_core::model::interface_input::InstalledGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;

@@ -3,6 +3,8 @@
 use super::path::{Path, as_path, words};
 use crate::process::{Running, run};
 use crate::scratch::ScratchFolder;
+use announcer_core::bgp::routes::family_of;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerDistance, PeerName};
 use anyhow::{Context, Result, ensure};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -10,7 +12,6 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use tokio::process::Command;
 use types::address::Family;
-use types::bgp::{PeerConfig, PeerDistance, PeerName, family_of};
 
 /// What it always needs: links.
 const FRAME: &str = "log stderr all;

@@ -3,6 +3,8 @@
 use super::path::{Path, as_path, words};
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
+use announcer_core::bgp::routes::family_of;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerDistance, PeerName};
 use anyhow::{Context, Result};
 use ipnet::IpNet;
 use serde_json::Value;
@@ -10,7 +12,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use tokio::process::Command;
 use types::address::Family;
-use types::bgp::{PeerConfig, PeerDistance, PeerName, family_of};
 
 /// All daemons die with the shell that started them: it is the first process of a PID namespace. (They change their user, and
 /// with it forget that they are to die with their parent.)

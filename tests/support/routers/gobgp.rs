@@ -3,14 +3,16 @@
 use super::path::Path;
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
+use announcer_core::bgp::routes::family_of;
+use announcer_core::model::bgp_peer::{PeerConfig, PeerDistance, PeerName};
 use anyhow::{Context, Result};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tokio::process::Command;
 use types::address::Family;
+use types::bgp::AsNumber;
 use types::bgp::community::{Community, LargeCommunity};
-use types::bgp::{AsNumber, PeerConfig, PeerDistance, PeerName, family_of};
 
 pub(super) fn start(
     on: impl Fn(&str) -> Command,

@@ -1,12 +1,13 @@
 //! DHCP leases in planner cases.
 
 use super::given::Answer;
-use announcer_core::dhcp::default_macvlan;
-use announcer_core::state::Event;
+use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus};
+use announcer_core::dhcp::record::{LeaseRecord, RecordedAddress};
+use announcer_core::dhcp::services::default_macvlan;
+use announcer_core::planner::state::Event;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use types::address::Vip;
-use types::dhcp::{ClientSpec, DhcpPlan, LeaseProblem, LeaseRecord, LeaseStatus, RecordedAddress};
 
 pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
     let statuses = answers.into_iter().map(|(seed, answer)| {

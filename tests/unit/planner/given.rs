@@ -1,21 +1,16 @@
 //! Translates the facts of a case into events of the program.
 
 use super::group;
-use announcer_core::api_server_health::ApiServerHealth;
+use announcer_core::bgp::node_peers;
 use announcer_core::cloud::Assignment;
-use announcer_core::config::Config;
-use announcer_core::config::PeerSource;
 use announcer_core::dns::{DnsTracker, LookupResult};
-use announcer_core::interface::AddressOwner;
-use announcer_core::interface::HostAddress;
-use announcer_core::interface::Interface;
-use announcer_core::interface::InterfaceName;
-use announcer_core::node_bgp_peers;
-use announcer_core::reserved_addresses::NodeAddressKind;
-use announcer_core::state::Event;
-use announcer_core::vip_groups::OwnedGroup;
-use announcer_core::vip_groups::Ownership;
-use announcer_core::vip_groups::TakeoverReason;
+use announcer_core::health::api_server::ApiServerHealth;
+use announcer_core::model::config::{Config, PeerSource};
+use announcer_core::model::hello::{Epoch, GroupId};
+use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use announcer_core::planner::reserved_addresses::NodeAddressKind;
+use announcer_core::planner::state::Event;
 use anyhow::{Context, Result, bail, ensure};
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1 as core;
@@ -23,19 +18,12 @@ use k8s_openapi::api::discovery::v1 as discovery;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use shared::convert;
-use shared::convert::NodeObject;
 use shared::convert::service_without_managed_fields::ServiceObject;
+use shared::convert::{self, NodeObject};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::address::MacAddress;
-use types::address::Vip;
-use types::hello_message::Epoch;
-use types::hello_message::GroupId;
-use types::kubernetes::NodeName;
-use types::kubernetes::ObjectKey;
-use types::kubernetes::Role;
-use types::kubernetes::ServiceType;
+use types::address::{MacAddress, Vip};
+use types::kubernetes::{NodeName, ObjectKey, Role, ServiceType};
 use types::state_machine::{StateMachine, Time};
 
 /// What cannot be written as a Kubernetes object. The documentation of this test explains each.
@@ -246,7 +234,7 @@ impl<'a> Given<'a> {
         let node_peers = match peers {
             Some(PeerSource::Annotations(prefix)) if node.name == self.config.node => {
                 let annotations = read.metadata.annotations.unwrap_or_default();
-                let peers = node_bgp_peers::read(prefix, &annotations);
+                let peers = node_peers::read(prefix, &annotations);
                 Some(peers.map_or_else(Event::NodePeersUnavailable, Event::NodePeersRead))
             }
             _ => None,

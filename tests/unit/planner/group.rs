@@ -1,8 +1,8 @@
 //! Names of VIP groups in case files.
 
-use announcer_core::config::Config;
+use announcer_core::model::config::Config;
+use announcer_core::model::hello::GroupName;
 use announcer_core::planner::control_plane::group_name;
-use types::hello_message::GroupName;
 
 /// Returns the name of a group as case files have it.
 pub(crate) fn readable(name: &GroupName, config: &Config) -> String {

@@ -1,13 +1,13 @@
 //! Port mappings in the words of the case files.
 
-use announcer_core::port_mapping::PlannedMappings;
-use announcer_core::state::Event;
+use announcer_core::planner::state::Event;
+use announcer_core::port_mapping::plan::PlannedMappings;
+use announcer_core::port_mapping::record::{Grant, MappingKey, Method, Outcome, Problem};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
-use types::port_mapping::{Grant, MappingKey, Method, Outcome, Problem};
 
 /// Answer of the router.
 #[derive(Deserialize)]

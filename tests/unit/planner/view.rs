@@ -1,29 +1,19 @@
 //! Shows a plan in the words of the case files.
 
 use super::group;
-use announcer_core::config::Config;
-use announcer_core::interface::InterfaceName;
-use announcer_core::planner::Plan;
-use announcer_core::planner::StatusUpdate;
-use announcer_core::planner::node::OpenPorts;
-use announcer_core::problems::{NodeError, Warnings};
-use announcer_core::vip_groups::EligibleNodes;
-use announcer_core::vip_groups::InterfaceVip;
-use announcer_core::vip_groups::VipGroups;
+use announcer_core::model::bgp_peer::{Bfd, PeerConfig, PeerDistance, UpdateSource};
+use announcer_core::model::config::Config;
+use announcer_core::model::interface::{InterfaceName, InterfaceVip};
+use announcer_core::model::problems::{NodeError, Warnings};
+use announcer_core::model::traffic_rules::OpenPorts;
+use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
+use announcer_core::planner::{Plan, StatusUpdate};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::sync::Arc;
-use types::bgp::Attributes;
-use types::bgp::Bfd;
-use types::bgp::Password;
-use types::bgp::PeerConfig;
-use types::bgp::PeerDistance;
-use types::bgp::UpdateSource;
-use types::kubernetes::Ingress;
-use types::kubernetes::NodeHealth;
-use types::kubernetes::Role;
-use types::kubernetes::ServicePort;
+use types::bgp::{Attributes, Password};
+use types::kubernetes::{Ingress, NodeHealth, Role, ServicePort};
 
 /// Returns everything that case files can compare.
 pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {

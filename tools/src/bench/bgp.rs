@@ -9,6 +9,7 @@ mod many;
 mod mrt;
 
 use crate::report::{Report, Table, Unit};
+use announcer_core::model::bgp_peer::{Bfd, PeerConfig, PeerName, PeerOptions};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr};
@@ -19,7 +20,7 @@ use tests::e2e_hosts::{ipv4, number_of};
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbour};
 use tests::stats::percentile;
-use types::bgp::{AsNumber, Bfd, PeerConfig, PeerName, PeerOptions};
+use types::bgp::AsNumber;
 
 const NODE: &str = "n1";
 const ROUTERS: [&str; 3] = ["n3", "n4", "n5"];
@@ -47,7 +48,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
 /// Starts a router on `host` that speaks with the node.
 async fn router(segment: &BareSegment, host: &str, bfd: Option<Bfd>) -> Result<Router> {
     let node = neighbour(PeerName::Address(ipv4(number_of(NODE)?)), THEIRS, OURS);
-    let router_id = types::bgp::RouterId(Ipv4Addr::new(10, 0, 0, number_of_host(host)?));
+    let router_id =
+        announcer_core::model::bgp_peer::RouterId(Ipv4Addr::new(10, 0, 0, number_of_host(host)?));
     let options = PeerOptions { bfd, ..node.options.clone() };
     let node = PeerConfig { options, router_id, ..node };
     Router::start(Program::Bird, |program| segment.on(host, program), &[node]).await

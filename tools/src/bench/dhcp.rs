@@ -1,6 +1,7 @@
 //! Addresses by DHCP: one beside `udhcpc`, 200 at once and their failover, and the end of a lease.
 
 use crate::report::{Report, Table, Unit};
+use announcer_core::dhcp::record::LeaseRecord;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
@@ -16,7 +17,6 @@ use tests::process::{Running, output};
 use tests::segment::carrying;
 use tests::segment::reachability::Reach;
 use types::annotations::DHCP_LEASE;
-use types::dhcp::LeaseRecord;
 
 const ANY: [IpAddr; 1] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
 const SERVICES: u8 = 200;

@@ -8,12 +8,13 @@
 
 use crate::cloud::CloudApi;
 use crate::cloud::metal::MetalNode;
-use crate::config::{NextHopMode, PeerSpec};
-use crate::node_bgp_peers::{MULTIHOP_DISTANCE, NodePeers};
+use crate::model::bgp_peer::{
+    MULTIHOP_DISTANCE, NextHopMode, NodePeers, PeerDistance, PeerName, PeerOptions, PeerSpec,
+};
 use serde_json::Value;
 use std::time::Duration;
 use types::backoff::Backoff;
-use types::bgp::{AsNumber, Password, PeerDistance, PeerName, PeerOptions};
+use types::bgp::{AsNumber, Password};
 use types::cloud_request::{Failure, Reply, Request, text_at};
 use types::metal::{BgpNeighbor, id_of};
 use types::state_machine::{StateMachine, Time};

@@ -3,11 +3,11 @@
 //! Commands for one address never overlap, and the last one that runs has the current state.
 
 use crate::cloud::{Assignment, Assignments, Claim, Claims};
+use crate::model::hello::Epoch;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use types::address::Vip;
 use types::backoff::Backoff;
-use types::hello_message::Epoch;
 use types::kubernetes::Role;
 use types::state_machine::{StateMachine, Time};
 

@@ -1,7 +1,7 @@
 //! The cluster: API server, rights, this Node and Services.
 
 use super::{ApiFacts, Facts, Finding, list};
-use crate::problems::NotAnnouncedReason;
+use crate::model::problems::NotAnnouncedReason;
 use std::collections::BTreeMap;
 use types::kubernetes::NodeHealth;
 

@@ -1,10 +1,10 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
 use super::{Facts, Finding, announced_vips, list};
-use crate::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::problems::NodeError;
 use crate::planner::Plan;
-use crate::problems::NodeError;
-use crate::state::ClusterState;
+use crate::planner::state::ClusterState;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};

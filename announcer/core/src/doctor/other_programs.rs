@@ -1,7 +1,7 @@
 //! Other programs of the node and the cluster: those that announce addresses, network plugins and network managers.
 
 use super::{Facts, Finding, announced_vips, list};
-use crate::interface::InterfaceName;
+use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::net::IpAddr;
 
@@ -95,7 +95,7 @@ fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
 
 /// For masquerading in BPF, Cilium prefers any public address of an interface to a private one.
 fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
-    let is_public = |ip| matches!(ip, IpAddr::V4(ip) if types::port_mapping::is_public(ip));
+    let is_public = |ip| matches!(ip, IpAddr::V4(ip) if crate::port_mapping::record::is_public(ip));
     let addresses = facts.planner.state().addresses();
     let has_public = |name| {
         addresses.iter().any(|it| it.interface == name && !it.may_be_vip() && is_public(it.ip))

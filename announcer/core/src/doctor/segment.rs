@@ -1,11 +1,11 @@
 //! The network: who sends hellos, and who answers for the addresses.
 
 use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips, list};
-use crate::interface::InterfaceName;
+use crate::model::hello::Sender;
+use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{MacAddress, Vip};
-use types::hello_message::Sender;
 use types::kubernetes::NodeName;
 
 pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {

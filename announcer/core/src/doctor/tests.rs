@@ -1,11 +1,11 @@
 //! Each fault alone, on a node that is healthy otherwise.
 
 use super::*;
-use crate::config::Config;
-use crate::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::config::Config;
+use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::planner::state::Event;
+use crate::planner::state::tests::facts::start;
 use crate::planner::tests::{config, endpoint, service};
-use crate::state::Event;
-use crate::state::tests::facts::start;
 use types::kubernetes::{Ingress, Node, NodeHealth, NodeName};
 use types::state_machine::{StateMachine, Time};
 

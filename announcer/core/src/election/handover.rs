@@ -8,11 +8,11 @@
 use crate::election::members::Member;
 use crate::election::takeover::RankKey;
 use crate::election::{Handover, HelloElection, OnRefusal, OwnerState, ReleaseReason};
-use crate::vip_groups::VipGroup;
+use crate::model::hello::{GroupId, Sender, SenderId};
+use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use types::hello_message::{GroupId, Sender, SenderId};
 use types::kubernetes::{NodeHealth, Role};
 use types::state_machine::Time;
 

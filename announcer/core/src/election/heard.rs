@@ -2,49 +2,16 @@
 //! asked.
 
 use crate::election::{ElectionEvent, HelloElection, Output};
-use crate::owner_leases::view::is_named_by_lease;
+use crate::model::heard_members::HeardMembers;
+use crate::model::hello::GroupId;
+use crate::model::recorded_owners::is_named_by_lease;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::hello_message::GroupId;
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::Time;
 
 /// Number of other live members from which on the loss of one leaves a witness for its successor.
 const MIN_WITNESSES: usize = 2;
-
-/// What the hellos of other members say.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct HeardMembers {
-    /// Groups named by a Lease whose owner is heard.
-    pub owned_groups: BTreeSet<GroupId>,
-    /// Groups for all Services that members are candidates for. One other than ours belongs to another cluster, or to a
-    /// node that identifies this one differently.
-    pub service_candidates: BTreeSet<GroupId>,
-    /// Nodes of live members that announce the Services of this cluster.
-    pub nodes: BTreeSet<NodeName>,
-    /// Enough members are heard that hellos decide about every group, whichever node fails.
-    pub has_witnesses: bool,
-    /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
-    pub address_conflicts: u64,
-}
-
-impl HeardMembers {
-    /// Combines what is heard on several interfaces.
-    #[must_use]
-    pub fn merge<'a>(interfaces: impl IntoIterator<Item = &'a Self>) -> Self {
-        let mut merged = Self::default();
-        let mut has_witnesses = None;
-        for heard in interfaces {
-            merged.owned_groups.extend(&heard.owned_groups);
-            merged.service_candidates.extend(&heard.service_candidates);
-            merged.nodes.extend(heard.nodes.iter().cloned());
-            merged.address_conflicts += heard.address_conflicts;
-            has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
-        }
-        merged.has_witnesses = has_witnesses.unwrap_or(false);
-        merged
-    }
-}
 
 impl HelloElection {
     /// Returns what is heard of other members; another pointer after each change.

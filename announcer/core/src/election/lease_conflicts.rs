@@ -4,12 +4,12 @@
 use crate::election::members::Member;
 use crate::election::takeover::rendezvous_hash;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
-use crate::owner_leases::{GroupHolder, RecordedOwners};
-use crate::vip_groups::{TakeoverReason, VipGroup};
+use crate::model::hello::{GroupId, Sender};
+use crate::model::recorded_owners::{GroupHolder, RecordedOwners};
+use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use types::hello_message::{GroupId, Sender};
 use types::kubernetes::{NodeHealth, NodeName, Role};
 use types::state_machine::Time;
 

@@ -1,11 +1,11 @@
 //! Members of the segment, known by their hellos only.
 
+use crate::model::hello::{
+    BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, Sender, SenderId,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::MacAddress;
-use types::hello_message::{
-    BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, Sender, SenderId,
-};
 use types::kubernetes::NodeHealthByRole;
 use types::state_machine::Time;
 
@@ -234,7 +234,7 @@ impl Member {
         let is_complete_rotation =
             stated_count >= usize::try_from(hello.owned_count).unwrap_or(usize::MAX);
         let statements_per_hello =
-            u32::try_from(types::hello_message::STATEMENTS_PER_HELLO).unwrap_or(1).max(1);
+            u32::try_from(crate::model::hello::STATEMENTS_PER_HELLO).unwrap_or(1).max(1);
         let hellos = known
             .div_ceil(statements_per_hello)
             .saturating_add(1)

@@ -3,11 +3,11 @@
 
 use crate::election::members::Member;
 use crate::election::{ElectionEvent, HelloElection, Output};
+use crate::model::hello::{GroupId, SenderId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{GroupId, SenderId};
 use types::kubernetes::Role;
 use types::state_machine::Time;
 

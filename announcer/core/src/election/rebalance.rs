@@ -1,10 +1,10 @@
 //! Rebalances groups some time after nodes have joined or left: slowly, and with as few handovers as possible.
 
 use crate::election::{HelloElection, OnRefusal};
-use crate::vip_groups::VipGroup;
+use crate::model::hello::{GroupId, Sender};
+use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::hello_message::{GroupId, Sender};
 use types::kubernetes::{NodeHealth, Role};
 use types::state_machine::Time;
 

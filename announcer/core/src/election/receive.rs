@@ -2,14 +2,13 @@
 
 use crate::election::members::is_unicast;
 use crate::election::probe::Responder;
-use crate::election::{
-    DesiredState, ElectionEvent, GroupState, HelloElection, InterfaceState, OurRole, ReleaseReason,
-};
-use crate::vip_groups::TakeoverReason;
+use crate::election::{ElectionEvent, GroupState, HelloElection, OurRole, ReleaseReason};
+use crate::model::hello::{Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement};
+use crate::model::interface_input::{DesiredState, InterfaceState};
+use crate::model::vip_groups::TakeoverReason;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, Role};
 use types::state_machine::Time;
 

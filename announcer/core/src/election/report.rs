@@ -1,14 +1,15 @@
 //! State of the election for `kube-vip status`: owner of each group, since when, why, and the next in rank.
 
+use crate::election::HelloElection;
 use crate::election::members::Member;
 use crate::election::takeover::RankKey;
-use crate::election::{DesiredState, HelloElection};
 use crate::forwarding::ForwardingReport;
-use crate::vip_groups::{Ownership, TakeoverReason, VipGroup};
+use crate::model::hello::{Epoch, GroupId, GroupName, Sender};
+use crate::model::interface_input::DesiredState;
+use crate::model::vip_groups::{Ownership, TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use types::address::Vip;
-use types::hello_message::{Epoch, GroupId, GroupName, Sender};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, Role};
 use types::state_machine::Time;
 

@@ -13,17 +13,15 @@
 //! see `unheard.rs`.
 
 use crate::election::{HelloElection, OurRole};
-use crate::vip_groups::{TakeoverReason, VipGroup};
+use crate::model::hello::GroupId;
+use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::hello_message::GroupId;
 use types::kubernetes::Role;
 use types::state_machine::Time;
 
-/// How long the kernel answers for a process that was asked to end.
-pub const RESTART_TIME: Duration = Duration::from_secs(30);
 /// Longest wait of a new process for the API server, before it takes back what it knows of.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Number of hellos that announce the restart, in case some are lost.

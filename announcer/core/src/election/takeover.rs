@@ -3,14 +3,15 @@
 use crate::election::members::Member;
 use crate::election::probe::{ANSWER_CUTOFF, KernelStatus, PROBING_RANKS};
 use crate::election::{ElectionEvent, HelloElection, OurRole, OwnerState, ReleaseReason};
-use crate::owner_leases::GroupHolder;
-use crate::vip_groups::{OwnedGroup, TakeoverReason, VipGroup};
+use crate::model::hello::{Epoch, GroupId, ReportedState, SenderId};
+use crate::model::recorded_owners::GroupHolder;
+use crate::model::vip_groups::{OwnedGroup, TakeoverReason, VipGroup};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::hello_message::{Epoch, GroupId, ReportedState, SenderId, hash64};
+use types::hash::hash64;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role};
 use types::state_machine::Time;
 

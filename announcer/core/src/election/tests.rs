@@ -13,13 +13,12 @@ use super::{ElectionEvent, Input, InstalledGroups, InterfaceState, ReleaseReason
 use crate::election::Output;
 use crate::election::takeover::rendezvous_hash;
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::vip_groups::{ShutdownProgress, TakeoverReason};
+use crate::model::hello::Epoch;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::vip_groups::{ShutdownProgress, TakeoverReason};
 use std::sync::Arc;
 use std::time::Duration;
-use types::address::MacAddress;
-use types::address::Vip;
-use types::hello_message::Epoch;
+use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeName};
 use types::state_machine::StateMachine;
 

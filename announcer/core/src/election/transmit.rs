@@ -1,14 +1,13 @@
 //! Builds and sends hellos: by multicast when one is due or there is news, by unicast as an answer.
 
-use crate::election::restart::RESTART_TIME;
 use crate::election::{ElectionEvent, HelloElection, OurRole, Output, UNFENCED_LIFETIME};
-use crate::vip_groups::TakeoverReason;
+use crate::model::hello::{
+    Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
+};
+use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::MacAddress;
-use types::hello_message::{
-    Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
-};
 use types::state_machine::Time;
 
 /// Limit of members listed as heard in a hello.

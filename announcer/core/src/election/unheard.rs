@@ -13,13 +13,13 @@
 //! Where multicast is lost, this is also how two owners find each other again: a member answers the announcement with a hello.
 
 use crate::election::members::Member;
-use crate::election::restart::RESTART_TIME;
 use crate::election::{GroupState, HelloElection, Output};
+use crate::model::vip_groups::RESTART_TIME;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::hash64;
+use types::hash::hash64;
 use types::kubernetes::Role;
 use types::state_machine::Time;
 

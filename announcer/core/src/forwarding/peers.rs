@@ -1,16 +1,15 @@
 //! Other nodes that ask for forwarded packets: which of them is the next hop, whether it is alive, and whether the packets
 //! arrive there.
 
-use crate::election::restart::RESTART_TIME;
+use crate::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
 use crate::forwarding::{MAX_SILENCE, Output, TableState};
+use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
+use crate::model::hello::{BootId, Hello};
+use crate::model::vip_groups::RESTART_TIME;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::forwarding::{
-    ForwardingAdvert, ForwardingRules, MAX_RING_NODES, NodeAddresses, VipBuckets,
-};
-use types::hello_message::{BootId, Hello};
 use types::kubernetes::NodeName;
 use types::state_machine::Time;
 

@@ -1,10 +1,10 @@
 //! Decides whether a Service may have what it requests, whatever other Services request.
 
-use crate::config::Config;
-use crate::interface::InterfaceName;
-use crate::problems::NotAnnouncedReason;
-use crate::reserved_addresses::HostAddresses;
-use crate::state::ClusterState;
+use crate::model::config::Config;
+use crate::model::interface::InterfaceName;
+use crate::model::problems::NotAnnouncedReason;
+use crate::planner::reserved_addresses::HostAddresses;
+use crate::planner::state::ClusterState;
 use types::address::Vip;
 use types::annotations::SERVICE_INTERFACE;
 use types::kubernetes::Service;

@@ -1,9 +1,9 @@
 //! Service status, warnings and node health that depend on the cloud assignments.
 
-use crate::config::Config;
+use crate::model::config::Config;
+use crate::model::problems::{NodeError, ServiceWarning};
 use crate::planner::service_eligibility::EligibleService;
-use crate::problems::{NodeError, ServiceWarning};
-use crate::state::ClusterState;
+use crate::planner::state::ClusterState;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, Service};
 

@@ -1,16 +1,16 @@
 //! VIP group of the control-plane address. It does not need the Kubernetes API: the address must exist before the first
 //! API server starts and after the last one has stopped.
 
-use crate::api_server_health::ApiServerHealth;
-use crate::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
-use crate::interface::AddressOwner;
+use crate::health::api_server::ApiServerHealth;
+use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
+use crate::model::hello::GroupName;
+use crate::model::interface::AddressOwner;
+use crate::model::problems::NodeError;
+use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::groups::{InterfaceResolver, PlannedGroups};
-use crate::problems::NodeError;
-use crate::state::ClusterState;
-use crate::vip_groups::{EligibleNodes, VipGroup};
+use crate::planner::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
-use types::hello_message::GroupName;
 use types::kubernetes::{NodeHealth, Role};
 
 /// Adds the group if the control plane is announced and has an address.

@@ -1,21 +1,21 @@
 //! Decides which DHCP leases this node holds: those of the addresses that it owns. The owner of the default group holds the
 //! rest, so also every lease that has no address yet.
 
-use crate::config::Config;
-use crate::dhcp::SharedLease;
-use crate::interface::{AddressOwner, Interface, InterfaceName};
+use crate::dhcp::plan::{ClientSpec, DhcpLeaseStatus, DhcpPlan, ParentInterface, WantedLease};
+use crate::dhcp::services::SharedLease;
+use crate::model::config::Config;
+use crate::model::hello::GroupId;
+use crate::model::interface::{AddressOwner, Interface, InterfaceName};
+use crate::model::problems::{NodeError, ServiceWarning, add_warning};
 use crate::planner::groups::{InterfaceResolver, PlannedGroups, default_group};
 use crate::planner::service_plan::ServicePlan;
+use crate::planner::state::ClusterState;
 use crate::planner::{Plan, StatusUpdate};
-use crate::problems::{NodeError, ServiceWarning, add_warning};
-use crate::state::ClusterState;
-use crate::status::DhcpLeaseStatus;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::annotations::HWADDR;
-use types::dhcp::{ClientSpec, DhcpPlan, ParentInterface, WantedLease, derived_mac};
-use types::hello_message::GroupId;
+use types::dhcp::derived_mac;
 
 /// Adds the leases to `plan`, with their annotations and warnings.
 pub(super) fn add(

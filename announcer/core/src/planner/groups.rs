@@ -1,12 +1,13 @@
 //! Assigns Services to the VIP groups that this node is a candidate for.
 
 use crate::cluster_id::group_name_suffix;
-use crate::config::{Config, OwnershipMode};
-use crate::interface::{Interface, InterfaceName};
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::hello::{GroupId, GroupName};
+use crate::model::interface::{Interface, InterfaceName};
+use crate::model::problems::NodeError;
+use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService, eligible_nodes};
-use crate::problems::NodeError;
-use crate::state::ClusterState;
-use crate::vip_groups::{EligibleNodes, VipGroup, VipGroups};
+use crate::planner::state::ClusterState;
 use ipnet::IpNet;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,6 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
-use types::hello_message::{GroupId, GroupName};
 use types::kubernetes::{
     NodeHealth, NodeName, ObjectKey, Role, Service, ServiceKey, TrafficPolicy, is_dns_label,
 };

@@ -1,11 +1,11 @@
 //! Finds Services that have an address and endpoints, and that no node announces. No node sees that directly. It follows from
 //! whose hellos arrive, and from the node that the Service names as its announcer.
 
-use crate::config::{Config, OwnershipMode};
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::vip_groups::EligibleNodes;
 use crate::planner::groups::{GroupIdentity, GroupKey, InterfaceChoice, InterfaceResolver};
 use crate::planner::service_eligibility::EligibleService;
-use crate::state::ClusterState;
-use crate::vip_groups::EligibleNodes;
+use crate::planner::state::ClusterState;
 use std::collections::BTreeMap;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::NodeName;

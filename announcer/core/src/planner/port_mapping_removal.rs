@@ -1,19 +1,19 @@
 //! Removal of port mappings that no Service knows of any more. Routers accept it only from the VIP, so the last owner
 //! keeps the address until it is done. If another Service has the address by then, its owner does it.
 
-use crate::config::Config;
+use crate::dhcp::plan::{DhcpPlan, WantedLease};
+use crate::model::config::Config;
+use crate::model::interface::InterfaceVip;
+use crate::model::traffic_rules::OpenPorts;
 use crate::planner::Plan;
-use crate::planner::node::OpenPorts;
 use crate::planner::port_mappings::open_client_ports;
-use crate::port_mapping::{PlannedMapping, PlannedMappings};
-use crate::state::ClusterState;
-use crate::vip_groups::InterfaceVip;
+use crate::planner::state::ClusterState;
+use crate::port_mapping::plan::{PlannedMapping, PlannedMappings};
+use crate::port_mapping::record::MappingKey;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::dhcp::{DhcpPlan, WantedLease};
-use types::port_mapping::MappingKey;
 use types::state_machine::Time;
 
 /// Limit of the time for a removal: enough for a search for the router and some retries.

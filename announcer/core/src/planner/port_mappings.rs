@@ -1,20 +1,20 @@
 //! Port mappings of announced Services, and what the answers of the router mean for their status and Events.
 
-use crate::config::Config;
-use crate::planner::node::{OpenPorts, TrafficRules};
+use crate::model::config::Config;
+use crate::model::traffic_rules::{OpenPorts, TrafficRules};
 use crate::planner::routes::owned_group;
 use crate::planner::service_eligibility::EligibleService;
-use crate::port_mapping::{CLIENT_PORTS, PlannedMapping, PlannedMappings};
-use crate::state::ClusterState;
+use crate::planner::state::ClusterState;
+use crate::port_mapping::plan::{CLIENT_PORTS, PlannedMapping, PlannedMappings};
+use crate::port_mapping::record::{
+    DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Problem,
+    format_record, is_public, lease_seconds, parse_record,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{FORWARD_UPNP, UPNP_LEASE_DURATION};
 use types::kubernetes::{Ingress, Protocol, ServicePort};
-use types::port_mapping::{
-    DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Problem,
-    format_record, is_public,
-};
 
 /// Returns all ports of a Service that a router could forward. An external port leads to one IPv4 address only.
 fn forwardable(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKey> {
@@ -34,7 +34,7 @@ fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKe
 /// Returns the record of a Service without entries for other addresses, as in a copied manifest.
 fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
     let options = eligible.service.options.port_mapping.as_ref().filter(|_| config.arp);
-    let mut recorded = options.map(|it| it.recorded()).unwrap_or_default();
+    let mut recorded = options.map(|it| parse_record(&it.record)).unwrap_or_default();
     recorded.retain(|key, _| eligible.vips().any(|vip| vip == key.vip));
     recorded
 }
@@ -54,7 +54,7 @@ pub(super) fn planned(
             spec: MappingSpec {
                 cluster: state.cluster_uid().unwrap_or_default().to_owned(),
                 service: eligible.service.key.clone(),
-                lease_seconds: options.lease_seconds().unwrap_or(DEFAULT_LEASE_SECONDS),
+                lease_seconds: lease_seconds(options).unwrap_or(DEFAULT_LEASE_SECONDS),
                 allow_other_port: options.allow_other_port,
                 recorded: recorded.get(key).copied(),
                 remove: !wanted.contains(key),
@@ -163,7 +163,7 @@ pub(super) fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option
         Some(format!(
             "{FORWARD_UPNP}: port mappings need an address on the router's network, enable ARP (vip_arp)"
         ))
-    } else if options.lease_seconds().is_none() {
+    } else if lease_seconds(options).is_none() {
         Some(format!(
             "{UPNP_LEASE_DURATION} and using 1h: set a duration of up to 10 years, such as 30m, or 0"
         ))

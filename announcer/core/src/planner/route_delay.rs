@@ -1,11 +1,11 @@
 //! Delay of the first routes to Services. When routers get another next hop they send it connections of other nodes, so the
 //! rules that forward those have to be there first.
 
+use crate::bgp::routes::Routes;
+use crate::model::interface::InterfaceVip;
 use crate::planner::Plan;
-use crate::vip_groups::InterfaceVip;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::bgp::Routes;
 use types::state_machine::Time;
 
 /// Keeps the routes as they were before Services were known, for some time.

@@ -9,25 +9,27 @@
 //! If healthier nodes serve the same VIP, its route is first advertised with GRACEFUL_SHUTDOWN (RFC 8326), so that
 //! routers with another path switch over, and withdrawn afterwards (`route_withdrawal.rs`).
 
-use crate::config::{
-    BgpConfig, Config, NextHopMode, OwnershipMode, PeerSource, PeerSpec, RouterIdSource,
+use crate::bgp::routes::Routes;
+use crate::model::bgp_peer::{
+    NextHopMode, NextHops, PeerConfig, PeerName, PeerSpec, RouterId, UpdateSource,
 };
-use crate::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::config::{BgpConfig, Config, OwnershipMode, PeerSource, RouterIdSource};
+use crate::model::interface::{AddressOwner, HostAddress, InterfaceName, InterfaceVip};
+use crate::model::problems::NodeError;
+use crate::model::vip_groups::{EligibleNodes, OwnedGroup};
 use crate::planner::groups::PlannedGroups;
 use crate::planner::service_eligibility::EligibleService;
+use crate::planner::state::ClusterState;
 use crate::planner::{Plan, control_plane};
-use crate::problems::NodeError;
-use crate::state::ClusterState;
-use crate::vip_groups::{EligibleNodes, InterfaceVip, OwnedGroup};
 use ipnet::IpNet;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use types::address::{Family, Vip};
+use types::bgp::Attributes;
 use types::bgp::community::Community;
-use types::bgp::{Attributes, NextHops, PeerConfig, PeerName, RouterId, Routes, UpdateSource};
-use types::hello_message::hash64;
+use types::hash::hash64;
 use types::kubernetes::{NodeHealth, NodeName, Role};
 
 /// Properties of the route to a VIP or prefix.

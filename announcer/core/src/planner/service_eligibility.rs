@@ -6,18 +6,18 @@
 //!                                                        -> without: only in the status
 //! ```
 
-use crate::config::Config;
-use crate::interface::InterfaceName;
+use crate::model::config::Config;
+use crate::model::hello::GroupId;
+use crate::model::interface::InterfaceName;
+use crate::model::problems::NotAnnouncedReason;
+use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::admitted_vips;
 use crate::planner::groups::InterfaceResolver;
+use crate::planner::reserved_addresses::HostAddresses;
 use crate::planner::sharing::{self, Placement, Requester};
-use crate::problems::NotAnnouncedReason;
-use crate::reserved_addresses::HostAddresses;
-use crate::state::ClusterState;
-use crate::vip_groups::EligibleNodes;
+use crate::planner::state::ClusterState;
 use std::collections::BTreeMap;
 use types::address::Vip;
-use types::hello_message::GroupId;
 use types::kubernetes::{NodeHealth, NodeName, Service, TrafficPolicy};
 
 /// Services sorted by whether they are announced.

@@ -1,17 +1,18 @@
 //! The part of the plan that follows from Services. It is kept between plans: Services without a common address do not
 //! influence each other, so a change costs as much as the Services that are connected with it, not all of them.
 
-use crate::config::Config;
+use crate::model::config::Config;
+use crate::model::problems::Warnings;
+use crate::model::traffic_rules::TrafficRules;
 use crate::planner::groups::{InterfaceResolver, ServiceGroups, default_group};
-use crate::planner::node::{ServiceLabel, TrafficRules};
+use crate::planner::node::{self, ServiceLabel};
 use crate::planner::routes::ServiceRoutes;
+use crate::planner::state::{AffectedServices, ClusterState, Event};
 use crate::planner::unannounced::WantedProbes;
 use crate::planner::{
-    StatusUpdate, node, port_mappings, service_eligibility, service_status, service_warnings,
+    StatusUpdate, port_mappings, service_eligibility, service_status, service_warnings,
 };
-use crate::port_mapping::PlannedMappings;
-use crate::problems::Warnings;
-use crate::state::{AffectedServices, ClusterState, Event};
+use crate::port_mapping::plan::PlannedMappings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;

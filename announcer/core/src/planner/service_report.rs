@@ -1,15 +1,15 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
-use crate::config::{Config, OwnershipMode};
-use crate::planner::groups::InterfaceResolver;
-use crate::planner::{dhcp, groups, routes, service_eligibility};
-use crate::port_mapping;
-use crate::problems::{NodeError, NotAnnouncedReason};
-use crate::state::ClusterState;
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::problems::{NodeError, NotAnnouncedReason};
+use crate::model::vip_groups::EligibleNodes;
+use crate::planner::groups::{self, InterfaceResolver};
+use crate::planner::state::ClusterState;
+use crate::planner::{dhcp, routes, service_eligibility};
+use crate::port_mapping::plan;
 use crate::status::{
     MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceReport, ServiceStatus,
 };
-use crate::vip_groups::EligibleNodes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
@@ -24,7 +24,7 @@ pub(super) fn service_report(state: &ClusterState, config: &Config) -> ServiceRe
             announced: reason.is_none(),
             cause: reason.map(|(cause, _)| (*cause).to_owned()),
             why: reason.map(|(_, why)| why.clone()),
-            port_mappings: port_mapping::statuses(service, state),
+            port_mappings: crate::port_mapping::plan::statuses(service, state),
         }
     };
     let unknown_node =

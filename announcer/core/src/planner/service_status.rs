@@ -1,14 +1,14 @@
 //! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
 //! Services without an owner.
 
-use crate::config::{Config, OwnershipMode};
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::problems::NotAnnouncedReason;
 use crate::planner::groups::{GroupIdentity, InterfaceResolver};
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
 use crate::planner::sharing::Placement;
+use crate::planner::state::ClusterState;
 use crate::planner::unannounced::{ProbeRule, WantedProbes};
 use crate::planner::{StatusUpdate, VipHost, cloud, ownerless, port_mappings};
-use crate::problems::NotAnnouncedReason;
-use crate::state::ClusterState;
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};

@@ -1,15 +1,15 @@
 //! Warnings about Services. The owner of the default group reports what all nodes know, and the owner of a Service what only it
 //! knows.
 
-use crate::config::Config;
 use crate::dns::LookupError;
+use crate::model::config::Config;
+use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
+use crate::model::vip_groups::EligibleNodes;
 use crate::planner::groups::{InterfaceResolver, requested_lease};
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService, eligible_nodes};
+use crate::planner::state::ClusterState;
 use crate::planner::unannounced::ProbeRule;
 use crate::planner::{cloud, ownerless, port_mappings};
-use crate::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
-use crate::state::ClusterState;
-use crate::vip_groups::EligibleNodes;
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::Service;
 

@@ -1,11 +1,11 @@
 //! Decides which Services may have a common address, and where it is announced: where the Service that had it first would be
 //! alone. So a Service never moves or removes the address of another namespace, and never changes a group that others are in.
 
-use crate::config::{Config, OwnershipMode};
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::vip_groups::EligibleNodes;
 use crate::planner::groups::{
     GroupIdentity, GroupKey, InterfaceChoice, InterfaceResolver, default_group_key, requested_lease,
 };
-use crate::vip_groups::EligibleNodes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};

@@ -148,8 +148,8 @@ impl RemovalLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::hello::Epoch;
     use crate::planner::VipHost;
-    use types::hello_message::Epoch;
     use types::kubernetes::{Ingress, NodeName, ResourceVersion};
 
     fn at(millis: u64) -> Time {

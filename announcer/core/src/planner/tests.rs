@@ -7,15 +7,15 @@ mod memory;
 mod service_report;
 
 use super::*;
-use crate::config::ClassRule;
-use crate::interface::InterfaceName;
-use crate::state::Event;
-use crate::state::tests::facts::{events, start};
-use crate::vip_groups::{EligibleNodes, VipGroup};
+use crate::model::config::ClassRule;
+use crate::model::hello::GroupId;
+use crate::model::interface::InterfaceName;
+use crate::model::vip_groups::{EligibleNodes, VipGroup};
+use crate::planner::state::Event;
+use crate::planner::state::tests::facts::{events, start};
 use proptest::prelude::*;
 use std::time::Duration;
 use types::address::Vip;
-use types::hello_message::GroupId;
 use types::kubernetes::{
     EndpointSlice, FamilyPolicy, NodeName, ObjectKey, Protocol, Service, ServiceOptions,
     ServicePort, ServiceType, TrafficPolicy,

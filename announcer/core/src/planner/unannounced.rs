@@ -1,11 +1,11 @@
 //! Addresses that go into the status of a Service although no node announces them. No owner has probed them, and kube-proxy
 //! would take the traffic for a host that has one. So the node that writes the status probes them first.
 
-use crate::config::Config;
-use crate::interface::Interface;
+use crate::model::config::Config;
+use crate::model::interface::Interface;
 use crate::planner::groups::InterfaceResolver;
 use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
-use crate::state::ClusterState;
+use crate::planner::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 

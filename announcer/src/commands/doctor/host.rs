@@ -1,10 +1,10 @@
 //! Facts about this host: the running process, kernel parameters, capabilities and other programs.
 
 use crate::config::DaemonConfig;
-use crate::net::kernel_features;
+use crate::kernel_features;
 use announcer_core::doctor::{Capabilities, ProcessState, Sysctls};
-use announcer_core::interface::InterfaceName;
 use announcer_core::kernel_features::KernelFeature;
+use announcer_core::model::interface::InterfaceName;
 use announcer_core::planner::Plan;
 use announcer_core::status::Status;
 use shared::http_admin::{HttpGetError, http_get};

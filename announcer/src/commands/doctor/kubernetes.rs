@@ -1,10 +1,10 @@
 //! Facts about the cluster: its objects, as the planner gets them, and the rights of this identity.
 
 use crate::app::standalone::ConfigFollower;
+use crate::cluster_id::ClusterIdTask;
 use crate::commands::manifest::rbac_options;
 use crate::config::DaemonConfig;
 use crate::dns;
-use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::NodeScope;
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::watch_cluster;
@@ -13,7 +13,7 @@ use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use announcer_core::doctor::{ApiFacts, Permission};
 use announcer_core::manifest::rbac;
 use announcer_core::planner::Planner;
-use announcer_core::state::Event;
+use announcer_core::planner::state::Event;
 use futures::future::join_all;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,

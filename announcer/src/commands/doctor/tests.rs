@@ -3,14 +3,14 @@
 use super::kubernetes::needed_permissions;
 use super::*;
 use crate::config::parse_config;
-use announcer_core::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use announcer_core::doctor::{ApiFacts, Capabilities, ProcessState, Sysctls};
-use announcer_core::interface::{AddressOwner, HostAddress, Interface};
+use announcer_core::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
+use announcer_core::model::hello::Sender;
+use announcer_core::model::interface::{AddressOwner, HostAddress, Interface};
 use announcer_core::planner::Planner;
-use announcer_core::state::Event;
+use announcer_core::planner::state::Event;
 use std::collections::BTreeSet;
 use types::address::{MacAddress, Vip};
-use types::hello_message::Sender;
 use types::kubernetes::{NodeName, ObjectKey};
 use types::state_machine::{StateMachine, Time};
 

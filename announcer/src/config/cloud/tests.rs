@@ -1,7 +1,7 @@
 use super::*;
 use crate::commands::manifest::generate;
 use crate::config::{DaemonConfig, parse_config};
-use announcer_core::config::{OwnershipMode, PeerSource, UnusableMode};
+use announcer_core::model::config::{OwnershipMode, PeerSource, UnusableMode};
 
 const HETZNER: &str = include_str!("../../../../manifests/cloud-api/hetzner.yaml");
 const METAL_FILE: &str =

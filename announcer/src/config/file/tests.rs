@@ -1,8 +1,7 @@
 use super::*;
-use crate::config;
 use crate::config::tests::args::with_file;
-use crate::config::{DaemonConfig, Environment};
-use announcer_core::config::{ControlPlaneAddress, DnsMode};
+use crate::config::{self, DaemonConfig, Environment};
+use announcer_core::model::config::{ControlPlaneAddress, DnsMode};
 use std::time::Duration;
 use types::address::Vip;
 use types::kubernetes::ObjectKey;

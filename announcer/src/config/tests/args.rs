@@ -3,8 +3,8 @@ mod each;
 mod table;
 
 use crate::config::*;
-use announcer_core::config::{ControlPlaneAddress, DnsMode, OwnershipMode};
-use announcer_core::interface::InterfaceName;
+use announcer_core::model::config::{ControlPlaneAddress, DnsMode, OwnershipMode};
+use announcer_core::model::interface::InterfaceName;
 use types::address::Vip;
 use types::kubernetes::ObjectKey;
 use types::settings::ValueKind;

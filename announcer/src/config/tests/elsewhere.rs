@@ -113,7 +113,7 @@ fn a_mode_that_is_not_supported_is_not_replaced_by_arp() {
     let alone = read(&[], &wireguard).unwrap();
     assert_eq!(
         (alone.config.arp, alone.config.unsupported_mode),
-        (false, Some(announcer_core::config::UnusableMode::Unsupported("WireGuard")))
+        (false, Some(announcer_core::model::config::UnusableMode::Unsupported("WireGuard")))
     );
     assert!(alone.warnings.iter().any(|it| it.contains("WireGuard")), "{:?}", alone.warnings);
     let beside_arp = read(&["--arp"], &wireguard).unwrap();

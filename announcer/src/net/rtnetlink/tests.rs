@@ -1,5 +1,5 @@
 use super::*;
-use protocols::netlink::RawMessages;
+use announcer_core::wire::netlink::RawMessages;
 
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut octets = (value.len() as u16 + 4).to_ne_bytes().to_vec();

@@ -5,6 +5,7 @@
 
 use super::{NODE, OURS, ROUTERS, THEIRS, announce, mrt, number_of_host, router};
 use crate::report::{Table, Unit};
+use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -18,7 +19,6 @@ use tests::routers::{Program, Router, neighbour};
 use tests::scratch::ScratchFolder;
 use tests::stats::written;
 use types::address::Family;
-use types::bgp::PeerName;
 
 /// How many.
 const COUNT: u16 = 10_000;

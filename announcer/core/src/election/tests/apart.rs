@@ -3,10 +3,10 @@
 use super::{SECOND, three_nodes_with_owner};
 use crate::election::Input;
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::hello::Epoch;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::hello_message::Epoch;
 use types::kubernetes::{NodeHealth, NodeName, Role};
 use types::state_machine::StateMachine;
 

@@ -2,16 +2,16 @@
 //! simulation.
 
 use crate::election::{
-    DesiredState, ElectionEvent, ElectionOptions, ElectionPolicy, HelloElection, Input,
-    InstalledGroups, InterfaceState, Output,
+    ElectionEvent, ElectionOptions, ElectionPolicy, HelloElection, Input, Output,
 };
-use crate::owner_leases::RecordedOwners;
-use crate::vip_groups::{EligibleNodes, ShutdownProgress, VipGroup, VipGroups};
+use crate::model::hello::{BootId, GroupId, GroupName, Sender};
+use crate::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
+use crate::model::recorded_owners::RecordedOwners;
+use crate::model::vip_groups::{EligibleNodes, ShutdownProgress, VipGroup, VipGroups};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::hello_message::{BootId, GroupId, GroupName, Sender};
 use types::kubernetes::{NodeName, Role};
 use types::state_machine::{StateMachine, Time};
 
@@ -342,7 +342,7 @@ impl Node {
             events: Vec::new(),
             desired: DesiredState {
                 groups: Arc::new(claims.clone()),
-                candidate_groups: types::hello_message::CandidateGroups {
+                candidate_groups: crate::model::hello::CandidateGroups {
                     services: Some(default_group_id()),
                     control_plane: None,
                 },

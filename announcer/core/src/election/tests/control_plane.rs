@@ -3,11 +3,11 @@
 use super::SECOND;
 use crate::election::tests::cable::{MS, SimulatedNetwork};
 use crate::election::{ElectionEvent, Input};
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::vip_groups::TakeoverReason;
+use crate::model::hello::Epoch;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::vip_groups::TakeoverReason;
 use std::sync::Arc;
 use std::time::Duration;
-use types::hello_message::Epoch;
 use types::kubernetes::{NodeHealth, NodeName, Role};
 use types::state_machine::StateMachine;
 
@@ -139,7 +139,7 @@ fn a_process_with_services_hands_over_to_one_without() {
 #[test]
 fn nodes_of_another_cluster_have_no_rank() {
     let mut network = SimulatedNetwork::with_role(6, Role::ControlPlane, true);
-    let another = Some(types::hello_message::GroupId(7));
+    let another = Some(crate::model::hello::GroupId(7));
     for number in 2..6 {
         network.set_desired(number, |wanted| {
             wanted.candidate_groups.control_plane = another;

@@ -2,14 +2,15 @@
 
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
-use crate::election::{Input, InterfaceState, Output};
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::vip_groups::TakeoverReason;
-use std::sync::Arc;
-use types::address::MacAddress;
-use types::hello_message::{
+use crate::election::{Input, Output};
+use crate::model::hello::{
     BootId, CandidateGroups, Epoch, Hello, HelloKind, ReportedState, Sender, Statement,
 };
+use crate::model::interface_input::InterfaceState;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::vip_groups::TakeoverReason;
+use std::sync::Arc;
+use types::address::MacAddress;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 use types::state_machine::StateMachine;
 

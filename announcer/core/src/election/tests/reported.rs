@@ -3,7 +3,7 @@
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::report::{ElectionReport, GroupReport};
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
-use crate::vip_groups::TakeoverReason;
+use crate::model::vip_groups::TakeoverReason;
 use types::kubernetes::{NodeHealth, NodeName};
 
 fn report(network: &SimulatedNetwork, node: usize) -> ElectionReport {

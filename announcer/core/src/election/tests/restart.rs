@@ -2,9 +2,8 @@
 
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::Input;
-use crate::election::restart::RESTART_TIME;
 use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
-use crate::vip_groups::TakeoverReason;
+use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
 use types::kubernetes::NodeHealth;
 use types::state_machine::StateMachine;
 

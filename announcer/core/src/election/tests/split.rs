@@ -3,9 +3,9 @@
 use super::SECOND;
 use crate::election::Input;
 use crate::election::tests::cable::{SimulatedNetwork, default_group_id};
-use crate::owner_leases::{GroupHolder, RecordedOwner, RecordedOwners};
+use crate::model::hello::Epoch;
+use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use std::sync::Arc;
-use types::hello_message::Epoch;
 use types::kubernetes::NodeName;
 use types::state_machine::StateMachine;
 

@@ -1,10 +1,10 @@
 use super::*;
-use crate::config::{Aggregates, BgpConfig, OwnershipMode, RouteType, RoutingTable};
+use crate::model::config::{Aggregates, BgpConfig, OwnershipMode, RouteType, RoutingTable};
+use crate::planner::state::tests::facts::{event, events};
 use crate::planner::tests::bgp::config_for_all_nodes;
 use crate::planner::tests::config;
 use crate::planner::tests::control_plane::control_plane_config;
 use crate::planner::{Planner, next_plan, plan};
-use crate::state::tests::facts::{event, events};
 use proptest::prelude::*;
 use types::state_machine::{StateMachine, Time};
 

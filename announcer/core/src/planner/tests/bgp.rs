@@ -1,17 +1,19 @@
 //! Properties of BGP routes, for random events. Single cases are in tests/unit/planner/cases.
 
 use super::*;
-use crate::config::{
-    Aggregates, BgpConfig, DnsMode, NextHopMode, OwnershipMode, PeerSource, PeerSpec,
-    RouterIdSource,
+use crate::model::bgp_peer::{
+    NextHopMode, NextHops, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
-use crate::interface::{AddressOwner, HostAddress};
+use crate::model::config::{
+    Aggregates, BgpConfig, DnsMode, OwnershipMode, PeerSource, RouterIdSource,
+};
+use crate::model::interface::{AddressOwner, HostAddress};
+use crate::model::vip_groups::Ownership;
 use crate::planner::routes::router_id_from_name;
-use crate::vip_groups::Ownership;
 use std::net::IpAddr;
 use std::time::Duration;
-use types::bgp::{AsNumber, NextHops, PeerName, PeerOptions, UpdateSource};
-use types::hello_message::hash64;
+use types::bgp::AsNumber;
+use types::hash::hash64;
 use types::kubernetes::Role;
 
 /// Configuration in which every node announces what it may serve to one router.

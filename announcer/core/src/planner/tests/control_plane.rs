@@ -1,9 +1,9 @@
 //! The control-plane address with Services, before their lists are complete, and without them.
 
 use super::*;
-use crate::api_server_health::ApiServerHealth;
-use crate::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
-use crate::interface::{AddressOwner, HostAddress, Interface};
+use crate::health::api_server::ApiServerHealth;
+use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use crate::model::interface::{AddressOwner, HostAddress, Interface};
 use types::address::MacAddress;
 use types::kubernetes::{NodeHealth, ObjectKey, Role};
 

@@ -2,13 +2,13 @@
 
 use super::bgp::config_for_all_nodes;
 use super::*;
-use crate::config::OwnershipMode;
 use crate::dns::ResolvedNames;
-use crate::interface::{AddressOwner, HostAddress, Interface};
-use crate::planner::node::OpenPorts;
-use crate::readiness::not_ready_reason;
-use crate::state::tests::facts;
-use crate::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use crate::model::config::OwnershipMode;
+use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::traffic_rules::OpenPorts;
+use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use crate::planner::readiness::not_ready_reason;
+use crate::planner::state::tests::facts;
 use proptest::collection::vec;
 use proptest::sample::select;
 use types::address::MacAddress;

@@ -2,9 +2,9 @@
 
 use super::bgp::config_for_all_nodes;
 use super::*;
-use crate::interface::{AddressOwner, HostAddress};
-use crate::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
-use types::bgp::RouterId;
+use crate::model::bgp_peer::RouterId;
+use crate::model::interface::{AddressOwner, HostAddress};
+use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use types::kubernetes::{EndpointSlice, ObjectKey, Service};
 
 fn at(millis: u64) -> Time {

@@ -44,7 +44,7 @@ fn each_service_that_is_not_announced_has_a_reason() {
 fn nothing_is_announced_if_the_only_mode_is_not_supported() {
     let config = Config {
         arp: false,
-        unsupported_mode: Some(crate::config::UnusableMode::Unsupported("WireGuard")),
+        unsupported_mode: Some(crate::model::config::UnusableMode::Unsupported("WireGuard")),
         ..config()
     };
     let mut planner = Planner::new(config);

@@ -1,11 +1,12 @@
 use crate::config::bgp::*;
-use announcer_core::config::NextHopMode;
-use announcer_core::node_bgp_peers::MULTIHOP_DISTANCE;
+use announcer_core::model::bgp_peer::{
+    BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance,
+};
 use std::net::IpAddr;
 use std::num::NonZeroU8;
 use std::time::Duration;
 use types::bgp::community::Community;
-use types::bgp::{AsNumber, BgpRole, NextHops, Password, PeerDistance};
+use types::bgp::{AsNumber, Password};
 
 fn parse_peers(text: &str) -> Result<Vec<PeerSpec>, String> {
     crate::config::bgp::parse_peers(text, &PeerFields::new())

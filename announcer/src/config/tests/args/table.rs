@@ -1,7 +1,7 @@
 //! Routing table options, as kube-vip's manifests set them.
 
 use super::*;
-use announcer_core::config::{RouteType, RoutingTable};
+use announcer_core::model::config::{RouteType, RoutingTable};
 
 const TABLE: RoutingTable =
     RoutingTable { id: 198, protocol: 248, route_type: RouteType::UNICAST, clean_up: true };

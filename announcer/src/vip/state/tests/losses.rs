@@ -1,10 +1,10 @@
 use crate::vip::state::*;
-use announcer_core::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use announcer_core::model::hello::GroupName;
+use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeSet;
 use types::address::MacAddress;
-use types::hello_message::GroupName;
 use types::kubernetes::NodeName;
 
 fn vip(number: u8) -> Vip {

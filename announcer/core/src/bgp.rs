@@ -1,0 +1,12 @@
+//! BGP-4 (RFC 4271): messages, and the session with one peer.
+
+pub mod adj_rib_out;
+pub mod connection;
+pub mod fsm;
+pub mod message;
+pub mod node_peers;
+pub mod notification;
+pub mod open;
+pub mod routes;
+pub mod session_status;
+pub mod update;

@@ -1,0 +1,555 @@
+//! DHCP client for one address (RFC 2131 section 4.4, RFC 8415 section 18.2).
+//!
+//! ```text
+//!   Discover -> Request -> probing -> bound -T1-> Renew -T2-> Rebind
+//!      ^                      |         ^           |           |
+//!      +------- Decline <-----+         +-----------+-----------+---- Confirm <- lease of another node
+//!      +------- NAK, or the lease is over
+//! ```
+//!
+//! A client that has a lease never sends Discover: servers ping an address before they offer it, and block one that answers.
+
+use crate::dhcp::frames::Outgoing;
+use crate::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server};
+use std::time::Duration;
+use types::address::{Family, MacAddress, Vip};
+use types::backoff::Backoff;
+use types::hash::hash64;
+use types::state_machine::{StateMachine, Time};
+
+const SECOND: Duration = Duration::from_secs(1);
+/// RFC 2131 section 4.1.
+const RETRANSMISSION_V4: Backoff =
+    Backoff { first: Duration::from_secs(4), max: Duration::from_secs(64) };
+/// Shortest time between two attempts to renew or rebind (RFC 2131 section 4.4.5).
+const MIN_RENEW_INTERVAL_V4: Duration = Duration::from_secs(60);
+/// `CNF_MAX_RD` (RFC 8415 section 7.6).
+const CONFIRM_DURATION_V6: Duration = Duration::from_secs(10);
+/// Pause before the client begins again. The first lets the node remove the address before a server pings it.
+const RESTART: Backoff = Backoff { first: SECOND, max: Duration::from_secs(64) };
+/// RFC 2131 section 3.1, step 5.
+pub(super) const DECLINE_PAUSE: Duration = Duration::from_secs(10);
+/// RFC 5227 section 1.1; also used for the duplicate address detection of IPv6.
+const PROBE_NUM: u8 = 3;
+const ANNOUNCE_WAIT: Duration = Duration::from_secs(2);
+const MAX_CONFLICTS: u32 = 10;
+const RATE_LIMIT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A lease that runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Lease {
+    /// The address.
+    pub address: Vip,
+    /// Who gave it.
+    pub server: Server,
+    /// T1.
+    pub renew_at: Time,
+    /// T2.
+    pub rebind_at: Time,
+    /// Its end.
+    pub expires_at: Time,
+}
+
+/// What a client knows when it starts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Start {
+    /// It never had a lease, and may have an address to ask for.
+    New(Option<Vip>),
+    /// Its lease of this address has ended.
+    Ended(Vip),
+    /// It has a lease of this address, but does not know the times.
+    InUse(Vip),
+    /// It has this lease.
+    Running(Lease),
+}
+
+/// Who else has an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AddressUser {
+    /// The host with this hardware address.
+    Host(MacAddress),
+    /// A node or a gateway.
+    Node,
+    /// Another Service, or the control plane.
+    Vip,
+}
+
+/// Why a client has no address, or is about to lose it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Problem {
+    /// Nobody answers.
+    NoAnswer,
+    /// The server says that it has no address left.
+    PoolEmpty,
+    /// The server refuses this address, with its text.
+    Nak(Vip, String),
+    /// The server gives an address that is in use.
+    Conflict(Vip, AddressUser),
+    /// The answer cannot be used.
+    Unusable(&'static str),
+    /// T2 has passed.
+    NotRenewed(Vip),
+    /// The lease is over.
+    Expired(Vip),
+}
+
+/// Input of a client.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Input {
+    /// A server has answered the current exchange ([`Client::xid`]). The last value is who is known to have the address.
+    Replied(Server, Reply, Option<AddressUser>),
+    /// Another host has answered for the address that is being probed.
+    ProbeAnswered(MacAddress),
+    /// The address that is being probed was announced with the client's own hardware address, so by another node.
+    AnnouncedByPeer,
+    /// Another host keeps answering for the leased address.
+    ConflictFound(MacAddress),
+    /// The address is not needed any more.
+    Removed,
+}
+
+/// One message, repeated until it is answered.
+#[derive(Debug, Clone)]
+struct Exchange {
+    message: ClientMessage,
+    started_at: Time,
+    sent: u32,
+    sent_at: Time,
+    next_at: Time,
+    /// The best offer so far, with its preference.
+    offer: Option<(u8, Vip, Server)>,
+}
+
+/// Address conflict detection for a new lease.
+#[derive(Debug, Clone)]
+struct Probing {
+    lease: Lease,
+    sent: u8,
+    next_at: Time,
+    /// Counts at the end: it may be a node that still serves this very lease, which its next announcement shows.
+    answered_by: Option<MacAddress>,
+}
+
+#[derive(Debug, Clone)]
+enum State {
+    Exchange(Exchange),
+    Probing(Probing),
+    Bound,
+    Released,
+}
+
+/// The client.
+#[derive(Debug, Clone)]
+pub struct Client {
+    family: Family,
+    state: State,
+    lease: Option<Lease>,
+    /// The current or last address. It is asked for again and needs no probes of its own: those of the election are enough.
+    last_address: Option<Vip>,
+    requested: Option<Vip>,
+    is_announced: bool,
+    problem: Option<Problem>,
+    attempts_until_problem: u32,
+    restarts: u32,
+    conflicts: u32,
+    random: u64,
+}
+
+impl Client {
+    /// Creates a client that begins at `at`. It reports a problem with the message number `attempts_until_problem` that looks
+    /// for a server, and goes on.
+    #[must_use]
+    pub fn new(
+        family: Family,
+        start: Start,
+        at: Time,
+        attempts_until_problem: u32,
+        seed: u64,
+    ) -> Self {
+        // A Confirm of DHCPv6 is answered without times.
+        let (confirms, requested, last_address, lease) = match start {
+            Start::New(requested) => (false, requested, None, None),
+            Start::Ended(address) => (false, None, Some(address), None),
+            Start::InUse(address) => (family == Family::V4, None, Some(address), None),
+            Start::Running(lease) => (true, None, Some(lease.address), Some(lease)),
+        };
+        let mut client = Self {
+            family,
+            state: State::Bound,
+            lease,
+            last_address,
+            requested,
+            is_announced: false,
+            problem: None,
+            attempts_until_problem,
+            restarts: 0,
+            conflicts: 0,
+            random: seed,
+        };
+        let at = if family == Family::V6 { at + client.up_to(SECOND) } else { at };
+        if confirms {
+            client.begin(MessageKind::Confirm, at, last_address, None);
+        } else {
+            client.discover(at);
+        }
+        client
+    }
+
+    /// Returns the lease whose address may be used.
+    #[must_use]
+    pub const fn lease(&self) -> Option<&Lease> {
+        self.lease.as_ref()
+    }
+
+    /// Returns the address of the current or last lease, unless it was declined.
+    #[must_use]
+    pub const fn last_address(&self) -> Option<Vip> {
+        self.last_address
+    }
+
+    /// Returns the address that is being probed.
+    #[must_use]
+    pub const fn probed_address(&self) -> Option<Vip> {
+        if let State::Probing(probing) = &self.state { Some(probing.lease.address) } else { None }
+    }
+
+    /// Returns the last problem, until a lease is obtained or renewed.
+    #[must_use]
+    pub const fn problem(&self) -> Option<&Problem> {
+        self.problem.as_ref()
+    }
+
+    /// Returns the transaction ID of the message that waits for an answer.
+    #[must_use]
+    pub const fn xid(&self) -> Option<u32> {
+        match &self.state {
+            State::Exchange(exchange) if exchange.sent > 0 => Some(exchange.message.xid),
+            _ => None,
+        }
+    }
+
+    /// Returns whether received frames matter.
+    #[must_use]
+    pub const fn is_listening(&self) -> bool {
+        matches!(self.state, State::Exchange(_) | State::Probing(_))
+    }
+
+    /// Tells whether the node answers ARP for the address. A DHCPv4 server sends its answer to a renewal there, so an address
+    /// that is not announced is renewed as in INIT-REBOOT.
+    pub const fn set_announced(&mut self, is_announced: bool) {
+        self.is_announced = is_announced;
+    }
+
+    fn next_random(&mut self) -> u32 {
+        self.random = self.random.wrapping_add(1);
+        u32::try_from(hash64(&self.random.to_be_bytes()) >> 32).unwrap_or_default()
+    }
+
+    fn up_to(&mut self, longest: Duration) -> Duration {
+        longest / 1_000 * (self.next_random() % 1_000 + 1)
+    }
+
+    fn begin(&mut self, kind: MessageKind, at: Time, address: Option<Vip>, server: Option<Server>) {
+        let family = self.family;
+        let xid = self.next_random() >> if family == Family::V6 { 8 } else { 0 };
+        let message = ClientMessage { family, kind, xid, elapsed: Duration::ZERO, address, server };
+        self.state = State::Exchange(Exchange {
+            message,
+            started_at: at,
+            sent: 0,
+            sent_at: at,
+            next_at: at,
+            offer: None,
+        });
+    }
+
+    fn discover(&mut self, at: Time) {
+        self.begin(MessageKind::Discover, at, self.last_address.or(self.requested), None);
+    }
+
+    /// Stops using the address, and begins again.
+    fn restart(&mut self, now: Time, problem: Problem) {
+        (self.lease, self.problem) = (None, Some(problem));
+        self.discover(now + RESTART.delay(self.restarts));
+        self.restarts = self.restarts.saturating_add(1);
+    }
+
+    fn decline(&mut self, now: Time, lease: Lease, user: AddressUser) {
+        (self.lease, self.last_address, self.requested) = (None, None, None);
+        self.problem = Some(Problem::Conflict(lease.address, user));
+        self.conflicts = self.conflicts.saturating_add(1);
+        self.begin(MessageKind::Decline, now, Some(lease.address), Some(lease.server));
+    }
+
+    fn bind(&mut self, lease: Lease) {
+        if self.lease.is_some() {
+            (self.restarts, self.conflicts) = (0, 0);
+        }
+        (self.last_address, self.problem, self.state) = (Some(lease.address), None, State::Bound);
+        self.lease = Some(lease);
+    }
+
+    fn request(&mut self, now: Time, discover: &Exchange, address: Vip, server: Server) {
+        self.begin(MessageKind::Request, now, Some(address), Some(server));
+        // In DHCPv4 both messages are one transaction.
+        if let (Family::V4, State::Exchange(request)) = (self.family, &mut self.state) {
+            (request.message.xid, request.started_at) = (discover.message.xid, discover.started_at);
+        }
+    }
+
+    fn accept(&mut self, now: Time, lease: Lease, user: Option<AddressUser>) {
+        let is_renewal = self.lease.as_ref().is_some_and(|it| it.address == lease.address);
+        match user {
+            Some(user) if !is_renewal => self.decline(now, lease, user),
+            _ if self.last_address == Some(lease.address) => self.bind(lease),
+            _ => {
+                let next_at = now + self.up_to(SECOND);
+                self.lease = None;
+                self.state = State::Probing(Probing { lease, sent: 0, next_at, answered_by: None });
+            }
+        }
+    }
+
+    fn handle_reply(
+        &mut self,
+        now: Time,
+        mut exchange: Exchange,
+        server: Server,
+        reply: Reply,
+        user: Option<AddressUser>,
+    ) {
+        use MessageKind::{Confirm, Decline, Discover, Rebind, Release, Renew, Request};
+        let ClientMessage { kind, address, .. } = exchange.message;
+        // Other servers see a broadcast, too, and an authoritative one refuses what is not its own.
+        let own_server = self
+            .lease
+            .as_ref()
+            .map(|it| &it.server)
+            .filter(|_| kind != Rebind && matches!(reply, Reply::Nak(_)));
+        let asked = exchange.message.server.as_ref().filter(|_| kind == Request).or(own_server);
+        if asked.is_some_and(|it| it.id != server.id) {
+            return;
+        }
+        match (kind, reply, address) {
+            (Decline | Release, ..) | (Confirm, Reply::Success, _) => self.end_exchange(now, kind),
+            (Discover, Reply::Offer { address, preference }, _) => {
+                if preference == u8::MAX || exchange.sent > 1 {
+                    self.request(now, &exchange, address, server);
+                } else if exchange.offer.as_ref().is_none_or(|(best, ..)| *best < preference) {
+                    exchange.offer = Some((preference, address, server));
+                    self.state = State::Exchange(exchange);
+                }
+            }
+            (Request, Reply::NoAddresses, _) => self.restart(now, Problem::PoolEmpty),
+            (_, Reply::NoAddresses, _) => self.problem = Some(Problem::PoolEmpty),
+            (_, Reply::Unusable(why), _) => self.problem = Some(Problem::Unusable(why)),
+            (Discover, ..) => {}
+            (_, Reply::Ack(Grant { address, t1, t2, valid }), _) => {
+                let [renew_at, rebind_at, expires_at] =
+                    [t1, t2, valid].map(|it| exchange.sent_at + it);
+                self.accept(now, Lease { address, server, renew_at, rebind_at, expires_at }, user);
+            }
+            (_, Reply::Nak(text), Some(address)) => self.restart(now, Problem::Nak(address, text)),
+            (Renew | Rebind, Reply::NoBinding, _) => {
+                self.begin(Request, now, address, Some(server))
+            }
+            _ => {}
+        }
+    }
+
+    /// Goes on after an exchange that has not brought a lease.
+    fn end_exchange(&mut self, now: Time, kind: MessageKind) {
+        match kind {
+            MessageKind::Release => self.state = State::Released,
+            MessageKind::Decline if self.conflicts < MAX_CONFLICTS => {
+                self.discover(now + DECLINE_PAUSE)
+            }
+            MessageKind::Decline => self.discover(now + RATE_LIMIT_INTERVAL),
+            _ if self.lease.is_some() => self.state = State::Bound,
+            MessageKind::Request => {
+                self.problem.get_or_insert(Problem::NoAnswer);
+                self.discover(now);
+            }
+            _ => self.discover(now),
+        }
+    }
+
+    /// Returns how often a message is sent at most.
+    const fn max_transmissions(&self, kind: MessageKind) -> u32 {
+        match (self.family, kind) {
+            (Family::V4, MessageKind::Decline | MessageKind::Release) => 1,
+            (Family::V4, MessageKind::Confirm) => 2,
+            (Family::V4, MessageKind::Request)
+            | (Family::V6, MessageKind::Decline | MessageKind::Release) => 4,
+            (Family::V6, MessageKind::Request) => 10,
+            _ => u32::MAX,
+        }
+    }
+
+    /// Returns when an exchange ends at the latest.
+    fn deadline(&self, exchange: &Exchange) -> Option<Time> {
+        let lease = self.lease.as_ref()?;
+        match exchange.message.kind {
+            MessageKind::Confirm if self.family == Family::V6 => {
+                Some(lease.renew_at.min(exchange.started_at + CONFIRM_DURATION_V6))
+            }
+            MessageKind::Confirm | MessageKind::Renew => Some(lease.rebind_at),
+            _ => Some(lease.expires_at),
+        }
+    }
+
+    /// Returns how long to wait for the answer to a message that is sent `now`.
+    fn retransmission_timeout(&mut self, now: Time, exchange: &Exchange) -> Duration {
+        let (first, max) = match (self.family, exchange.message.kind) {
+            (Family::V4, MessageKind::Decline | MessageKind::Release) => return Duration::ZERO,
+            (Family::V4, MessageKind::Renew | MessageKind::Rebind) => {
+                return (self.deadline(exchange).unwrap_or(now).since(now) / 2)
+                    .max(MIN_RENEW_INTERVAL_V4);
+            }
+            (Family::V4, _) => {
+                return RETRANSMISSION_V4.delay(exchange.sent).saturating_sub(SECOND)
+                    + self.up_to(2 * SECOND);
+            }
+            // RFC 8415 sections 7.6 and 15.
+            (Family::V6, MessageKind::Discover) if exchange.sent == 0 => {
+                return SECOND + self.up_to(SECOND / 10);
+            }
+            (Family::V6, MessageKind::Discover) => (1, 3_600),
+            (Family::V6, MessageKind::Confirm) => (1, 4),
+            (Family::V6, MessageKind::Renew | MessageKind::Rebind) => (10, 600),
+            (Family::V6, _) => (1, 30),
+        };
+        let timeout = Backoff { first: first * SECOND, max: max * SECOND }.delay(exchange.sent);
+        timeout / 10 * 9 + self.up_to(timeout / 5)
+    }
+
+    fn continue_exchange(&mut self, now: Time, mut exchange: Exchange) -> Option<Outgoing> {
+        let kind = exchange.message.kind;
+        if let Some((_, address, server)) = exchange.offer.take() {
+            self.request(now, &exchange, address, server);
+            return None;
+        }
+        if exchange.sent >= self.max_transmissions(kind)
+            || self.deadline(&exchange).is_some_and(|it| now >= it)
+        {
+            if let (MessageKind::Renew, Some(address)) = (kind, exchange.message.address) {
+                self.problem = Some(Problem::NotRenewed(address));
+            }
+            self.end_exchange(now, kind);
+            return None;
+        }
+        (exchange.sent_at, exchange.next_at) =
+            (now, now + self.retransmission_timeout(now, &exchange));
+        exchange.sent += 1;
+        if kind == MessageKind::Discover && exchange.sent >= self.attempts_until_problem.max(2) {
+            self.problem.get_or_insert(Problem::NoAnswer);
+        }
+        let mut message =
+            ClientMessage { elapsed: now.since(exchange.started_at), ..exchange.message.clone() };
+        if self.family == Family::V4
+            && !self.is_announced
+            && matches!(kind, MessageKind::Renew | MessageKind::Rebind)
+        {
+            (message.kind, message.server) = (MessageKind::Confirm, None);
+        }
+        self.state = State::Exchange(exchange);
+        Some(Outgoing::Message(message))
+    }
+
+    fn continue_probing(&mut self, now: Time, mut probing: Probing) -> Option<Outgoing> {
+        if probing.sent == PROBE_NUM {
+            match probing.answered_by {
+                Some(mac) => self.decline(now, probing.lease, AddressUser::Host(mac)),
+                None => self.bind(probing.lease),
+            }
+            return None;
+        }
+        probing.sent += 1;
+        probing.next_at = now
+            + if probing.sent == PROBE_NUM { ANNOUNCE_WAIT } else { SECOND + self.up_to(SECOND) };
+        let probe = Outgoing::Probe(probing.lease.address.ip());
+        self.state = State::Probing(probing);
+        Some(probe)
+    }
+
+    fn step(&mut self, now: Time) -> Option<Outgoing> {
+        match (self.state.clone(), self.lease.clone()) {
+            (_, Some(lease)) if now >= lease.expires_at => {
+                self.restart(now, Problem::Expired(lease.address))
+            }
+            (State::Exchange(exchange), _) => return self.continue_exchange(now, exchange),
+            (State::Probing(probing), _) => return self.continue_probing(now, probing),
+            (_, Some(lease)) if now >= lease.rebind_at => {
+                self.begin(MessageKind::Rebind, now, Some(lease.address), None)
+            }
+            (_, Some(lease)) => {
+                self.begin(MessageKind::Renew, now, Some(lease.address), Some(lease.server))
+            }
+            (_, None) => {}
+        }
+        None
+    }
+
+    fn release(&mut self, now: Time) {
+        match (self.lease.take(), std::mem::replace(&mut self.state, State::Released)) {
+            (Some(lease), _) | (None, State::Probing(Probing { lease, .. })) => {
+                self.begin(MessageKind::Release, now, Some(lease.address), Some(lease.server));
+            }
+            // The acknowledgement may be on its way.
+            (None, State::Exchange(Exchange { message, .. }))
+                if message.kind == MessageKind::Request =>
+            {
+                self.begin(MessageKind::Release, now, message.address, message.server);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl StateMachine for Client {
+    type Input = Input;
+    type Output = Outgoing;
+
+    fn handle_input(&mut self, now: Time, input: Input) -> Vec<Outgoing> {
+        match (input, self.state.clone()) {
+            (Input::Replied(server, reply, user), State::Exchange(exchange)) => {
+                self.handle_reply(now, exchange, server, reply, user)
+            }
+            (Input::ProbeAnswered(mac), State::Probing(probing)) => {
+                self.state = State::Probing(Probing { answered_by: Some(mac), ..probing });
+            }
+            (Input::AnnouncedByPeer, State::Probing(probing)) => self.bind(probing.lease),
+            (Input::ConflictFound(mac), _) => {
+                if let Some(lease) = self.lease.take() {
+                    self.decline(now, lease, AddressUser::Host(mac));
+                }
+            }
+            (Input::Removed, _) => self.release(now),
+            _ => {}
+        }
+        self.handle_timeout(now)
+    }
+
+    fn handle_timeout(&mut self, now: Time) -> Vec<Outgoing> {
+        let mut frames = Vec::new();
+        while self.next_timeout().is_some_and(|due| due <= now) {
+            frames.extend(self.step(now));
+        }
+        frames
+    }
+
+    fn next_timeout(&self) -> Option<Time> {
+        let next = match &self.state {
+            State::Exchange(it) => {
+                self.deadline(it).map_or(it.next_at, |deadline| deadline.min(it.next_at))
+            }
+            State::Probing(probing) => probing.next_at,
+            State::Bound => self.lease.as_ref()?.renew_at,
+            State::Released => return None,
+        };
+        Some(self.lease.as_ref().map_or(next, |lease| next.min(lease.expires_at)))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,188 @@
+//! Frames that DHCP clients send and receive. Their IP and UDP headers are handled here: a client has no address yet, and
+//! ports 68 and 546 belong to the DHCP client of the host.
+
+use crate::dhcp::plan::ClientSpec;
+use crate::dhcp::{ClientMessage, MessageKind, ServerMessage, v4, v6};
+use crate::wire::arp::ArpMessage;
+use crate::wire::checksum::internet_checksum;
+use crate::wire::ethernet::{EtherType, Header};
+use crate::wire::ndp::{self, NdpMessage, NeighborAdvertisement};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use types::address::{Family, MacAddress};
+
+/// UDP port of DHCPv4 clients.
+pub const CLIENT_PORT_V4: u16 = 68;
+/// UDP port of DHCPv6 clients.
+pub const CLIENT_PORT_V6: u16 = 546;
+const SERVER_PORT_V4: u16 = 67;
+const SERVER_PORT_V6: u16 = 547;
+/// All_DHCP_Relay_Agents_and_Servers (RFC 8415 section 7.1).
+const ALL_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
+const UDP: u8 = 17;
+const TTL: u8 = 64;
+
+/// A frame to send.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outgoing {
+    /// A message to servers.
+    Message(ClientMessage),
+    /// The question whether a host has this address.
+    Probe(IpAddr),
+    /// The answer to a server that looks for the link-local address of the client.
+    Advertisement {
+        /// Address of the server.
+        to: Ipv6Addr,
+        /// Its hardware address.
+        mac: MacAddress,
+    },
+}
+
+/// A received frame.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Incoming {
+    /// A message of a server.
+    Message(ServerMessage),
+    /// A host says by ARP or NDP that it has this address.
+    Neighbor(IpAddr, MacAddress),
+    /// A neighbor solicitation.
+    Solicitation {
+        /// The address that is looked for.
+        target: Ipv6Addr,
+        /// Address of the sender.
+        from: Ipv6Addr,
+        /// Its hardware address.
+        mac: MacAddress,
+    },
+}
+
+/// Returns the link-local address of a client (RFC 2464 section 4).
+#[must_use]
+pub fn link_local_address(mac: MacAddress) -> Ipv6Addr {
+    let [a, b, c, d, e, f] = mac.octets();
+    Ipv6Addr::from([0xfe, 0x80, 0, 0, 0, 0, 0, 0, a ^ 2, b, c, 0xff, 0xfe, d, e, f])
+}
+
+/// Returns the frame that asks all hosts for `ip`, without changing their caches.
+#[must_use]
+pub fn probe(ip: IpAddr, source: MacAddress) -> Vec<u8> {
+    match ip {
+        IpAddr::V4(ip) => ArpMessage::probe(ip, source).frame(MacAddress::BROADCAST).to_vec(),
+        IpAddr::V6(ip) => ndp::probe(ip, source, None),
+    }
+}
+
+/// Returns the frame that tells all hosts that `ip` is at `mac`.
+#[must_use]
+pub fn announcement(ip: IpAddr, mac: MacAddress) -> Vec<u8> {
+    match ip {
+        IpAddr::V4(ip) => {
+            ArpMessage::gratuitous_request(ip, mac).frame(MacAddress::BROADCAST).to_vec()
+        }
+        IpAddr::V6(ip) => ndp::unsolicited_advertisement(ip, mac).to_vec(),
+    }
+}
+
+impl Outgoing {
+    /// Encodes the frame of the client `spec`, sent from `source`; `None` if a field is too long.
+    #[must_use]
+    pub fn encode(&self, spec: &ClientSpec, source: MacAddress) -> Option<Vec<u8>> {
+        let link_local = link_local_address(spec.mac);
+        let (destination, ether_type, packet) = match self {
+            Self::Probe(ip) => return Some(probe(*ip, source)),
+            Self::Advertisement { to, mac } => {
+                let advertisement = NeighborAdvertisement {
+                    source: link_local,
+                    destination: *to,
+                    target: link_local,
+                    router: false,
+                    solicited: true,
+                    overrides: true,
+                    target_mac: Some(source),
+                };
+                (*mac, EtherType::IPV6, advertisement.encode())
+            }
+            Self::Message(message) if message.family == Family::V6 => {
+                let packet = ipv6_packet(link_local, &v6::encode(message, spec)?)?;
+                (ndp::multicast_mac(ALL_SERVERS), EtherType::IPV6, packet)
+            }
+            Self::Message(message) => {
+                let is_unicast = matches!(message.kind, MessageKind::Renew | MessageKind::Release);
+                let server = message.server.as_ref().filter(|_| is_unicast);
+                let server = server.and_then(|it| Some((v4::server_address(it)?, it.next_hop)));
+                let (to, next_hop) = server.unwrap_or((Ipv4Addr::BROADCAST, MacAddress::BROADCAST));
+                let payload = v4::encode(message, spec, source)?;
+                (next_hop, EtherType::IPV4, ipv4_packet(v4::client_address(message), to, &payload)?)
+            }
+        };
+        Some([Header { destination, source, ether_type }.encode().as_slice(), &packet].concat())
+    }
+}
+
+fn ipv4_packet(from: Ipv4Addr, to: Ipv4Addr, payload: &[u8]) -> Option<Vec<u8>> {
+    let addresses = [from.octets(), to.octets()].concat();
+    let datagram = udp_datagram(&addresses, [CLIENT_PORT_V4, SERVER_PORT_V4], payload)?;
+    let [high, low] = u16::try_from(datagram.len() + 20).ok()?.to_be_bytes();
+    let header = [0x45, 0, high, low, 0, 0, 0, 0, TTL, UDP];
+    let checksum = !internet_checksum(&[&header, &addresses]);
+    Some([header.as_slice(), &checksum.to_be_bytes(), &addresses, &datagram].concat())
+}
+
+fn ipv6_packet(from: Ipv6Addr, payload: &[u8]) -> Option<Vec<u8>> {
+    let addresses = [from.octets(), ALL_SERVERS.octets()].concat();
+    let datagram = udp_datagram(&addresses, [CLIENT_PORT_V6, SERVER_PORT_V6], payload)?;
+    let [high, low] = u16::try_from(datagram.len()).ok()?.to_be_bytes();
+    Some([[0x60, 0, 0, 0, high, low, UDP, 1].as_slice(), &addresses, &datagram].concat())
+}
+
+/// The pseudo-headers of both families have the same sum, apart from `addresses`.
+fn udp_datagram(addresses: &[u8], ports: [u16; 2], payload: &[u8]) -> Option<Vec<u8>> {
+    let length = u16::try_from(payload.len() + 8).ok()?.to_be_bytes();
+    let ports = ports.map(u16::to_be_bytes).concat();
+    let sum = internet_checksum(&[addresses, &[0, UDP], &length, &ports, &length, payload]);
+    let checksum = if sum == u16::MAX { sum } else { !sum };
+    Some([ports.as_slice(), &length, &checksum.to_be_bytes(), payload].concat())
+}
+
+/// Returns the payload of a datagram to `port`. The checksum is not verified: frames from virtual machines and containers on
+/// the same host arrive with an unfinished one.
+fn udp_payload(datagram: &[u8], port: u16) -> Option<&[u8]> {
+    let &[_, _, p0, p1, l0, l1] = datagram.first_chunk()?;
+    datagram.get(8..u16::from_be_bytes([l0, l1]).into()).filter(|_| [p0, p1] == port.to_be_bytes())
+}
+
+impl Incoming {
+    /// Decodes a frame; `None` if it is invalid or of no interest.
+    #[must_use]
+    pub fn decode(frame: &[u8]) -> Option<Self> {
+        let (Header { source, ether_type, .. }, packet) = Header::decode(frame).ok()?;
+        match (ether_type, packet) {
+            (EtherType::ARP, _) => {
+                let message =
+                    ArpMessage::decode(packet).ok().filter(|it| !it.sender_ip.is_unspecified())?;
+                Some(Self::Neighbor(message.sender_ip.into(), message.sender_mac))
+            }
+            // Version 4 with the length of the header, and no fragment.
+            (EtherType::IPV4, [first @ 0x45..=0x4f, _, _, _, _, _, 0 | 0x40, 0, _, UDP, ..]) => {
+                let datagram = packet.get(usize::from(first & 0xf) * 4..)?;
+                v4::decode(udp_payload(datagram, CLIENT_PORT_V4)?, source).map(Self::Message)
+            }
+            (EtherType::IPV6, [_, _, _, _, _, _, UDP, ..]) => {
+                v6::decode(udp_payload(packet.get(40..)?, CLIENT_PORT_V6)?, source)
+                    .map(Self::Message)
+            }
+            (EtherType::IPV6, _) => match NdpMessage::decode(packet).ok()? {
+                NdpMessage::Advertisement(it) => {
+                    Some(Self::Neighbor(it.target.into(), it.target_mac.unwrap_or(source)))
+                }
+                NdpMessage::Solicitation(it) => {
+                    (!it.source.is_unspecified()).then_some(Self::Solicitation {
+                        target: it.target,
+                        from: it.source,
+                        mac: source,
+                    })
+                }
+            },
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Encoding of DHCPv6 messages (RFC 8415 sections 8 and 21).
+
+use crate::dhcp::plan::ClientSpec;
+use crate::dhcp::record::MAX_SERVER_ID_LENGTH;
+use crate::dhcp::{
+    ClientMessage, IAID, MessageKind, Reply, Server, ServerMessage, duid, encode_name,
+};
+use dhcproto::v6::{
+    DhcpOption, DhcpOptions, IAAddr, IANA, Message, MessageType, ORO, OptionCode, Status,
+    UnknownOption,
+};
+use dhcproto::{Decodable, Encodable};
+use std::net::IpAddr;
+use types::address::{Family, MacAddress, Vip};
+
+/// Client FQDN, and its flag that has the server update the AAAA record (RFC 4704 section 4).
+const CLIENT_FQDN: u16 = 39;
+const SERVER_UPDATES: u8 = 1;
+/// Lengths of the fields in front of the options of an IA_NA and of an address.
+const IA_NA_LENGTH: usize = 12;
+const IA_ADDRESS_LENGTH: usize = 24;
+
+pub(super) fn encode(message: &ClientMessage, spec: &ClientSpec) -> Option<Vec<u8>> {
+    // RFC 4704 section 5 allows the name in four messages.
+    let (message_type, has_name) = match message.kind {
+        MessageKind::Discover => (MessageType::Solicit, true),
+        MessageKind::Request => (MessageType::Request, true),
+        MessageKind::Renew => (MessageType::Renew, true),
+        MessageKind::Rebind => (MessageType::Rebind, true),
+        MessageKind::Confirm => (MessageType::Confirm, false),
+        MessageKind::Decline => (MessageType::Decline, false),
+        MessageKind::Release => (MessageType::Release, false),
+    };
+    let mut addresses = DhcpOptions::new();
+    if let Some(IpAddr::V6(addr)) = message.address.map(Vip::ip) {
+        addresses.insert(DhcpOption::IAAddr(IAAddr {
+            addr,
+            preferred_life: 0,
+            valid_life: 0,
+            opts: DhcpOptions::new(),
+        }));
+    }
+    let mut options = vec![
+        DhcpOption::ClientId(duid(spec.mac)),
+        DhcpOption::IANA(IANA { id: IAID, t1: 0, t2: 0, opts: addresses }),
+        DhcpOption::ElapsedTime(
+            u16::try_from(message.elapsed.as_millis() / 10).unwrap_or(u16::MAX),
+        ),
+    ];
+    options.extend(message.server.iter().map(|it| DhcpOption::ServerId(it.id.clone())));
+    if let Some(name) = spec.hostname.as_ref().filter(|_| has_name) {
+        let fqdn = [vec![SERVER_UPDATES], encode_name(name)].concat();
+        options.push(DhcpOption::Unknown(UnknownOption::new(CLIENT_FQDN.into(), fqdn)));
+        options.push(DhcpOption::ORO(ORO { opts: vec![CLIENT_FQDN.into()] }));
+    }
+    let [_, xid @ ..] = message.xid.to_be_bytes();
+    Message::new_with_id(message_type, xid).set_opts(options.into_iter().collect()).to_vec().ok()
+}
+
+/// Returns the values of all options `wanted`.
+///
+/// The library is given single fields of a received message: it panics on some options that are too short, and follows nested
+/// ones to any depth.
+fn values(mut options: &[u8], wanted: OptionCode) -> impl Iterator<Item = &[u8]> {
+    let all = std::iter::from_fn(move || {
+        let (&[c0, c1, l0, l1], rest) = options.split_first_chunk()?;
+        let (value, rest) = rest.split_at_checked(u16::from_be_bytes([l0, l1]).into())?;
+        options = rest;
+        Some((OptionCode::from(u16::from_be_bytes([c0, c1])), value))
+    });
+    all.filter(move |(code, _)| *code == wanted).map(|(_, value)| value)
+}
+
+/// Returns what a status code among `options` means, unless it is success.
+fn failure(options: &[u8]) -> Option<Reply> {
+    let (code, text) = values(options, OptionCode::StatusCode).next()?.split_first_chunk()?;
+    Some(match u16::from_be_bytes(*code).into() {
+        Status::Success => return None,
+        Status::NoAddrsAvail => Reply::NoAddresses,
+        Status::NoBinding => Reply::NoBinding,
+        Status::NotOnLink => Reply::nak(text),
+        _ => Reply::Unusable("the server reports a failure"),
+    })
+}
+
+/// Returns what an IA_NA says, if it is ours and valid (sections 21.4 and 21.6).
+fn decode_association(value: &[u8]) -> Option<Reply> {
+    let (fields, options) = value.split_at_checked(IA_NA_LENGTH)?;
+    let IANA { id, t1, t2, .. } = IANA::from_bytes(fields).ok()?;
+    if id != IAID || t1 > t2 && t2 > 0 {
+        return None;
+    }
+    let addresses = values(options, OptionCode::IAAddr).filter_map(|value| {
+        let (fields, options) = value.split_at_checked(IA_ADDRESS_LENGTH)?;
+        let address =
+            IAAddr::from_bytes(fields).ok().filter(|it| it.preferred_life <= it.valid_life)?;
+        Some((address, failure(options)))
+    });
+    // While a network is renumbered, the old address comes with the shorter lifetimes.
+    let best = addresses
+        .max_by_key(|(it, failure)| (failure.is_none(), it.preferred_life, it.valid_life, it.addr));
+    match (failure(options), best) {
+        (Some(failure), _) | (None, Some((_, Some(failure)))) => Some(failure),
+        (None, None) => None,
+        (None, Some((address, None))) if address.valid_life == 0 => {
+            Some(Reply::nak(b"lifetime of zero"))
+        }
+        (None, Some((IAAddr { addr, preferred_life, valid_life, .. }, None))) => {
+            let base = if preferred_life == 0 { valid_life } else { preferred_life };
+            Some(Reply::ack(
+                Vip::new(addr.into()).ok()?,
+                valid_life,
+                (t1, t2),
+                (base / 2, base - base / 5),
+            ))
+        }
+    }
+}
+
+pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessage> {
+    let (header, options) = octets.split_at_checked(4)?;
+    let message = Message::from_bytes(header).ok()?;
+    let first = |code| values(options, code).next();
+    let reply =
+        failure(options).or_else(|| values(options, OptionCode::IANA).find_map(decode_association));
+    let reply = match (message.msg_type(), reply) {
+        (MessageType::Advertise, Some(Reply::Ack(grant))) => {
+            let preference =
+                first(OptionCode::Preference).and_then(<[u8]>::first).copied().unwrap_or(0);
+            Reply::Offer { address: grant.address, preference }
+        }
+        (MessageType::Advertise, Some(unusable @ Reply::Unusable(_))) => unusable,
+        (MessageType::Advertise, _) => Reply::NoAddresses,
+        (MessageType::Reply, reply) => reply.unwrap_or(Reply::Success),
+        _ => return None,
+    };
+    let id = first(OptionCode::ServerId).filter(|it| it.len() <= MAX_SERVER_ID_LENGTH)?.to_vec();
+    Some(ServerMessage {
+        family: Family::V6,
+        xid: message.xid_num(),
+        client_mac: None,
+        client_id: Some(first(OptionCode::ClientId)?.to_vec()),
+        server: Server { id, next_hop },
+        reply,
+    })
+}

@@ -1,0 +1,46 @@
+//! Forwarding of established connections to former owners of a VIP: what nodes tell each other, and what a node has its
+//! kernel do. The rules are in `announcer-core`, the nftables table is in `protocols`.
+
+use crate::model::forwarding_advert::{NodeAddresses, VipBuckets};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::{BitAnd, BitOr};
+use std::time::Duration;
+use types::address::{Family, Vip};
+use types::state_machine::Time;
+
+/// Limit of the nodes that a packet is offered to, one after the other.
+pub const MAX_RING_NODES: u8 = 12;
+
+/// What the kernel has to forward on one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ForwardingRules {
+    /// Kernel index of the interface.
+    pub interface_index: u32,
+    /// Addresses of this node, which are its place in each ring.
+    pub own_addresses: NodeAddresses,
+    /// VIPs by the node that gets their unknown packets.
+    pub next_hops: BTreeMap<IpAddr, BTreeSet<Vip>>,
+    /// VIPs that `next_hops` is complete for.
+    pub buckets: VipBuckets,
+    /// VIPs that this node has given away, and when.
+    pub former: BTreeMap<Vip, Time>,
+    /// VIPs that routers send to this node; `None` in layer 2 mode. They leave the node when the process ends.
+    pub routed_here: Option<BTreeSet<Vip>>,
+}
+
+impl ForwardingRules {
+    /// Returns whether there is anything to do for `family`.
+    #[must_use]
+    pub fn has_family(&self, family: Family) -> bool {
+        self.next_hops.keys().any(|ip| Family::of(*ip) == family)
+            || self.former.keys().any(|vip| vip.family() == family)
+    }
+
+    /// Returns whether packets to `next_hop` go from the last node of a ring to the first.
+    #[must_use]
+    pub fn wraps_around(&self, next_hop: IpAddr) -> bool {
+        self.own_addresses.of_family(Family::of(next_hop)).is_some_and(|own| next_hop < own)
+    }
+}

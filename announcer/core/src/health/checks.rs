@@ -1,0 +1,108 @@
+//! Failure counts of two HTTP checks: the configured health check of the control plane, and kube-proxy on this host.
+
+use crate::planner::state::ClusterState;
+use types::kubernetes::NodeHealth;
+
+/// Health of the control plane according to a configured URL (`control_plane_health_check_address`): unhealthy after a
+/// number of failures in a row, healthy after one good answer. It is unhealthy before the first answer.
+#[derive(Debug, Clone, Copy)]
+pub struct HealthCheckMonitor {
+    /// Failures in a row that make the control plane unhealthy.
+    threshold: u32,
+    failures: u32,
+    is_healthy: bool,
+}
+
+impl HealthCheckMonitor {
+    /// Creates the monitor; there was no check yet.
+    #[must_use]
+    pub const fn new(threshold: u32) -> Self {
+        Self { threshold, failures: 0, is_healthy: false }
+    }
+
+    /// Records the result of a check. Returns the new state if it has changed.
+    pub const fn record(&mut self, success: bool) -> Option<bool> {
+        self.failures = if success { 0 } else { self.failures.saturating_add(1) };
+        let is_healthy = success || self.is_healthy && self.failures < self.threshold;
+        if is_healthy == self.is_healthy {
+            return None;
+        }
+        self.is_healthy = is_healthy;
+        Some(is_healthy)
+    }
+}
+
+// Health of the kube-proxy on this host: a node without a working one drops the traffic to Services.
+
+/// Failed checks in a row that make a healthy kube-proxy unhealthy.
+const KUBE_PROXY_FAILURE_THRESHOLD: u32 = 3;
+
+/// Counts the failures of the kube-proxy health check. A kube-proxy that never was healthy cannot become unhealthy:
+/// many clusters have none, and there no check ever succeeds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct KubeProxyMonitor {
+    /// Last reported state; `None` before the first report.
+    reported: Option<bool>,
+    failures: u32,
+}
+
+impl KubeProxyMonitor {
+    /// Records the result of a check. Returns the new state if it has changed.
+    pub fn record(&mut self, success: bool) -> Option<bool> {
+        self.failures = if success { 0 } else { self.failures.saturating_add(1) };
+        let is_healthy = match self.reported {
+            None => success.then_some(true)?,
+            Some(_) if success => true,
+            Some(reported) => reported && self.failures < KUBE_PROXY_FAILURE_THRESHOLD,
+        };
+        (self.reported.replace(is_healthy) != Some(is_healthy)).then_some(is_healthy)
+    }
+}
+
+/// Returns the health of this node for Services, as far as it depends on kube-proxy.
+pub(crate) const fn kube_proxy_health(world: &ClusterState) -> NodeHealth {
+    if world.kube_proxy_failed() { NodeHealth::FAILING } else { NodeHealth::HEALTHY }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn healthy_after_the_first_success_and_unhealthy_after_the_third_failure_in_a_row() {
+        let reported = |answers: &[bool]| {
+            let mut check = HealthCheckMonitor::new(3);
+            let reported = answers.iter().filter_map(|success| check.record(*success));
+            reported.collect::<Vec<_>>()
+        };
+        assert_eq!(reported(&[false; 9]), [true; 0], "it did not serve before either");
+        assert_eq!(reported(&[false, true, true]), [true]);
+        assert_eq!(reported(&[true, false, false, true, false, false]), [true]);
+        assert_eq!(reported(&[true, false, false, false, false, true]), [true, false, true]);
+    }
+
+    fn reported(answers: &[bool]) -> Vec<Option<bool>> {
+        let mut proxy = KubeProxyMonitor::default();
+        answers.iter().map(|success| proxy.record(*success)).collect()
+    }
+
+    #[test]
+    fn without_a_kube_proxy_nothing_is_reported() {
+        assert_eq!(reported(&[false; 100]), [None; 100]);
+    }
+
+    #[test]
+    fn a_proxy_that_worked_fails_with_the_third_bad_answer_in_a_row() {
+        let answers = [false, true, false, false, true, false, false, false, false];
+        let mut expected = [None; 9];
+        (expected[1], expected[7]) = (Some(true), Some(false));
+        assert_eq!(reported(&answers), expected);
+    }
+
+    #[test]
+    fn one_good_answer_is_enough_to_work_again() {
+        let answers = [true, false, false, false, true, true, false];
+        let expected = [Some(true), None, None, Some(false), Some(true), None, None];
+        assert_eq!(reported(&answers), expected);
+    }
+}

@@ -1,0 +1,90 @@
+//! Batches that a kernel accepts only if it has a feature. They are sent by [`Batch::encode_check`], so they change nothing; the
+//! kernel loads the modules that they need.
+
+use crate::balancer::connection_counters;
+use crate::balancer::redirect::{self, Redirect};
+use crate::fence::table::{LIVE_SET, WithoutEgress, sender_tables, with_live_key};
+use crate::forwarding::rules::ForwardingRules;
+use crate::forwarding::table;
+use crate::wire::nftables::{Batch, Expression, Hook, MetaKey, TableName};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
+use types::address::Family;
+
+const TABLE: &str = "kube-vip.check";
+const CHAIN: &str = "check";
+const LIFETIME: Duration = Duration::from_secs(1);
+/// An address of each family, for rules that need one.
+const ADDRESSES: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
+
+/// A chain of the family `netdev` at `hook`.
+#[must_use]
+pub fn device_chain(hook: Hook) -> Batch {
+    Batch::default().add_table(TABLE).add_chain(TABLE, CHAIN, hook, "lo")
+}
+
+/// Rules that add elements with a timeout to a set, and look them up.
+#[must_use]
+pub fn set_updates() -> Batch {
+    with_live_set([Expression::Update(&LIVE_SET), Expression::NotInSet(&LIVE_SET)])
+}
+
+/// A rule that deletes an element from a set.
+#[must_use]
+pub fn set_deletion() -> Batch {
+    with_live_set([Expression::Remove(&LIVE_SET)])
+}
+
+fn with_live_set(actions: impl IntoIterator<Item = Expression>) -> Batch {
+    let with_set = device_chain(Hook::Ingress).add_set(TABLE, &LIVE_SET, Some(LIFETIME));
+    let rules = actions.into_iter().map(|it| with_live_key(MetaKey::InputInterface, it));
+    rules.fold(with_set, |batch, rule| batch.add_rule(TABLE, CHAIN, &rule))
+}
+
+/// The tables that a fence needs without the egress hook.
+#[must_use]
+pub fn sender_rules() -> Batch {
+    sender_tables(TABLE, WithoutEgress { ipv6: Some(Ipv6Addr::LOCALHOST), ..Default::default() })
+}
+
+/// The table of [`redirect`].
+#[must_use]
+pub fn redirects() -> Batch {
+    let options = redirect::Options { keepalive_port: 1, has_fib: false };
+    redirect::install(&name(), Family::V4, &ports(), options)
+}
+
+/// Rules that ask the routing table whether an address is local.
+#[must_use]
+pub fn route_types() -> Batch {
+    let [ipv4, ipv6] = [Family::V4, Family::V6].map(|family| {
+        let chain =
+            Batch::new(family.into()).add_table(TABLE).add_prerouting_chain(TABLE, CHAIN, 0);
+        chain.add_rule(TABLE, CHAIN, &[Expression::DestinationType])
+    });
+    ipv4.and(ipv6)
+}
+
+/// The table of [`connection_counters`].
+#[must_use]
+pub fn counters() -> Batch {
+    connection_counters::install(&name(), Family::V4, &ports())
+}
+
+/// The tables of [`forwarding`].
+#[must_use]
+pub fn duplication() -> Batch {
+    let next_hops = ADDRESSES.map(|ip| (ip, BTreeSet::new())).into();
+    let rules = ForwardingRules { next_hops, ..ForwardingRules::default() };
+    let install = |family| table::install(&name(), family, &rules, LIFETIME, true);
+    [Family::V4, Family::V6].into_iter().flat_map(install).fold(Batch::default(), Batch::and)
+}
+
+fn name() -> TableName {
+    TableName { table: TABLE.to_owned(), interface: "lo".to_owned() }
+}
+
+fn ports() -> BTreeSet<Redirect> {
+    ADDRESSES.map(|ip| Redirect { protocol: 6, from: (ip, 1).into(), to_port: 2 }).into()
+}

@@ -1,0 +1,265 @@
+//! Options of a BGP peer, and the parameters of a session with it.
+
+use crate::bgp::routes::{Routes, collect_routes};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::num::NonZeroU8;
+use std::time::Duration;
+use types::address::Family;
+use types::bgp::{AsNumber, Attributes, Password};
+
+/// BGP Identifier: four octets, not zero, unique in its AS (RFC 6286). Written like an IPv4 address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RouterId(pub Ipv4Addr);
+
+impl fmt::Display for RouterId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// Name of a BGP peer.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum PeerName {
+    /// IP address of the peer.
+    Address(IpAddr),
+    /// Interface with the peer as the only neighbour; its link-local address is discovered (BGP unnumbered).
+    Interface(String),
+}
+
+impl fmt::Display for PeerName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address(address) => address.fmt(f),
+            Self::Interface(name) => f.write_str(name),
+        }
+    }
+}
+
+/// Options of a BGP peer that hold on every node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerOptions {
+    /// TCP port of the peer.
+    pub port: u16,
+    /// AS of the peer; `None` accepts any.
+    pub peer_as: Option<AsNumber>,
+    /// TCP MD5 key (RFC 2385).
+    pub password: Option<Password>,
+    /// Distance to the peer.
+    pub distance: PeerDistance,
+    /// BFD options (RFC 5880); `None` disables BFD.
+    pub bfd: Option<Bfd>,
+    /// Whether the peer keeps our routes for the restart time even after a NOTIFICATION or an expired hold time
+    /// (RFC 8538).
+    pub graceful_notification: bool,
+    /// Our role towards the peer (RFC 9234); `None` omits the capability.
+    pub role: Option<BgpRole>,
+    /// Default attributes of all routes advertised to this peer.
+    pub attributes: Attributes,
+}
+
+impl Default for PeerOptions {
+    fn default() -> Self {
+        Self {
+            port: BGP_PORT,
+            peer_as: None,
+            password: None,
+            distance: PeerDistance::default(),
+            bfd: None,
+            graceful_notification: false,
+            role: None,
+            attributes: Attributes::default(),
+        }
+    }
+}
+
+/// TCP port of BGP (RFC 4271 section 8).
+pub const BGP_PORT: u16 = 179;
+
+/// A BGP session as this node opens it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerConfig {
+    /// Address or interface of the peer.
+    pub name: PeerName,
+    /// Options of the peer.
+    pub options: PeerOptions,
+    /// Local AS.
+    pub local_as: AsNumber,
+    /// Local BGP Identifier.
+    pub router_id: RouterId,
+    /// Local address and interface of the session.
+    #[serde(rename = "source")]
+    pub update_source: UpdateSource,
+    /// Advertised address families.
+    pub families: BTreeSet<Family>,
+    /// Next hops to advertise instead of the local address of the session.
+    pub next_hops: NextHops,
+    /// Hold time (RFC 4271 section 4.2): zero, or at least three seconds.
+    pub hold_time: Duration,
+    /// Interval between KEEPALIVE messages; at most a third of the negotiated hold time.
+    pub keepalive: Duration,
+}
+
+impl PeerConfig {
+    /// Returns `routes` with the default attributes of this peer.
+    #[must_use]
+    pub fn routes_with_defaults<'a>(&self, routes: &'a Routes) -> Cow<'a, Routes> {
+        if self.options.attributes == Attributes::default() {
+            return Cow::Borrowed(routes);
+        }
+        let own = |own: &Attributes| own.clone().with_defaults(&self.options.attributes);
+        Cow::Owned(collect_routes(
+            routes.iter().map(|(prefix, attributes)| (*prefix, own(attributes))),
+        ))
+    }
+}
+
+/// Distance to a BGP peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum PeerDistance {
+    /// On the same segment.
+    #[default]
+    #[serde(rename = "Neighbour")]
+    Direct,
+    /// At most this many hops away; sets the TTL of sent packets.
+    Multihop(u8),
+    /// At most this many hops away, checked by the TTL of received packets (GTSM, RFC 5082); 1 is a direct
+    /// neighbour.
+    #[serde(rename = "Secured")]
+    TtlSecurity(u8),
+}
+
+/// Local end of a BGP session; the routing table decides what is `None`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct UpdateSource {
+    /// Local address.
+    pub address: Option<IpAddr>,
+    /// Local interface.
+    pub interface: Option<String>,
+}
+
+/// Configured next hops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct NextHops {
+    /// IPv4 next hop.
+    pub v4: Option<Ipv4Addr>,
+    /// IPv6 next hop.
+    pub v6: Option<Ipv6Addr>,
+}
+
+impl NextHops {
+    /// The next hop for `family`.
+    #[must_use]
+    pub fn for_family(self, family: Family) -> Option<IpAddr> {
+        match family {
+            Family::V4 => self.v4.map(IpAddr::V4),
+            Family::V6 => self.v6.map(IpAddr::V6),
+        }
+    }
+}
+
+impl FromIterator<IpAddr> for NextHops {
+    fn from_iter<T: IntoIterator<Item = IpAddr>>(addresses: T) -> Self {
+        let mut all = Self::default();
+        for address in addresses {
+            match address {
+                IpAddr::V4(address) => all.v4 = Some(address),
+                IpAddr::V6(address) => all.v6 = Some(address),
+            }
+        }
+        all
+    }
+}
+
+/// BFD timing (RFC 5880 section 6.8.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bfd {
+    /// Minimum interval between sent packets, at least 10 milliseconds.
+    pub transmit: Duration,
+    /// Minimum supported interval between received packets, at least 10 milliseconds.
+    pub receive: Duration,
+    /// Number of consecutive lost packets after which the session is down.
+    pub multiplier: NonZeroU8,
+}
+
+/// Role of a speaker towards its peer, numbered as in the capability (RFC 9234 section 4.1).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct BgpRole(pub u8);
+
+impl BgpRole {
+    /// Transit provider of the peer.
+    pub const PROVIDER: Self = Self(0);
+    /// Route server.
+    pub const ROUTE_SERVER: Self = Self(1);
+    /// Client of a route server.
+    pub const ROUTE_SERVER_CLIENT: Self = Self(2);
+    /// Customer of the peer.
+    pub const CUSTOMER: Self = Self(3);
+
+    /// The role required of the peer; unpaired roles require the same.
+    #[must_use]
+    pub const fn counterpart(self) -> Self {
+        match self {
+            Self::PROVIDER => Self::CUSTOMER,
+            Self::CUSTOMER => Self::PROVIDER,
+            Self::ROUTE_SERVER => Self::ROUTE_SERVER_CLIENT,
+            Self::ROUTE_SERVER_CLIENT => Self::ROUTE_SERVER,
+            other => other,
+        }
+    }
+}
+
+/// Names as in router configurations.
+impl fmt::Display for BgpRole {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::PROVIDER => f.write_str("provider"),
+            Self::ROUTE_SERVER => f.write_str("rs-server"),
+            Self::ROUTE_SERVER_CLIENT => f.write_str("rs-client"),
+            Self::CUSTOMER => f.write_str("customer"),
+            Self(number) => write!(f, "role {number}"),
+        }
+    }
+}
+
+/// Distance of peers behind other routers, as in kube-vip.
+pub const MULTIHOP_DISTANCE: PeerDistance = PeerDistance::Multihop(50);
+
+/// BGP settings that a cloud has for this node, from annotations or from its API.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodePeers {
+    /// Local AS number.
+    pub local_as: AsNumber,
+    /// Source address of sessions; an IPv4 address is also the router ID.
+    pub source: IpAddr,
+    /// Peers.
+    pub peers: Vec<PeerSpec>,
+}
+
+/// Peer as configured. Values that depend on the addresses of this node are added by the planner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PeerSpec {
+    /// Address or interface of the peer.
+    pub name: PeerName,
+    /// Options of the peer.
+    pub options: PeerOptions,
+    /// Next hops to announce instead of the session address.
+    pub next_hops: NextHopMode,
+}
+
+/// Selection of the next hops announced to a peer, for the address family other than that of the session
+/// (`mpbgp_nexthop`) or for any.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum NextHopMode {
+    /// Addresses of the interface that leads to the peer, or of the configured source interface.
+    #[default]
+    Auto,
+    /// Configured next hops (`fixed`).
+    Fixed(NextHops),
+    /// Configured next hops, also for the address family of the session (`next_hop`); a missing family is chosen as in
+    /// [`Self::Auto`].
+    Explicit(NextHops),
+}

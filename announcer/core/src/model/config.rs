@@ -1,0 +1,348 @@
+//! Configuration of the announcer: parsed settings in types that exclude invalid combinations.
+
+use crate::model::bgp_peer::{NextHops, PeerName, PeerOptions, PeerSpec, RouterId, UpdateSource};
+use crate::model::hello::Sender;
+use crate::model::interface::InterfaceName;
+use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+use types::address::{Family, Vip};
+use types::bgp::AsNumber;
+use types::kubernetes::{NodeName, ObjectKey};
+use types::leader_election::LeaseSettings;
+
+/// Settings that the planner depends on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a setting by itself")]
+pub struct Config {
+    /// Name of the node this process runs on.
+    pub node: NodeName,
+    /// Layer 2 mode: the owner of a VIP answers ARP and NDP for it on its network segment (`vip_arp`). If `false`, VIPs
+    /// are reached by routes, and candidates need not share a segment.
+    pub arp: bool,
+    /// The only mode in which VIPs are to be announced, if it cannot be used: then none is.
+    pub unsupported_mode: Option<UnusableMode>,
+    /// The owner of a VIP configures it on an interface, and has a cloud route it there: by an API, or by a command.
+    pub cloud: bool,
+    /// Announces VIPs by BGP (`bgp_enable`).
+    pub bgp: Option<BgpConfig>,
+    /// Kernel routing table that gets a route for each VIP served by this node (`vip_routingtable`).
+    pub routing_table: Option<RoutingTable>,
+    /// Announces Services (`svc_enable`).
+    pub services: bool,
+    /// Announces the control-plane address (`cp_enable`).
+    pub control_plane: Option<ControlPlaneConfig>,
+    /// Addresses to use of a DNS name (`dns_mode`).
+    pub dns_mode: DnsMode,
+    /// Settings of DHCP.
+    pub dhcp: DhcpConfig,
+    /// Interface for Services; `None`: the interface of the default route.
+    pub services_interface: Option<InterfaceName>,
+    /// Prefers an interface whose subnet contains the VIP (`vip_servicesinterface=auto`).
+    pub interface_by_subnet: bool,
+    /// Accepted values of `loadBalancerClass`.
+    pub class: ClassRule,
+    /// Lease of the default group, which has all Services without a group of their own (`svc_leasename`).
+    pub services_lease: ObjectKey,
+    /// Number of nodes that announce.
+    pub ownership_mode: OwnershipMode,
+    /// Writes VIPs to the status of Services; `false` with `disable_service_updates`.
+    pub update_status: bool,
+    /// Labels this Node with the Services it announces (`enable_node_labeling`).
+    pub label_node: bool,
+    /// Drops traffic to ports of a VIP that none of its Services has (`enable_service_security`).
+    pub port_filter: bool,
+    /// Asks the router to forward the ports of Services that request it (`enable_upnp`).
+    pub port_mapping: bool,
+    /// Forwards established connections to the former owner of a VIP (`vip_keep_connections`).
+    pub keep_connections: bool,
+    /// Nodes send hellos; otherwise the holder of the Lease owns everything (`vip_hello_interval=0`).
+    pub hellos: bool,
+    /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
+    pub tenant_pools: Option<ObjectKey>,
+}
+
+impl Config {
+    /// Returns the default configuration of `node`.
+    #[must_use]
+    pub fn new(node: NodeName) -> Self {
+        Self {
+            node,
+            arp: true,
+            unsupported_mode: None,
+            cloud: false,
+            bgp: None,
+            routing_table: None,
+            services: true,
+            control_plane: None,
+            dns_mode: DnsMode::First,
+            dhcp: DhcpConfig::default(),
+            services_interface: None,
+            interface_by_subnet: false,
+            class: ClassRule { name: "kube-vip.io/kube-vip-class".to_owned(), accept_unset: true },
+            services_lease: ObjectKey::new("kube-system", "plndr-svcs-lock"),
+            ownership_mode: OwnershipMode::Single,
+            update_status: true,
+            label_node: false,
+            port_filter: false,
+            port_mapping: false,
+            keep_connections: true,
+            hellos: true,
+            tenant_pools: None,
+        }
+    }
+}
+
+/// An announcement mode that is enabled and cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum UnusableMode {
+    /// This version does not have the mode with this name.
+    Unsupported(&'static str),
+    /// Equinix Metal is enabled without the URL of its API.
+    MetalWithoutUrl,
+}
+
+impl fmt::Display for UnusableMode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unsupported(mode) => write!(f, "{mode} is not supported yet"),
+            Self::MetalWithoutUrl => {
+                f.write_str("Equinix Metal needs the URL of its API (vip_metal_url)")
+            }
+        }
+    }
+}
+
+/// Settings of the control-plane address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ControlPlaneConfig {
+    /// Interface to announce on (`vip_interface`); `None`: the interface of the default route.
+    pub interface: Option<InterfaceName>,
+    /// Addresses and DNS names as configured (`address`); never empty.
+    pub addresses: Vec<ControlPlaneAddress>,
+    /// Port of the API server on this node (`port`).
+    pub port: u16,
+    /// Lease that records the owner (`vip_leasename`).
+    pub lease: ObjectKey,
+    /// Annotations written to that Lease (`vip_leaseannotations`).
+    pub lease_annotations: BTreeMap<String, String>,
+    /// One node at a time has the address. If `false`, every node with a healthy API server announces it
+    /// (`vip_leaderelection=false`, only without ARP).
+    pub leader_election: bool,
+}
+
+/// Control-plane address as configured.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ControlPlaneAddress {
+    /// An IP address.
+    Vip(Vip),
+    /// A DNS name in lower case.
+    Dns(String),
+}
+
+/// Address families to use of a DNS name (`dns_mode`). An address in use is kept while the name still resolves to it.
+/// Otherwise the lowest one is chosen, independent of the order of the answer, so that all nodes choose the same.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DnsMode {
+    /// One address, IPv4 if there is one.
+    #[default]
+    First,
+    /// One IPv4 address.
+    Ipv4,
+    /// One IPv6 address.
+    Ipv6,
+    /// One address of each family.
+    Dual,
+}
+
+/// Number of nodes that announce Services without a setting of their own (`svc_election`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnershipMode {
+    /// One node announces all Services that any node may announce.
+    Single,
+    /// Each Service has its own owner; owners are spread over the nodes.
+    PerService,
+    /// Every node that may serve a Service announces it and routers balance the traffic (ECMP); not with ARP.
+    AllNodes,
+}
+
+/// Accepted values of `loadBalancerClass`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClassRule {
+    /// Accepted class (`lb_class_name`); empty: none.
+    pub name: String,
+    /// Accepts Services without a class.
+    pub accept_unset: bool,
+}
+
+impl ClassRule {
+    /// Returns `true` if Services of `class` are handled by this program.
+    #[must_use]
+    pub fn accepts(&self, class: Option<&str>) -> bool {
+        class.map_or(self.accept_unset, |class| !self.name.is_empty() && class == self.name)
+    }
+}
+
+/// Settings of the Lease-based leader election for Services.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ElectionConfig {
+    /// Lease to hold.
+    pub lease: ObjectKey,
+    /// Identity and timeouts.
+    pub settings: LeaseSettings,
+}
+
+/// Settings of the hello protocol.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HelloConfig {
+    /// Name and instance sent in each hello.
+    pub sender: Sender,
+    /// Interval of hellos while this node owns a VIP group; `None`: hellos are disabled and only Leases decide.
+    pub interval: Option<Duration>,
+    /// UDP port.
+    pub port: u16,
+}
+
+/// Interval of gratuitous ARP and NDP announcements after the first burst (`vip_arpRate`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ArpInterval(pub Duration);
+
+// BGP settings.
+
+/// Settings of BGP mode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BgpConfig {
+    /// Local AS number (`bgp_as`).
+    pub local_as: AsNumber,
+    /// Source of the router ID.
+    pub router_id: RouterIdSource,
+    /// Source of the peer list.
+    pub peers: PeerSource,
+    /// Local address or interface of sessions (`bgp_sourceip`, `bgp_sourceif`).
+    pub source: UpdateSource,
+    /// Hold time (`bgp_hold_time`): zero or at least three seconds.
+    pub hold_time: Duration,
+    /// Keepalive interval (`bgp_keepalive_interval`).
+    pub keepalive: Duration,
+    /// Accepts incoming connections of the peers (`bgp_listen`).
+    pub listen: bool,
+    /// Also configures Service VIPs on the interface for Services (`bgp_attach_ip_to_interface`); not needed to reach
+    /// them.
+    pub attach_vips: bool,
+    /// Prefixes announced instead of the VIPs they contain.
+    pub aggregates: Aggregates,
+}
+
+/// Source of the router ID.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RouterIdSource {
+    /// Configured value (`bgp_routerid`).
+    Configured(RouterId),
+    /// First IPv4 address of this interface (`bgp_routerinterface`).
+    Interface(InterfaceName),
+    /// First IPv4 address of the interface of the default route; a hash of the node name if there is none.
+    Auto,
+}
+
+/// Source of the peer list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PeerSource {
+    /// Configured peers; never empty and without duplicates.
+    Configured(Vec<PeerSpec>),
+    /// Annotations of this Node with this prefix and a slash (`annotation`). They also set the local AS and the source
+    /// address.
+    Annotations(String),
+    /// The API of Equinix Metal (`vip_metal`). It also sets the local AS and the source address.
+    MetalApi,
+}
+
+/// Prefixes announced instead of the VIPs they contain, as long as there is at least one (`bgp_aggregate`).
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Aggregates(pub BTreeSet<IpNet>);
+
+impl Aggregates {
+    /// Returns the prefix to announce for `vip`: the longest aggregate that contains it, otherwise its /32 or /128.
+    #[must_use]
+    pub fn prefix_for(&self, vip: Vip) -> IpNet {
+        let containing = self.0.iter().filter(|it| it.contains(&vip.ip()));
+        containing.max_by_key(|it| it.prefix_len()).copied().unwrap_or_else(|| vip.ip().into())
+    }
+}
+
+/// Settings of DHCP.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DhcpConfig {
+    /// Families that are leased for a DNS name (`dhcp_mode`).
+    pub name_families: BTreeSet<Family>,
+    /// The address of the control plane's name is leased (`vip_ddns`).
+    pub ddns: bool,
+    /// Leases use the hardware address of the node unless an annotation says otherwise (`dhcp_node_mac`).
+    pub node_mac: bool,
+    /// Attempt with which a missing answer is reported (`dhcp_backoff_attempts`).
+    pub attempts: u32,
+}
+
+impl Default for DhcpConfig {
+    fn default() -> Self {
+        Self { name_families: [Family::V4].into(), ddns: false, node_mac: false, attempts: 3 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vip_has_a_host_route_unless_an_aggregate_contains_it() {
+        let prefix_for = |aggregates: &Aggregates, vip: &str| {
+            aggregates.prefix_for(vip.parse().unwrap()).to_string()
+        };
+        let none = Aggregates::default();
+        assert_eq!(prefix_for(&none, "192.0.2.7"), "192.0.2.7/32");
+        assert_eq!(prefix_for(&none, "2001:db8::7"), "2001:db8::7/128");
+        let aggregates =
+            Aggregates(["192.0.2.0/24", "192.0.2.0/28"].map(|it| it.parse().unwrap()).into());
+        assert_eq!(prefix_for(&aggregates, "192.0.2.7"), "192.0.2.0/28");
+        assert_eq!(prefix_for(&aggregates, "192.0.2.70"), "192.0.2.0/24");
+        assert_eq!(prefix_for(&aggregates, "198.51.100.9"), "198.51.100.9/32");
+    }
+}
+
+// Kernel routing table that routing daemons on this host (BIRD, FRR) export to their routers.
+
+/// Settings of the routing table and of our routes in it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RoutingTable {
+    /// Table ID (`vip_routingtableid`).
+    pub id: u32,
+    /// Route protocol number that identifies our routes (`vip_routingprotocol`).
+    pub protocol: u8,
+    /// Type of the routes (`vip_routingtabletype`).
+    pub route_type: RouteType,
+    /// Also removes routes that a previous process left (`vip_cleanroutingtable`).
+    pub clean_up: bool,
+}
+
+/// Route type (`RTN_*`, linux/rtnetlink.h).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RouteType(pub u8);
+
+impl RouteType {
+    /// Forwards packets through the interface.
+    pub const UNICAST: Self = Self(1);
+    /// Delivers packets to this host.
+    pub const LOCAL: Self = Self(2);
+    /// Drops packets.
+    pub const BLACKHOLE: Self = Self(6);
+    /// Rejects packets as "host unreachable".
+    pub const UNREACHABLE: Self = Self(7);
+    /// Rejects packets as "administratively prohibited".
+    pub const PROHIBIT: Self = Self(8);
+
+    /// Returns `true` if routes of this type have an interface.
+    #[must_use]
+    pub const fn has_interface(self) -> bool {
+        self.0 < Self::BLACKHOLE.0
+    }
+}

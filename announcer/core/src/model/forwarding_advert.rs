@@ -1,0 +1,102 @@
+//! What a hello says about kept connections.
+
+use serde::{Deserialize, Serialize};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::ops::{BitAnd, BitOr};
+use std::time::Duration;
+use types::address::{Family, Vip};
+
+/// Set of hash buckets of VIPs; the bucket of a VIP is its lowest seven bits. So any number of VIPs fits into each
+/// hello, and VIPs that share a bucket only cost additional hops.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct VipBuckets(pub u128);
+
+impl VipBuckets {
+    /// No bucket.
+    pub const NONE: Self = Self(0);
+    /// All buckets.
+    pub const ALL: Self = Self(u128::MAX);
+
+    /// Returns the buckets of `vips`.
+    pub fn of<'a>(vips: impl IntoIterator<Item = &'a Vip>) -> Self {
+        Self(vips.into_iter().fold(0, |bits, vip| bits | 1 << Self::index(*vip)))
+    }
+
+    /// Returns the number of the bucket of `vip`.
+    #[must_use]
+    pub const fn index(vip: Vip) -> u8 {
+        match vip.ip() {
+            IpAddr::V4(ip) => ip.octets()[3] & 0x7f,
+            IpAddr::V6(ip) => ip.octets()[15] & 0x7f,
+        }
+    }
+
+    /// Returns whether the bucket of `vip` is in the set.
+    #[must_use]
+    pub const fn contains(self, vip: Vip) -> bool {
+        self.0 & 1 << Self::index(vip) != 0
+    }
+
+    /// Returns whether there is no bucket.
+    #[must_use]
+    pub const fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl BitOr for VipBuckets {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl BitAnd for VipBuckets {
+    type Output = Self;
+
+    fn bitand(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+}
+
+/// Addresses by which neighbors reach a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct NodeAddresses {
+    /// Next hop for IPv4 packets.
+    pub v4: Option<Ipv4Addr>,
+    /// Next hop for IPv6 packets.
+    pub v6: Option<Ipv6Addr>,
+}
+
+impl NodeAddresses {
+    /// Returns the addresses, IPv4 first.
+    pub fn iter(self) -> impl Iterator<Item = IpAddr> {
+        self.v4.map(IpAddr::V4).into_iter().chain(self.v6.map(IpAddr::V6))
+    }
+
+    /// Returns the address of `family`.
+    #[must_use]
+    pub fn of_family(self, family: Family) -> Option<IpAddr> {
+        self.iter().find(|ip| Family::of(*ip) == family)
+    }
+}
+
+/// Part of a hello by which its sender asks for packets that other nodes do not know.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct ForwardingAdvert {
+    /// Where to send them.
+    pub addresses: NodeAddresses,
+    /// VIPs that the sender has given away and may still have connections of.
+    pub former: VipBuckets,
+    /// VIPs that the sender serves now, and forwards unknown packets of.
+    pub serving: VipBuckets,
+    /// Number of connections to VIPs that the sender has given away.
+    pub connections: u32,
+    /// Time since the sender last counted forwarded packets.
+    pub counted_ago: Duration,
+    /// Time since a count last showed that forwarded IPv4 packets arrive.
+    pub received_v4_ago: Duration,
+    /// The same for IPv6.
+    pub received_v6_ago: Duration,
+}

@@ -1,0 +1,39 @@
+//! What the hellos of other members say, for those who read and write Leases.
+
+use crate::model::hello::GroupId;
+use std::collections::BTreeSet;
+use types::kubernetes::NodeName;
+
+/// What the hellos of other members say.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct HeardMembers {
+    /// Groups named by a Lease whose owner is heard.
+    pub owned_groups: BTreeSet<GroupId>,
+    /// Groups for all Services that members are candidates for. One other than ours belongs to another cluster, or to a
+    /// node that identifies this one differently.
+    pub service_candidates: BTreeSet<GroupId>,
+    /// Nodes of live members that announce the Services of this cluster.
+    pub nodes: BTreeSet<NodeName>,
+    /// Enough members are heard that hellos decide about every group, whichever node fails.
+    pub has_witnesses: bool,
+    /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
+    pub address_conflicts: u64,
+}
+
+impl HeardMembers {
+    /// Combines what is heard on several interfaces.
+    #[must_use]
+    pub fn merge<'a>(interfaces: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut merged = Self::default();
+        let mut has_witnesses = None;
+        for heard in interfaces {
+            merged.owned_groups.extend(&heard.owned_groups);
+            merged.service_candidates.extend(&heard.service_candidates);
+            merged.nodes.extend(heard.nodes.iter().cloned());
+            merged.address_conflicts += heard.address_conflicts;
+            has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
+        }
+        merged.has_witnesses = has_witnesses.unwrap_or(false);
+        merged
+    }
+}

@@ -1,0 +1,136 @@
+//! State of all interfaces, as passed between the controller, the election and the VIP manager.
+
+use crate::model::forwarding_advert::NodeAddresses;
+use crate::model::hello::{CandidateGroups, GroupId};
+use crate::model::interface::InterfaceName;
+use crate::model::traffic_rules::TrafficRules;
+use crate::model::vip_groups::VipGroups;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use types::address::{MacAddress, Vip};
+use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role};
+
+/// VIPs and addresses of one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ForwardingPlan {
+    /// Kernel index of the interface.
+    pub interface_index: u32,
+    /// Addresses of this node on it.
+    pub addresses: NodeAddresses,
+    /// Default group of the Services, which tells this cluster from others; `None` until they are known.
+    pub default_group: Option<GroupId>,
+    /// All VIP groups.
+    pub groups: Arc<VipGroups>,
+    /// VIPs that are reached by routes, and those whose connections must not be kept.
+    pub traffic_rules: Arc<TrafficRules>,
+}
+
+impl ForwardingPlan {
+    pub(crate) fn is_routed(&self) -> bool {
+        self.default_group.and_then(|id| self.groups.get(&id)).is_some_and(|group| group.routed)
+    }
+
+    pub(crate) fn is_kept(&self, vip: Vip) -> bool {
+        !self.traffic_rules.flush_conntrack.contains(&vip)
+    }
+
+    /// Returns the layer 2 VIPs of these groups. Connections to the control plane end in sockets, which need the address.
+    pub(crate) fn l2_vips<'a>(
+        &'a self,
+        groups: impl IntoIterator<Item = &'a GroupId>,
+    ) -> impl Iterator<Item = &'a Vip> {
+        let groups = groups.into_iter().filter_map(|id| self.groups.get(id));
+        let vips = groups.filter(|it| it.role == Role::Services).flat_map(|it| it.l2_vips());
+        vips.filter(|vip| self.is_kept(**vip))
+    }
+
+    /// Returns the VIPs that are reached by routes, and whether this node announces each.
+    pub(crate) fn routed_vips(&self) -> impl Iterator<Item = (&Vip, &bool)> {
+        let routed = self.is_routed().then_some(&self.traffic_rules.routed);
+        routed.into_iter().flatten().filter(|(vip, _)| self.is_kept(**vip))
+    }
+
+    pub(crate) fn all_vips(&self) -> impl Iterator<Item = &Vip> {
+        self.l2_vips(self.groups.keys()).chain(self.routed_vips().map(|(vip, _)| vip))
+    }
+}
+
+/// State of all interfaces that carry VIPs.
+pub type InterfaceInputs = BTreeMap<InterfaceName, InterfaceInput>;
+
+/// What the hello thread needs to know about an interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InterfaceInput {
+    /// The kernel's interface index.
+    pub index: u32,
+    /// An IPv4 address of this node on it, if there is one.
+    pub ip: Option<Ipv4Addr>,
+    /// Carrier, MAC address and gateways.
+    pub state: InterfaceState,
+    /// The VIP groups that this node is a candidate for.
+    pub desired: DesiredState,
+    /// The VIPs whose connections are kept when they move.
+    pub forwarding: ForwardingPlan,
+}
+
+/// Groups that this node may own on this interface, and its own state.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DesiredState {
+    /// The groups.
+    pub groups: Arc<VipGroups>,
+    /// The set is incomplete: the cluster state is not fully known yet. Leases and labels that name more groups are
+    /// left alone until it is.
+    pub incomplete: bool,
+    /// Health of this node.
+    pub health: NodeHealthByRole,
+    /// Other nodes that are not healthy according to the API. Groups reached by routes may be taken from them, even
+    /// where their hellos are not received here.
+    pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
+    /// Groups that show which cluster and Services this process is a candidate for.
+    pub candidate_groups: CandidateGroups,
+    /// This is the only node of the cluster.
+    pub is_single_node: bool,
+    /// The process is shutting down: all groups are handed over.
+    pub shutting_down: bool,
+}
+
+/// State of the interface, as far as the election needs it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct InterfaceState {
+    /// The interface is up and has carrier, including the ports below it.
+    pub carrier: bool,
+    /// Hardware address.
+    pub mac: Option<MacAddress>,
+    /// Next hops of the default route, if it uses this interface.
+    pub gateways: BTreeSet<IpAddr>,
+    /// Addresses of other nodes of the cluster in the subnets of the interface, whether kube-vip runs there or not.
+    pub nodes: BTreeSet<IpAddr>,
+    /// VIPs from DHCP with the hardware addresses of their leases, which every owner uses.
+    pub leased: BTreeSet<(Vip, MacAddress)>,
+}
+
+/// Installed VIPs, by interface.
+pub type InstalledByInterface = BTreeMap<InterfaceName, InstalledVips>;
+
+/// Installed VIPs of one interface.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct InstalledVips {
+    /// VIP groups that are installed in whole or in part.
+    pub groups: InstalledGroups,
+    /// Owned addresses that are installed.
+    pub vips: BTreeSet<Vip>,
+}
+
+/// Groups whose addresses the kernel has.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct InstalledGroups {
+    /// Groups with every address on the interface.
+    pub complete: BTreeSet<GroupId>,
+    /// Groups with at least one address on the interface.
+    pub present: BTreeSet<GroupId>,
+    /// The interface has no fence: if this process ends, the kernel answers until the addresses expire.
+    pub unfenced: bool,
+    /// The kernel cannot fall silent by itself when it hears another owner, so nothing may be left to it during a restart.
+    pub must_hand_over: bool,
+}

@@ -1,0 +1,441 @@
+//! Reasons why a Service is not announced, and warnings about Services and this node. Logs, metrics and Events use the
+//! same texts.
+
+use crate::dhcp::plan::LeaseProblem;
+use crate::dns::LookupError;
+use crate::dns::service_names::UnresolvedName;
+use crate::model::config::{ClassRule, UnusableMode};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use types::address::{InvalidVipError, Vip};
+use types::annotations::{
+    EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
+    WITHOUT_ENDPOINTS,
+};
+use types::kubernetes::{
+    NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy, UnsupportedFeature,
+};
+
+/// Reason why no node announces a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NotAnnouncedReason {
+    /// The annotation `kube-vip.io/ignore` is set, or it is the control-plane Service of a cloud's controller.
+    Ignored,
+    /// Its `loadBalancerClass` belongs to another program.
+    ForeignClass,
+    /// It is being deleted.
+    Deleting,
+    /// It has no address yet.
+    NoAddress,
+    /// One of its addresses is invalid.
+    AddressInvalid(InvalidVipError),
+    /// A DNS name gives it no address.
+    NameNotResolved(UnresolvedName),
+    /// It has no endpoint; with externalTrafficPolicy Local, no serving one.
+    NoEndpoints,
+    /// Another Service or the cluster already uses its address, with details.
+    AddressTaken(String),
+    /// Its address has another purpose on this host, with details. Other nodes may not know that.
+    HostAddress(String),
+    /// It exceeds a limit, with details.
+    LimitExceeded(String),
+    /// The name of the interface that it requests is invalid, with details.
+    InterfaceInvalid(String),
+    /// Tenants are isolated, and its namespace may not have what it requests, with details.
+    NotAllowed(String),
+    /// Tenants are isolated, and this ConfigMap, which says what they may have, cannot be read.
+    PoolsUnreadable(ObjectKey),
+    /// It requests addresses by DHCP only, and has no lease; with the problem, if this node knows one.
+    AwaitsDhcp(Option<LeaseProblem>),
+    /// The only enabled announcement mode is not supported.
+    ModeUnsupported(UnusableMode),
+}
+
+impl NotAnnouncedReason {
+    /// Value in JSON.
+    #[must_use]
+    pub const fn label(&self) -> &'static str {
+        match self {
+            Self::Ignored => "ignored",
+            Self::ForeignClass => "class",
+            Self::Deleting => "deleting",
+            Self::NoAddress => "noAddress",
+            Self::AddressInvalid(_)
+            | Self::NameNotResolved(UnresolvedName {
+                error: Some(LookupError::InvalidVip(_)),
+                ..
+            }) => "addressInvalid",
+            Self::NameNotResolved(_) => "nameNotResolved",
+            Self::NoEndpoints => "noEndpoints",
+            Self::AddressTaken(_) | Self::HostAddress(_) => "addressTaken",
+            Self::LimitExceeded(_) => "limitExceeded",
+            Self::InterfaceInvalid(_) => "interfaceInvalid",
+            Self::NotAllowed(_) | Self::PoolsUnreadable(_) => "notAllowed",
+            Self::AwaitsDhcp(_) => "dhcp",
+            Self::ModeUnsupported(_) => "modeUnsupported",
+        }
+    }
+
+    /// Says why `service` is not announced and what to do about it. `class` is the class that this program handles.
+    #[must_use]
+    pub fn explanation(&self, service: &Service, class: &ClassRule) -> String {
+        match self {
+            Self::Ignored if service.options.is_cloud_control_plane => format!(
+                "annotation {METALLB_POOL} marks it as the control-plane Service of a cloud's controller, which moves its address"
+            ),
+            Self::Ignored => {
+                format!("annotation {IGNORE} is set: remove it to announce the Service")
+            }
+            Self::ForeignClass => match (&service.load_balancer_class, class.name.as_str()) {
+                (Some(foreign), "") => {
+                    format!("loadBalancerClass {foreign} is left to another program")
+                }
+                (Some(foreign), ours) => format!(
+                    "loadBalancerClass {foreign} is left to another program: create the Service with class {ours} to \
+                     announce it here"
+                ),
+                (None, ours) => format!(
+                    "no loadBalancerClass, and lb_class_only is set: create the Service with class {ours}"
+                ),
+            },
+            Self::Deleting => "being deleted: if it stays, look at its finalizers".to_owned(),
+            Self::NoAddress if !service.ingress.is_empty() => format!(
+                "its address is only in the status: set disable_service_updates if another controller writes it there, or the \
+                 annotation {LOADBALANCER_IPS}; addresses of nodes are never announced"
+            ),
+            Self::NoAddress => format!(
+                "no address yet: \"kubectl describe service\" shows why, or set the annotation {LOADBALANCER_IPS}"
+            ),
+            Self::AddressInvalid(error) => {
+                format!("{error}: correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP")
+            }
+            Self::NameNotResolved(UnresolvedName { name, error: Some(error) }) => format!(
+                "{name} gives it no address: correct the annotation {LOADBALANCER_IPS} or the records of the name; error of \
+                 the last lookup: {error}"
+            ),
+            Self::NameNotResolved(name) => name.to_string(),
+            Self::NoEndpoints => without_endpoints(service.traffic_policy),
+            Self::AddressTaken(detail)
+            | Self::HostAddress(detail)
+            | Self::LimitExceeded(detail)
+            | Self::InterfaceInvalid(detail)
+            | Self::NotAllowed(detail) => detail.clone(),
+            Self::PoolsUnreadable(key) => format!(
+                "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the administrator to allow it to \
+                 list and watch that"
+            ),
+            Self::AwaitsDhcp(Some(problem)) => problem.to_string(),
+            Self::AwaitsDhcp(None) => {
+                "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned()
+            }
+            Self::ModeUnsupported(mode) => without_mode(*mode),
+        }
+    }
+}
+
+fn without_endpoints(policy: TrafficPolicy) -> String {
+    match policy {
+        TrafficPolicy::Local => {
+            "no node has a ready pod of it, which externalTrafficPolicy Local needs: check its pods and its selector".to_owned()
+        }
+        TrafficPolicy::Cluster => {
+            format!("no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}")
+        }
+    }
+}
+
+/// Warnings by Service. Plans share those that have not changed.
+pub type Warnings = BTreeMap<ServiceKey, Arc<ServiceWarnings>>;
+
+/// All warnings of one Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceWarnings {
+    /// UID of the Service.
+    pub uid: String,
+    /// The warnings, each once.
+    pub warnings: Vec<ServiceWarning>,
+}
+
+/// Adds a warning about `service`.
+pub(crate) fn add_warning(all: &mut Warnings, service: &Service, warning: ServiceWarning) {
+    let none =
+        || Arc::new(ServiceWarnings { uid: service.uid.clone(), warnings: Vec::with_capacity(1) });
+    let of_service = all.entry(service.key.clone()).or_insert_with(none);
+    if !of_service.warnings.contains(&warning) {
+        Arc::make_mut(of_service).warnings.push(warning);
+    }
+}
+
+/// Problem of a Service, reported once as a Warning Event.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ServiceWarning {
+    /// It gets no DHCP lease, or is about to lose it.
+    Dhcp(LeaseProblem),
+    /// One of its addresses is invalid, with the reason.
+    AddressInvalid(String),
+    /// A DNS name gives it no address, with the reason.
+    NameNotResolved(String),
+    /// Another Service or the cluster already uses its address, with details.
+    AddressTaken(String),
+    /// It exceeds a limit, with details.
+    LimitExceeded(String),
+    /// The name of the interface that it requests is invalid, with details.
+    InterfaceInvalid(String),
+    /// Its namespace may not have what it requests, with details.
+    NotAllowed(String),
+    /// An annotation is ignored, because another Service had its address first; with details.
+    AddressShared(String),
+    /// It has no address yet, with what it waits for.
+    NoAddress(String),
+    /// It has no endpoint that counts with this policy.
+    NoEndpoints(TrafficPolicy),
+    /// It has an address and endpoints, and no node announces it where clients reach them; with the reason.
+    NotAnnounced(String),
+    /// The group that it requests is ignored, with the reason. It is announced without.
+    LeaseNameIgnored(String),
+    /// An annotation about its routes is ignored, with the reason. It is announced without.
+    RouteIgnored(String),
+    /// An annotation about port mappings is ignored, with the reason. It is announced without.
+    PortMappingIgnored(String),
+    /// The router does not forward all its ports, with details.
+    PortMappingFailed(String),
+    /// The cloud does not assign this address to its owner, with the reason.
+    CloudAssignmentFailed(Vip, String),
+    /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
+    NodeUnknown(NodeName),
+    /// It requests features that this version does not have. It is announced without.
+    FeatureUnsupported(Box<[UnsupportedFeature]>),
+    /// It is not announced: the only enabled announcement mode is not supported.
+    ModeUnsupported(UnusableMode),
+}
+
+impl ServiceWarning {
+    /// Returns whether every Service may have this problem for a moment, so that it is reported only if it lasts.
+    #[must_use]
+    pub const fn is_delayed(&self) -> bool {
+        matches!(self, Self::NoAddress(_) | Self::NoEndpoints(_) | Self::NotAnnounced(_))
+    }
+
+    /// Returns the `reason` of the Event.
+    #[must_use]
+    pub const fn reason(&self) -> &'static str {
+        match self {
+            Self::Dhcp(LeaseProblem::Waiting(_)) => "AwaitsDHCP",
+            Self::Dhcp(LeaseProblem::Refused(_) | LeaseProblem::Ignored(_)) => "DHCPRefused",
+            Self::AddressInvalid(_) => "AddressInvalid",
+            Self::NameNotResolved(_) => "NameNotResolved",
+            Self::AddressTaken(_) => "AddressTaken",
+            Self::LimitExceeded(_) => "LimitExceeded",
+            Self::InterfaceInvalid(_) => "InterfaceInvalid",
+            Self::NotAllowed(_) => "NotAllowed",
+            Self::AddressShared(_) => "AddressShared",
+            Self::NoAddress(_) => "NoAddress",
+            Self::NoEndpoints(_) => "NoEndpoints",
+            Self::NotAnnounced(_) => "NotAnnounced",
+            Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
+            Self::RouteIgnored(_) => "RouteIgnored",
+            Self::PortMappingIgnored(_) => "PortMappingIgnored",
+            Self::PortMappingFailed(_) => "PortMappingFailed",
+            Self::CloudAssignmentFailed(..) => "CloudAssignmentFailed",
+            Self::NodeUnknown(_) => "NodeUnknown",
+            Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
+        }
+    }
+}
+
+impl fmt::Display for ServiceWarning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Dhcp(problem) => problem.fmt(f),
+            Self::NameNotResolved(detail) => {
+                write!(
+                    f,
+                    "{detail}; correct the annotation {LOADBALANCER_IPS} or the records of the name"
+                )
+            }
+            Self::AddressTaken(detail)
+            | Self::LimitExceeded(detail)
+            | Self::InterfaceInvalid(detail)
+            | Self::NotAllowed(detail)
+            | Self::NoAddress(detail)
+            | Self::NotAnnounced(detail) => write!(f, "not announced: {detail}"),
+            Self::NoEndpoints(policy) => write!(f, "not announced: {}", without_endpoints(*policy)),
+            Self::LeaseNameIgnored(detail) => {
+                write!(f, "ignoring {LEASE_NAME}: {detail}")
+            }
+            Self::RouteIgnored(detail)
+            | Self::PortMappingIgnored(detail)
+            | Self::AddressShared(detail) => {
+                write!(f, "ignoring {detail}")
+            }
+            Self::PortMappingFailed(detail) => f.write_str(detail),
+            Self::CloudAssignmentFailed(vip, reason) => {
+                write!(f, "cannot assign {vip} to the node that owns it: {reason}")
+            }
+            Self::NodeUnknown(name) => write!(
+                f,
+                "not announced by {name}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a \
+                 pod on the node; set vip_nodename there"
+            ),
+            Self::FeatureUnsupported(features) => {
+                let explanations: Vec<_> = features.iter().map(without_feature).collect();
+                f.write_str(&explanations.join("; "))
+            }
+            Self::ModeUnsupported(mode) => write!(f, "not announced: {}", without_mode(*mode)),
+            Self::AddressInvalid(detail) => {
+                write!(f, "not announced: {detail}; correct the annotation {LOADBALANCER_IPS}")
+            }
+        }
+    }
+}
+
+fn without_mode(mode: UnusableMode) -> String {
+    format!("{mode}: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)")
+}
+
+/// Says what happens instead of `feature`, and what to do.
+fn without_feature(feature: &UnsupportedFeature) -> String {
+    match feature {
+        UnsupportedFeature::Egress => format!(
+            "ignoring {EGRESS}, which is not supported yet: outgoing connections of its pods have the address of their \
+             node"
+        ),
+        UnsupportedFeature::Vlan => format!(
+            "ignoring {SERVICE_VLAN}, which is not supported yet: create the VLAN's interface on the nodes and name it in \
+             {SERVICE_INTERFACE}"
+        ),
+    }
+}
+
+/// Problem of this node, logged when it begins.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeError {
+    /// No interface is configured and there is no default route to find one by.
+    NoDefaultRoute,
+    /// The configured interface does not exist.
+    InterfaceMissing(String),
+    /// An interface that Services request does not exist on this node.
+    RequestedInterfaceMissing(String),
+    /// An interface that only Services request cannot be used, with the problem.
+    RequestedInterfaceUnusable(Box<Self>),
+    /// Tenants are isolated, and this ConfigMap with the pools does not exist.
+    TenantPoolsMissing(ObjectKey),
+    /// The interface has no Ethernet address to announce.
+    InterfaceWithoutMac(String),
+    /// The interface is down or has no carrier.
+    InterfaceDown(String),
+    /// The name of this Service is too long for a label of the Node.
+    LabelTooLong(String),
+    /// The cluster has Nodes, but none of this name.
+    NodeUnknown(NodeName),
+    /// No DNS name of the control plane resolves.
+    NoControlPlaneAddress,
+    /// The control-plane address is a regular address of this host.
+    ControlPlaneAddressIsLocal(Vip),
+    /// No interface is usable for the election, which also decides who writes the status of Services.
+    NoElectionInterface,
+    /// The interface for the router ID has no IPv4 address.
+    NoRouterId,
+    /// The annotations of this Node with this prefix have no valid BGP peers, with the reason.
+    WaitingForPeers(String, String),
+    /// The API of Equinix Metal has not returned BGP peers yet, with the reason.
+    WaitingForMetalPeers(String),
+    /// The cloud does not assign this control-plane address to this node, with the reason.
+    CloudAssignmentFailed(Vip, String),
+}
+
+impl NodeError {
+    /// Returns `true` if the problem keeps this node from announcing what it should; it is not ready then.
+    #[must_use]
+    pub const fn is_blocking(&self) -> bool {
+        match self {
+            Self::NoDefaultRoute
+            | Self::InterfaceMissing(_)
+            | Self::InterfaceWithoutMac(_)
+            | Self::InterfaceDown(_)
+            | Self::NoControlPlaneAddress
+            | Self::ControlPlaneAddressIsLocal(_)
+            | Self::NoRouterId
+            | Self::WaitingForPeers(..)
+            | Self::WaitingForMetalPeers(_) => true,
+            Self::RequestedInterfaceMissing(_)
+            | Self::RequestedInterfaceUnusable(_)
+            | Self::TenantPoolsMissing(_)
+            | Self::LabelTooLong(_)
+            | Self::NodeUnknown(_)
+            | Self::CloudAssignmentFailed(..)
+            | Self::NoElectionInterface => false,
+        }
+    }
+}
+
+impl fmt::Display for NodeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoDefaultRoute => {
+                f.write_str("no interface to announce on: no default route found, set vip_interface")
+            }
+            Self::InterfaceMissing(name) => {
+                write!(f, "no interface to announce on: {name} not found, correct vip_interface")
+            }
+            Self::RequestedInterfaceMissing(name) => {
+                write!(
+                    f,
+                    "not announcing Services that request interface {name} (kube-vip.io/serviceInterface): not found \
+                     on this node"
+                )
+            }
+            Self::RequestedInterfaceUnusable(error) => error.fmt(f),
+            Self::TenantPoolsMissing(key) => write!(
+                f,
+                "tenant_isolation does not limit addresses, because the ConfigMap {key} with the pools does not exist: \
+                 create it, or set KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP"
+            ),
+            Self::InterfaceWithoutMac(name) => {
+                write!(f, "cannot announce on {name}: it is not an Ethernet interface")
+            }
+            Self::LabelTooLong(service) => {
+                write!(
+                    f,
+                    "cannot label this node with Service {service}: name and namespace exceed the 63 characters of a \
+                     label"
+                )
+            }
+            Self::NodeUnknown(name) => {
+                write!(
+                    f,
+                    "the cluster has no Node {name}, so Services with externalTrafficPolicy Local are not announced \
+                     here: set vip_nodename to the name of this Node"
+                )
+            }
+            Self::NoControlPlaneAddress => f.write_str(
+                "no control-plane address: no DNS name in \"address\" resolved, check the setting and the resolver",
+            ),
+            Self::ControlPlaneAddressIsLocal(vip) => {
+                write!(
+                    f,
+                    "control-plane address {vip} is an address of this host and cannot move to another node: set \
+                     \"address\" to one that no host uses"
+                )
+            }
+            Self::NoElectionInterface => f.write_str(
+                "no interface for leader election: no default route found and vip_servicesinterface is not an Ethernet \
+                 interface, set vip_servicesinterface",
+            ),
+            Self::NoRouterId => f.write_str(
+                "BGP sessions not started: bgp_routerinterface has no IPv4 address, correct it or set bgp_routerid",
+            ),
+            Self::WaitingForPeers(prefix, error) => {
+                write!(f, "waiting for BGP peers in annotations {prefix}/... of this Node: {error}")
+            }
+            Self::WaitingForMetalPeers(error) => write!(f, "waiting for BGP peers from the Equinix Metal API: {error}"),
+            Self::CloudAssignmentFailed(vip, reason) => {
+                write!(f, "cannot assign the control-plane address {vip} to this node: {reason}")
+            }
+            Self::InterfaceDown(name) => {
+                write!(f, "cannot announce on {name}: interface is down or has no carrier")
+            }
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Isolation of tenants (`tenant_isolation`): the rules of [`types::tenants`], with what this node knows of the pools.
+
+use crate::model::problems::NotAnnouncedReason;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::address::Vip;
+use types::kubernetes::{ObjectKey, Service};
+use types::pools::Pools;
+use types::tenants::{check_address, feature_refusal, forbidden_features};
+
+/// What namespaces may have.
+#[derive(Debug, Clone, Default)]
+pub(crate) enum TenantRules {
+    /// Anything: tenants are not isolated.
+    #[default]
+    Off,
+    /// This ConfigMap was never read. Services keep the addresses in their status, and get nothing new.
+    Unreadable(ObjectKey),
+    /// The ConfigMap does not exist, so there are no pools to keep Services in. No feature is allowed.
+    WithoutPools,
+    /// What the ConfigMap says.
+    WithPools(Arc<Pools>),
+}
+
+impl TenantRules {
+    /// Returns the rules in the `data` of the ConfigMap.
+    pub(crate) fn parse(data: Option<&BTreeMap<String, String>>) -> Self {
+        data.map_or(Self::WithoutPools, |data| Self::WithPools(Arc::new(Pools::parse(data))))
+    }
+
+    pub(crate) const fn is_on(&self) -> bool {
+        !matches!(self, Self::Off)
+    }
+
+    /// Checks the features that `service` asks for.
+    pub(crate) fn check_features(&self, service: &Service) -> Result<(), NotAnnouncedReason> {
+        let no_pools = Pools::default();
+        let pools = match self {
+            Self::Off => return Ok(()),
+            Self::WithPools(pools) => pools,
+            Self::Unreadable(_) | Self::WithoutPools => &no_pools,
+        };
+        match (forbidden_features(service, pools).next(), self) {
+            (None, _) => Ok(()),
+            (Some(_), Self::Unreadable(key)) => {
+                Err(NotAnnouncedReason::PoolsUnreadable(key.clone()))
+            }
+            (Some(feature), _) => Err(NotAnnouncedReason::NotAllowed(feature_refusal(
+                feature,
+                &service.key.namespace,
+            ))),
+        }
+    }
+
+    /// Checks an address of `service`. One that `is_leased` comes from no pool, and must not be in that of others.
+    pub(crate) fn check_address(
+        &self,
+        service: &Service,
+        vip: Vip,
+        is_leased: bool,
+    ) -> Result<(), NotAnnouncedReason> {
+        match self {
+            Self::Unreadable(key) if !service.has_in_status(vip) => {
+                Err(NotAnnouncedReason::PoolsUnreadable(key.clone()))
+            }
+            Self::WithPools(pools) if !is_leased || pools.containing(vip).next().is_some() => {
+                check_address(service, vip, pools).map_err(NotAnnouncedReason::NotAllowed)
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! VIP groups that this node may own according to the plan, and the groups it owns according to the election.
+
+use crate::election::by_lease::{LeadershipTerm, ownership_events, ownership_of_leader};
+use crate::election::{ElectionEvent, ReleaseReason};
+use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::interface::InterfaceName;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use types::address::{MacAddress, Vip};
+use types::kubernetes::{NodeHealth, NodeName, Role, ServiceKey};
+use types::state_machine::Time;
+
+/// VIPs on one interface that always move together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VipGroup {
+    /// Name of the group.
+    pub name: GroupName,
+    /// Addresses of both families; empty for a group without Services.
+    pub vips: BTreeSet<Vip>,
+    /// Nodes that may own the group.
+    pub nodes: EligibleNodes,
+    /// Services that use these addresses. If a legacy kube-vip node was elected for one of them, no other node takes
+    /// the group over.
+    pub services: BTreeSet<ServiceKey>,
+    /// Services or control plane.
+    pub role: Role,
+    /// The addresses are reached by routes and not announced on any segment, so one owner is enough for all segments.
+    pub routed: bool,
+}
+
+/// L2 addresses of a group that is reached by routes.
+static NO_VIPS: BTreeSet<Vip> = BTreeSet::new();
+
+impl VipGroup {
+    /// Returns the addresses that the owner announces on the segment.
+    #[must_use]
+    pub const fn l2_vips(&self) -> &BTreeSet<Vip> {
+        if self.routed { &NO_VIPS } else { &self.vips }
+    }
+}
+
+/// Nodes that may own a group.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum EligibleNodes {
+    /// All nodes.
+    #[default]
+    All,
+    /// These nodes only, with their health for this group. With `externalTrafficPolicy: Local`, a node needs a serving
+    /// endpoint; it is healthy if one is ready, and excluded if all of them are terminating.
+    Only(BTreeMap<NodeName, NodeHealth>),
+}
+
+impl EligibleNodes {
+    /// Returns the health of `node` for this group, or `None` if it must not own it.
+    #[must_use]
+    pub fn health_of(&self, node: &NodeName) -> Option<NodeHealth> {
+        match self {
+            Self::All => Some(NodeHealth::HEALTHY),
+            Self::Only(nodes) => nodes.get(node).copied(),
+        }
+    }
+}
+
+/// All groups on one interface. Plans share those that have not changed.
+pub type VipGroups = BTreeMap<GroupId, Arc<VipGroup>>;
+
+/// Ownership of this node on one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Ownership {
+    /// Owned groups.
+    pub groups: BTreeMap<GroupId, OwnedGroup>,
+    /// Enough was received to know that this is complete. Before that, nothing that a previous process left behind is
+    /// removed.
+    pub settled: bool,
+    /// More groups may follow: Leases and labels are not changed until the cluster state is complete.
+    pub incomplete: bool,
+    /// What has become of the groups if the process was asked to shut down.
+    pub shutdown: ShutdownProgress,
+    /// Groups that another node owns now, and that routers may still send to this node for.
+    pub draining: BTreeSet<GroupId>,
+    /// Nodes, by role, that are so much healthier than this one that it hands its groups over to them.
+    pub healthier_nodes: BTreeMap<Role, BTreeSet<NodeName>>,
+}
+
+/// What has become of the groups of a process that was asked to shut down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ShutdownProgress {
+    /// It was not asked, or has not finished yet.
+    #[default]
+    Unfinished,
+    /// It owns nothing any more, and has told the other members.
+    Released,
+    /// The kernel answers for its addresses until the next process starts, and the other members know.
+    LeftToKernel,
+}
+
+/// A group that this node owns.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnedGroup {
+    /// Name of the group.
+    pub name: GroupName,
+    /// Epoch of the takeover.
+    pub epoch: Epoch,
+    /// Time of the takeover.
+    pub since: Time,
+    /// Time of the last hello of the previous owner, if that fell silent.
+    pub owner_lost_at: Option<Time>,
+    /// Reason of the takeover.
+    pub reason: TakeoverReason,
+    /// Addresses to install and announce now: those that no other host answers for.
+    pub vips: BTreeSet<Vip>,
+    /// Incremented when all addresses have to be announced again.
+    pub announce_generation: u32,
+}
+
+/// Reason of a takeover.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TakeoverReason {
+    /// The group had no owner.
+    Unowned,
+    /// The owner stopped sending hellos.
+    OwnerSilent(NodeName),
+    /// The owner handed the group over, because it was shutting down or less healthy.
+    HandedOver(NodeName),
+    /// The owner released the group without a successor.
+    Released(NodeName),
+    /// The Lease had expired, and no other member was heard.
+    LeaseExpired,
+    /// This node was the owner before the process restarted, and its kernel went on answering.
+    Restarted,
+}
+
+impl TakeoverReason {
+    /// All values of [`TakeoverReason::label`].
+    pub const LABELS: [&'static str; 6] =
+        ["free", "silence", "given", "released", "lapsed", "restart"];
+
+    /// Label value for metrics and JSON.
+    #[must_use]
+    pub const fn label(&self) -> &'static str {
+        match self {
+            Self::Unowned => "free",
+            Self::OwnerSilent(_) => "silence",
+            Self::HandedOver(_) => "given",
+            Self::Released(_) => "released",
+            Self::LeaseExpired => "lapsed",
+            Self::Restarted => "restart",
+        }
+    }
+}
+
+/// Phrase for logs, Events and `kube-vip status`.
+impl fmt::Display for TakeoverReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unowned => f.write_str("no owner"),
+            Self::OwnerSilent(node) => write!(f, "no hello from {node}"),
+            Self::HandedOver(node) => write!(f, "handed over by {node}"),
+            Self::Released(node) => write!(f, "released by {node}"),
+            Self::LeaseExpired => f.write_str("Lease expired, no hello from any node"),
+            Self::Restarted => f.write_str("kube-vip restarted on this node"),
+        }
+    }
+}
+
+/// Owned VIP groups, by interface.
+pub type OwnershipByInterface = BTreeMap<InterfaceName, Ownership>;
+
+/// How long the kernel answers for a process that was asked to end.
+pub const RESTART_TIME: Duration = Duration::from_secs(30);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::hello::GroupName;
+    use std::collections::{BTreeMap, BTreeSet};
+    use types::kubernetes::{NodeHealth, Role};
+
+    fn groups() -> VipGroups {
+        let vips = BTreeSet::from(["198.51.100.8".parse().unwrap()]);
+        let elsewhere = BTreeMap::from([(NodeName("n2".to_owned()), NodeHealth::HEALTHY)]);
+        let each =
+            [("everywhere", EligibleNodes::All), ("elsewhere", EligibleNodes::Only(elsewhere))];
+        let each = each.map(|(name, nodes)| {
+            let name = GroupName(name.to_owned());
+            let id = GroupId::from(&name);
+            (
+                id,
+                Arc::new(VipGroup {
+                    name,
+                    vips: vips.clone(),
+                    nodes,
+                    services: BTreeSet::new(),
+                    role: Role::Services,
+                    routed: false,
+                }),
+            )
+        });
+        each.into()
+    }
+
+    fn of(term: Option<LeadershipTerm>, leaving: bool) -> Ownership {
+        ownership_of_leader(&NodeName("n1".to_owned()), &groups(), term, leaving)
+    }
+
+    const TERM: LeadershipTerm = LeadershipTerm { number: 3, since: Time::START };
+
+    #[test]
+    fn the_leader_owns_all_that_it_may_have() {
+        let ownership_of_leader = of(Some(TERM), false);
+        let owned: Vec<_> = ownership_of_leader.groups.values().collect();
+        assert_eq!(owned.len(), 1);
+        assert_eq!((owned[0].name.0.as_str(), owned[0].epoch), ("everywhere", Epoch(3)));
+        assert_eq!(owned[0].vips.len(), 1);
+        assert!(ownership_of_leader.settled);
+        assert_eq!(ownership_of_leader.shutdown, ShutdownProgress::Unfinished);
+    }
+
+    #[test]
+    fn each_change_is_one_event() {
+        let (leads, follows) = (of(Some(TERM), false), of(None, false));
+        let id = *leads.groups.keys().next().unwrap();
+        let taken_over = ElectionEvent::TakenOver {
+            group_id: id,
+            reason: TakeoverReason::LeaseExpired,
+            owner_silence: Duration::ZERO,
+        };
+        let released =
+            ElectionEvent::Released { group_id: id, reason: ReleaseReason::LeaseHeldElsewhere };
+        assert_eq!(
+            ownership_events(&follows, &leads, &ReleaseReason::LeaseHeldElsewhere),
+            std::slice::from_ref(&taken_over)
+        );
+        assert_eq!(
+            ownership_events(&leads, &follows, &ReleaseReason::LeaseHeldElsewhere),
+            [released]
+        );
+        assert_eq!(ownership_events(&leads, &leads, &ReleaseReason::LeaseHeldElsewhere), []);
+        let again = of(Some(LeadershipTerm { number: 4, ..TERM }), false);
+        assert_eq!(
+            ownership_events(&leads, &again, &ReleaseReason::LeaseHeldElsewhere),
+            [taken_over]
+        );
+    }
+
+    #[test]
+    fn without_leadership_or_during_shutdown_nothing_is_owned() {
+        let nothing = Ownership { settled: true, ..Ownership::default() };
+        assert_eq!(of(None, false), nothing);
+        assert_eq!(
+            of(Some(TERM), true),
+            Ownership { shutdown: ShutdownProgress::Released, ..nothing }
+        );
+    }
+}

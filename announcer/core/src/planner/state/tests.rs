@@ -1,0 +1,248 @@
+//! The state depends only on the latest event about each object, in any order of objects.
+
+pub(crate) mod facts;
+
+use super::*;
+use crate::model::interface::AddressOwner;
+use crate::planner::state::tests::facts::{Subject, event, events, subject};
+use crate::planner::tests::{config, service};
+use crate::planner::{Plan, plan};
+use proptest::prelude::*;
+use std::collections::VecDeque;
+
+fn state_after(events: impl IntoIterator<Item = Event>) -> ClusterState {
+    let mut state = ClusterState::default();
+    events.into_iter().for_each(|event| state.apply(event));
+    state
+}
+
+fn plan_after(events: impl IntoIterator<Item = Event>) -> Plan {
+    plan(&state_after(events), &config())
+}
+
+#[test]
+fn other_nodes_on_a_link_are_those_in_its_subnets() {
+    let eth0 = InterfaceName("eth0".to_owned());
+    let address = |ip: &str, prefix_len| {
+        Event::AddressUpdated(HostAddress {
+            interface: eth0.clone(),
+            ip: ip.parse().unwrap(),
+            prefix_len,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        })
+    };
+    let node = |name: &str, ip: &str| {
+        Event::NodeUpdated(Node {
+            name: NodeName(name.to_owned()),
+            health: NodeHealth::HEALTHY,
+            service_labels: BTreeMap::new(),
+            addresses: vec![ip.parse().unwrap()],
+        })
+    };
+    let state = state_after([
+        Event::InterfaceUpdated(Interface {
+            name: eth0.clone(),
+            index: 2,
+            mac: None,
+            carrier: true,
+        }),
+        address("192.0.2.11", 24),
+        address("198.51.100.13", 32),
+        node("n1", "192.0.2.11"),
+        node("n2", "192.0.2.12"),
+        node("n3", "198.51.100.13"),
+    ]);
+    assert_eq!(state.nodes_on_link(&eth0), ["192.0.2.12".parse().unwrap()].into());
+}
+
+/// Returns `events` in the order of `shuffled`, but keeps the order among events about the same subject.
+fn interleaved(events: &[Event], shuffled: &[usize]) -> Vec<Event> {
+    let mut queues: Vec<(Subject, VecDeque<Event>)> = Vec::new();
+    for event in events {
+        let subject = subject(event);
+        match queues.iter_mut().find(|(known, _)| *known == subject) {
+            Some((_, queue)) => queue.push_back(event.clone()),
+            None => queues.push((subject, VecDeque::from([event.clone()]))),
+        }
+    }
+    let next = |index: &usize| {
+        let subject = subject(&events[*index]);
+        let (_, queue) = queues.iter_mut().find(|(known, _)| *known == subject)?;
+        queue.pop_front()
+    };
+    shuffled.iter().filter_map(next).collect()
+}
+
+/// Returns `events` without those about Services and slices that a later one replaces.
+fn latest(events: &[Event]) -> Vec<Event> {
+    let replaced = |index: usize, event: &Event| {
+        let subject = subject(event);
+        let later = events.iter().skip(index + 1).any(|later| facts::subject(later) == subject);
+        later && matches!(subject, Subject::Service(_) | Subject::Slice(_))
+    };
+    let kept = events.iter().enumerate().filter(|(index, event)| !replaced(*index, event));
+    kept.map(|(_, event)| event.clone()).collect()
+}
+
+/// Generates events, and their indices in another order.
+fn events_and_order() -> impl Strategy<Value = (Vec<Event>, Vec<usize>)> {
+    events().prop_flat_map(|events| {
+        let indices: Vec<usize> = (0..events.len()).collect();
+        (Just(events), Just(indices).prop_shuffle())
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1000))]
+
+    #[test]
+    fn any_events_in_any_order_are_accepted(events in proptest::collection::vec(event(), 0..100)) {
+        let mut state = ClusterState::default();
+        for event in events {
+            state.apply(event);
+            drop(plan(&state, &config()));
+        }
+    }
+
+    #[test]
+    fn a_plan_is_left_out_only_if_it_would_be_the_same(events in events(), next in event()) {
+        let mut state = state_after(events);
+        let before = plan(&state, &config());
+        let may_change = state.may_change_plan(&next);
+        state.apply(next.clone());
+        prop_assert!(may_change || plan(&state, &config()) == before, "{:?}", next);
+        prop_assert!(!state.may_change_plan(&next) || matches!(subject(&next), Subject::Final(_)
+            | Subject::Interface(_) | Subject::DefaultInterface | Subject::ApiServer | Subject::HealthCheck
+            | Subject::Proxy | Subject::ControlPlane | Subject::Peers), "{:?} repeated", next);
+    }
+
+    #[test]
+    fn a_repeated_event_changes_nothing(events in events()) {
+        let twice = events.iter().flat_map(|event| [event.clone(), event.clone()]);
+        prop_assert_eq!(plan_after(twice), plan_after(events.clone()));
+    }
+
+    #[test]
+    fn a_repeated_sequence_changes_nothing(events in events()) {
+        let twice = events.iter().chain(&events).cloned();
+        prop_assert_eq!(plan_after(twice), plan_after(events.clone()));
+    }
+
+    #[test]
+    fn only_the_order_of_facts_about_one_object_matters((events, order) in events_and_order()) {
+        let shuffled = interleaved(&events, &order);
+        prop_assert_eq!(shuffled.len(), events.len());
+        prop_assert_eq!(plan_after(shuffled), plan_after(events));
+    }
+
+    #[test]
+    fn only_the_last_fact_about_an_object_matters(events in events()) {
+        prop_assert_eq!(plan_after(latest(&events)), plan_after(events));
+    }
+
+    #[test]
+    fn the_slices_of_a_service_are_those_updated_and_not_deleted(events in events()) {
+        let state = state_after(events.clone());
+        let mut expected = BTreeMap::new();
+        for event in events {
+            match event {
+                Event::EndpointSliceUpdated(slice) => drop(expected.insert(slice.key.clone(), slice)),
+                Event::EndpointSliceDeleted(key) => drop(expected.remove(&key)),
+                _ => {}
+            }
+        }
+        for name in ["a", "b", "c"] {
+            let key = ServiceKey::new("shop", name);
+            let found: Vec<_> = state.endpoint_slices(&key).collect();
+            let wanted: Vec<_> = expected.values().filter(|slice| slice.service == key).collect();
+            prop_assert_eq!(found, wanted);
+        }
+    }
+}
+
+fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
+    let nodes: Box<[String]> = nodes.iter().map(|node| (*node).to_owned()).collect();
+    Event::EndpointSliceUpdated(EndpointSlice {
+        key: ObjectKey::new("shop", name),
+        service: ServiceKey::new("shop", service),
+        endpoint_count: u32::try_from(nodes.len()).unwrap(),
+        serving_nodes: nodes.clone(),
+        ready_nodes: nodes,
+    })
+}
+
+#[test]
+fn endpoints_make_a_plan_only_where_an_address_depends_on_them() {
+    let mut local = service("local", "192.0.2.2");
+    local.traffic_policy = TrafficPolicy::Local;
+    let state = state_after([
+        Event::ServiceUpdated(service("web", "192.0.2.1")),
+        Event::ServiceUpdated(local),
+        slice("web-1", "web", &["n1", "n2"]),
+        slice("local-1", "local", &["n1", "n2"]),
+        slice("inner-1", "inner", &["n1"]),
+    ]);
+    let deleted = |name| Event::EndpointSliceDeleted(ObjectKey::new("shop", name));
+    let without_difference = [
+        slice("inner-1", "inner", &[]),
+        slice("inner-2", "inner", &["n2"]),
+        deleted("inner-1"),
+        deleted("unknown"),
+        slice("web-1", "web", &["n1"]),
+        slice("web-2", "web", &["n3"]),
+        slice("local-1", "local", &["n1", "n2"]),
+        slice("local-2", "local", &["n2"]),
+    ];
+    for event in without_difference {
+        assert!(!state.may_change_plan(&event), "{event:?}");
+    }
+    let with_difference = [
+        slice("web-1", "web", &[]),
+        slice("web-1", "inner", &["n1"]),
+        deleted("web-1"),
+        slice("local-1", "local", &["n1"]),
+        slice("local-2", "local", &["n3"]),
+        deleted("local-1"),
+    ];
+    for event in with_difference {
+        assert!(state.may_change_plan(&event), "{event:?}");
+    }
+}
+
+fn address(interface: &str, ip: &str, owner: AddressOwner) -> HostAddress {
+    let (interface, ip) = (InterfaceName(interface.to_owned()), ip.parse().unwrap());
+    HostAddress { interface, ip, prefix_len: 32, owner, is_temporary: false }
+}
+
+#[test]
+fn removing_an_interface_removes_only_its_addresses() {
+    let here = address("eth0", "192.0.2.1", AddressOwner::ThisProgram);
+    let there = address("eth1", "192.0.2.1", AddressOwner::ThisProgram);
+    let state = state_after([
+        Event::AddressUpdated(here.clone()),
+        Event::AddressUpdated(there.clone()),
+        Event::InterfaceRemoved(here.interface),
+    ]);
+    assert_eq!(state.addresses(), &BTreeSet::from([there]));
+}
+
+#[test]
+fn an_address_has_one_owner_and_is_removed_for_any_owner() {
+    let other = address("eth0", "192.0.2.1", AddressOwner::OtherProgram);
+    let us = address("eth0", "192.0.2.1", AddressOwner::ThisProgram);
+    let mut state =
+        state_after([Event::AddressUpdated(other.clone()), Event::AddressUpdated(us.clone())]);
+    assert_eq!(state.addresses(), &BTreeSet::from([us]));
+    state.apply(Event::AddressRemoved(other));
+    assert_eq!(state.addresses(), &BTreeSet::new());
+}
+
+#[test]
+fn shutdown_is_final() {
+    let mut state = state_after(facts::start());
+    assert!(!state.shutting_down());
+    state.apply(Event::ShutdownRequested);
+    facts::start().into_iter().for_each(|event| state.apply(event));
+    assert!(state.is_synced() && state.shutting_down());
+}

@@ -1,0 +1,463 @@
+//! Generators of random events about a few objects, so that they interact: four Services, four slices, two interfaces,
+//! five addresses.
+
+use crate::cloud::{Assignment, Assignments};
+use crate::dns::{LookupError, ResolvedNames};
+use crate::health::api_server::ApiServerHealth;
+use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use crate::planner::reserved_addresses::NodeAddressKind;
+use crate::planner::state::Event;
+use crate::port_mapping::record::{Grant, MappingKey, Method, Outcome, Outcomes};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::collections::{BTreeMap, BTreeSet};
+use types::address::{Family, MacAddress, Vip};
+use types::kubernetes::{
+    EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion,
+    Service, ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
+};
+use types::port_mapping::PortMappingOptions;
+use types::state_machine::Time;
+
+/// Address lists as users write them, including invalid ones.
+const LISTS: [&str; 13] = [
+    "192.0.2.1",
+    "192.0.2.2",
+    "192.0.2.1,2001:db8::1",
+    " 2001:db8::1 , ",
+    "0.0.0.0",
+    "::,192.0.2.2",
+    "0.0.0.0,::,0.0.0.0",
+    "192.0.2.1,192.0.2.300",
+    "a.example",
+    "b.example",
+    "b.example,a.example",
+    "192.0.2.1,b.example",
+    "",
+];
+
+const IPS: [&str; 5] = ["192.0.2.1", "192.0.2.2", "2001:db8::1", "127.0.0.1", "::"];
+
+/// Subject of an event. A later event replaces or reverts an earlier one with the same subject.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Subject {
+    Service(ServiceKey),
+    ClusterIps(ServiceKey),
+    ServiceNames,
+    Slice(ObjectKey),
+    /// An interface and its addresses, which are removed with it.
+    Interface(InterfaceName),
+    DefaultInterface,
+    Node(NodeName),
+    Ownership,
+    AnnouncedVips,
+    Cluster,
+    ApiServer,
+    HealthCheck,
+    ControlPlane,
+    ControlPlaneConfig,
+    NodeAddresses,
+    HeardNodes,
+    Probes,
+    ApiServerAddresses,
+    ControlPlaneLease,
+    TenantPools,
+    Peers,
+    Proxy,
+    PortMappings,
+    CloudAssignments,
+    DhcpLeases,
+    /// An initial list that is complete, or the shutdown: never reverted.
+    Final(Box<Event>),
+}
+
+pub(crate) fn subject(event: &Event) -> Subject {
+    match event {
+        Event::ServiceUpdated(service) => Subject::Service(service.key.clone()),
+        Event::ServiceDeleted(key) | Event::VipHostWritten(key, _) => Subject::Service(key.clone()),
+        Event::ServiceNamesResolved(_) => Subject::ServiceNames,
+        Event::EndpointSliceUpdated(slice) => Subject::Slice(slice.key.clone()),
+        Event::EndpointSliceDeleted(key) => Subject::Slice(key.clone()),
+        Event::InterfaceUpdated(interface) => Subject::Interface(interface.name.clone()),
+        Event::InterfaceRemoved(name) => Subject::Interface(name.clone()),
+        Event::AddressUpdated(address) | Event::AddressRemoved(address) => {
+            Subject::Interface(address.interface.clone())
+        }
+        Event::DefaultInterfaceChanged(_) | Event::GatewaysChanged(_) => Subject::DefaultInterface,
+        Event::NodeUpdated(node) => Subject::Node(node.name.clone()),
+        Event::NodeDeleted(name) => Subject::Node(name.clone()),
+        Event::NodeAddressesChanged(_) => Subject::NodeAddresses,
+        Event::AddressesProbed(_) => Subject::Probes,
+        Event::HeardNodesChanged(_) => Subject::HeardNodes,
+        Event::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
+        Event::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
+        Event::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
+        Event::TenantPoolsChanged(_) | Event::TenantPoolsForbidden => Subject::TenantPools,
+        Event::OwnershipChanged(_) | Event::AddressConflictConfirmed(_) => Subject::Ownership,
+        Event::AnnouncedVipsChanged(_) => Subject::AnnouncedVips,
+        Event::ClusterIdentified(_) => Subject::Cluster,
+        Event::ApiServerHealthChanged(_) => Subject::ApiServer,
+        Event::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
+        Event::KubeProxyHealthChanged(_) => Subject::Proxy,
+        Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
+        Event::PortMappingsChanged(_) => Subject::PortMappings,
+        Event::CloudStateChanged { .. } => Subject::CloudAssignments,
+        Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
+        Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
+        Event::NodePeersRead(_) | Event::NodePeersUnavailable(_) => Subject::Peers,
+        Event::ServicesSynced
+        | Event::EndpointSlicesSynced
+        | Event::EndpointSlicesForbidden
+        | Event::NodesSynced
+        | Event::NodesForbidden
+        | Event::InterfacesSynced
+        | Event::ShutdownRequested => Subject::Final(Box::new(event.clone())),
+    }
+}
+
+fn api_server_health() -> impl Strategy<Value = ApiServerHealth> {
+    select(vec![
+        ApiServerHealth::Healthy,
+        ApiServerHealth::Slow,
+        ApiServerHealth::Unresponsive,
+        ApiServerHealth::Down,
+    ])
+}
+
+/// Generates any event.
+pub(crate) fn event() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        8 => service().prop_map(Event::ServiceUpdated),
+        2 => service_key().prop_map(Event::ServiceDeleted),
+        4 => resolved_names().prop_map(Event::ServiceNamesResolved),
+        6 => slice().prop_map(Event::EndpointSliceUpdated),
+        2 => slice_key().prop_map(Event::EndpointSliceDeleted),
+        3 => interface().prop_map(Event::InterfaceUpdated),
+        1 => interface_name().prop_map(Event::InterfaceRemoved),
+        8 => address().prop_map(Event::AddressUpdated),
+        2 => address().prop_map(Event::AddressRemoved),
+        1 => proptest::option::of(interface_name()).prop_map(Event::DefaultInterfaceChanged),
+        2 => node().prop_map(Event::NodeUpdated),
+        1 => node().prop_map(|node| Event::NodeDeleted(node.name)),
+        3 => ownership().prop_map(Event::OwnershipChanged),
+        3 => announced_vips().prop_map(Event::AnnouncedVipsChanged),
+        1 => "[0-9a-f]{8}-[0-9a-f]{4}".prop_map(Event::ClusterIdentified),
+        1 => api_server_health().prop_map(Event::ApiServerHealthChanged),
+        1 => any::<bool>().prop_map(Event::ControlPlaneHealthChecked),
+        1 => any::<bool>().prop_map(Event::KubeProxyHealthChanged),
+        1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
+        1 => "[a-z]{4}".prop_map(Event::NodePeersUnavailable),
+        2 => port_mappings().prop_map(Event::PortMappingsChanged),
+        2 => (cloud_assignments(), any::<bool>()).prop_map(|(assignments, is_api_failing)| Event::CloudStateChanged { assignments, is_api_failing }),
+        3 => other_hosts(),
+        1 => select(final_events()),
+    ]
+}
+
+/// Generates an event about the hellos and addresses of other hosts.
+fn other_hosts() -> impl Strategy<Value = Event> {
+    let ips = || {
+        proptest::collection::btree_set(
+            select(IPS.to_vec()).prop_map(|it| it.parse().unwrap()),
+            0..2,
+        )
+    };
+    let kind = select(vec![NodeAddressKind::Primary, NodeAddressKind::Additional]);
+    let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
+    prop_oneof![
+        heard.prop_map(Event::HeardNodesChanged),
+        (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::AddressesProbed(
+            vips.into_iter().map(|vip| (vip, answers)).collect()
+        )),
+        ips().prop_map(Event::ApiServerAddressesChanged),
+        ips().prop_map(Event::ControlPlaneLeaseRead),
+        (ips(), kind).prop_map(|(ips, kind)| Event::NodeAddressesChanged(
+            ips.into_iter().map(|ip| (ip, kind)).collect()
+        )),
+        // No two Services have the same cluster IP.
+        (select(vec![("a", IPS[0]), ("b", IPS[1])]), any::<bool>()).prop_map(
+            |((name, ip), exists)| {
+                let ips = exists.then(|| ip.parse().unwrap());
+                Event::ClusterIpsChanged(ServiceKey::new("shop", name), ips.into_iter().collect())
+            }
+        ),
+    ]
+}
+
+fn cloud_assignments() -> impl Strategy<Value = Assignments> {
+    let vip =
+        select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]).prop_map(|it| it.parse().unwrap());
+    let assignment = (any::<bool>(), proptest::option::of(Just("refused".to_owned())));
+    let assignment =
+        assignment.prop_map(|(is_assigned, problem)| Assignment { is_assigned, problem });
+    proptest::collection::btree_map(vip, assignment, 0..4)
+}
+
+/// Generates events, often after a complete start.
+pub(crate) fn events() -> impl Strategy<Value = Vec<Event>> {
+    (any::<bool>(), vec(event(), 0..60)).prop_map(|(started, events)| {
+        let initial = if started { start() } else { Vec::new() };
+        initial.into_iter().chain(events).collect()
+    })
+}
+
+/// Returns the events that must come before anything is announced.
+pub(crate) fn start() -> Vec<Event> {
+    let interface = Interface {
+        name: InterfaceName("eth0".to_owned()),
+        index: 2,
+        mac: Some(MacAddress::new([2, 0, 0, 0, 0, 1])),
+        carrier: true,
+    };
+    vec![
+        Event::DefaultInterfaceChanged(Some(interface.name.clone())),
+        Event::InterfaceUpdated(interface),
+        Event::ServicesSynced,
+        Event::EndpointSlicesSynced,
+        Event::NodesSynced,
+        Event::InterfacesSynced,
+    ]
+}
+
+fn final_events() -> Vec<Event> {
+    // Shutdown is final: rare, or little else would be tested.
+    let lists = [
+        Event::ServicesSynced,
+        Event::EndpointSlicesSynced,
+        Event::NodesSynced,
+        Event::InterfacesSynced,
+    ];
+    lists.iter().cycle().take(30).cloned().chain([Event::ShutdownRequested]).collect()
+}
+
+fn control_plane() -> impl Strategy<Value = BTreeSet<Vip>> {
+    proptest::sample::subsequence(vec!["192.0.2.10", "192.0.2.40", "2001:db8::40"], 0..=2)
+        .prop_map(|vips| vips.iter().map(|vip| vip.parse().unwrap()).collect())
+}
+
+pub(crate) fn resolved_names() -> impl Strategy<Value = ResolvedNames> {
+    let error =
+        select(vec![LookupError::NoAnswer("no such name".to_owned()), LookupError::TooManyNames]);
+    let answer = vips().prop_filter("an answer has an address", |vips| !vips.is_empty());
+    let result = prop_oneof![4 => answer.prop_map(Ok), 1 => error.prop_map(Err)];
+    proptest::collection::btree_map(
+        select(vec!["a.example".to_owned(), "b.example".to_owned()]),
+        result,
+        0..3,
+    )
+}
+
+fn port_mappings() -> impl Strategy<Value = Outcomes> {
+    let key = select(vec!["192.0.2.1:80/TCP", "192.0.2.2:53/TCP"]);
+    let outcome = (80..82_u16).prop_map(|port| Outcome {
+        grant: Some(Grant::new(Method::Pcp, port)),
+        ..Outcome::default()
+    });
+    proptest::collection::btree_map(
+        key.prop_map(|it| MappingKey::parse(it).unwrap()),
+        outcome,
+        0..2,
+    )
+}
+
+fn service_key() -> impl Strategy<Value = ServiceKey> {
+    let keys = vec![("shop", "a"), ("shop", "b"), ("shop", "c"), ("tenant", "a")];
+    select(keys).prop_map(|(namespace, name)| ServiceKey::new(namespace, name))
+}
+
+fn slice_key() -> impl Strategy<Value = ObjectKey> {
+    (1..5_u8).prop_map(|number| ObjectKey::new("shop", format!("slice-{number}")))
+}
+
+fn interface_name() -> impl Strategy<Value = InterfaceName> {
+    select(vec!["eth0", "eth1"]).prop_map(|name| InterfaceName(name.to_owned()))
+}
+
+fn address_list() -> impl Strategy<Value = Option<String>> {
+    proptest::option::weighted(0.8, select(LISTS.to_vec()).prop_map(str::to_owned))
+}
+
+fn ports() -> impl Strategy<Value = Vec<ServicePort>> {
+    let port = select(vec![53, 80]).prop_map(|port| ServicePort { protocol: Protocol::Tcp, port });
+    vec(port, 0..3)
+}
+
+fn ingress() -> impl Strategy<Value = Vec<Ingress>> {
+    let entry = (select(IPS.to_vec()), any::<bool>(), ports());
+    let entry =
+        entry.prop_map(|(ip, is_vip, ports)| Ingress { ip: ip.parse().unwrap(), is_vip, ports });
+    vec(entry, 0..3)
+}
+
+/// Generates a Service; most of them may be announced.
+pub(crate) fn service() -> impl Strategy<Value = Service> {
+    let rare = || proptest::bool::weighted(0.05);
+    let class = proptest::option::weighted(0.2, select(vec!["ours".to_owned(), "theirs".into()]));
+    let policy = select(vec![TrafficPolicy::Cluster, TrafficPolicy::Local]);
+    let numbers = (0..3_u8, 0..9_u8);
+    let parts = (
+        service_key(),
+        numbers,
+        class,
+        address_list(),
+        address_list(),
+        rare(),
+        rare(),
+        policy,
+        ports(),
+    );
+    let interface = select(vec!["auto", "eth0", "eth1", ""]).prop_map(str::to_owned);
+    let interface = proptest::option::weighted(0.2, interface);
+    let families = vec![vec![], vec![Family::V4], vec![Family::V6], vec![Family::V6, Family::V4]];
+    (parts, ingress(), interface, service_options(), select(families)).prop_map(
+        |(parts, ingress, interface, service_options, families)| {
+            let (key, (uid, version), class, annotation, spec, ignored, deleting, policy, ports) =
+                parts;
+            Service {
+                key,
+                uid: format!("u{uid}"),
+                version: ResourceVersion(version.to_string()),
+                kind: ServiceType::LoadBalancer,
+                load_balancer_class: class,
+                loadbalancer_ips: annotation,
+                load_balancer_ip: spec,
+                interface,
+                options: service_options,
+                ignored,
+                is_managed: true,
+                has_fence: false,
+                finalizers: Vec::new(),
+                families,
+                family_policy: Default::default(),
+                traffic_policy: policy,
+                ports,
+                ingress,
+                proxy_ingress: Box::default(),
+                lacks_ip_mode: false,
+                created: uid.into(),
+                conditions: None,
+                exceeded_limit: None,
+                deleting,
+            }
+        },
+    )
+}
+
+fn service_options() -> impl Strategy<Value = ServiceOptions> {
+    let lease = select(vec!["red", "blue/red", "No Name"]).prop_map(str::to_owned);
+    let lease = proptest::option::weighted(0.2, lease);
+    let rare = || proptest::bool::weighted(0.1);
+    let host = proptest::option::of(select(vec!["n1".to_owned(), "n2".to_owned()]));
+    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>());
+    options.prop_map(|(lease, alone, without_endpoints, flush, ignore, vip_host, forward)| {
+        ServiceOptions {
+            lease_name: lease,
+            dedicated_owner: alone,
+            without_endpoints,
+            flush_conntrack: flush,
+            ignore_service_security: ignore,
+            vip_host,
+            unsupported: Box::default(),
+            bgp_attributes: None,
+            dhcp: None,
+            is_cloud_control_plane: false,
+            location: None,
+            port_mapping: forward
+                .then(|| Box::new(PortMappingOptions { requested: true, ..Default::default() })),
+        }
+    })
+}
+
+fn slice() -> impl Strategy<Value = EndpointSlice> {
+    let nodes = || {
+        let names = select(vec!["n1".to_owned(), "n2".to_owned()]);
+        proptest::collection::btree_set(names, 0..2)
+    };
+    let parts = (slice_key(), service_key(), 0..3_u32, nodes(), nodes());
+    parts.prop_map(|(key, service, more, serving_on, ready_on)| {
+        let [serving_on, ready_on] =
+            [serving_on, ready_on].map(|it| it.into_iter().collect::<Box<[_]>>());
+        let endpoints = u32::try_from(serving_on.len()).unwrap() + more;
+        EndpointSlice {
+            key,
+            service,
+            endpoint_count: endpoints,
+            serving_nodes: serving_on,
+            ready_nodes: ready_on,
+        }
+    })
+}
+
+fn node() -> impl Strategy<Value = Node> {
+    let provides = proptest::collection::btree_map(
+        select(vec!["service-provided.kube-vip.io/a.shop".to_owned()]),
+        select(vec!["192.0.2.1".to_owned(), "192.0.2.2".to_owned()]),
+        0..2,
+    );
+    (select(vec!["n1", "n2"]), 0..3_u8, provides).prop_map(|(name, standing, provides)| Node {
+        name: NodeName(name.to_owned()),
+        health: NodeHealth(standing),
+        service_labels: provides,
+        addresses: Vec::new(),
+    })
+}
+
+fn vips() -> impl Strategy<Value = BTreeSet<Vip>> {
+    let vip = select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]);
+    proptest::collection::btree_set(vip.prop_map(|text| text.parse().unwrap()), 0..4)
+}
+
+/// Generates the ownership of the default group, whose name is known without a plan.
+fn ownership() -> impl Strategy<Value = BTreeMap<InterfaceName, Ownership>> {
+    let owned = (0..3_u64, vips()).prop_map(|(epoch, vips)| OwnedGroup {
+        name: GroupName("lease:kube-system/plndr-svcs-lock".to_owned()),
+        epoch: Epoch(epoch),
+        since: Time::START,
+        owner_lost_at: None,
+        reason: TakeoverReason::Unowned,
+        vips,
+        announce_generation: 0,
+    });
+    let ownership = (proptest::option::of(owned), any::<bool>()).prop_map(|(owned, settled)| {
+        let claims = owned.into_iter().map(|owned| (GroupId::from(&owned.name), owned)).collect();
+        Ownership { groups: claims, settled, ..Ownership::default() }
+    });
+    proptest::collection::btree_map(interface_name(), ownership, 0..3)
+}
+
+fn announced_vips() -> impl Strategy<Value = BTreeSet<(InterfaceName, Vip)>> {
+    (interface_name(), vips()).prop_map(|(interface, vips)| {
+        vips.into_iter().map(|vip| (interface.clone(), vip)).collect()
+    })
+}
+
+fn interface() -> impl Strategy<Value = Interface> {
+    let mac = proptest::option::weighted(0.9, (1..3_u8).prop_map(|n| [2, 0, 0, 0, 0, n]));
+    (interface_name(), 2..4_u32, mac, proptest::bool::weighted(0.9)).prop_map(
+        |(name, index, mac, carrier)| Interface {
+            name,
+            index,
+            mac: mac.map(MacAddress::new),
+            carrier,
+        },
+    )
+}
+
+fn address() -> impl Strategy<Value = HostAddress> {
+    let owner = select(vec![AddressOwner::ThisProgram, AddressOwner::OtherProgram]);
+    (interface_name(), select(IPS.to_vec()), any::<bool>(), owner, any::<bool>()).prop_map(
+        |(interface, ip, host_prefix, owner, is_temporary)| {
+            let ip: std::net::IpAddr = ip.parse().unwrap();
+            let length = match (host_prefix, ip.is_ipv4()) {
+                (true, true) => 32,
+                (true, false) => 128,
+                (false, true) => 24,
+                (false, false) => 64,
+            };
+            HostAddress { interface, ip, prefix_len: length, owner, is_temporary }
+        },
+    )
+}

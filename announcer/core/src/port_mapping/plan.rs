@@ -1,0 +1,80 @@
+//! Port mappings in the plan and in `kube-vip status`.
+
+use crate::model::interface::InterfaceName;
+use crate::planner::state::ClusterState;
+use crate::port_mapping::record::{MappingKey, MappingSpec, Outcomes, parse_record};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::Range;
+use types::address::Vip;
+use types::kubernetes::Service;
+
+/// Source ports of requests from a VIP. They are fixed because the port filter is stateless and has to let the answers
+/// in, and lie above the ephemeral ports of Linux and the node ports of Kubernetes.
+pub const CLIENT_PORTS: Range<u16> = 61_350..61_358;
+
+/// Port mappings of all Services. Includes those of other nodes, which tells a mapping that moves from one that ends.
+pub type PlannedMappings = BTreeMap<MappingKey, PlannedMapping>;
+
+/// A port mapping in the plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlannedMapping {
+    /// What to ask of the router.
+    pub spec: MappingSpec,
+    /// Interface to the router; `None` if this node does not have the VIP, and so must not ask.
+    pub interface: Option<InterfaceName>,
+}
+
+/// Returns the VIPs of the outcomes that differ.
+pub(crate) fn changed_vips<'a>(
+    before: &'a Outcomes,
+    after: &'a Outcomes,
+) -> impl Iterator<Item = Vip> {
+    let keys = before.keys().chain(after.keys());
+    keys.filter(|key| before.get(key) != after.get(key)).map(|key| key.vip)
+}
+
+/// A port of a Service on the router.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PortMappingStatus {
+    /// VIP, port and transport protocol, such as `192.0.2.10:80/TCP`.
+    pub internal: String,
+    /// Address that clients outside connect to.
+    pub external_address: Option<IpAddr>,
+    /// Port that they connect to, if it is forwarded.
+    pub external_port: Option<u16>,
+    /// `PCP`, `NAT-PMP` or `UPnP`, if it is forwarded.
+    pub method: Option<String>,
+    /// What is wrong and what to do. Only the owner knows it.
+    pub problem: Option<String>,
+}
+
+/// Returns the mappings of `service`: as the router has answered this node, else as the Service records them.
+pub(crate) fn statuses(service: &Service, state: &ClusterState) -> Vec<PortMappingStatus> {
+    let Some(options) = &service.options.port_mapping else { return Vec::new() };
+    let recorded = parse_record(&options.record);
+    let mut keys: BTreeSet<MappingKey> = recorded.keys().copied().collect();
+    for vip in state.addresses_of(service).unwrap_or_default().iter().filter_map(|it| it.vip()) {
+        let ports = service.ports.iter().map(|&port| MappingKey { vip, port });
+        keys.extend(ports.filter(|key| state.port_mappings().contains_key(key)));
+    }
+    let status = |key: MappingKey| {
+        let outcome = state.port_mappings().get(&key);
+        let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |it| it.grant);
+        let told = outcome.and_then(|it| it.external_address).map(IpAddr::V4);
+        let external_address = match key.vip.ip() {
+            IpAddr::V4(_) => told.or_else(|| service.proxy_ingress.first().map(|it| it.ip)),
+            ip @ IpAddr::V6(_) => Some(ip),
+        };
+        PortMappingStatus {
+            internal: key.to_string(),
+            external_address: grant.and(external_address),
+            external_port: grant.map(|it| it.external_port),
+            method: grant.map(|it| it.method.name().to_owned()),
+            problem: outcome.and_then(|it| it.problem).map(|it| it.to_string()),
+        }
+    };
+    keys.into_iter().map(status).collect()
+}

@@ -1,0 +1,266 @@
+//! Port mappings, what routers answer to them, and the annotation that takes them to the next node.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
+use types::address::Vip;
+use types::annotations::UPNP_ALLOW_OTHER_PORT;
+use types::kubernetes::{Protocol, ServiceKey, ServicePort};
+use types::port_mapping::PortMappingOptions;
+use types::settings::parse_go_duration;
+
+/// Lease of a Service that requests none, or an invalid one.
+pub const DEFAULT_LEASE_SECONDS: u32 = 3600;
+
+/// Shorter leases are raised to this, so that an annotation cannot keep the router busy.
+const MIN_LEASE_SECONDS: u32 = 5;
+
+/// Ten years, as in kube-vip.
+const MAX_LEASE_SECONDS: u32 = 10 * 365 * 86_400;
+
+/// Limit of the mappings of one Service, and so of the size of its annotation.
+pub const MAX_MAPPINGS_PER_SERVICE: usize = 256;
+
+/// Returns the requested lease, 0 for a permanent one; `None` if the annotation is invalid.
+#[must_use]
+pub fn lease_seconds(options: &PortMappingOptions) -> Option<u32> {
+    let Some(text) = &options.lease else { return Some(DEFAULT_LEASE_SECONDS) };
+    let lease = parse_go_duration(text).ok()?;
+    let seconds =
+        u32::try_from(lease.as_secs()).ok().filter(|seconds| *seconds <= MAX_LEASE_SECONDS)?;
+    Some(if lease.is_zero() { 0 } else { seconds.max(MIN_LEASE_SECONDS) })
+}
+
+/// Returns the valid entries of the record. Whoever may edit the Service may have written them.
+#[must_use]
+pub fn parse_record(record: &str) -> BTreeMap<MappingKey, Grant> {
+    // Mappings that are being removed are recorded beside those that replace them.
+    record.split(',').filter_map(parse_entry).take(2 * MAX_MAPPINGS_PER_SERVICE).collect()
+}
+
+/// Unknown words at the end are ignored, so that later versions can add some.
+fn parse_entry(text: &str) -> Option<(MappingKey, Grant)> {
+    let mut words = text.split_whitespace();
+    let key = MappingKey::parse(words.next()?)?;
+    let name = words.next()?;
+    let method = Method::ALL.into_iter().find(|method| method.name() == name)?;
+    let mut grant = Grant::new(method, words.next()?.parse().ok().filter(|port| *port != 0)?);
+    for word in words {
+        grant.permanent |= word == "permanent";
+        if let Some(id) = word.strip_prefix("pinhole=") {
+            grant.pinhole = id.parse().ok();
+        }
+    }
+    Some((key, grant))
+}
+
+/// Returns the value of [`types::annotations::PORT_MAPPINGS`], such as `192.0.2.10:80/TCP PCP 80`.
+#[must_use]
+pub fn format_record(grants: &BTreeMap<MappingKey, Grant>) -> String {
+    let entries = grants.iter().map(|(key, grant)| {
+        let permanent = if grant.permanent { " permanent" } else { "" };
+        let pinhole = grant.pinhole.map(|id| format!(" pinhole={id}")).unwrap_or_default();
+        format!("{key} {} {}{permanent}{pinhole}", grant.method.name(), grant.external_port)
+    });
+    entries.collect::<Vec<_>>().join(", ")
+}
+
+/// Destination of a port mapping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MappingKey {
+    /// Address of the Service.
+    pub vip: Vip,
+    /// Port of the Service.
+    pub port: ServicePort,
+}
+
+impl MappingKey {
+    /// Parses a text such as `192.0.2.10:80/TCP`. Port 0 is invalid: it means all ports to a router.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let (address, name) = text.split_once('/')?;
+        let address = address.parse::<SocketAddr>().ok().filter(|it| it.port() != 0)?;
+        let protocol = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp]
+            .into_iter()
+            .find(|it| it.to_string() == name)?;
+        Some(Self {
+            vip: Vip::new(address.ip()).ok()?,
+            port: ServicePort { protocol, port: address.port() },
+        })
+    }
+}
+
+impl fmt::Display for MappingKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", SocketAddr::new(self.vip.ip(), self.port.port), self.port.protocol)
+    }
+}
+
+/// What to ask of the router for one port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MappingSpec {
+    /// UID of the cluster; empty if it is unknown.
+    pub cluster: String,
+    /// Service with the port.
+    pub service: ServiceKey,
+    /// Requested lease; 0: permanent.
+    pub lease_seconds: u32,
+    /// Another external port is accepted.
+    pub allow_other_port: bool,
+    /// What the Service records, perhaps from a previous owner.
+    pub recorded: Option<Grant>,
+    /// The mapping is to be removed.
+    pub remove: bool,
+}
+
+/// Protocol by which a router is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Method {
+    /// RFC 6887.
+    Pcp,
+    /// RFC 6886.
+    NatPmp,
+    /// UPnP Internet Gateway Device, version 2 or 1.
+    Upnp,
+}
+
+impl Method {
+    /// All methods in the order of preference.
+    pub const ALL: [Self; 3] = [Self::Pcp, Self::NatPmp, Self::Upnp];
+
+    /// Returns the name in texts and in [`types::annotations::PORT_MAPPINGS`].
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Pcp => "PCP",
+            Self::NatPmp => "NAT-PMP",
+            Self::Upnp => "UPnP",
+        }
+    }
+}
+
+/// A mapping that the router has made, with all that another node needs to renew or remove it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Grant {
+    /// Protocol that it was made by.
+    pub method: Method,
+    /// Port on the external address.
+    pub external_port: u16,
+    /// It is permanent because the router keeps no limited lease.
+    pub permanent: bool,
+    /// ID of a UPnP pinhole.
+    pub pinhole: Option<u16>,
+}
+
+impl Grant {
+    /// Creates a grant with the requested lease.
+    #[must_use]
+    pub const fn new(method: Method, external_port: u16) -> Self {
+        Self { method, external_port, permanent: false, pinhole: None }
+    }
+}
+
+/// Outcomes of the mappings for which the router was asked.
+pub type Outcomes = BTreeMap<MappingKey, Outcome>;
+
+/// State of a mapping after the last attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Outcome {
+    /// The mapping, while its lease runs.
+    pub grant: Option<Grant>,
+    /// Last external address that the router has told, public or not.
+    pub external_address: Option<Ipv4Addr>,
+    /// Why the last attempt failed.
+    pub problem: Option<Problem>,
+    /// Its removal is finished, or was given up because of `problem`.
+    pub removed: bool,
+}
+
+/// Reason why a port is not reachable through the router. It holds no text of the router.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub enum Problem {
+    /// No valid answer.
+    #[error("no router answers by PCP, NAT-PMP or UPnP: enable one of them on the router")]
+    NoAnswer,
+    /// The external port is in use, for this host if that is known.
+    #[error(
+        "the router keeps this port for {}: free it there, use another port, or set the annotation {UPNP_ALLOW_OTHER_PORT}",
+        .0.map_or_else(|| "another use".to_owned(), |host| host.to_string())
+    )]
+    PortTaken(Option<Ipv4Addr>),
+    /// The rules of the router forbid it.
+    #[error(
+        "the router does not allow it: permit port sharing for this address and port there (FRITZ!Box: independent \
+         port sharing of the device; miniupnpd: an \"allow\" rule)"
+    )]
+    NotAllowed,
+    /// An IPv6 pinhole for a well-known port was refused.
+    #[error(
+        "the router opens no IPv6 port below 1024 by UPnP: use a higher port, or enable PCP on the router"
+    )]
+    LowPinholePort,
+    /// The IPv6 firewall accepts no pinholes.
+    #[error("the router allows no IPv6 pinholes: allow them in its firewall settings")]
+    PinholesDisabled,
+    /// The external address is missing or not public.
+    #[error("the router has no public address: it is behind another NAT, or not connected")]
+    NoPublicAddress,
+    /// The mapping is missing when it is read back.
+    #[error(
+        "the router reports success but does not keep the mapping: forward the port there by hand"
+    )]
+    NotKept,
+    /// The table of the router is full.
+    #[error("the router has no room for more mappings: delete unused ones there")]
+    TableFull,
+    /// The transport protocol is not supported.
+    #[error("the router cannot forward this transport protocol")]
+    ProtocolUnsupported,
+    /// Any other error code.
+    #[error("the router answers with {} error {}: see its log", .0.name(), .1)]
+    Refused(Method, u16),
+}
+
+/// Returns `false` for addresses that the Internet cannot reach: private ones, those of a carrier-grade NAT (RFC 6598)
+/// or DS-Lite (RFC 6333), and other reserved ones.
+#[must_use]
+pub const fn is_public(ip: Ipv4Addr) -> bool {
+    let is_reserved = matches!(
+        ip.octets(),
+        [0 | 224.., ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18 | 19, ..]
+    );
+    !(is_reserved || ip.is_private() || ip.is_loopback() || ip.is_link_local())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leases_are_go_durations_within_limits() {
+        let lease = |text: &str| {
+            lease_seconds(&PortMappingOptions {
+                lease: Some(text.to_owned()),
+                ..Default::default()
+            })
+        };
+        assert_eq!(["30s", "0", "0s", "1ms", "1h30m"].map(lease), [30, 0, 0, 5, 5400].map(Some));
+        assert_eq!(["soon", "-1h", "90000h", "60"].map(lease), [None; 4]);
+        assert_eq!(lease_seconds(&PortMappingOptions::default()), Some(3600));
+    }
+
+    #[test]
+    fn the_record_is_read_as_written_without_invalid_entries() {
+        let valid = "192.0.2.1:80/TCP UPnP 81 permanent, 192.0.2.1:53/UDP NAT-PMP 53, [2001:db8::1]:8443/TCP UPnP 8443 pinhole=7";
+        let record = format!("192.0.2.1:0/TCP PCP 1,,192.0.2.1:1/TCP PCP 0, text, {valid} later=1");
+        assert_eq!(format_record(&parse_record(&record)), valid);
+    }
+
+    #[test]
+    fn addresses_behind_another_nat_are_not_public() {
+        let public = |text: &str| is_public(text.parse().unwrap());
+        let others = ["0.0.0.0", "10.0.0.1", "100.64.0.1", "192.0.0.2", "127.0.0.1", "224.0.0.1"];
+        assert_eq!(others.map(public), [false; 6]);
+        assert_eq!(["11.0.0.1", "100.128.0.1"].map(public), [true; 2]);
+    }
+}

@@ -1,0 +1,5 @@
+//! Announcements of the VIPs that this node owns: when, how many, and what is logged of them.
+
+pub mod announce_schedule;
+pub mod log_batch;
+pub mod rate_limiter;

@@ -1,0 +1,259 @@
+use super::*;
+use crate::model::interface::InterfaceName;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use types::address::MacAddress;
+
+const INTERVAL: Duration = Duration::from_secs(3);
+
+fn announced_vip(ip: IpAddr) -> AnnouncedVip {
+    AnnouncedVip {
+        vip: types::address::Vip::new(ip).unwrap(),
+        interface: InterfaceName("eth0".to_owned()),
+        index: 2,
+        mac: MacAddress::new([2, 0, 0, 0, 0, 1]),
+        announce_generation: 0,
+    }
+}
+
+fn ipv4_vip(number: u32) -> AnnouncedVip {
+    announced_vip(Ipv4Addr::from_bits(0x0a00_0001 + number).into())
+}
+
+fn ipv6_vip(number: u128) -> AnnouncedVip {
+    announced_vip(Ipv6Addr::from_bits((0xfd00 << 112) + 1 + number).into())
+}
+
+fn at(millis: u64) -> Time {
+    Time::at(Duration::from_millis(millis))
+}
+
+fn vips_changed(announced_vips: impl IntoIterator<Item = AnnouncedVip>) -> Input {
+    Input::VipsChanged(announced_vips.into_iter().collect())
+}
+
+/// Frames sent, with their times.
+type Sent = Vec<(Time, AnnouncedVip, FrameKind)>;
+
+fn record(sent: &mut Sent, now: Time, outputs: Vec<Output>) {
+    sent.extend(
+        outputs
+            .into_iter()
+            .map(|Output::Send { announced_vip, frame_kind }| (now, announced_vip, frame_kind)),
+    );
+}
+
+/// Handles every timeout before `end`.
+fn run(schedule: &mut AnnounceSchedule, sent: &mut Sent, end: Time) {
+    while let Some(deadline) = schedule.next_timeout().filter(|deadline| *deadline < end) {
+        let outputs = schedule.handle_timeout(deadline);
+        assert!(!outputs.is_empty(), "a deadline that moves nothing: {deadline:?}");
+        record(sent, deadline, outputs);
+    }
+}
+
+#[test]
+fn a_new_claim_is_announced_at_once_then_at_50_ms_1_s_and_5_s() {
+    use FrameKind::{Reply, Request, RouterArpRequest};
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    record(&mut sent, at(100), schedule.handle_input(at(100), vips_changed([ipv4_vip(0)])));
+    run(&mut schedule, &mut sent, at(5_101));
+    let moments: Vec<_> = sent.iter().map(|(time, _, frame_kind)| (*time, *frame_kind)).collect();
+    let mut expected =
+        [100, 150, 1_100, 5_100].map(|ms| [(at(ms), Request), (at(ms), Reply)]).concat();
+    expected.insert(2, (at(100), RouterArpRequest));
+    assert_eq!(moments[..9], expected);
+}
+
+#[test]
+fn the_router_is_asked_once_for_each_address_and_after_the_first_frames_of_all() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    record(
+        &mut sent,
+        at(0),
+        schedule.handle_input(at(0), vips_changed((0..300).map(ipv4_vip).chain([ipv6_vip(0)]))),
+    );
+    run(&mut schedule, &mut sent, at(60_000));
+    let is_router_request = |frame_kind: &FrameKind| *frame_kind == FrameKind::RouterArpRequest;
+    let router_requests: Vec<_> =
+        sent.iter().filter(|(.., frame_kind)| is_router_request(frame_kind)).collect();
+    assert_eq!(router_requests.len(), 300);
+    assert_eq!(router_requests.iter().map(|(_, vip, _)| vip).collect::<BTreeSet<_>>().len(), 300);
+    assert!(sent[..301].iter().all(|(.., frame_kind)| !is_router_request(frame_kind)));
+}
+
+#[test]
+fn an_ipv6_claim_is_advertised_at_the_same_moments() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed([ipv6_vip(0)])));
+    run(&mut schedule, &mut sent, at(5_000));
+    assert!(sent.iter().all(|(_, _, frame_kind)| *frame_kind == FrameKind::Advertisement));
+    assert_eq!(sent.iter().map(|(time, ..)| *time).collect::<Vec<_>>(), [at(0), at(50), at(1_000)]);
+}
+
+#[test]
+fn periodic_announcements_keep_their_interval() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    record(
+        &mut sent,
+        at(0),
+        schedule.handle_input(at(0), vips_changed([ipv4_vip(1), ipv4_vip(0)])),
+    );
+    run(&mut schedule, &mut sent, at(100_000));
+    for number in [0, 1] {
+        let periodic: Vec<_> = sent
+            .iter()
+            .filter(|(time, vip, frame_kind)| {
+                *time > at(5_000) && *vip == ipv4_vip(number) && *frame_kind == FrameKind::Request
+            })
+            .map(|(time, ..)| *time)
+            .collect();
+        assert!(periodic.len() >= 30, "{periodic:?}");
+        assert!(periodic[0].since(at(5_000)) <= INTERVAL);
+        assert!(periodic.windows(2).all(|pair| pair[1].since(pair[0]) == INTERVAL), "{periodic:?}");
+    }
+}
+
+#[test]
+fn a_removed_vip_is_not_announced_any_more() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed([ipv4_vip(0), ipv4_vip(1)]));
+    record(&mut sent, at(10), schedule.handle_input(at(10), vips_changed([ipv4_vip(1)])));
+    run(&mut schedule, &mut sent, at(20_000));
+    assert!(sent.iter().all(|(_, vip, _)| *vip == ipv4_vip(1)));
+    assert!(sent.len() > 10);
+    schedule.handle_input(at(20_000), vips_changed([]));
+    assert_eq!(schedule.next_timeout(), None);
+    assert!(
+        schedule.progress_by_number.is_empty()
+            && schedule.numbers.is_empty()
+            && schedule.frames_per_round == 0
+    );
+}
+
+#[test]
+fn a_claim_that_comes_back_is_announced_at_once_again() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
+    schedule.handle_input(at(10), vips_changed([]));
+    assert_eq!(schedule.handle_input(at(20), vips_changed([ipv4_vip(0)])).len(), 3);
+}
+
+#[test]
+fn a_set_that_did_not_change_sends_nothing() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
+    assert_eq!(schedule.handle_input(at(10), vips_changed([ipv4_vip(0)])), []);
+}
+
+#[test]
+fn waking_before_the_deadline_changes_nothing() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
+    let deadline = schedule.next_timeout();
+    assert_eq!(schedule.handle_timeout(at(49)), []);
+    assert_eq!(schedule.next_timeout(), deadline);
+}
+
+#[test]
+fn first_frames_of_all_claims_go_before_any_second_frame() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed((0..600).map(ipv4_vip))));
+    run(&mut schedule, &mut sent, at(1_000));
+    assert!(sent[..600].iter().all(|(_, _, frame_kind)| *frame_kind == FrameKind::Request));
+    let announced: BTreeSet<_> = sent[..600].iter().map(|(_, vip, _)| vip).collect();
+    assert_eq!(announced.len(), 600);
+    assert!(sent[599].0 < at(100), "{:?}", sent[599].0);
+}
+
+#[test]
+fn a_new_claim_goes_before_the_slow_rounds_of_ten_thousand() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
+    run(&mut schedule, &mut sent, at(30_000));
+    let announced_vips = (0..10_000).map(ipv4_vip).chain([ipv6_vip(0)]);
+    record(&mut sent, at(30_000), schedule.handle_input(at(30_000), vips_changed(announced_vips)));
+    run(&mut schedule, &mut sent, at(30_002));
+    let first = sent.iter().find(|(_, vip, _)| *vip == ipv6_vip(0)).map(|(time, ..)| *time);
+    assert!(first.is_some_and(|time| time <= at(30_001)), "{first:?}");
+}
+
+#[test]
+fn no_second_has_more_than_five_thousand_frames_and_slow_rounds_are_spread() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    let announced_vips = (0..3_000).map(ipv4_vip).chain((0..1_000).map(ipv6_vip));
+    record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed(announced_vips)));
+    run(&mut schedule, &mut sent, at(40_000));
+    let within = |start: Time, length: u64| {
+        let end = start + Duration::from_millis(length);
+        sent.partition_point(|(time, ..)| *time < end)
+            - sent.partition_point(|(time, ..)| *time < start)
+    };
+    assert!(sent.iter().map(|(start, ..)| within(*start, 1_000)).max() <= Some(5_000));
+    // About 100 frames in each second, without bursts.
+    let seconds = (20_000..39_000).step_by(100).map(|start| within(at(start), 1_000));
+    let (fewest, most) = (seconds.clone().min().unwrap(), seconds.max().unwrap());
+    assert!(most <= 150, "{most}");
+    assert!(fewest >= 50, "{fewest}");
+}
+
+#[test]
+fn the_period_stretches_when_slow_rounds_would_take_more_than_a_hundred_frames_a_second() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
+    run(&mut schedule, &mut sent, at(60_000));
+    let frames = sent.iter().filter(|(time, ..)| *time >= at(40_000)).count();
+    assert!((1_900..=2_100).contains(&frames), "{frames} in 20 s");
+}
+
+#[test]
+fn slow_frames_wake_the_segment_five_times_a_second_and_not_once_for_each() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed((0..1_000).map(ipv4_vip)));
+    run(&mut schedule, &mut sent, at(60_000));
+    let periodic: Vec<Time> =
+        sent.iter().map(|(time, ..)| *time).filter(|time| *time >= at(40_000)).collect();
+    let moments: BTreeSet<Time> = periodic.iter().copied().collect();
+    assert_eq!(moments.len(), 100, "in 20 s");
+    assert!((1_900..=2_100).contains(&periodic.len()), "{} frames in 20 s", periodic.len());
+    let most = moments.iter().map(|moment| periodic.iter().filter(|time| *time == moment).count());
+    assert!(most.max() <= Some(40), "spread over all of them");
+}
+
+#[test]
+fn batching_skips_no_announcement_of_a_short_interval() {
+    let mut schedule = AnnounceSchedule::new(Duration::from_millis(130));
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed([ipv6_vip(0)]));
+    run(&mut schedule, &mut sent, at(36_000));
+    let rounds = sent.iter().filter(|(time, ..)| *time >= at(10_000)).count();
+    assert!((199..=201).contains(&rounds), "{rounds} in 26 s");
+}
+
+#[test]
+fn rounds_that_were_missed_are_not_made_up_for() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed([ipv6_vip(0)]));
+    run(&mut schedule, &mut sent, at(20_000));
+    assert_eq!(schedule.handle_timeout(at(90_000)).len(), 1);
+    assert!(schedule.next_timeout().is_some_and(|next| next > at(90_000) && next <= at(93_000)));
+}
+
+#[test]
+fn an_interval_of_zero_does_not_loop() {
+    let mut schedule = AnnounceSchedule::new(Duration::ZERO);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
+    run(&mut schedule, &mut sent, at(6_000));
+    assert!(sent.len() <= 5_000, "{}", sent.len());
+}

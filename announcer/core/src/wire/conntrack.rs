@@ -1,0 +1,235 @@
+//! Lists and deletes connection tracking entries of the kernel (ctnetlink, linux/netfilter/nfnetlink_conntrack.h):
+//! encoder for requests, decoder for responses.
+//!
+//! An entry has two address tuples: that of the first packet, and that of replies to it. Without address translation,
+//! the second is the reverse of the first.
+
+use crate::wire::netlink::{
+    AttributeIter, Attributes, NFGENMSG_LENGTH, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE,
+    NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno, nested_attribute,
+};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use types::hash::hash64;
+
+/// `NFNL_SUBSYS_CTNETLINK` in the high octet, and `enum cntl_msg_types` in the low one.
+const IPCTNL_MSG_CT_NEW: u16 = 0x100;
+const IPCTNL_MSG_CT_GET: u16 = 0x101;
+const IPCTNL_MSG_CT_DELETE: u16 = 0x102;
+
+/// `enum ctattr_type`, as far as it is used here.
+const CTA_TUPLE_ORIG: u16 = 1;
+const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_PROTOINFO: u16 = 4;
+const CTA_ID: u16 = 12;
+const CTA_ZONE: u16 = 18;
+/// `CTA_TUPLE_IP`.
+const CTA_TUPLE_IP: u16 = 1;
+/// `CTA_TUPLE_PROTO`, and in it `CTA_PROTO_NUM` and `CTA_PROTO_DST_PORT`.
+const PROTOCOL_PATH: [u16; 2] = [2, 1];
+const DESTINATION_PORT_PATH: [u16; 2] = [2, 3];
+/// Protocol number of UDP.
+const UDP: u8 = 17;
+/// `CTA_PROTOINFO_TCP`, and in it `CTA_PROTOINFO_TCP_STATE`.
+const TCP_STATE_PATH: [u16; 2] = [1, 1];
+/// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
+const OPEN_TCP_STATES: RangeInclusive<u8> = 2..=6;
+
+/// Address family of a dump request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NfProto {
+    /// IPv4.
+    V4 = 2,
+    /// IPv6.
+    V6 = 10,
+}
+
+/// Connection tracking entry.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConntrackEntry {
+    /// Source and destination of the first packet, then of a reply.
+    pub addresses: [IpAddr; 4],
+    /// It is a TCP connection that was answered and is not closed yet.
+    pub is_open_tcp: bool,
+    /// Destination port of the first packet, if it is UDP.
+    pub udp_port: Option<u16>,
+    family: u8,
+    /// Attributes that identify the entry in a delete request.
+    id_attributes: Attributes,
+}
+
+impl ConntrackEntry {
+    /// Returns a number that tells this entry from others, and is the same in each dump.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        hash64(self.id_attributes.as_bytes())
+    }
+}
+
+/// Message from the kernel.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ConntrackMessage {
+    /// A connection tracking entry.
+    Entry(ConntrackEntry),
+    /// End of the dump.
+    End,
+    /// A request succeeded.
+    Ack,
+    /// A request failed.
+    Error {
+        /// Error number (errno(3)).
+        errno: i32,
+    },
+    /// Any other message.
+    Other,
+}
+
+/// Malformed message from the kernel.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("malformed conntrack message at offset {offset}")]
+pub struct DecodeConntrackError {
+    /// Offset of the message in the datagram.
+    pub offset: usize,
+}
+
+/// Encodes a request for all entries of `family`. The kernel responds with [`ConntrackMessage::Entry`] for each, then
+/// [`ConntrackMessage::End`].
+#[must_use]
+pub fn dump_request(family: NfProto, sequence: u32) -> Vec<u8> {
+    encode_message(
+        IPCTNL_MSG_CT_GET,
+        NLM_F_REQUEST | NLM_F_DUMP,
+        sequence,
+        &[family as u8, 0, 0, 0],
+        &[],
+    )
+}
+
+/// Encodes delete requests for `connections`, with sequence numbers from `first` on. The kernel responds to the last
+/// one in any case, and with [`ConntrackMessage::Error`] and ENOENT for each entry that no longer exists.
+#[must_use]
+pub fn delete_requests(entries: &[ConntrackEntry], first: u32) -> Vec<u8> {
+    let mut octets = Vec::new();
+    let mut sequence = first;
+    for (index, entry) in entries.iter().enumerate() {
+        let is_last = index.saturating_add(1) == entries.len();
+        let flags = if is_last { NLM_F_REQUEST | NLM_F_ACK } else { NLM_F_REQUEST };
+        let start = [entry.family, 0, 0, 0];
+        octets.extend(encode_message(
+            IPCTNL_MSG_CT_DELETE,
+            flags,
+            sequence,
+            &start,
+            entry.id_attributes.as_bytes(),
+        ));
+        sequence = sequence.wrapping_add(1);
+    }
+    octets
+}
+
+/// Iterator over the messages of one datagram, each with the sequence number of its request; ends after the first
+/// malformed one.
+#[derive(Debug)]
+pub struct ConntrackMessages<'a>(RawMessages<'a>);
+
+impl<'a> ConntrackMessages<'a> {
+    /// Creates an iterator over the messages of `datagram`.
+    #[must_use]
+    pub const fn new(datagram: &'a [u8]) -> Self {
+        Self(RawMessages::new(datagram))
+    }
+}
+
+impl Iterator for ConntrackMessages<'_> {
+    type Item = Result<(u32, ConntrackMessage), DecodeConntrackError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let parsed = match self.0.next()? {
+            Ok(message) => parse_message(&message)
+                .map(|parsed| (message.sequence, parsed))
+                .ok_or(DecodeConntrackError { offset: message.offset }),
+            Err(offset) => Err(DecodeConntrackError { offset }),
+        };
+        if parsed.is_err() {
+            self.0.end();
+        }
+        Some(parsed)
+    }
+}
+
+fn parse_message(message: &RawMessage<'_>) -> Option<ConntrackMessage> {
+    Some(match message.message_type {
+        NLMSG_ERROR => match errno(message.body)? {
+            0 => ConntrackMessage::Ack,
+            errno => ConntrackMessage::Error { errno },
+        },
+        NLMSG_DONE => ConntrackMessage::End,
+        IPCTNL_MSG_CT_NEW => ConntrackMessage::Entry(parse_entry(message.body)?),
+        _ => ConntrackMessage::Other,
+    })
+}
+
+fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
+    let family = *body.first()?;
+    let (mut original, mut reply) = (None, None);
+    let (mut is_open_tcp, mut udp_port) = (false, None);
+    let mut id_attributes = Attributes::default();
+    for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
+        let (kind, value) = attribute.ok()?;
+        match kind {
+            CTA_TUPLE_ORIG => {
+                original = addresses(value);
+                udp_port = udp_destination(value);
+                id_attributes = id_attributes.nested_bytes(kind, value);
+            }
+            CTA_TUPLE_REPLY => reply = addresses(value),
+            CTA_PROTOINFO => {
+                let state = nested_attribute(value, &TCP_STATE_PATH).and_then(<[u8]>::first);
+                is_open_tcp = state.is_some_and(|state| OPEN_TCP_STATES.contains(state));
+            }
+            // The ID prevents deleting a newer entry with the same addresses.
+            CTA_ID | CTA_ZONE => id_attributes = id_attributes.bytes(kind, value),
+            _ => {}
+        }
+    }
+    let ([from, to], [answer_from, answer_to]) = (original?, reply?);
+    Some(ConntrackEntry {
+        addresses: [from, to, answer_from, answer_to],
+        is_open_tcp,
+        udp_port,
+        family,
+        id_attributes,
+    })
+}
+
+fn udp_destination(tuple: &[u8]) -> Option<u16> {
+    nested_attribute(tuple, &PROTOCOL_PATH).filter(|it| *it == [UDP])?;
+    Some(u16::from_be_bytes(nested_attribute(tuple, &DESTINATION_PORT_PATH)?.try_into().ok()?))
+}
+
+/// Parses source and destination of a tuple.
+fn addresses(tuple: &[u8]) -> Option<[IpAddr; 2]> {
+    let ip_attributes = nested_attribute(tuple, &[CTA_TUPLE_IP])?;
+    let (mut source, mut destination) = (None, None);
+    for (kind, value) in AttributeIter::new(ip_attributes).flatten() {
+        match kind {
+            1 => source = parse_ipv4(value),
+            2 => destination = parse_ipv4(value),
+            3 => source = parse_ipv6(value),
+            4 => destination = parse_ipv6(value),
+            _ => {}
+        }
+    }
+    Some([source?, destination?])
+}
+
+fn parse_ipv4(value: &[u8]) -> Option<IpAddr> {
+    Some(IpAddr::from(<[u8; 4]>::try_from(value).ok()?))
+}
+
+fn parse_ipv6(value: &[u8]) -> Option<IpAddr> {
+    Some(IpAddr::from(<[u8; 16]>::try_from(value).ok()?))
+}
+
+#[cfg(test)]
+mod tests;

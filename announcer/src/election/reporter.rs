@@ -1,0 +1,250 @@
+//! Reports ownership changes and conflicts: batched log lines, and Events on the Services concerned.
+
+use crate::election::OwnershipEvent;
+use announcer_core::election::{ElectionEvent, ReleaseReason};
+use announcer_core::model::hello::GroupId;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::vip_groups::{TakeoverReason, VipGroup};
+use announcer_core::planner::state::ClusterState;
+use announcer_core::vip::log_batch::{LogBatcher, LogItem, LogLine};
+use shared::clock::{self, Clock};
+use shared::events::{EventRecorder, EventRequest, Severity, Subject};
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use types::address::MacAddress;
+use types::kubernetes::{NodeName, Service, ServiceKey};
+use types::state_machine::StateMachine;
+
+/// Shortest time between two Events about the same address conflict.
+const CONFLICT_EVENT_INTERVAL: Duration = Duration::from_secs(60);
+/// Address conflicts that are remembered.
+const MAX_CONFLICTS: usize = 1_024;
+
+/// Reports what happens in the election, and the results of status updates.
+pub(crate) struct OwnershipReporter {
+    node: NodeName,
+    clock: Clock,
+    recorder: EventRecorder,
+    conflicts: BTreeMap<IpAddr, Instant>,
+    log_batcher: LogBatcher<LogKind>,
+}
+
+/// Log items of the same kind are merged into one line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum LogKind {
+    NameConflict(InterfaceName, MacAddress),
+    AddressConflict(InterfaceName, MacAddress),
+    ControlPlaneConflict(InterfaceName, MacAddress),
+    TakenOver(InterfaceName, TakeoverReason),
+    Released(InterfaceName, ReleaseReason),
+    SplitSegment(InterfaceName),
+    HelloIntervalRaised(InterfaceName, Duration),
+    StatusUpdated,
+    StatusUpdateFailed(String),
+}
+
+impl OwnershipReporter {
+    pub(crate) fn new(node: NodeName, clock: Clock, recorder: EventRecorder) -> Self {
+        Self {
+            node,
+            clock,
+            recorder,
+            conflicts: BTreeMap::new(),
+            log_batcher: LogBatcher::default(),
+        }
+    }
+
+    /// Reports one event of the election. `find_group` returns the VIP group that it is about.
+    pub(crate) fn report(
+        &mut self,
+        OwnershipEvent { link, event }: &OwnershipEvent,
+        cluster: &ClusterState,
+        find_group: impl Fn(&InterfaceName, GroupId) -> Option<Arc<VipGroup>>,
+    ) {
+        let group = |group_id: &GroupId| find_group(link, *group_id);
+        let link = link.clone();
+        match event {
+            ElectionEvent::TakenOver { group_id, reason, owner_silence: after } => {
+                let Some(group) = group(group_id) else { return };
+                self.batch_group(LogKind::TakenOver(link, reason.clone()), &group, *after);
+                self.emit_events(&group, reason, cluster);
+            }
+            ElectionEvent::Released { group_id, reason } => {
+                let Some(group) = group(group_id) else { return };
+                self.batch_group(LogKind::Released(link, reason.clone()), &group, Duration::ZERO);
+            }
+            ElectionEvent::NetworkSplit(group_id) => {
+                let Some(group) = group(group_id) else { return };
+                self.batch_group(LogKind::SplitSegment(link), &group, Duration::ZERO);
+            }
+            ElectionEvent::AddressConflict { ip, mac, .. } => {
+                self.report_conflict(link, *ip, *mac, cluster)
+            }
+            ElectionEvent::DuplicateNodeName(mac) => {
+                self.batch_item(LogKind::NameConflict(link, *mac), mac)
+            }
+            ElectionEvent::HelloIntervalRaised(interval) => {
+                self.batch_item(LogKind::HelloIntervalRaised(link.clone(), *interval), &link);
+            }
+            ElectionEvent::HellosLost(_) => {}
+        }
+    }
+
+    /// The status of `service` was updated.
+    pub(crate) fn status_updated(&mut self, service: &ServiceKey) {
+        self.batch_item(LogKind::StatusUpdated, service);
+    }
+
+    /// The status of `service` could not be updated; this is retried.
+    pub(crate) fn status_update_failed(&mut self, service: &ServiceKey, error: String) {
+        self.batch_item(LogKind::StatusUpdateFailed(error), service);
+    }
+
+    /// Waits until the next batch is due, and logs it.
+    pub(crate) async fn flush_due(&mut self) {
+        let deadline = self.log_batcher.next_timeout().map(|time| self.clock.instant(time));
+        clock::sleep_until(deadline).await;
+        for line in self.log_batcher.handle_timeout(self.clock.now()) {
+            log_line(&self.node, &line);
+        }
+    }
+
+    /// Logs everything that is still batched, before the process ends.
+    pub(crate) fn flush_all(&mut self) {
+        for line in self.log_batcher.drain() {
+            log_line(&self.node, &line);
+        }
+    }
+
+    fn batch_group(&mut self, kind: LogKind, group: &VipGroup, after: Duration) {
+        let (name, addresses) = (group.name.to_string(), group.vips.len());
+        self.log_batcher
+            .handle_input(self.clock.now(), LogItem { kind, name, addresses, duration: after });
+    }
+
+    fn batch_item(&mut self, kind: LogKind, name: &impl ToString) {
+        let batch_item =
+            LogItem { kind, name: name.to_string(), addresses: 0, duration: Duration::ZERO };
+        self.log_batcher.handle_input(self.clock.now(), batch_item);
+    }
+
+    fn emit_events(&self, group: &VipGroup, reason: &TakeoverReason, cluster: &ClusterState) {
+        for service in group.services.iter().filter_map(|key| cluster.service(key)) {
+            let addresses = cluster.addresses_of(service).unwrap_or_default();
+            let addresses: Vec<String> =
+                addresses.iter().filter_map(|it| it.vip()).map(|vip| vip.to_string()).collect();
+            self.recorder.record(EventRequest {
+                subject: subject(service, "owner"),
+                severity: Severity::Normal,
+                reason: "AddressMoved".to_owned(),
+                message: format!(
+                    "{} moved to node {}: {}",
+                    addresses.join(", "),
+                    self.node,
+                    reason
+                ),
+            });
+        }
+    }
+
+    fn report_conflict(
+        &mut self,
+        link: InterfaceName,
+        ip: IpAddr,
+        mac: MacAddress,
+        cluster: &ClusterState,
+    ) {
+        let now = Instant::now();
+        self.conflicts
+            .retain(|_, logged_at| now.duration_since(*logged_at) < CONFLICT_EVENT_INTERVAL);
+        if self.conflicts.contains_key(&ip) || self.conflicts.len() >= MAX_CONFLICTS {
+            return;
+        }
+        self.conflicts.insert(ip, now);
+        let control_plane = cluster.control_plane_addresses().into_iter().flatten();
+        let is_control_plane = control_plane.into_iter().any(|vip| vip.ip() == ip);
+        let kind =
+            if is_control_plane { LogKind::ControlPlaneConflict } else { LogKind::AddressConflict };
+        self.batch_item(kind(link, mac), &ip);
+        let has_address = |service: &&Service| {
+            let vips = cluster.addresses_of(service).unwrap_or_default();
+            vips.iter().any(|it| it.vip().is_some_and(|vip| vip.ip() == ip))
+        };
+        for service in cluster.services().filter(has_address) {
+            self.recorder.record(EventRequest {
+                subject: subject(service, &ip.to_string()),
+                severity: Severity::Warning,
+                reason: "AddressConflict".to_owned(),
+                message: format!(
+                    "{ip} is in use by {mac}, which is not a node of this cluster: give the Service another address, or \
+                     remove it from that host"
+                ),
+            });
+        }
+    }
+}
+
+fn subject(service: &Service, topic: &str) -> Subject {
+    Subject::ServiceTopic {
+        key: service.key.clone(),
+        uid: service.uid.clone(),
+        topic: topic.to_owned(),
+    }
+}
+
+fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
+    let LogLine { kind, count, addresses, duration: after, names } = line;
+    match kind {
+        LogKind::NameConflict(link, mac) => {
+            tracing::error!(
+                interface = %link, %mac, %node,
+                "duplicate node name on the network, not taking over VIPs"
+            );
+        }
+        LogKind::AddressConflict(link, mac) => {
+            tracing::error!(
+                interface = %link, %mac, addresses = %names,
+                "address conflict: a host outside this cluster uses addresses of Services"
+            );
+        }
+        LogKind::ControlPlaneConflict(link, mac) => {
+            tracing::error!(
+                interface = %link, %mac, addresses = %names,
+                "address conflict: a host that sends no hellos answers for the VIP, such as one with kube-vip 0.x or keepalived"
+            );
+        }
+        LogKind::TakenOver(link, reason) => {
+            let owner_silence = after.map(|time| tracing::field::display(format!("{time:.1?}")));
+            tracing::info!(
+                interface = %link, groups = %names, count, addresses, owner_silence, reason = %reason,
+                "took over VIPs"
+            );
+        }
+        LogKind::Released(link, reason) => {
+            tracing::info!(
+                interface = %link, groups = %names, count, addresses, reason = %reason,
+                "released VIPs"
+            );
+        }
+        LogKind::SplitSegment(link) => {
+            tracing::warn!(
+                interface = %link, groups = %names, count,
+                "VIPs have two owners: the holder of their Lease is alive, but its hellos do not arrive on this interface"
+            );
+        }
+        LogKind::HelloIntervalRaised(link, interval) => {
+            tracing::warn!(
+                interface = %link, hello_interval = ?interval,
+                "hello interval increased because of the number of nodes"
+            );
+        }
+        LogKind::StatusUpdated => {
+            tracing::info!(services = %names, count, "updated status of Services");
+        }
+        LogKind::StatusUpdateFailed(error) => {
+            tracing::warn!(services = %names, count, %error, "failed to update Service status, retrying");
+        }
+    }
+}

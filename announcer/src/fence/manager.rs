@@ -1,0 +1,322 @@
+//! Fences of all interfaces: installed before the first address, renewed, and installed again when somebody removes them.
+
+use crate::fence::{
+    ChangeFenceError, Fence, InstallFenceError, Opening, split_addresses, uninstall_stale_fences,
+};
+use crate::kernel_features;
+use crate::net::addresses::Lifetime;
+use crate::net::nftables::is_kept;
+use announcer_core::fence::table::{self, HelloMatch, Layout, WithoutEgress};
+use announcer_core::fence::{FenceRole, WantedFence, WantedFences};
+use announcer_core::kernel_features::KernelFeature;
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::vip_groups::RESTART_TIME;
+use announcer_core::wire::nftables::{TableKind, TableName};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Interval at which all entries of a fence are renewed.
+const RENEW_INTERVAL: Duration = Duration::from_secs(20);
+/// Timeout of an entry: until its renewal, and a little longer, an address may get its whole lifetime.
+const ENTRY_TIMEOUT: Duration = Lifetime::FENCE_ENTRY_TIMEOUT
+    .saturating_add(RENEW_INTERVAL)
+    .saturating_add(Duration::from_secs(2));
+
+/// Metrics of the fences.
+#[derive(Debug, Clone, Default)]
+pub struct FenceMetrics(Family<FenceLabels, Gauge>);
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FenceLabels {
+    interface: String,
+}
+
+impl FenceMetrics {
+    /// Creates the metrics and registers them in `registry`.
+    #[must_use]
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register(
+            "fence_installed",
+            "1 if the kernel has the fence of an interface, 0 if it cannot be installed",
+            metrics.0.clone(),
+        );
+        metrics
+    }
+
+    /// Records whether `interface` has its fence.
+    pub fn set(&self, interface: &InterfaceName, installed: bool) {
+        let labels = FenceLabels { interface: interface.0.clone() };
+        self.0.get_or_create(&labels).set(installed.into());
+    }
+
+    fn remove(&self, interface: &InterfaceName) {
+        self.0.remove(&FenceLabels { interface: interface.0.clone() });
+    }
+}
+
+/// The addresses behind a fence.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FencedAddresses {
+    pub(crate) addresses: Arc<BTreeSet<IpAddr>>,
+    /// None of their entries expires before this.
+    pub(crate) until: Instant,
+}
+
+/// A fence that this process has installed.
+#[derive(Debug)]
+struct InstalledFence {
+    fence: Fence,
+    /// Kernel index of its interface.
+    index: u32,
+    entries: FencedAddresses,
+    /// Number of checks that found it closed; `None` once it has been open.
+    closed_checks: Option<u32>,
+}
+
+/// All fences of this process.
+#[derive(Debug)]
+pub(crate) struct FenceManager {
+    instance: String,
+    /// How fences recognise our hellos; without hellos there are no fences.
+    own_hello: Option<HelloMatch>,
+    timeout: Duration,
+    /// `None` where installing has failed; that is tried again with the next check.
+    installed: BTreeMap<InterfaceName, Option<InstalledFence>>,
+    /// Interfaces on which no hello opens a fence, with their kernel index.
+    blind: BTreeMap<InterfaceName, u32>,
+    /// Interfaces on which the kernel still answers for the process before this one.
+    left_open: BTreeSet<InterfaceName>,
+    started_at: Instant,
+    /// Whether the fences of a previous process have been replaced or removed.
+    cleaned_up: bool,
+    error_logged: bool,
+    metrics: FenceMetrics,
+}
+
+impl FenceManager {
+    pub(crate) fn new(
+        instance: String,
+        own_hello: Option<HelloMatch>,
+        timeout: Duration,
+        left_open: BTreeSet<InterfaceName>,
+        metrics: FenceMetrics,
+    ) -> Self {
+        Self {
+            instance,
+            own_hello,
+            timeout,
+            installed: BTreeMap::new(),
+            blind: BTreeMap::new(),
+            left_open,
+            started_at: Instant::now(),
+            cleaned_up: false,
+            error_logged: false,
+            metrics,
+        }
+    }
+
+    /// Makes the fences match `wanted`.
+    pub(crate) fn sync(&mut self, wanted: &WantedFences) {
+        for (link, installed) in self.installed.extract_if(.., |link, _| !wanted.contains_key(link))
+        {
+            self.metrics.remove(&link);
+            uninstall(installed);
+        }
+        self.blind.retain(|link, index| wanted.get(link).is_some_and(|it| it.index == *index));
+        if let Some(hello) = self.own_hello {
+            wanted.iter().for_each(|(link, wanted)| self.sync_one(link, wanted, &hello));
+        }
+        // After the addresses that a previous process left behind are fenced.
+        if !std::mem::replace(&mut self.cleaned_up, true) {
+            self.uninstall_stale();
+        }
+    }
+
+    fn sync_one(&mut self, link: &InterfaceName, wanted: &WantedFence, hello: &HelloMatch) {
+        if wanted.role == FenceRole::Undecided && self.left_open.contains(link) {
+            return;
+        }
+        // Where this node still owns something, the new fence begins open, so that the kernel never stops answering.
+        let mut begins_open = self.left_open.remove(link) && wanted.role == FenceRole::Owner;
+        match self.installed.get_mut(link) {
+            Some(None) => return,
+            Some(Some(it)) if it.index == wanted.index && it.fence.layout == layout(wanted) => {
+                let Err(error) = it.update(&wanted.addresses) else { return };
+                tracing::warn!(%error, "failed to update nftables fence, reinstalling it");
+            }
+            Some(Some(it)) => {
+                begins_open = it.index == wanted.index && it.fence.is_open().unwrap_or(false)
+            }
+            None => {}
+        }
+        let is_possible = !self.blind.contains_key(link) && kernel_features::has_fence();
+        let installed =
+            is_possible.then(|| self.install(link, wanted, hello, begins_open)).flatten();
+        self.metrics.set(link, installed.is_some());
+        self.installed.insert(link.clone(), installed);
+    }
+
+    fn install(
+        &mut self,
+        link: &InterfaceName,
+        wanted: &WantedFence,
+        hello: &HelloMatch,
+        begins_open: bool,
+    ) -> Option<InstalledFence> {
+        let until = Instant::now() + ENTRY_TIMEOUT;
+        let name = TableName::new(TableKind::Fence, &self.instance, &link.0);
+        let name = name.inspect_err(|error| self.log_failure(error)).ok()?;
+        let addresses = Vec::from_iter(wanted.addresses.iter().copied());
+        let opening = Opening { hello: *hello, timeout: self.timeout, begins_open };
+        let fence = Fence::install(name, layout(wanted), &opening, &addresses, ENTRY_TIMEOUT);
+        let fence = fence.inspect_err(|error| self.log_failure(error)).ok()?;
+        self.error_logged = false;
+        let entries = FencedAddresses { addresses: Arc::clone(&wanted.addresses), until };
+        Some(InstalledFence { fence, index: wanted.index, entries, closed_checks: Some(0) })
+    }
+
+    fn log_failure(&mut self, error: &dyn std::error::Error) {
+        if !std::mem::replace(&mut self.error_logged, true) {
+            let cause = error.source().map(ToString::to_string);
+            tracing::warn!(%error, cause, "nftables fence unavailable, using short address lifetimes");
+        }
+    }
+
+    /// Installs fences again that somebody has removed or that could not be installed, and renews their entries. Has to be called
+    /// once a second.
+    pub(crate) fn check(&mut self, wanted: &WantedFences) {
+        self.installed.retain(|link, installed| {
+            installed.as_mut().is_some_and(|it| is_kept("fence", link, it.fence.check()))
+        });
+        if !self.left_open.is_empty() && self.started_at.elapsed() > RESTART_TIME {
+            self.left_open.clear();
+            self.cleaned_up = false;
+        }
+        self.sync(wanted);
+    }
+
+    /// Removes new fences that do not open although this process sends hellos as an owner: they would silence its VIPs for
+    /// ever. Has to be called once a second while hellos are sent.
+    pub(crate) fn remove_unopened(&mut self, wanted: &WantedFences) {
+        // Longer than the time between two hellos, which is a tenth of the timeout at most.
+        let max_checks =
+            u32::try_from(self.timeout.as_secs()).unwrap_or(u32::MAX).saturating_add(2);
+        for (link, _) in wanted.iter().filter(|(_, it)| it.role == FenceRole::Owner && it.carrier) {
+            let Some(slot) = self.installed.get_mut(link) else { continue };
+            let Some(InstalledFence { fence, index, .. }) =
+                slot.take_if(|it| it.count_closed_check() >= max_checks)
+            else {
+                continue;
+            };
+            tracing::warn!(
+                interface = %link,
+                "nftables fence does not recognise hellos, removing it and using short address lifetimes"
+            );
+            self.metrics.set(link, false);
+            match fence.uninstall() {
+                Ok(()) => drop(self.blind.insert(link.clone(), index)),
+                // It is installed again, and found closed again.
+                Err(error) => tracing::warn!(%error, "failed to remove nftables fence, retrying"),
+            }
+        }
+    }
+
+    /// Returns the addresses behind each fence; `None` for interfaces that should have one and have none.
+    pub(crate) fn fenced(&self) -> BTreeMap<InterfaceName, Option<FencedAddresses>> {
+        let entries = |it: &Option<InstalledFence>| it.as_ref().map(|it| it.entries.clone());
+        self.installed.iter().map(|(link, it)| (link.clone(), entries(it))).collect()
+    }
+
+    /// Leaves the fences of `restarting` interfaces open, and the addresses behind them to the kernel, and removes all
+    /// others, also those of a previous process.
+    pub(crate) fn shut_down(&mut self, restarting: &BTreeSet<InterfaceName>) {
+        // Nothing is awaited any more that the process before this one has left.
+        self.left_open.clear();
+        for (link, installed) in std::mem::take(&mut self.installed) {
+            match installed {
+                Some(installed) if restarting.contains(&link) => match installed.leave_open() {
+                    Ok(()) => drop(self.left_open.insert(link)),
+                    Err(error) => tracing::warn!(
+                        interface = %link, %error,
+                        "failed to leave VIPs to the kernel for the restart, another node takes over"
+                    ),
+                },
+                installed => uninstall(installed),
+            }
+        }
+        self.uninstall_stale();
+    }
+
+    /// Removes fences of a previous process that this one does not use.
+    fn uninstall_stale(&self) {
+        let installed = self.installed.iter().filter(|(_, it)| it.is_some()).map(|(link, _)| link);
+        let name = |link: &InterfaceName| TableName::new(TableKind::Fence, &self.instance, &link.0);
+        let in_use: Vec<TableName> = installed.chain(&self.left_open).flat_map(name).collect();
+        if let Err(error) = uninstall_stale_fences(&self.instance, &in_use) {
+            tracing::debug!(%error, "failed to remove old nftables fences");
+        }
+    }
+}
+
+impl InstalledFence {
+    /// Makes the entries those of `wanted`, and renews all when it is time.
+    fn update(&mut self, wanted: &Arc<BTreeSet<IpAddr>>) -> Result<(), ChangeFenceError> {
+        let until = Instant::now() + ENTRY_TIMEOUT;
+        let is_due = until.duration_since(self.entries.until) >= RENEW_INTERVAL;
+        let known = &self.entries.addresses;
+        if !is_due && Arc::ptr_eq(known, wanted) {
+            return Ok(());
+        }
+        let new: Vec<_> =
+            wanted.iter().copied().filter(|it| is_due || !known.contains(it)).collect();
+        let gone: Vec<_> = known.difference(wanted).copied().collect();
+        self.fence.add_addresses(&new, ENTRY_TIMEOUT)?;
+        self.fence.remove_addresses(&gone)?;
+        let until = if is_due { until } else { self.entries.until };
+        self.entries = FencedAddresses { addresses: Arc::clone(wanted), until };
+        Ok(())
+    }
+
+    /// Returns how many checks have found it closed, unless it has ever been open.
+    fn count_closed_check(&mut self) -> u32 {
+        self.closed_checks = self.closed_checks.and_then(|count| match self.fence.is_open() {
+            Ok(true) => None,
+            Ok(false) => Some(count.saturating_add(1)),
+            // A table that is gone is installed again.
+            Err(_) => Some(count),
+        });
+        self.closed_checks.unwrap_or_default()
+    }
+
+    /// Leaves the fence open while this process restarts.
+    fn leave_open(self) -> Result<(), InstallFenceError> {
+        let (name, layout) = (self.fence.name().clone(), self.fence.layout);
+        let addresses = Vec::from_iter(self.entries.addresses.iter().copied());
+        let ((first, more), lifetime) =
+            (split_addresses(&addresses), Lifetime::FENCE_ENTRY_TIMEOUT);
+        let batch = table::leave_open(&name, &layout, RESTART_TIME, first, lifetime);
+        Fence::create(name, layout, &batch, more, lifetime).map(drop)
+    }
+}
+
+fn layout(wanted: &WantedFence) -> Layout {
+    let WantedFence { index, ipv4, ipv6, .. } = *wanted;
+    let lacks_egress = kernel_features::is_known_missing(KernelFeature::EgressHook);
+    Layout {
+        others: wanted.others.iter().map(|it| it.0.clone()).collect(),
+        without_egress: lacks_egress.then_some(WithoutEgress { index, ipv4, ipv6 }),
+    }
+}
+
+fn uninstall(installed: Option<InstalledFence>) {
+    if let Some(Err(error)) = installed.map(|it| it.fence.uninstall()) {
+        tracing::warn!(%error, "failed to remove nftables fence, it is replaced at next start");
+    }
+}

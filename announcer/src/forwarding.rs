@@ -1,0 +1,362 @@
+//! Installs the tables that forward established connections to former owners of a VIP, and reads their counters.
+//!
+//! ```text
+//!   hello thread --rules--> tables (nftables thread, before any address is added) --counters--> hello thread
+//!                     `---> count of open connections (conntrack) -----------------------> hello thread
+//! ```
+//!
+//! Tables stay when the process ends, so that a restart breaks no connection. Their elements expire.
+
+mod connections;
+pub(crate) mod ipvs;
+
+use crate::net::nftables::{NetfilterError, NetfilterSocket, address_from_key, netfilter_io_error};
+use announcer_core::forwarding::rules::ForwardingRules;
+use announcer_core::forwarding::table::{
+    self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER, next_hop_name,
+};
+use announcer_core::forwarding::{MAX_SILENCE, TableState};
+use announcer_core::model::interface::InterfaceName;
+use announcer_core::wire::nftables::{TableKind, TableName};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use shared::clock::{Clock, sleep_until};
+use shared::tasks::AbortOnDrop;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use types::address::{Family, Vip};
+use types::state_machine::Time;
+
+/// Interval at which tables are installed anew.
+const RENEW_INTERVAL: Duration = Duration::from_secs(30);
+/// Lifetime of a table: it has to work for as long as other nodes rely on it after the end of this process.
+const TABLE_LIFETIME: Duration = MAX_SILENCE.saturating_add(RENEW_INTERVAL);
+/// Interval at which counters are read: short enough to notice within half a second that the network drops the packets.
+const COUNTER_INTERVAL: Duration = Duration::from_millis(80);
+
+const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
+const TABLE_KINDS: [TableKind; 2] = [TableKind::ForwardingA, TableKind::ForwardingB];
+
+/// Rules of all interfaces for which they are known.
+pub type RulesByInterface = BTreeMap<InterfaceName, Arc<ForwardingRules>>;
+
+/// The hello thread's ends of the channels.
+#[derive(Debug)]
+pub struct ForwarderChannels {
+    /// Rules that the process before this one has left in the kernel.
+    pub(crate) inherited: BTreeMap<InterfaceName, ForwardingRules>,
+    pub(crate) rules_tx: watch::Sender<RulesByInterface>,
+    /// Notifies of all changes but those of [`TableState::counted_at`].
+    pub(crate) tables_rx: watch::Receiver<BTreeMap<InterfaceName, TableState>>,
+    pub(crate) connections_rx: watch::Receiver<Arc<BTreeMap<Vip, u32>>>,
+}
+
+/// Metrics of forwarding.
+#[derive(Debug, Clone, Default)]
+pub struct ForwardingMetrics {
+    packets: Counter,
+    connections: Gauge,
+}
+
+impl ForwardingMetrics {
+    /// Creates and registers the metrics.
+    pub fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register(
+            "forwarded_packets",
+            "TCP segments of connections that this node does not know, forwarded to a node that may",
+            metrics.packets.clone(),
+        );
+        registry.register(
+            "kept_connections",
+            "Open connections that this node still serves as the former owner of their VIP",
+            metrics.connections.clone(),
+        );
+        metrics
+    }
+}
+
+/// A table in the kernel.
+#[derive(Debug)]
+struct Table {
+    name: TableName,
+    family: Family,
+    /// Counters as they were read last.
+    counters: BTreeMap<String, u64>,
+}
+
+/// The tables of one interface.
+#[derive(Debug, Default)]
+struct InterfaceTables {
+    /// `None` for tables of the process before this one.
+    rules: Option<Arc<ForwardingRules>>,
+    /// The oldest first.
+    tables: Vec<Table>,
+    /// Time at which they are installed anew, or removed if nobody wants them.
+    renew_at: Time,
+    state: TableState,
+}
+
+/// Owner of all forwarding tables of this instance.
+#[derive(Debug)]
+pub struct ForwardingTables {
+    instance: String,
+    clock: Clock,
+    metrics: ForwardingMetrics,
+    /// Stays open: closing it would wait until the kernel has freed removed tables.
+    socket: NetfilterSocket,
+    interfaces: BTreeMap<InterfaceName, InterfaceTables>,
+    count_at: Time,
+    rules_rx: watch::Receiver<RulesByInterface>,
+    tables_tx: watch::Sender<BTreeMap<InterfaceName, TableState>>,
+    _connection_counter: AbortOnDrop<()>,
+}
+
+impl ForwardingTables {
+    /// Takes over the tables of the process before this one. Unless forwarding `is_enabled`, removes them and returns
+    /// `None`.
+    pub fn start(
+        instance: &str,
+        is_enabled: bool,
+        clock: Clock,
+        metrics: ForwardingMetrics,
+    ) -> Option<(Self, ForwarderChannels)> {
+        let opened = NetfilterSocket::open().and_then(|mut socket| {
+            let found = find_tables(&mut socket, instance).map_err(netfilter_io_error)?;
+            Ok((socket, found))
+        });
+        let (mut socket, found) = match opened {
+            Ok(opened) => opened,
+            Err(error) if is_enabled => {
+                tracing::warn!(%error, "cannot use nftables, connections end when their VIP moves");
+                return None;
+            }
+            Err(_) => return None,
+        };
+        if !is_enabled {
+            found.iter().for_each(|table| table.remove(&mut socket));
+            return None;
+        }
+        let (mut inherited, mut interfaces) = (BTreeMap::new(), BTreeMap::new());
+        for table in found {
+            let interface = InterfaceName(table.name.interface().to_owned());
+            if let Err(error) =
+                table.read_rules(&mut socket, inherited.entry(interface.clone()).or_default())
+            {
+                tracing::warn!(table = %table.name, %error, "cannot read the nftables table of the previous process, its connections may end");
+            }
+            let on_interface: &mut InterfaceTables = interfaces.entry(interface).or_default();
+            on_interface.renew_at = clock.now() + TABLE_LIFETIME;
+            on_interface.tables.push(table);
+        }
+        let (rules_tx, rules_rx) = watch::channel(BTreeMap::new());
+        let (tables_tx, tables_rx) = watch::channel(BTreeMap::new());
+        let (connections_tx, connections_rx) = watch::channel(Arc::default());
+        let counter = connections::run_counter(
+            rules_rx.clone(),
+            connections_tx,
+            clock,
+            metrics.connections.clone(),
+        );
+        let tables = Self {
+            instance: instance.to_owned(),
+            clock,
+            metrics,
+            socket,
+            interfaces,
+            count_at: Time::START,
+            rules_rx,
+            tables_tx,
+            _connection_counter: AbortOnDrop::spawn(counter),
+        };
+        Some((tables, ForwarderChannels { inherited, rules_tx, tables_rx, connections_rx }))
+    }
+
+    /// Returns a receiver of the rules.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<RulesByInterface> {
+        self.rules_rx.clone()
+    }
+
+    /// Keeps the tables up to date; never ends, and may be cancelled.
+    pub(crate) async fn run(&mut self) {
+        loop {
+            let has_tables = self.interfaces.values().any(|it| !it.tables.is_empty());
+            tokio::select! {
+                Ok(()) = self.rules_rx.changed() => {}
+                () = sleep_until(has_tables.then(|| self.clock.instant(self.count_at))) => self.read_counters(),
+            }
+            self.sync();
+        }
+    }
+
+    /// Installs the latest rules.
+    pub(crate) fn sync(&mut self) {
+        let wanted = self.rules_rx.borrow_and_update().clone();
+        for name in wanted.keys() {
+            self.interfaces.entry(name.clone()).or_default();
+        }
+        for (name, interface) in &mut self.interfaces {
+            let now = self.clock.now();
+            let is_due = now >= interface.renew_at && !interface.tables.is_empty();
+            let rules = wanted.get(name);
+            if !is_due && rules == interface.rules.as_ref() {
+                continue;
+            }
+            self.metrics.packets.inc_by(interface.read_counters(&mut self.socket, self.clock));
+            interface.rules = rules.cloned();
+            interface.renew_at = now + RENEW_INTERVAL;
+            let installed = interface.replace(&mut self.socket, &self.instance, name);
+            interface.state.error = installed.err().map(|error| error.to_string());
+            interface.state.installed_at = self.clock.now();
+        }
+        self.publish();
+    }
+
+    fn read_counters(&mut self) {
+        self.count_at = self.clock.now() + COUNTER_INTERVAL;
+        for interface in self.interfaces.values_mut() {
+            self.metrics.packets.inc_by(interface.read_counters(&mut self.socket, self.clock));
+        }
+    }
+
+    fn publish(&self) {
+        self.tables_tx.send_if_modified(|published| {
+            let mut has_changed = false;
+            for (name, interface) in self.interfaces.iter().filter(|(_, it)| it.rules.is_some()) {
+                let known = published.entry(name.clone()).or_default();
+                known.counted_at = interface.state.counted_at;
+                has_changed |= *known != interface.state;
+                known.clone_from(&interface.state);
+            }
+            has_changed
+        });
+    }
+}
+
+impl InterfaceTables {
+    /// Installs new tables, then removes the old ones. In one transaction, a packet could pass the new chain before it has
+    /// rules, and the old one after it has lost them.
+    fn replace(
+        &mut self,
+        socket: &mut NetfilterSocket,
+        instance: &str,
+        interface: &InterfaceName,
+    ) -> io::Result<()> {
+        let rules = self.rules.clone().unwrap_or_default();
+        for family in FAMILIES {
+            let mut current = None;
+            if rules.has_family(family) {
+                let [a, b] = TABLE_KINDS.map(|kind| {
+                    TableName::new(kind, instance, &interface.0).map_err(io::Error::other)
+                });
+                let (a, b) = (a?, b?);
+                let newest = self.tables.iter().rfind(|it| it.family == family);
+                let name = if newest.is_some_and(|it| it.name == a) { b } else { a };
+                self.tables.retain(|it| (it.family, &it.name) != (family, &name));
+                self.tables.push(Table { name: name.clone(), family, counters: BTreeMap::new() });
+                let batches = table::install(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
+                let mut install = || batches.iter().try_for_each(|batch| socket.commit(batch));
+                // Another program may flush the ruleset between two batches, and an error ends all kept connections.
+                install().or_else(|_| install()).map_err(netfilter_io_error)?;
+                current = Some(name);
+            }
+            let is_old = |it: &mut Table| it.family == family && Some(&it.name) != current.as_ref();
+            self.tables.extract_if(.., is_old).for_each(|table| table.remove(socket));
+        }
+        self.state.buckets = rules.buckets;
+        self.state.sent.retain(|ip, _| rules.next_hops.contains_key(ip));
+        Ok(())
+    }
+
+    /// Updates the state from the counters. Returns the number of packets that were forwarded since the last time.
+    fn read_counters(&mut self, socket: &mut NetfilterSocket, clock: Clock) -> u64 {
+        let Some(rules) = self.rules.as_ref().filter(|_| self.state.error.is_none()) else {
+            return 0;
+        };
+        let started_at = clock.now();
+        let mut forwarded = 0_u64;
+        for table in &mut self.tables {
+            let counters = socket.counters(table.family.into(), &table.name).unwrap_or_default();
+            if counters.is_empty() {
+                tracing::debug!(table = %table.name, "nftables table is gone, reinstalling it");
+                self.renew_at = Time::START;
+                return forwarded;
+            }
+            let increase = |name: &str| {
+                let [now, before] =
+                    [&counters, &table.counters].map(|it| it.get(name).copied().unwrap_or(0));
+                now.saturating_sub(before)
+            };
+            if increase(RECEIVED_COUNTER) > 0 {
+                self.state.received_at.insert(table.family, clock.now());
+            }
+            for next_hop in rules.next_hops.keys() {
+                let count = increase(&next_hop_name(*next_hop));
+                let sent = self.state.sent.entry(*next_hop).or_default();
+                *sent = sent.saturating_add(count);
+                forwarded = forwarded.saturating_add(count);
+            }
+            table.counters = counters;
+        }
+        self.state.counted_at = Some(started_at);
+        forwarded
+    }
+}
+
+impl Table {
+    fn remove(&self, socket: &mut NetfilterSocket) {
+        if let Err(error) = socket.commit(&table::remove(&self.name, self.family)) {
+            let error = netfilter_io_error(error);
+            tracing::warn!(table = %self.name, %error, "failed to remove nftables table, its entries expire by themselves");
+        }
+    }
+
+    /// Adds the next hops and the former VIPs in this table to `rules`.
+    fn read_rules(
+        &self,
+        socket: &mut NetfilterSocket,
+        rules: &mut ForwardingRules,
+    ) -> Result<(), NetfilterError> {
+        let mut addresses = |set: &str| -> Result<Vec<IpAddr>, NetfilterError> {
+            let keys = socket.elements(self.family.into(), &self.name, set)?;
+            Ok(keys.iter().filter_map(|key| address_from_key(key)).collect())
+        };
+        let vips =
+            |addresses: Vec<IpAddr>| addresses.into_iter().filter_map(|ip| Vip::new(ip).ok());
+        rules.former.extend(vips(addresses(FORMER_SET)?).map(|vip| (vip, Time::START)));
+        for next_hop in addresses(NEXT_HOPS_SET)? {
+            rules
+                .next_hops
+                .entry(next_hop)
+                .or_default()
+                .extend(vips(addresses(&next_hop_name(next_hop))?));
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether conntrack picks up connections whose beginning it has not seen, as it does by default.
+fn is_tcp_loose() -> bool {
+    !std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_tcp_loose")
+        .is_ok_and(|it| it.trim() == "0")
+}
+
+fn find_tables(socket: &mut NetfilterSocket, instance: &str) -> Result<Vec<Table>, NetfilterError> {
+    let mut found = Vec::new();
+    for family in FAMILIES {
+        for kind in TABLE_KINDS {
+            let names = socket.tables(family.into(), kind, instance)?;
+            found.extend(names.into_iter().map(|name| Table {
+                name,
+                family,
+                counters: BTreeMap::new(),
+            }));
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,203 @@
+//! Health probes on this host: the API server, the configured health check of the control plane, and kube-proxy.
+
+use crate::config::control_plane::ControlPlaneHealthCheck;
+use announcer_core::health::api_server::{
+    API_SERVER_PROBE_TIMEOUT, ApiServerHealth, ApiServerMonitor, Input, Output, ProbeResponse,
+    UNRESPONSIVE_AFTER,
+};
+use announcer_core::health::checks::{HealthCheckMonitor, KubeProxyMonitor};
+use announcer_core::planner::state::Event;
+use futures::future::BoxFuture;
+use shared::clock::Clock;
+use shared::http_admin::http_get;
+use shared::kube_client::local_api_server::{HealthClient, LocalApiServer};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{MissedTickBehavior, interval, sleep_until, timeout};
+use types::state_machine::StateMachine;
+
+/// Everything that the server itself needs. The loss of etcd members must not make all remaining servers unhealthy.
+const READYZ_PATH: &str = "/readyz?exclude=etcd&exclude=etcd-readiness";
+
+/// Result of a probe, and the reason if it failed.
+type ProbeOutcome = (Input, String);
+
+/// Probes `server`, and sends [`Event::ApiServerHealthChanged`] to `events_tx` whenever its health changes. Waits while the
+/// queue is full. Ends when the receiver is dropped.
+pub async fn run_api_server_probe(
+    server: LocalApiServer,
+    clock: Clock,
+    events_tx: mpsc::Sender<Event>,
+) {
+    let mut health = ApiServerMonitor::default();
+    let mut pending_probe: Option<BoxFuture<'_, ProbeOutcome>> = None;
+    let mut reason = String::new();
+    let mut was_healthy = false;
+    loop {
+        let timeout = health.next_timeout().map(|deadline| clock.instant(deadline));
+        let outputs = tokio::select! {
+            // A response that has arrived counts, even if this task wakes up after the timeout.
+            biased;
+            () = events_tx.closed() => return,
+            (input, failure) = pending_outcome(&mut pending_probe) => {
+                pending_probe = None;
+                reason = failure;
+                health.handle_input(clock.now(), input)
+            }
+            () = sleep_until(timeout.unwrap_or_else(tokio::time::Instant::now)) => {
+                health.handle_timeout(clock.now())
+            }
+        };
+        for output in outputs {
+            match output {
+                Output::SendProbe => pending_probe = Some(Box::pin(probe_api_server(&server))),
+                Output::CancelProbe => {
+                    pending_probe = None;
+                    reason = format!("no response within {} s", API_SERVER_PROBE_TIMEOUT.as_secs());
+                }
+                Output::LogHint => log_startup_hint(&server, &reason),
+                Output::Report(server_health) => {
+                    log_api_server_health(server_health, was_healthy, &reason);
+                    if server_health.is_serving() != was_healthy {
+                        was_healthy = server_health.is_serving();
+                        server.set_health(was_healthy);
+                    }
+                    if events_tx.send(Event::ApiServerHealthChanged(server_health)).await.is_err() {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Waits for the result of the pending probe; forever if there is none.
+async fn pending_outcome(pending_probe: &mut Option<BoxFuture<'_, ProbeOutcome>>) -> ProbeOutcome {
+    match pending_probe {
+        Some(pending_probe) => pending_probe.await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn probe_api_server(server: &LocalApiServer) -> ProbeOutcome {
+    match server.get(READYZ_PATH).await {
+        Ok(status) if status.is_success() => (Input::Answered(ProbeResponse::Good), String::new()),
+        Ok(status) => {
+            let access_denied = matches!(status.as_u16(), 401 | 403);
+            let response = if access_denied { ProbeResponse::Refused } else { ProbeResponse::Bad };
+            (Input::Answered(response), format!("/readyz returned {status}"))
+        }
+        Err(error) => (Input::Failed, error.to_string()),
+    }
+}
+
+/// Logs a change of the health. Slow responses are only logged at debug level.
+fn log_api_server_health(server_health: ApiServerHealth, was_healthy: bool, reason: &str) {
+    match server_health {
+        ApiServerHealth::Unresponsive => {
+            tracing::warn!(timeout = ?UNRESPONSIVE_AFTER, "API server on this host does not respond");
+        }
+        ApiServerHealth::Down => tracing::warn!(reason = reason, "API server on this host is down"),
+        ApiServerHealth::Healthy | ApiServerHealth::Slow if !was_healthy => {
+            tracing::info!("API server on this host is healthy");
+        }
+        ApiServerHealth::Healthy | ApiServerHealth::Slow => {
+            tracing::debug!(health = ?server_health, "API server on this host")
+        }
+    }
+}
+
+/// Logs a hint if the server has never been healthy.
+fn log_startup_hint(server: &LocalApiServer, reason: &str) {
+    tracing::warn!(
+        address = %server.address(), path = READYZ_PATH, reason = reason,
+        "API server on this host has not been healthy yet, so this node takes the control plane's address only if no \
+         other control-plane node can; if it is running, let it listen on this address too: without --bind-address, or \
+         with 0.0.0.0 or ::, and on the port that kube-vip has as --port"
+    );
+}
+
+// Probes the health check URL of the control plane.
+
+/// Probes with `health_client` as `options` says, and sends [`Event::ControlPlaneHealthChecked`] to `events_tx` at once and whenever
+/// the result changes. Waits while the queue is full. Ends when the receiver is dropped.
+pub async fn run_control_plane_check(
+    options: ControlPlaneHealthCheck,
+    health_client: HealthClient,
+    events_tx: mpsc::Sender<Event>,
+) {
+    let mut check = HealthCheckMonitor::new(options.threshold);
+    let mut ticks = interval(options.period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut changed = Some(false);
+    loop {
+        if let Some(serves) = changed
+            && events_tx.send(Event::ControlPlaneHealthChecked(serves)).await.is_err()
+        {
+            return;
+        }
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = events_tx.closed() => return,
+        }
+        let failure = match timeout(options.timeout, health_client.check()).await {
+            Ok(Ok(())) => None,
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some(format!("no response within {} s", options.timeout.as_secs())),
+        };
+        changed = check.record(failure.is_none());
+        match (changed, failure) {
+            (Some(true), _) => tracing::info!("control plane health check succeeded"),
+            (Some(false), Some(failure)) => {
+                tracing::warn!(reason = failure, "control plane health check failed");
+            }
+            _ => {}
+        }
+    }
+}
+
+// Health probe of the kube-proxy on this host.
+
+/// Default address of kube-proxy's health endpoint (`--healthz-bind-address`).
+pub const KUBE_PROXY_HEALTHZ: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10_256);
+/// Interval between two probes.
+pub const KUBE_PROXY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// Timeout of a probe.
+const KUBE_PROXY_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Probes `address` at the interval `period`, and sends [`Event::KubeProxyHealthChanged`] to `events_tx` whenever the result changes.
+/// Waits while the queue is full. Ends when the receiver is dropped.
+pub async fn run_kube_proxy_probe(
+    address: SocketAddr,
+    period: Duration,
+    events_tx: mpsc::Sender<Event>,
+) {
+    let mut proxy = KubeProxyMonitor::default();
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = ticks.tick() => {}
+            () = events_tx.closed() => return,
+        }
+        let response = timeout(KUBE_PROXY_PROBE_TIMEOUT, http_get(address, "/healthz")).await;
+        let failure = match &response {
+            Ok(Ok(_)) => String::new(),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("no response within {} ms", KUBE_PROXY_PROBE_TIMEOUT.as_millis()),
+        };
+        let Some(is_healthy) = proxy.record(failure.is_empty()) else { continue };
+        if is_healthy {
+            tracing::info!("kube-proxy on this host is healthy");
+        } else {
+            tracing::warn!(reason = failure, "kube-proxy on this host is unhealthy");
+        }
+        if events_tx.send(Event::KubeProxyHealthChanged(is_healthy)).await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

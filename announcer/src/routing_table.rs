@@ -1,0 +1,496 @@
+//! Keeps routes to VIPs in a kernel routing table that routing daemons on this node read, over rtnetlink.
+//!
+//! ```text
+//!   plan ----> wanted routes ----------------------+
+//!   kernel --> our routes in the table ------------+--> remove unwanted routes, add missing ones
+//!   kernel --> a route of ours was removed, or an interface changed: compare again
+//! ```
+//!
+//! Our routes are all in the table that have our protocol number (`rtm_protocol`), whichever process added them. No
+//! others are touched, and correct routes are left as they are, so that daemons see only real changes.
+
+use crate::net::addresses::rtnetlink_io_error;
+use crate::net::rtnetlink::group_mask;
+use announcer_core::model::config::{RouteType, RoutingTable};
+use announcer_core::model::interface::InterfaceVip;
+use announcer_core::planner::state::ClusterState;
+use anyhow::Context;
+use futures::future::ready;
+use futures::{StreamExt, TryStreamExt, stream};
+use ipnet::IpNet;
+use rtnetlink::packet_route::AddressFamily;
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope,
+    RouteType as KernelRouteType,
+};
+use rtnetlink::sys::protocols::NETLINK_ROUTE;
+use rtnetlink::sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
+use rtnetlink::{Handle, RouteMessageBuilder};
+use shared::signals;
+use shared::tasks::{self, AbortOnDrop};
+use socket2::{SockFilter, SockRef};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use types::address::Vip;
+use types::log_once::LogOnce;
+
+/// Pause before a failed change is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often the table is compared even without a change.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
+/// Timeout of a comparison, so that a lost response does not stop the loop.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Wait after the last route was removed: daemons have to withdraw it, and routers to select another path.
+const WITHDRAW_DELAY: Duration = Duration::from_secs(1);
+
+/// The VIPs that need routes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WantedRoutes {
+    /// Addresses, each with the kernel's interface index.
+    pub vips: BTreeSet<(Vip, u32)>,
+    /// Whether the set is complete. Until all lists have arrived it is not, and no route is removed.
+    pub complete: bool,
+}
+
+/// Handle of the task that keeps the routes; dropping it stops the task.
+#[derive(Debug)]
+pub struct RouteSyncHandle {
+    wanted_tx: watch::Sender<Arc<WantedRoutes>>,
+    shutdown_tx: watch::Sender<bool>,
+    task: AbortOnDrop<anyhow::Result<()>>,
+}
+
+impl RouteSyncHandle {
+    /// Starts the task; without `table` it only waits for the shutdown.
+    #[must_use]
+    pub fn start(table: Option<RoutingTable>) -> Self {
+        let (wanted_tx, wanted_rx) = watch::channel(Arc::default());
+        let (shutdown_tx, mut shutdown_rx) = watch::channel(false);
+        let task = AbortOnDrop::spawn(async move {
+            match table {
+                Some(table) => run_route_sync(table, wanted_rx, shutdown_rx).await,
+                None => {
+                    signals::wait_for_shutdown(&mut shutdown_rx).await;
+                    Ok(())
+                }
+            }
+        });
+        Self { wanted_tx, shutdown_tx, task }
+    }
+
+    /// Sets the VIPs that need routes to `routed_vips`; `complete` if these are all.
+    pub fn set_routes(
+        &self,
+        routed_vips: &BTreeSet<InterfaceVip>,
+        complete: bool,
+        cluster: &ClusterState,
+    ) {
+        let vips = routed_vips
+            .iter()
+            .filter_map(|it| Some((it.vip, cluster.interface(&it.interface)?.index)));
+        let wanted_routes = WantedRoutes { vips: vips.collect(), complete };
+        tasks::send_if_changed(&self.wanted_tx, Arc::new(wanted_routes));
+    }
+
+    /// Waits until the task ends, which it does only after a shutdown request.
+    ///
+    /// # Errors
+    /// The error that ended the task.
+    pub async fn ended(&mut self) -> anyhow::Result<()> {
+        self.task.join().await.context("routing table sync failed")?
+    }
+
+    /// Removes all routes, and waits until routers have been told.
+    ///
+    /// # Errors
+    /// Some routes may be left.
+    pub async fn withdraw_all(&mut self) -> anyhow::Result<()> {
+        self.shutdown_tx.send_replace(true);
+        self.ended().await?;
+        if !self.wanted_tx.borrow().vips.is_empty() {
+            sleep(WITHDRAW_DELAY).await;
+        }
+        Ok(())
+    }
+}
+
+/// Keeps routes to `wanted_rx` in `table` until shutdown is requested and all our routes are removed.
+///
+/// # Errors
+/// The netlink socket cannot be opened, or fails.
+pub async fn run_route_sync(
+    table: RoutingTable,
+    mut wanted_rx: watch::Receiver<Arc<WantedRoutes>>,
+    mut shutdown_rx: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    let socket_error = "cannot open a netlink socket for the routing table";
+    let (connection, handle, _) =
+        rtnetlink::new_connection_with_strict_check().context(socket_error)?;
+    let _netlink = AbortOnDrop::spawn(connection);
+    let mut route_events = RouteEvents::subscribe(table.protocol).context(socket_error)?;
+    let mut route_sync = RouteSync::new(table, handle);
+    let mut shutting_down = false;
+    loop {
+        let wanted_routes = if shutting_down {
+            Arc::new(WantedRoutes { vips: BTreeSet::new(), complete: true })
+        } else {
+            Arc::clone(&wanted_rx.borrow_and_update())
+        };
+        let is_synced =
+            timeout(SYNC_TIMEOUT, route_sync.sync(&wanted_routes)).await.unwrap_or_else(|_| {
+                tracing::warn!("netlink request for routes timed out, retrying");
+                false
+            });
+        if shutting_down && is_synced {
+            return Ok(());
+        }
+        tokio::select! {
+            changed = wanted_rx.changed(), if !shutting_down => shutting_down = changed.is_err(),
+            changed = route_events.next() => changed.context("the netlink socket for routes has failed")?,
+            () = sleep(if is_synced { RESYNC_INTERVAL } else { RETRY_DELAY }) => {}
+            () = signals::wait_for_shutdown(&mut shutdown_rx), if !shutting_down => shutting_down = true,
+        }
+    }
+}
+
+// Reports when the routing table has to be compared again: a route of ours was removed, or an interface has changed,
+// which adds and removes routes silently.
+
+const LOAD_HALF: u16 = 0x28;
+const LOAD_OCTET: u16 = 0x30;
+const JUMP_IF_EQUAL: u16 = 0x15;
+const RETURN: u16 = 0x06;
+/// Offsets of the type of a message (`nlmsg_type`), and of the protocol of a route behind the header (`rtm_protocol`).
+const TYPE_OFFSET: u32 = 4;
+const PROTOCOL_OFFSET: u32 = 21;
+/// Larger than any of these messages.
+const RECEIVE_BUFFER_LEN: usize = 32 << 10;
+
+/// A netlink socket that receives changes.
+pub(crate) struct RouteEvents {
+    socket: TokioSocket,
+    buffer: Vec<u8>,
+}
+
+impl RouteEvents {
+    /// Opens a socket for routes with `protocol` only: a routing daemon may change a million others per minute.
+    fn subscribe(protocol: u8) -> io::Result<Self> {
+        let mut socket = TokioSocket::new(NETLINK_ROUTE)?;
+        // Bound last, so that no message is queued that has not passed the filter.
+        SockRef::from(socket.socket_ref()).attach_filter(&filter(protocol))?;
+        let groups =
+            group_mask(&[libc::RTNLGRP_LINK, libc::RTNLGRP_IPV4_ROUTE, libc::RTNLGRP_IPV6_ROUTE]);
+        socket.socket_mut().bind(&SocketAddr::new(0, groups))?;
+        Ok(Self { socket, buffer: Vec::with_capacity(RECEIVE_BUFFER_LEN) })
+    }
+
+    /// Waits for the next change of any kind. Cancel safe.
+    async fn next(&mut self) -> io::Result<()> {
+        self.buffer.clear();
+        match self.socket.recv_from(&mut self.buffer).await {
+            Ok(_) => Ok(()),
+            // The socket overran, so something has changed.
+            Err(error) if error.raw_os_error() == Some(libc::ENOBUFS) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// A classic BPF program. It drops new routes, because most of them are our own.
+fn filter(protocol: u8) -> [SockFilter; 7] {
+    // The program loads numbers in network byte order; these are in that of the host.
+    let message_type = |number: u16| u32::from(number.to_be());
+    [
+        SockFilter::new(LOAD_HALF, 0, 0, TYPE_OFFSET),
+        SockFilter::new(JUMP_IF_EQUAL, 4, 0, message_type(libc::RTM_NEWROUTE)),
+        SockFilter::new(JUMP_IF_EQUAL, 0, 2, message_type(libc::RTM_DELROUTE)),
+        SockFilter::new(LOAD_OCTET, 0, 0, PROTOCOL_OFFSET),
+        SockFilter::new(JUMP_IF_EQUAL, 0, 1, protocol.into()),
+        SockFilter::new(RETURN, 0, 0, u32::MAX),
+        SockFilter::new(RETURN, 0, 0, 0),
+    ]
+}
+
+// Compares the routing table with the wanted routes, and changes it.
+
+/// Requests that are sent before the first response is read; limits memory, not speed.
+const MAX_PENDING_REQUESTS: usize = 1_024;
+/// Errors that are logged per comparison.
+const MAX_LOGGED_ERRORS: usize = 5;
+
+/// A route in the kernel.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct KernelRoute {
+    prefix: IpNet,
+    kind: RouteType,
+    link: Option<u32>,
+}
+
+/// Synchronises one routing table.
+pub(crate) struct RouteSync {
+    table: RoutingTable,
+    handle: Handle,
+    /// All routes that were wanted since the start of this process.
+    ever_wanted: BTreeSet<KernelRoute>,
+    readd_detector: ReaddDetector<KernelRoute>,
+    /// Errors of the last comparison.
+    logged_errors: LogOnce<String>,
+}
+
+impl RouteSync {
+    const fn new(table: RoutingTable, handle: Handle) -> Self {
+        Self {
+            table,
+            handle,
+            ever_wanted: BTreeSet::new(),
+            readd_detector: ReaddDetector::new(),
+            logged_errors: LogOnce::new(),
+        }
+    }
+
+    /// Adds missing routes and removes unwanted ones. Returns whether the table is correct.
+    async fn sync(&mut self, wanted_routes: &WantedRoutes) -> bool {
+        let wanted_route: BTreeSet<_> =
+            wanted_routes.vips.iter().map(|(vip, link)| self.wanted_route(*vip, *link)).collect();
+        let mut current_errors = BTreeSet::new();
+        match self.present().await {
+            Ok(present) => {
+                self.ever_wanted.extend(&wanted_route);
+                wanted_route.iter().for_each(|route| self.readd_detector.forget(route));
+                let unwanted = self.unwanted(&present, &wanted_route, wanted_routes.complete);
+                let adds = wanted_route.iter().filter(|route| !present.contains_key(route));
+                let adds: Vec<_> = adds.map(|route| self.new_route_message(route)).collect();
+                // Removed first, because the kernel has one route per prefix, not one per interface.
+                let remaining = self.remove(unwanted.values().cloned().collect()).await;
+                if remaining.is_empty() {
+                    self.readd_detector.removed(unwanted.into_keys(), Instant::now());
+                }
+                current_errors.extend(remaining);
+                current_errors.extend(self.add(adds).await);
+            }
+            Err(error) => drop(current_errors.insert(format!("cannot list routes: {error}"))),
+        }
+        let is_correct = current_errors.is_empty();
+        for error in self.logged_errors.update(current_errors).take(MAX_LOGGED_ERRORS) {
+            tracing::warn!(%error, table = self.table.id, "failed to update routing table, retrying");
+        }
+        is_correct
+    }
+}
+
+impl RouteSync {
+    /// Returns those of the routes in the table that have to be removed.
+    fn unwanted(
+        &mut self,
+        present: &BTreeMap<KernelRoute, RouteMessage>,
+        wanted_route: &BTreeSet<KernelRoute>,
+        complete: bool,
+    ) -> BTreeMap<KernelRoute, RouteMessage> {
+        let is_unwanted = |route: &KernelRoute| {
+            !wanted_route.contains(route)
+                && complete
+                && (self.table.clean_up || self.ever_wanted.contains(route))
+        };
+        let unwanted = present.iter().filter(|(route, _)| is_unwanted(route));
+        let unwanted = unwanted.map(|(route, message)| (*route, message.clone()));
+        let now = Instant::now();
+        let (readded, to_remove): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            unwanted.partition(|(route, _)| self.readd_detector.was_readded_by_other(route, now));
+        if let Some(route) = readded.keys().next()
+            && self.readd_detector.should_warn()
+        {
+            let RoutingTable { id, protocol, .. } = self.table;
+            tracing::warn!(
+                table = id, protocol, example = %route.prefix,
+                "another process adds routes to our routing table with our protocol number; they are removed once a \
+                 minute: give each process its own vip_routingprotocol"
+            );
+        }
+        to_remove
+    }
+
+    fn wanted_route(&self, vip: Vip, link: u32) -> KernelRoute {
+        let kind = self.table.route_type;
+        KernelRoute { prefix: vip.ip().into(), kind, link: kind.has_interface().then_some(link) }
+    }
+
+    /// Returns all our routes in the table, each with the message of the kernel.
+    async fn present(&self) -> io::Result<BTreeMap<KernelRoute, RouteMessage>> {
+        let mut present = BTreeMap::new();
+        for family in [AddressFamily::Inet, AddressFamily::Inet6] {
+            let mut dump_request = RouteMessage::default();
+            dump_request.header.address_family = family;
+            dump_request.header.protocol = RouteProtocol::from(self.table.protocol);
+            dump_request.attributes.push(RouteAttribute::Table(self.table.id));
+            let listed =
+                self.handle.route().get(dump_request).execute().map_err(rtnetlink_io_error);
+            match listed.try_collect::<Vec<_>>().await {
+                Ok(messages) => {
+                    let ours = messages.into_iter();
+                    present.extend(ours.filter_map(|it| Some((self.decode_route(&it)?, it))));
+                }
+                // An empty table does not exist.
+                Err(error) if error.raw_os_error() == Some(libc::ENOENT) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(present)
+    }
+
+    /// Decodes a message of the kernel; `None` if it is not about a route of ours.
+    fn decode_route(&self, message: &RouteMessage) -> Option<KernelRoute> {
+        let header = &message.header;
+        let (mut table, mut link) = (u32::from(header.table), None);
+        let mut address: IpAddr = match header.address_family {
+            AddressFamily::Inet => Ipv4Addr::UNSPECIFIED.into(),
+            AddressFamily::Inet6 => Ipv6Addr::UNSPECIFIED.into(),
+            _ => return None,
+        };
+        for attribute in &message.attributes {
+            match attribute {
+                RouteAttribute::Table(id) => table = *id,
+                RouteAttribute::Oif(index) => link = Some(*index),
+                RouteAttribute::Destination(RouteAddress::Inet(ip)) => address = (*ip).into(),
+                RouteAttribute::Destination(RouteAddress::Inet6(ip)) => address = (*ip).into(),
+                _ => {}
+            }
+        }
+        let is_ours = table == self.table.id && u8::from(header.protocol) == self.table.protocol;
+        let prefix = IpNet::new(address, header.destination_prefix_length).ok()?;
+        let kind = RouteType(header.kind.into());
+        // For routes that drop packets, IPv6 reports the loopback interface.
+        let link = link.filter(|_| kind.has_interface());
+        is_ours.then_some(KernelRoute { prefix, kind, link })
+    }
+
+    /// Builds the message that adds `route`.
+    fn new_route_message(&self, route: &KernelRoute) -> RouteMessage {
+        let KernelRoute { prefix, kind, link } = route;
+        let mut message = match prefix {
+            IpNet::V4(prefix) => RouteMessageBuilder::<Ipv4Addr>::new()
+                .destination_prefix(prefix.network(), prefix.prefix_len())
+                .build(),
+            IpNet::V6(prefix) => RouteMessageBuilder::<Ipv6Addr>::new()
+                .destination_prefix(prefix.network(), prefix.prefix_len())
+                .build(),
+        };
+        message.header.table = RouteHeader::RT_TABLE_UNSPEC;
+        message.header.protocol = RouteProtocol::from(self.table.protocol);
+        message.header.kind = KernelRouteType::from(kind.0);
+        if message.header.kind == KernelRouteType::Local {
+            message.header.scope = RouteScope::Host;
+        }
+        message.attributes.push(RouteAttribute::Table(self.table.id));
+        message.attributes.extend(link.map(RouteAttribute::Oif));
+        message
+    }
+
+    /// Adds routes. Returns an error text for each that was not added.
+    async fn add(&self, routes: Vec<RouteMessage>) -> Vec<String> {
+        send_pipelined(routes.into_iter().map(|message| async move {
+            let to = self.decode_route(&message)?.prefix;
+            let error =
+                self.handle.route().add(message).execute().await.err().map(rtnetlink_io_error)?;
+            Some(format!("cannot add the route to {to}: {error}{}", route_error_hint(&error)))
+        }))
+        .await
+    }
+
+    /// Removes routes. Returns an error text for each that is still there.
+    async fn remove(&self, routes: Vec<RouteMessage>) -> Vec<String> {
+        send_pipelined(routes.into_iter().map(|message| async move {
+            let to = self.decode_route(&message)?.prefix;
+            let error =
+                self.handle.route().del(message).execute().await.err().map(rtnetlink_io_error)?;
+            let is_gone = matches!(error.raw_os_error(), Some(libc::ESRCH | libc::ENODEV));
+            (!is_gone).then(|| format!("cannot remove the route to {to}: {error}"))
+        }))
+        .await
+    }
+}
+
+/// Sends `requests` without waiting for each response, and returns the errors.
+async fn send_pipelined(
+    requests: impl Iterator<Item = impl Future<Output = Option<String>>>,
+) -> Vec<String> {
+    stream::iter(requests).buffer_unordered(MAX_PENDING_REQUESTS).filter_map(ready).collect().await
+}
+
+/// Returns what the operator can do about the error.
+fn route_error_hint(error: &io::Error) -> &'static str {
+    match error.raw_os_error() {
+        Some(libc::EPERM) => "; the process needs CAP_NET_ADMIN",
+        Some(libc::EEXIST) => {
+            "; another process has added a route to it, which is kept: remove that route, or use another table"
+        }
+        Some(libc::ENETDOWN | libc::ENODEV) => "; its interface is down",
+        _ => "",
+    }
+}
+
+// Detects another process that adds routes with our protocol number: both would remove each other's routes forever.
+
+/// Routes that were removed because they are not wanted, with the time.
+#[derive(Debug)]
+pub(crate) struct ReaddDetector<R> {
+    removed: BTreeMap<R, Instant>,
+    warned: bool,
+}
+
+impl<R: Ord + Clone> ReaddDetector<R> {
+    const fn new() -> Self {
+        Self { removed: BTreeMap::new(), warned: false }
+    }
+
+    /// Records routes that were removed at `now`.
+    fn removed(&mut self, routes: impl IntoIterator<Item = R>, now: Instant) {
+        self.removed.retain(|_, at| now.duration_since(*at) < RESYNC_INTERVAL);
+        self.removed.extend(routes.into_iter().map(|route| (route, now)));
+    }
+
+    /// Forgets a route that is wanted, and so was added by us.
+    fn forget(&mut self, route: &R) {
+        self.removed.remove(route);
+    }
+
+    /// Returns whether the unwanted `route` was removed a short time ago: another process has added it again, and it is
+    /// kept for now.
+    fn was_readded_by_other(&self, route: &R, now: Instant) -> bool {
+        self.removed.get(route).is_some_and(|at| now.duration_since(*at) < RESYNC_INTERVAL)
+    }
+
+    /// Returns whether to log a warning; true only once.
+    const fn should_warn(&mut self) -> bool {
+        !std::mem::replace(&mut self.warned, true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn a_readded_route_is_kept_for_a_minute() {
+        let started = Instant::now();
+        let after = |seconds| started + Duration::from_secs(seconds);
+        let mut detector = ReaddDetector::new();
+        detector.removed(["a", "b"], after(0));
+        assert!(
+            detector.was_readded_by_other(&"a", after(1))
+                && detector.was_readded_by_other(&"a", after(59))
+        );
+        assert!(
+            !detector.was_readded_by_other(&"c", after(1))
+                && !detector.was_readded_by_other(&"a", after(60))
+        );
+        detector.forget(&"b");
+        assert!(!detector.was_readded_by_other(&"b", after(1)), "we have");
+        assert!(detector.should_warn() && !detector.should_warn());
+    }
+}
