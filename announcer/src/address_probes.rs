@@ -1,8 +1,10 @@
 //! Asks by ARP and NDP for addresses that no node announces, before they go into the status of a Service.
 
+use crate::context::Context;
+use crate::daemon::Daemon;
 use crate::election::observer::answered_addresses;
+use announcer_core::model::state::ownership::{OwnershipEvent, ProbeResults, WantedProbes};
 use announcer_core::planner::state::Event;
-use announcer_core::planner::unannounced::{ProbeResults, WantedProbes};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -11,11 +13,13 @@ use tokio::time::{Instant, sleep_until};
 /// Time after which addresses that a host answered for are probed again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let wanted_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.probes));
+    daemon.spawn("address probes", run(wanted_rx, context.events_tx.clone()));
+}
+
 /// Probes the wanted addresses and reports the results, until a channel is closed.
-pub(crate) async fn run(
-    mut wanted_rx: watch::Receiver<WantedProbes>,
-    events_tx: mpsc::Sender<Event>,
-) {
+async fn run(mut wanted_rx: watch::Receiver<WantedProbes>, events_tx: mpsc::Sender<Event>) {
     let (mut results, mut reported) = (ProbeResults::new(), ProbeResults::new());
     let (mut to_repeat, mut repeat_at) = (BTreeSet::new(), Instant::now());
     loop {
@@ -23,7 +27,11 @@ pub(crate) async fn run(
         results.retain(|vip, _| wanted.contains_key(vip));
         if results != reported {
             reported = results.clone();
-            if events_tx.send(Event::AddressesProbed(results.clone())).await.is_err() {
+            if events_tx
+                .send(Event::Ownership(OwnershipEvent::AddressesProbed(results.clone())))
+                .await
+                .is_err()
+            {
                 return;
             }
         }

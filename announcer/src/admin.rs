@@ -1,9 +1,12 @@
 //! Health, readiness and status endpoints of the process.
 
-use crate::balancer::BalancerObserver;
-use crate::election::address_metrics::AddressMetrics;
+pub mod address_metrics;
+
+use crate::admin::address_metrics::AddressMetrics;
+use crate::context::Context;
+use crate::daemon::{Daemon, Endpoints, StatusPart};
 use crate::election::{ElectionReports, ElectionRequest};
-use crate::heartbeat::Heartbeat;
+use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
 use crate::{commands, kernel_features};
 use announcer_core::election::address_ownership::AddressOwnership;
 use announcer_core::election::report::ElectionReport;
@@ -16,9 +19,10 @@ use announcer_core::model::interface_input::{
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
+use anyhow::Context as _;
 use shared::cli::OutputFormat;
 use shared::clock::Clock;
-use shared::http_admin::{AddressFilter, Handlers, MetricsUpdate, StatusHandler};
+use shared::http_admin::{self, AddressFilter, Handlers, MetricsUpdate, StatusHandler};
 use shared::log;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,50 +34,62 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::timeout;
 use types::state_machine::Time;
 
-/// A thread or loop that reports no progress for this time counts as stuck; each wakes at least once a second.
-pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Watchdogs of the threads and loops that the process cannot do without.
-#[derive(Debug, Clone)]
-pub struct Watchdogs {
-    /// Hello thread.
-    pub hello_thread: Heartbeat,
-    /// VIP thread.
-    pub vip_thread: Heartbeat,
-    /// Controller loop.
-    pub controller: Heartbeat,
-}
-
-impl Watchdogs {
-    /// Checks that none of them is stuck.
-    ///
-    /// # Errors
-    /// A message that names the stuck ones.
-    pub fn check(&self) -> Result<(), String> {
-        let Self { hello_thread, vip_thread, controller } = self;
-        check_ages([hello_thread, vip_thread, controller].map(Heartbeat::age))
+/// Starts the HTTP servers with all that features have registered, and the task for SIGUSR1.
+pub(crate) fn start(
+    context: &Context,
+    daemon: &mut Daemon,
+    hello_requests_tx: mpsc::Sender<ElectionRequest>,
+) -> anyhow::Result<()> {
+    let Endpoints { mut registry, status_parts, pages, heartbeats } =
+        std::mem::take(&mut daemon.endpoints);
+    let collector = StatusCollector {
+        sender: context.config.hello.sender.clone(),
+        clock: context.clock,
+        hello_requests_tx,
+        service_requests_tx: context.report_requests_tx.clone(),
+        interfaces_rx: context.interfaces.subscribe(),
+        ownership_rx: context.ownership.subscribe(),
+        installed_rx: context.installed.subscribe(),
+        cache: Mutex::default(),
+        address_metrics: AddressMetrics::register(&mut registry),
+        addresses_updated_at: Mutex::default(),
+        status_parts,
+    };
+    let own_addresses =
+        own_addresses(context.network.subscribe(), context.control_plane.subscribe());
+    let handlers =
+        http_handlers(heartbeats, context.not_ready.subscribe(), collector, pages, own_addresses);
+    daemon.spawn(
+        "SIGUSR1",
+        dump_on_signal(handlers.status_handlers.clone())
+            .context("cannot install signal handlers")?,
+    );
+    if let Some(address) = context.config.probes_address {
+        daemon.spawn("probe server", http_admin::serve_probes(address, handlers.clone()));
     }
+    if let Some(address) = context.config.http_address {
+        daemon.spawn("HTTP server", http_admin::serve(address, Arc::new(registry), handlers));
+    }
+    Ok(())
 }
 
-/// Checks the times since the last progress of the hello thread, the VIP thread and the controller loop.
-fn check_ages(ages: [Duration; 3]) -> Result<(), String> {
-    let names = ["hello thread", "VIP thread", "controller loop"];
-    let stuck = names.into_iter().zip(ages).filter(|(_, age)| *age >= STALL_TIMEOUT);
+/// Checks the times since the last progress of threads and loops.
+fn check_ages(ages: impl IntoIterator<Item = (&'static str, Duration)>) -> Result<(), String> {
+    let stuck = ages.into_iter().filter(|(_, age)| *age >= STALL_TIMEOUT);
     let stuck: Vec<_> =
         stuck.map(|(name, age)| format!("{name} stuck for {} s", age.as_secs())).collect();
     if stuck.is_empty() { Ok(()) } else { Err(stuck.join("; ")) }
 }
 
-/// Returns the handlers of the HTTP endpoints. `unready_rx` holds the reason why the node is not ready, if it is not.
-#[must_use]
-pub fn http_handlers(
-    watchdogs: Watchdogs,
-    unready_rx: watch::Receiver<Option<String>>,
+/// Returns the handlers of the HTTP endpoints. `not_ready_rx` holds the reason why the node is not ready, if it is not.
+fn http_handlers(
+    heartbeats: Vec<(&'static str, Heartbeat)>,
+    not_ready_rx: watch::Receiver<Option<String>>,
     collector: StatusCollector,
-    bgp: StatusHandler,
+    mut pages: BTreeMap<&'static str, StatusHandler>,
     shows_all_pages: AddressFilter,
 ) -> Handlers {
-    let ready = move || unready_rx.borrow().clone().map_or(Ok(()), Err);
+    let ready = move || not_ready_rx.borrow().clone().map_or(Ok(()), Err);
     let collector = Arc::new(collector);
     let for_metrics = Arc::clone(&collector);
     let metrics_update: MetricsUpdate = Arc::new(move || {
@@ -84,10 +100,13 @@ pub fn http_handlers(
         let collector = Arc::clone(&collector);
         Box::pin(async move { collector.status().await })
     });
+    pages.insert("/status", status);
     Handlers {
-        live: Arc::new(move || watchdogs.check()),
+        live: Arc::new(move || {
+            check_ages(heartbeats.iter().map(|(name, heartbeat)| (*name, heartbeat.age())))
+        }),
         ready: Arc::new(ready),
-        status_handlers: [("/status", status), ("/bgp", bgp)].into(),
+        status_handlers: pages,
         metrics_update: Some(metrics_update),
         shows_all_pages,
     }
@@ -95,8 +114,7 @@ pub fn http_handlers(
 
 /// Returns the filter for the addresses on which status and metrics answer: those of this host and of the control plane. Clients
 /// of a Service reach every port that this host listens on.
-#[must_use]
-pub fn own_addresses(
+fn own_addresses(
     network_rx: watch::Receiver<Arc<HostNetwork>>,
     control_plane_rx: watch::Receiver<Option<BTreeSet<IpAddr>>>,
 ) -> AddressFilter {
@@ -116,41 +134,28 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const CACHE_TTL: Duration = Duration::from_millis(200);
 
 /// Collects the status of the process.
-#[derive(Debug)]
-pub struct StatusCollector {
+struct StatusCollector {
     /// Name of this node and instance.
-    pub sender: Sender,
+    sender: Sender,
     /// The clock of all state machines.
-    pub clock: Clock,
+    clock: Clock,
     /// Requests to the hello thread.
-    pub hello_requests_tx: mpsc::Sender<ElectionRequest>,
+    hello_requests_tx: mpsc::Sender<ElectionRequest>,
     /// Requests to the controller loop for what it knows of Services.
-    pub service_requests_tx: mpsc::Sender<oneshot::Sender<ServiceReport>>,
+    service_requests_tx: mpsc::Sender<oneshot::Sender<ServiceReport>>,
     /// Interfaces and the VIP groups that this node is a candidate for.
-    pub interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
+    interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
     /// VIP groups that this node owns.
-    pub ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
     /// VIPs configured on interfaces.
-    pub installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
+    installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     /// The cached answer and its time.
-    pub cache: Mutex<Option<(Time, String)>>,
+    cache: Mutex<Option<(Time, String)>>,
     /// Metrics of single addresses.
-    pub address_metrics: AddressMetrics,
+    address_metrics: AddressMetrics,
     /// Time of their last update.
-    pub addresses_updated_at: Mutex<Option<Time>>,
-    /// Parts that not every process has.
-    pub optional: OptionalStatus,
-}
-
-/// Sources of those parts of the status that not every process has.
-#[derive(Debug, Default)]
-pub struct OptionalStatus {
-    pub(crate) balancers: Option<BalancerObserver>,
-    pub(crate) raft_rx: Option<watch::Receiver<Option<RaftStatus>>>,
-    /// What is wrong with the configuration file.
-    pub(crate) reload_note_rx: Option<watch::Receiver<Option<String>>>,
-    /// Addresses that the cloud has not assigned to this node, and why.
-    pub(crate) cloud_notes_rx: Option<watch::Receiver<Vec<String>>>,
+    addresses_updated_at: Mutex<Option<Time>>,
+    status_parts: Vec<StatusPart>,
 }
 
 impl StatusCollector {
@@ -158,7 +163,7 @@ impl StatusCollector {
     ///
     /// # Errors
     /// The status cannot be serialized.
-    pub async fn status(&self) -> Result<String, String> {
+    async fn status(&self) -> Result<String, String> {
         // Concurrent requests wait here and get the same answer.
         let mut cache = self.cache.lock().await;
         if let Some((at, answer)) = cache.as_ref()
@@ -193,18 +198,13 @@ impl StatusCollector {
         let installed = installed
             .iter()
             .map(|(link, installed_here)| (link.clone(), installed_here.vips.clone()));
-        let OptionalStatus { balancers, raft_rx, reload_note_rx, cloud_notes_rx } = &self.optional;
-        notes.extend(cloud_notes_rx.iter().flat_map(|it| it.borrow().clone()));
-        notes.extend(reload_note_rx.as_ref().and_then(|it| it.borrow().clone()));
         notes.extend(
             kernel_features::missing().into_iter().filter_map(KernelFeature::cost_sentence),
         );
         let context = StatusContext { installed_vips: installed.collect(), services, notes };
-        Status {
-            load_balancers: balancers.as_ref().map(BalancerObserver::statuses).unwrap_or_default(),
-            raft: raft_rx.as_ref().and_then(|it| it.borrow().clone()),
-            ..Status::new(&self.sender, self.clock.now(), &reports, context)
-        }
+        let mut status = Status::new(&self.sender, self.clock.now(), &reports, context);
+        self.status_parts.iter().for_each(|part| part(&mut status));
+        status
     }
 
     async fn services(&self) -> Option<ServiceReport> {
@@ -212,7 +212,7 @@ impl StatusCollector {
     }
 
     /// Brings the metrics of single addresses up to date.
-    pub async fn update_address_metrics(&self) {
+    async fn update_address_metrics(&self) {
         // Concurrent requests wait here and get the same metrics.
         let mut updated_at = self.addresses_updated_at.lock().await;
         if updated_at.is_some_and(|at| self.clock.now().since(at) < CACHE_TTL) {
@@ -270,7 +270,7 @@ async fn query<R, T>(
 ///
 /// # Errors
 /// The signal handler cannot be installed.
-pub fn dump_on_signal(
+fn dump_on_signal(
     providers: BTreeMap<&'static str, StatusHandler>,
 ) -> io::Result<impl Future<Output = ()> + Send + 'static> {
     let mut signals = signal(SignalKind::user_defined1())?;

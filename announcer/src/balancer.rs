@@ -27,10 +27,18 @@ mod worker;
 use crate::balancer::driver::Driver;
 use crate::balancer::metrics::BalancerMetrics;
 use crate::balancer::status::PublishedBalancer;
+use crate::config::Mode;
+use crate::config::standalone::StandaloneConfig;
+use crate::context::Context;
+use crate::daemon::Daemon;
 use announcer_core::balancer::{LoadBalancerConfig, LoadBalancerStatus};
 use announcer_core::model::host_network::HostNetwork;
-use anyhow::Context;
+use announcer_core::model::state::health::{HealthEvent, ServerHealth};
+use announcer_core::planner::state::Event;
+use anyhow::Context as _;
 use shared::clock::Clock;
+use shared::kube_client::connector::ApiServers;
+use shared::tasks::spawn_thread;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -56,76 +64,60 @@ pub(crate) struct BalancerInputs {
     pub(crate) network_rx: watch::Receiver<Arc<HostNetwork>>,
 }
 
-/// Handle of the driver thread.
-#[derive(Debug)]
-pub(crate) struct BalancerHandle {
-    observer: BalancerObserver,
-    shutdown_tx: Option<oneshot::Sender<()>>,
-    ended_rx: oneshot::Receiver<anyhow::Result<()>>,
+/// Resets all connections when it is stopped, so that their clients connect to the next owner of the VIP at once.
+pub(crate) const TASK: &str = "balancer";
+
+/// Starts the driver thread; it starts the workers when there is something to listen on.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+    let metrics = BalancerMetrics::register(daemon.registry());
+    if !context.config.runs_balancer() {
+        return Ok(());
+    }
+    let settings_rx =
+        daemon.follow("balancer settings", context.latest_config_rx.clone(), |config| {
+            let peers = config.mode.standalone().into_iter().flat_map(StandaloneConfig::peers);
+            BalancerSettings {
+                load_balancers: config.load_balancers.clone(),
+                peers: peers.map(|peer| peer.host.clone()).collect(),
+            }
+        });
+    let api_servers = context.cluster.as_ref().and_then(|cluster| cluster.servers.as_ref());
+    let inputs = BalancerInputs {
+        settings_rx,
+        vips_rx: context.control_plane.subscribe(),
+        api_servers_rx: api_servers
+            .map_or_else(|| watch::channel(Vec::new()).1, ApiServers::subscribe),
+        network_rx: context.network.subscribe(),
+    };
+    let (published_tx, published_rx) = watch::channel(Vec::new());
+    if let Mode::Standalone(_) = context.config.mode {
+        let health_rx = daemon.follow("balancer health", published_rx.clone(), |all| health(all));
+        daemon.spawn(
+            "VIP health",
+            context.report_changes(health_rx, |health| {
+                Event::Health(HealthEvent::ServerHealthChanged(*health))
+            }),
+        );
+    }
+    daemon.on_status(move |status| {
+        status.load_balancers =
+            published_rx.borrow().iter().map(PublishedBalancer::status).collect()
+    });
+    let (instance, clock, stop_rx) =
+        (context.config.hello.sender.instance.clone(), context.clock, daemon.stop_signal(TASK));
+    let run = move || async move {
+        Driver::new(&instance, clock, metrics, inputs, published_tx)?.run(stop_rx).await
+    };
+    daemon.supervise(
+        TASK,
+        spawn_thread(TASK, run).context("cannot start the thread of the load balancer")?,
+    );
+    Ok(())
 }
 
-/// Reads the state of the load balancers.
-#[derive(Debug, Clone)]
-pub struct BalancerObserver(watch::Receiver<Vec<PublishedBalancer>>);
-
-impl BalancerHandle {
-    /// Starts the driver thread; it starts the workers when there is something to listen on.
-    pub(crate) fn start(
-        instance: String,
-        clock: Clock,
-        metrics: BalancerMetrics,
-        inputs: BalancerInputs,
-    ) -> anyhow::Result<Self> {
-        let (published_tx, published_rx) = watch::channel(Vec::new());
-        let ((shutdown_tx, shutdown_rx), (ended_tx, ended_rx)) =
-            (oneshot::channel(), oneshot::channel());
-        let run = async move {
-            Driver::new(&instance, clock, metrics, inputs, published_tx)?.run(shutdown_rx).await
-        };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let thread = std::thread::Builder::new().name("balancer".to_owned());
-        runtime
-            .and_then(|it| thread.spawn(move || drop(ended_tx.send(it.block_on(run)))))
-            .context("cannot start the thread of the load balancer")?;
-        Ok(Self {
-            observer: BalancerObserver(published_rx),
-            shutdown_tx: Some(shutdown_tx),
-            ended_rx,
-        })
-    }
-
-    pub(crate) fn observer(&self) -> BalancerObserver {
-        self.observer.clone()
-    }
-
-    /// Waits until the thread has ended.
-    pub(crate) async fn ended(&mut self) -> anyhow::Result<()> {
-        (&mut self.ended_rx).await.context("the thread of the load balancer failed")?
-    }
-
-    /// Resets all connections, so that their clients connect to the next owner of the VIP at once.
-    pub(crate) async fn shut_down(&mut self) -> anyhow::Result<()> {
-        self.shutdown_tx = None;
-        self.ended().await
-    }
-}
-
-impl BalancerObserver {
-    /// Returns the current state of all load balancers.
-    pub(crate) fn statuses(&self) -> Vec<LoadBalancerStatus> {
-        self.0.borrow().iter().map(PublishedBalancer::status).collect()
-    }
-
-    /// Returns `false` if there are load balancers and none takes connections.
-    pub(crate) fn can_serve(&mut self) -> bool {
-        let all = self.0.borrow_and_update();
-        all.is_empty() || all.iter().any(|it| it.accepting)
-    }
-
-    /// Waits for a change of listeners or backends; forever after the driver has ended.
-    pub(crate) async fn changed(&mut self) {
-        if self.0.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
+/// Returns the health of this peer: down while none of its load balancers takes connections, so that a peer where one does gets
+/// the VIP.
+fn health(all: &[PublishedBalancer]) -> ServerHealth {
+    let can_serve = all.is_empty() || all.iter().any(|balancer| balancer.accepting);
+    if can_serve { ServerHealth::Healthy } else { ServerHealth::Down }
 }

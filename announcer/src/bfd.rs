@@ -18,6 +18,7 @@ use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
+use shared::tasks::{ThreadEnd, spawn_thread};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{SocketAddr, SocketAddrV6};
@@ -63,24 +64,9 @@ type SessionRequests = BTreeMap<PathAddresses, SessionRequest>;
 ///
 /// # Errors
 /// The thread cannot be started.
-pub fn start(
-    clock: Clock,
-    metrics: BfdMetrics,
-) -> anyhow::Result<(BfdHandle, oneshot::Receiver<()>)> {
+pub fn start(clock: Clock, metrics: BfdMetrics) -> anyhow::Result<(BfdHandle, ThreadEnd<()>)> {
     let (requests_tx, requests_rx) = watch::channel(SessionRequests::new());
-    let (ended_tx, ended_rx) = oneshot::channel();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_io()
-        .build()
-        .context("cannot create the runtime of the BFD thread")?;
-    let run = move || {
-        runtime.block_on(BfdThread::new(clock, metrics).run(requests_rx));
-        // The receiver is gone when the process is shutting down.
-        let _ = ended_tx.send(());
-    };
-    std::thread::Builder::new()
-        .name("bfd".to_owned())
-        .spawn(run)
+    let ended_rx = spawn_thread("bfd", move || BfdThread::new(clock, metrics).run(requests_rx))
         .context("cannot start the BFD thread")?;
     Ok((BfdHandle { requests_tx }, ended_rx))
 }

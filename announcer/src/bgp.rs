@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   Advertisements (peers, routes) ---> Speaker ---> a PeerTask for each peer, which runs one session after the other
-//!                                          ^          SessionDriver: the state machine in `protocols` with its I/O
+//!                                          ^          SessionDriver: the state machine of `announcer-core` with its I/O
 //!   incoming connections (listener) -------+          ConnectionHandle: one TCP connection
 //! ```
 //!
@@ -26,9 +26,14 @@ use crate::bgp::listener::{IncomingConnection, Md5Keys, run_listener};
 use crate::bgp::metrics::{BgpMetrics, PeerMetrics};
 use crate::bgp::peer::{DesiredSession, PeerHandle, SpeakerContext};
 use crate::bgp::status::BgpStatus;
+use crate::context::Context;
+use crate::daemon::Daemon;
+use crate::k8s::watch::watch_bgp_peers;
 use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
-use announcer_core::bgp::routes::Routes;
-use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
+use announcer_core::bgp::routes::{Routes, with_peer_defaults};
+use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
+use announcer_core::model::config::PeerSource;
+use anyhow::Context as _;
 use shared::clock::Clock;
 use shared::events::EventRecorder;
 use shared::http_admin::StatusHandler;
@@ -51,53 +56,83 @@ const PREFIX_LIMIT: usize = 100_000;
 /// Time between marking routes with the GRACEFUL_SHUTDOWN community (RFC 8326) and withdrawing them when the process
 /// ends: routers switch to other paths meanwhile.
 const GRACEFUL_SHUTDOWN_DELAY: Duration = Duration::from_millis(1_500);
+/// Capacity of the queue of session events; further events are dropped.
+const PEER_EVENT_QUEUE: usize = 1_024;
+/// Capacity of the queue of status requests.
+const STATUS_REQUEST_QUEUE: usize = 8;
+/// Timeout of a status request; each peer has one second of it.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// BGP graceful restart time: how long routers keep the routes of this node after a crash (RFC 4724).
+const GRACEFUL_RESTART_TIME: Duration = Duration::from_secs(120);
+
+/// Withdraws the routes and closes every session when it is stopped.
+pub(crate) const TASK: &str = "BGP speaker";
+
+/// Starts the speaker, without peers, and the BFD thread.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+    let (metrics, bfd_metrics) =
+        (BgpMetrics::register(daemon.registry()), BfdMetrics::register(daemon.registry()));
+    let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
+    let (config, node) = (context.config.config.bgp.as_ref(), &context.config.config.node);
+    daemon.endpoints.pages.insert("/bgp", status_page(config.map(|_| status_requests_tx)));
+    let Some(config) = config else { return Ok(()) };
+    if let (PeerSource::Annotations(prefix), Some(cluster)) = (&config.peers, &context.cluster) {
+        daemon.spawn(
+            "BGP peer watch",
+            watch_bgp_peers(
+                cluster.client.clone(),
+                node.clone(),
+                prefix.clone(),
+                context.events_tx.clone(),
+            ),
+        );
+    }
+    let (bfd, bfd_thread) = bfd::start(context.clock, bfd_metrics)?;
+    daemon.spawn_fallible("BFD", async { bfd_thread.await.context("its thread has panicked") });
+    let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
+    daemon
+        .spawn("BGP events", run_event_reporter(node.clone(), context.recorder.clone(), events_rx));
+    let advertisements_rx = daemon.on_plan(|plan, _| {
+        let peers = plan.peers.drain(..).map(|peer| (peer.name.clone(), Arc::new(peer))).collect();
+        let routes = Arc::new(std::mem::take(&mut plan.routes));
+        Arc::new(Advertisements { peers, routes, is_complete: plan.withdraw_stale_routes })
+    });
+    let inputs = SpeakerInputs {
+        node: node.clone(),
+        listens: config.listen,
+        advertisements_rx,
+        shutdown_rx: daemon.stop_signal(TASK),
+        status_requests_rx,
+    };
+    daemon.spawn(TASK, run_speaker(context.clock, metrics, bfd, inputs, events_tx));
+    Ok(())
+}
 
 /// The BGP peers and the routes that they get.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Advertisements {
     /// The peers, by name.
     pub peers: BTreeMap<PeerName, Arc<PeerConfig>>,
-    /// The routes; [`PeerConfig::routes_with_defaults`] adapts them to each peer.
+    /// The routes; [`with_peer_defaults`] adapts them to each peer.
     pub routes: Arc<Routes>,
     /// Whether these are all routes; false until all watches have delivered their first list.
     pub is_complete: bool,
 }
 
-impl Advertisements {
-    /// Advertises `routes` to `peers`; `complete` says whether these are all routes.
-    #[must_use]
-    pub fn new(peers: Vec<PeerConfig>, routes: Routes, is_complete: bool) -> Self {
-        let peers = peers.into_iter().map(|config| (config.name.clone(), Arc::new(config)));
-        Self { peers: peers.collect(), routes: Arc::new(routes), is_complete }
-    }
-}
-
-/// Options of the BGP speaker.
-#[derive(Debug, Clone)]
-pub struct SpeakerOptions {
+/// Inputs of the BGP speaker.
+struct SpeakerInputs {
     /// Name of this node, sent to peers as reason for the shutdown.
-    pub node: NodeName,
-    /// Port to listen on; `None` for outgoing connections only.
-    pub listen: Option<u16>,
-    /// Graceful restart time: how long peers keep our routes after a crash (RFC 4724).
-    pub graceful_restart: Option<Duration>,
-}
-
-/// Receivers of the BGP speaker.
-#[derive(Debug)]
-pub struct SpeakerInputs {
-    /// The peers and routes.
-    pub advertisements_rx: watch::Receiver<Arc<Advertisements>>,
-    /// Shutdown request.
-    pub shutdown_rx: watch::Receiver<bool>,
-    /// Status requests.
-    pub status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
+    node: NodeName,
+    /// Peers may connect, too.
+    listens: bool,
+    advertisements_rx: watch::Receiver<Arc<Advertisements>>,
+    shutdown_rx: watch::Receiver<bool>,
+    status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
 }
 
 /// Runs the BGP speaker until shutdown is requested. Then it marks all routes with the GRACEFUL_SHUTDOWN community,
 /// withdraws them and closes the sessions with a notification; all that takes at most three seconds.
-pub async fn run_speaker(
-    options: SpeakerOptions,
+async fn run_speaker(
     clock: Clock,
     metrics: BgpMetrics,
     bfd: BfdHandle,
@@ -106,15 +141,16 @@ pub async fn run_speaker(
 ) {
     let (keys_tx, keys_rx) = watch::channel(Md5Keys::new());
     let (incoming_tx, mut incoming_rx) = mpsc::channel(INCOMING_QUEUE);
-    let _listening = options
-        .listen
-        .map(|port| AbortOnDrop::spawn(run_listener(port, keys_rx, incoming_tx.clone())));
+    let _listener = inputs.listens.then(|| {
+        AbortOnDrop::spawn("BGP listener", run_listener(BGP_PORT, keys_rx, incoming_tx.clone()))
+    });
     let context = SpeakerContext {
         clock,
-        graceful_restart: options.graceful_restart,
-        predecessor: match options.graceful_restart {
-            Some(time) if uptime_exceeds(time) => PreviousSpeaker::Crashed,
-            _ => PreviousSpeaker::Absent,
+        graceful_restart: Some(GRACEFUL_RESTART_TIME),
+        predecessor: if uptime_exceeds(GRACEFUL_RESTART_TIME) {
+            PreviousSpeaker::Crashed
+        } else {
+            PreviousSpeaker::Absent
         },
         prefix_limit: PREFIX_LIMIT,
         events_tx,
@@ -136,7 +172,7 @@ pub async fn run_speaker(
             Some(_) = speaker.background.join_next() => {}
         }
     }
-    let text = format!("kube-vip on {} is shutting down", options.node);
+    let text = format!("kube-vip on {} is shutting down", inputs.node);
     speaker
         .shut_down(ShutdownRequest {
             reason: ShutdownReason::Shutdown(text),
@@ -211,7 +247,7 @@ impl Speaker {
 
 /// Returns the desired session with the peer of `config`.
 fn desired_session(config: &Arc<PeerConfig>, advertisements: &Advertisements) -> DesiredSession {
-    let routes = match config.routes_with_defaults(&advertisements.routes) {
+    let routes = match with_peer_defaults(&advertisements.routes, config) {
         Cow::Borrowed(_) => Arc::clone(&advertisements.routes),
         Cow::Owned(routes) => Arc::new(routes),
     };
@@ -248,78 +284,10 @@ fn uptime_exceeds(time: Duration) -> bool {
     uptime.is_ok_and(|uptime| Duration::from(uptime) > time)
 }
 
-// Handle of the BGP speaker for the rest of the program, and its status provider.
-
-/// Capacity of the queue of session events; further events are dropped.
-const PEER_EVENT_QUEUE: usize = 1_024;
-/// Capacity of the queue of status requests.
-const STATUS_REQUEST_QUEUE: usize = 8;
-/// Timeout of a status request; each peer has one second of it.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Handle of the BGP speaker, which is aborted on drop.
-#[derive(Debug)]
-pub struct SpeakerHandle {
-    /// The peers and the routes to advertise.
-    pub advertisements_tx: watch::Sender<Arc<Advertisements>>,
-    shutdown_tx: watch::Sender<bool>,
-    status_requests_tx: mpsc::Sender<oneshot::Sender<BgpStatus>>,
-    task: AbortOnDrop<()>,
-    bfd_ended: oneshot::Receiver<()>,
-    _event_reporter: AbortOnDrop<()>,
-}
-
-impl SpeakerHandle {
-    /// Starts the speaker, without peers, and the BFD thread.
-    ///
-    /// # Errors
-    /// The BFD thread cannot be started.
-    pub fn start(
-        options: SpeakerOptions,
-        clock: Clock,
-        (metrics, bfd_metrics): (BgpMetrics, BfdMetrics),
-        recorder: EventRecorder,
-    ) -> anyhow::Result<Self> {
-        let (bfd_handle, bfd_ended) = bfd::start(clock, bfd_metrics)?;
-        let (advertisements_tx, advertisements_rx) = watch::channel(Arc::default());
-        let (shutdown_tx, shutdown_rx) = watch::channel(false);
-        let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
-        let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
-        let event_reporter =
-            AbortOnDrop::spawn(run_event_reporter(options.node.clone(), recorder, events_rx));
-        let inputs = SpeakerInputs { advertisements_rx, shutdown_rx, status_requests_rx };
-        let task =
-            AbortOnDrop::spawn(run_speaker(options, clock, metrics, bfd_handle, inputs, events_tx));
-        Ok(Self {
-            advertisements_tx,
-            shutdown_tx,
-            status_requests_tx,
-            task,
-            bfd_ended,
-            _event_reporter: event_reporter,
-        })
-    }
-
-    /// Waits until the speaker or the BFD thread ends, which is a failure without a shutdown request.
-    pub async fn ended(&mut self) {
-        // The caller needs no result: either end is fatal.
-        tokio::select! {
-            _ = self.task.join() => {}
-            _ = &mut self.bfd_ended => {}
-        }
-    }
-
-    /// Withdraws the routes, closes every session and waits for the end.
-    pub async fn shut_down(mut self) {
-        self.shutdown_tx.send_replace(true);
-        let _ = self.task.join().await;
-    }
-}
-
-/// Returns the status provider of BGP sessions, as JSON. Without a speaker the list is empty.
-#[must_use]
-pub fn status_provider(speaker: Option<&SpeakerHandle>) -> StatusHandler {
-    let status_requests_tx = speaker.map(|speaker| speaker.status_requests_tx.clone());
+/// Returns the page with the BGP sessions, as JSON. Without a speaker the list is empty.
+fn status_page(
+    status_requests_tx: Option<mpsc::Sender<oneshot::Sender<BgpStatus>>>,
+) -> StatusHandler {
     Arc::new(move || {
         let status_requests_tx = status_requests_tx.clone();
         Box::pin(async move {

@@ -7,13 +7,18 @@ mod command;
 pub(crate) mod metal_bgp;
 
 use crate::config::cloud::{ApiConfig, CloudConfig};
+use crate::context::Context;
+use crate::daemon::Daemon;
+use crate::k8s::provider_id::read_provider_id;
 use announcer_core::cloud::api_file::FileCloud;
 use announcer_core::cloud::mover::{self, Mover};
 use announcer_core::cloud::notifier::{self, Notifier, NotifyState};
-use announcer_core::cloud::{self, Assignments, CloudApi, Limits, Recorder};
+use announcer_core::cloud::planning::CloudState;
+use announcer_core::cloud::{self, Assignments, CloudApi, Limits, OwnerStore};
 use announcer_core::model::interface_input::InterfaceInputs;
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -57,80 +62,69 @@ impl CloudMetrics {
 }
 
 /// What the task follows, and where it reports.
-pub(crate) struct CloudChannels {
-    pub(crate) interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
-    pub(crate) ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
-    pub(crate) recorder: Recorder,
-    pub(crate) records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
+struct CloudChannels {
+    interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
+    ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    store: OwnerStore,
+    records_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
     /// `spec.providerID` of this Node, once it is known.
-    pub(crate) provider_id_rx: watch::Receiver<Option<String>>,
-    pub(crate) events_tx: mpsc::Sender<Event>,
+    provider_id_rx: watch::Receiver<Option<String>>,
+    events_tx: mpsc::Sender<Event>,
 }
 
-/// Handle of the task.
-pub(crate) struct CloudHandle {
-    task: AbortOnDrop<()>,
-    shutdown_tx: watch::Sender<bool>,
-    /// What `kube-vip status` says about the cloud.
-    pub(crate) notes_rx: watch::Receiver<Vec<String>>,
-}
+/// Waits when it is stopped, until the notify command has run for all addresses that this node has given up.
+pub(crate) const TASK: &str = "cloud";
 
-impl CloudHandle {
-    /// Starts the task; `None` if there is neither an API nor a command.
-    ///
-    /// # Errors
-    /// The HTTP client cannot be created.
-    pub(crate) fn start(
-        config: &CloudConfig,
-        node: &NodeName,
-        clock: Clock,
-        metrics: CloudMetrics,
-        channels: CloudChannels,
-    ) -> anyhow::Result<Option<Self>> {
-        let (api, limits, secrets): (Option<Box<dyn CloudApi>>, _, _) = match &config.api {
-            Some(ApiConfig::Metal(metal)) if !metal.bgp => {
-                (Some(Box::new(metal.node(node))), Limits::default(), Some(&metal.key))
-            }
-            Some(ApiConfig::File(file, secrets)) => {
-                (Some(Box::new(FileCloud::new((**file).clone(), node))), file.limits, Some(secrets))
-            }
-            Some(ApiConfig::Metal(_)) | None => (None, Limits::default(), None),
-        };
-        if api.is_none() && config.command.is_none() {
-            return Ok(None);
+/// Starts the tasks that use the API of a cloud or run the notify command, as far as they are configured.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+    let metrics = CloudMetrics::register(daemon.registry());
+    let (config, node, clock) = (&context.config.cloud, &context.config.config.node, context.clock);
+    let (provider_id_tx, provider_id_rx) = watch::channel(config.provider_id.clone());
+    if let Some(cluster) = context.cluster.as_ref().filter(|_| config.needs_node_provider_id()) {
+        daemon.spawn(
+            "provider ID",
+            read_provider_id(cluster.client.clone(), node.clone(), provider_id_tx),
+        );
+    }
+    metal_bgp::start(context, daemon, &metrics)?;
+    let (api, limits, secrets): (Option<Box<dyn CloudApi>>, _, _) = match &config.api {
+        Some(ApiConfig::Metal(metal)) if !metal.bgp => {
+            (Some(Box::new(metal.node(node))), Limits::default(), Some(&metal.key))
         }
-        let client = secrets.map(|it| CloudClient::new(it.clone(), metrics.requests.clone()));
-        let [high, low, ..] = RandomState::new().hash_one(node).to_be_bytes();
-        let mover = api.map(|api| Mover::new(api, limits, u16::from_be_bytes([high, low])));
-        let (notes_tx, notes_rx) = watch::channel(Vec::new());
-        let driver = Driver {
-            node: node.clone(),
-            clock,
-            api: mover.zip(client.transpose().map_err(anyhow::Error::msg)?),
-            command: config.command.clone().map(|path| (Notifier::default(), path)),
-            running: FuturesUnordered::new(),
-            reported: (Assignments::new(), None),
-            notes_tx,
-            metrics,
-        };
-        let (shutdown_tx, shutdown_rx) = watch::channel(false);
-        Ok(Some(Self {
-            task: AbortOnDrop::spawn(driver.run(channels, shutdown_rx)),
-            shutdown_tx,
-            notes_rx,
-        }))
+        Some(ApiConfig::File(file, secrets)) => {
+            (Some(Box::new(FileCloud::new((**file).clone(), node))), file.limits, Some(secrets))
+        }
+        Some(ApiConfig::Metal(_)) | None => (None, Limits::default(), None),
+    };
+    if api.is_none() && config.command.is_none() {
+        return Ok(());
     }
-
-    /// Waits until the task ends, which it does by itself only after a panic.
-    pub(crate) async fn ended(&mut self) {
-        drop(self.task.join().await);
-    }
-
-    /// Waits until the notify command has run for all addresses that this node has given up.
-    pub(crate) async fn shut_down(&mut self) {
-        self.shutdown_tx.send_replace(true);
-        self.ended().await;
-    }
+    let client = secrets.map(|it| CloudClient::new(it.clone(), metrics.requests.clone()));
+    let [high, low, ..] = RandomState::new().hash_one(node).to_be_bytes();
+    let mover = api.map(|api| Mover::new(api, limits, u16::from_be_bytes([high, low])));
+    let (notes_tx, notes_rx) = watch::channel(Vec::new());
+    let driver = Driver {
+        node: node.clone(),
+        clock,
+        api: mover.zip(client.transpose().map_err(anyhow::Error::msg)?),
+        command: config.command.clone().map(|path| (Notifier::default(), path)),
+        running: FuturesUnordered::new(),
+        reported: (Assignments::new(), None),
+        notes_tx,
+        metrics,
+    };
+    let channels = CloudChannels {
+        interfaces_rx: context.interfaces.subscribe(),
+        ownership_rx: context.ownership.subscribe(),
+        store: context.config.owner_store(),
+        records_rx: context.records.subscribe(),
+        provider_id_rx,
+        events_tx: context.events_tx.clone(),
+    };
+    daemon.on_status(move |status| status.notes.extend(notes_rx.borrow().iter().cloned()));
+    let stop_rx = daemon.stop_signal(TASK);
+    daemon.spawn(TASK, driver.run(channels, stop_rx));
+    Ok(())
 }
 
 /// The end of a request or a command.
@@ -178,7 +172,7 @@ impl Driver {
                 Ok(permit) = events_tx.reserve(), if is_unsent => {
                     is_unsent = false;
                     let (assignments, api_problem) = &self.reported;
-                    permit.send(Event::CloudStateChanged { assignments: assignments.clone(), is_api_failing: api_problem.is_some() });
+                    permit.send(Event::Feature(FeatureEvent::Cloud(CloudState { assignments: assignments.clone(), is_api_failing: api_problem.is_some() })));
                 }
                 Some(completion) = self.running.next() => match completion {
                     Completion::Request(id, reply) => self.drive_mover(Some(mover::Input::Replied(id, reply))),
@@ -196,12 +190,8 @@ impl Driver {
         let interfaces = Arc::clone(&channels.interfaces_rx.borrow_and_update());
         let ownership = Arc::clone(&channels.ownership_rx.borrow_and_update());
         let records = channels.records_rx.borrow_and_update().clone();
-        let claims = cloud::claims(
-            &self.node,
-            &interfaces,
-            &ownership,
-            (channels.recorder, records.as_deref()),
-        );
+        let claims =
+            cloud::claims(&self.node, &interfaces, &ownership, channels.store, records.as_deref());
         self.drive_mover(Some(mover::Input::ClaimsChanged(claims.clone())));
         self.drive_notifier(Some(notifier::Input::ClaimsChanged(claims)));
     }

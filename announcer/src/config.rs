@@ -28,7 +28,10 @@ use crate::config::options::{
 };
 use crate::config::standalone::StandaloneConfig;
 use announcer_core::balancer::LoadBalancerConfig;
+use announcer_core::cloud::OwnerStore;
+use announcer_core::election::ElectionPolicy;
 use announcer_core::election::frame::HelloKey;
+use announcer_core::forwarding::JOIN_TIME;
 use announcer_core::model::config::{
     ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
 };
@@ -51,6 +54,10 @@ use types::settings::{
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 /// Minimum interval of announcements after the first burst.
 const MIN_ARP_INTERVAL_MS: u32 = 500;
+/// Minimum time for which the kernel keeps answering for a stalled process, until the fence closes.
+const MIN_FENCE_TIME: Duration = Duration::from_millis(500);
+/// Minimum fence time in hello intervals.
+const MIN_FENCE_HELLOS: u32 = 10;
 
 /// The complete configuration of the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,8 +92,8 @@ pub struct DaemonConfig {
     pub probes_address: Option<SocketAddr>,
     /// Search paths of the kubeconfig.
     pub kubeconfig_search: KubeClientOptions,
-    /// Peers and their settings, outside a cluster.
-    pub standalone: Option<StandaloneConfig>,
+    /// In a cluster, or with peers.
+    pub mode: Mode,
     /// The load balancers.
     pub load_balancers: Vec<LoadBalancerConfig>,
     /// The cloud that moves addresses.
@@ -97,11 +104,72 @@ pub struct DaemonConfig {
     pub warnings: Vec<String>,
 }
 
+/// Where the process gets its VIPs and its peers from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Mode {
+    /// From Kubernetes.
+    Cluster,
+    /// From its configuration.
+    Standalone(StandaloneConfig),
+}
+
+impl Mode {
+    /// Returns the peers and their settings, outside a cluster.
+    #[must_use]
+    pub const fn standalone(&self) -> Option<&StandaloneConfig> {
+        match self {
+            Self::Cluster => None,
+            Self::Standalone(standalone) => Some(standalone),
+        }
+    }
+}
+
 impl DaemonConfig {
+    /// Returns whether the process has a load balancer, or may get one by a reload. It follows its file then.
+    pub(crate) const fn runs_balancer(&self) -> bool {
+        matches!(self.mode, Mode::Standalone(_)) || !self.load_balancers.is_empty()
+    }
+
+    /// Returns how long the kernel answers for a process that has stopped sending hellos.
+    pub(crate) fn fence_timeout(&self) -> Duration {
+        MIN_FENCE_TIME.max(self.hello.interval.unwrap_or_default().saturating_mul(MIN_FENCE_HELLOS))
+    }
+
+    pub(crate) fn election_policy(&self) -> ElectionPolicy {
+        let policy = match &self.mode {
+            Mode::Standalone(standalone) => ElectionPolicy::standalone(
+                standalone.start_as_leader || standalone.remote_peers.is_empty(),
+            ),
+            Mode::Cluster => ElectionPolicy {
+                hand_over_at_shutdown: self.runs_balancer(),
+                ..ElectionPolicy::default()
+            },
+        };
+        ElectionPolicy { in_cloud: self.owner_store() != OwnerStore::None, ..policy }
+    }
+
+    /// Returns what tells a node in a cloud whether another one owns an address.
+    pub(crate) const fn owner_store(&self) -> OwnerStore {
+        match &self.mode {
+            _ if !self.config.cloud || !self.config.hellos => OwnerStore::None,
+            Mode::Cluster => OwnerStore::Leases,
+            Mode::Standalone(standalone) => match standalone.remote_peers.len() {
+                0 => OwnerStore::None,
+                1 => OwnerStore::RaftOfTwo,
+                _ => OwnerStore::Raft,
+            },
+        }
+    }
+
     /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
     #[must_use]
     pub const fn keeps_connections(&self) -> bool {
         self.config.keep_connections && self.config.services && self.hello.interval.is_some()
+    }
+
+    /// Returns how long the first routes wait for the rules that keep connections.
+    pub(crate) fn first_route_delay(&self) -> Option<Duration> {
+        (self.keeps_connections() && !self.config.arp).then_some(JOIN_TIME)
     }
 
     /// Replaces the name of this node.
@@ -197,7 +265,7 @@ impl ParsedConfig {
         let output = options.get(&OUTPUT_FLAG);
         let dry_run = options.get(&DRY_RUN).then_some(output);
         let daemon_config = build_config(&mut options, env, is_first_format);
-        let shows_warnings = is_first_format || daemon_config.standalone.is_some();
+        let shows_warnings = is_first_format || daemon_config.mode.standalone().is_some();
         let warnings = if shows_warnings { daemon_config.warnings.clone() } else { Vec::new() };
         let file_paths = FilePaths::from_config(&daemon_config);
         let errors = without_repeats(options.errors.clone());
@@ -379,7 +447,7 @@ fn build_config(
         http_address,
         probes_address: probes_address(options, http_address),
         kubeconfig_search: kubeconfig_search(options, port),
-        standalone,
+        mode: standalone.map_or(Mode::Cluster, Mode::Standalone),
         load_balancers,
         cloud,
         log_level,

@@ -7,108 +7,64 @@ mod sockets;
 pub(crate) mod status;
 mod translation;
 
+use crate::context::Context;
+use crate::daemon::Daemon;
 use crate::dhcp::macvlans::Macvlans;
 use crate::dhcp::sockets::Sockets;
 use crate::dhcp::translation::TranslationTables;
 use announcer_core::dhcp::leases::{Input, Leases, Output};
 use announcer_core::dhcp::plan::{DhcpPlan, LeaseStatuses};
 use announcer_core::model::host_network::HostNetwork;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
-use anyhow::Context;
+use anyhow::Context as _;
 use shared::clock::{Clock, sleep_until};
-use shared::tasks::{AbortOnDrop, send_if_changed};
+use shared::tasks::{AbortOnDrop, send_if_changed, spawn_thread};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use types::address::MacAddress;
 use types::state_machine::StateMachine;
 
-/// Conflicts that wait for the thread; more are dropped.
-const CONFLICT_QUEUE: usize = 256;
 /// Shortest time between two passes over all leases, so that a burst of frames costs one.
 const MIN_PASS_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Handle of the thread.
-#[derive(Debug)]
-pub struct DhcpHandle {
-    plan_tx: watch::Sender<Arc<DhcpPlan>>,
-    conflicts_tx: mpsc::Sender<(IpAddr, MacAddress)>,
-    shutdown_tx: Option<oneshot::Sender<()>>,
-    ended_rx: oneshot::Receiver<anyhow::Result<()>>,
-    _forwarder: AbortOnDrop<()>,
-}
+/// Removes all interfaces and tables when it is stopped. Nothing is released, and leased addresses stay reachable at the hardware
+/// address of the node.
+pub(crate) const TASK: &str = "dhcp";
 
-impl DhcpHandle {
-    /// Starts the thread. `attempts` is `dhcp_backoff_attempts`.
-    pub(crate) fn start(
-        instance: String,
-        attempts: u32,
-        network_rx: watch::Receiver<Arc<HostNetwork>>,
-        events_tx: mpsc::Sender<Event>,
-    ) -> anyhow::Result<Self> {
-        let (plan_tx, plan_rx) = watch::channel(Arc::default());
-        let (statuses_tx, statuses_rx) = watch::channel(LeaseStatuses::new());
-        let (conflicts_tx, conflicts_rx) = mpsc::channel(CONFLICT_QUEUE);
-        let ((shutdown_tx, shutdown_rx), (ended_tx, ended_rx)) =
-            (oneshot::channel(), oneshot::channel());
-        let run = async move {
-            let driver = Driver {
-                clock: Clock::start(),
-                leases: Leases::new(attempts, RandomState::new().hash_one(())),
-                macvlans: Macvlans::open(&instance, network_rx)
-                    .await
-                    .context("cannot open a netlink socket")?,
-                tables: TranslationTables::new(instance),
-                sockets: Sockets::default(),
-                plan_rx,
-                statuses_tx,
-            };
-            driver.run(conflicts_rx, shutdown_rx).await;
-            Ok(())
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+    let (instance, attempts) =
+        (context.config.hello.sender.instance.clone(), context.config.config.dhcp.attempts);
+    let (network_rx, conflicts_rx) = (context.network.subscribe(), context.conflicts.subscribe());
+    let plan_rx = daemon.on_plan(|plan, _| Arc::clone(&plan.dhcp));
+    let stop_rx = daemon.stop_signal(TASK);
+    let (statuses_tx, statuses_rx) = watch::channel(LeaseStatuses::new());
+    daemon.spawn(
+        "DHCP leases",
+        context.report_changes(statuses_rx, |statuses| {
+            Event::Feature(FeatureEvent::Dhcp(statuses.clone()))
+        }),
+    );
+    let run = move || async move {
+        let driver = Driver {
+            clock: Clock::start(),
+            leases: Leases::new(attempts, RandomState::new().hash_one(())),
+            macvlans: Macvlans::open(&instance, network_rx)
+                .await
+                .context("cannot open a netlink socket")?,
+            tables: TranslationTables::new(instance),
+            sockets: Sockets::default(),
+            plan_rx,
+            statuses_tx,
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let thread = std::thread::Builder::new().name("dhcp".to_owned());
-        runtime
-            .and_then(|it| thread.spawn(move || drop(ended_tx.send(it.block_on(run)))))
-            .context("cannot start the DHCP thread")?;
-        let _forwarder = AbortOnDrop::spawn(forward_statuses(statuses_rx, events_tx));
-        Ok(Self { plan_tx, conflicts_tx, shutdown_tx: Some(shutdown_tx), ended_rx, _forwarder })
-    }
-
-    pub(crate) fn set_plan(&self, plan: Arc<DhcpPlan>) {
-        send_if_changed(&self.plan_tx, plan);
-    }
-
-    /// Tells that the host `mac` keeps answering for `ip`; a lease of it is declined.
-    pub(crate) fn report_conflict(&self, ip: IpAddr, mac: MacAddress) {
-        let _ = self.conflicts_tx.try_send((ip, mac));
-    }
-
-    /// Waits until the thread has ended.
-    pub(crate) async fn ended(&mut self) -> anyhow::Result<()> {
-        (&mut self.ended_rx).await.context("DHCP thread failed")?
-    }
-
-    /// Removes all interfaces and tables. Nothing is released, and leased addresses stay reachable at the hardware address of the node.
-    pub(crate) async fn shut_down(&mut self) -> anyhow::Result<()> {
-        self.shutdown_tx = None;
-        self.ended().await
-    }
-}
-
-/// Passes the latest statuses to the planner, so that the thread never waits for it.
-async fn forward_statuses(
-    mut statuses_rx: watch::Receiver<LeaseStatuses>,
-    events_tx: mpsc::Sender<Event>,
-) {
-    while statuses_rx.changed().await.is_ok() {
-        let statuses = statuses_rx.borrow_and_update().clone();
-        if events_tx.send(Event::DhcpLeasesChanged(statuses)).await.is_err() {
-            return;
-        }
-    }
+        driver.run(conflicts_rx, stop_rx).await;
+        Ok(())
+    };
+    daemon.supervise(TASK, spawn_thread(TASK, run).context("cannot start the DHCP thread")?);
+    Ok(())
 }
 
 /// Gives the leases their inputs, and applies their outputs.
@@ -125,8 +81,8 @@ struct Driver {
 impl Driver {
     async fn run(
         mut self,
-        mut conflicts_rx: mpsc::Receiver<(IpAddr, MacAddress)>,
-        mut shutdown_rx: oneshot::Receiver<()>,
+        mut conflicts_rx: broadcast::Receiver<(IpAddr, MacAddress)>,
+        mut stop_rx: watch::Receiver<bool>,
     ) {
         loop {
             let timeouts = [
@@ -138,9 +94,9 @@ impl Driver {
             let mut inputs = Vec::new();
             tokio::select! {
                 biased;
-                _ = &mut shutdown_rx => break,
+                _ = stop_rx.changed() => break,
                 Ok(()) = self.plan_rx.changed() => inputs.push(Input::Planned(Arc::clone(&self.plan_rx.borrow_and_update()))),
-                Some((ip, mac)) = conflicts_rx.recv() => inputs.push(Input::ConflictFound(ip, mac)),
+                Ok((ip, mac)) = conflicts_rx.recv() => inputs.push(Input::ConflictFound(ip, mac)),
                 () = self.sockets.readable() => {}
                 () = sleep_until(timeout) => {}
             }

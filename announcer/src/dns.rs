@@ -1,12 +1,16 @@
 //! Resolves the DNS names of the control plane and of Services periodically, and reports their addresses.
 
+use crate::config::Mode;
+use crate::context::Context;
+use crate::daemon::Daemon;
 use announcer_core::dns::{DnsChange, DnsEvent, DnsTracker, LookupResult, Output};
-use announcer_core::model::config::{ControlPlaneConfig, DnsMode};
+use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use shared::clock::{self, Clock};
-use shared::resolver::{self, Resolve};
+use shared::resolver::{self, Resolve, SystemResolver};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use types::state_machine::{StateMachine, Time};
@@ -14,16 +18,37 @@ use types::state_machine::{StateMachine, Time};
 /// Timeout of a DNS lookup.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Starts the lookups of a process in a cluster.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let Mode::Cluster = context.config.mode else { return };
+    let (config, clock) = (&context.config.config, context.clock);
+    let events_tx = || context.events_tx.clone();
+    if let Some(control_plane) = &config.control_plane {
+        let addresses = control_plane.addresses.clone();
+        daemon.spawn(
+            "control-plane names",
+            resolve_control_plane(addresses, config.dns_mode, clock, SystemResolver, events_tx()),
+        );
+    }
+    if config.services {
+        let names_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.dns_names));
+        daemon.spawn(
+            "Service names",
+            resolve_service_names(config.dns_mode, names_rx, clock, SystemResolver, events_tx()),
+        );
+    }
+}
+
 /// Sends the control plane's addresses as [`Event::ControlPlaneAddressesResolved`] whenever they change: literal addresses
 /// at once, and an empty set only after all lookups have failed. Ends when the receiver is dropped.
 pub async fn resolve_control_plane(
-    config: ControlPlaneConfig,
+    addresses: Vec<ControlPlaneAddress>,
     mode: DnsMode,
     clock: Clock,
     resolver: impl Resolve,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let tracker = DnsTracker::for_control_plane(&config, mode);
+    let tracker = DnsTracker::for_control_plane(&addresses, mode);
     let event = |tracker: &DnsTracker, now| {
         let addresses = tracker.addresses(now);
         let is_known = !addresses.is_empty() || tracker.is_resolved();
@@ -31,10 +56,10 @@ pub async fn resolve_control_plane(
     };
     // Its names never change.
     let (_names_tx, names_rx) = watch::channel(Vec::new());
-    run_tracker(tracker, names_rx, event, clock, (resolver, events_tx)).await;
+    run_tracker(tracker, names_rx, event, clock, resolver, events_tx).await;
 }
 
-/// Sends the addresses of the latest names in `names_rx` as [`Event::ServiceNamesResolved`] whenever they change. Ends when
+/// Sends the addresses of the latest names in `names_rx` as [`FeatureEvent::ServiceNames`] whenever they change. Ends when
 /// the receiver is dropped.
 pub async fn resolve_service_names(
     mode: DnsMode,
@@ -43,10 +68,11 @@ pub async fn resolve_service_names(
     resolver: impl Resolve,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let event =
-        |tracker: &DnsTracker, _| Some(Event::ServiceNamesResolved(tracker.resolved_names()));
+    let event = |tracker: &DnsTracker, _| {
+        Some(Event::Feature(FeatureEvent::ServiceNames(tracker.resolved_names())))
+    };
     let tracker = DnsTracker::for_services(mode);
-    run_tracker(tracker, names_rx, event, clock, (resolver, events_tx)).await;
+    run_tracker(tracker, names_rx, event, clock, resolver, events_tx).await;
 }
 
 /// Does the lookups of `tracker`, and sends `event` whenever it has changed.
@@ -55,7 +81,8 @@ async fn run_tracker(
     mut names_rx: watch::Receiver<Vec<String>>,
     event: impl Fn(&DnsTracker, Time) -> Option<Event>,
     clock: Clock,
-    (resolver, events_tx): (impl Resolve, mpsc::Sender<Event>),
+    resolver: impl Resolve,
+    events_tx: mpsc::Sender<Event>,
 ) {
     let mut reported = None;
     let mut lookups = FuturesUnordered::new();

@@ -7,15 +7,16 @@
 //!   received frames -------------------+
 //! ```
 
-pub mod address_metrics;
+pub mod by_lease;
 mod forwarder;
 pub mod frame_codec;
 pub mod interface_election;
 pub mod metrics;
 pub mod observer;
-pub mod reporter;
 pub mod socket;
 
+use crate::context::{Context, InterfaceEvent};
+use crate::daemon::Daemon;
 use crate::election::forwarder::ForwarderDriver;
 use crate::election::frame_codec::HelloCodec;
 use crate::election::interface_election::InterfaceElection;
@@ -23,20 +24,22 @@ use crate::election::metrics::HelloMetrics;
 use crate::forwarding::ForwarderChannels;
 use crate::heartbeat::Heartbeat;
 use crate::timer::OneShotTimer;
+use crate::vip::KernelState;
 use announcer_core::election::address_ownership::UnownedGroups;
 use announcer_core::election::frame::{HelloKey, check_sender};
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::{ElectionEvent, ElectionOptions, ElectionPolicy};
 use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::config::OwnershipMode;
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::{BootId, Sender};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::{InstalledByInterface, InterfaceInputs};
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
-use anyhow::Context;
+use anyhow::Context as _;
 use shared::clock::Clock;
-use shared::tasks::send_if_changed;
+use shared::tasks::{ThreadEnd, send_if_changed, spawn_thread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
@@ -46,15 +49,6 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use types::address::Vip;
 use types::state_machine::Time;
-
-/// An event of the election for the log, Events and metrics.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OwnershipEvent {
-    /// The interface.
-    pub link: InterfaceName,
-    /// The event.
-    pub event: ElectionEvent,
-}
 
 /// Reports of all interfaces, for the status command.
 pub type ElectionReports = BTreeMap<InterfaceName, ElectionReport>;
@@ -70,7 +64,7 @@ pub enum ElectionRequest {
 
 /// Options of hellos.
 #[derive(Debug, Clone)]
-pub struct HelloConfig {
+pub struct HelloOptions {
     /// Interval between two hellos of an owner.
     pub interval: Duration,
     /// The UDP port.
@@ -92,7 +86,7 @@ pub struct HelloThreadConfig {
     /// Random number of this process.
     pub boot_id: BootId,
     /// Options of hellos.
-    pub hello: HelloConfig,
+    pub hello: HelloOptions,
     /// VIPs that the kernel still answers for since the process before this one ended.
     pub left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
     /// Channels to the forwarding tables, if connections are kept when their VIP moves.
@@ -113,6 +107,8 @@ pub struct HelloThreadInputs {
     pub installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     /// What the Leases say; `None` until they were read once.
     pub lease_view_rx: watch::Receiver<Option<Arc<RecordedOwners>>>,
+    /// Becomes true when the thread is to end.
+    pub shutdown_rx: watch::Receiver<bool>,
 }
 
 /// Outputs of the thread, beside frames.
@@ -122,57 +118,79 @@ pub struct HelloThreadOutputs {
     /// What is heard of other members.
     pub heard_tx: watch::Sender<Arc<HeardMembers>>,
     /// Events of the election.
-    pub events_tx: mpsc::Sender<OwnershipEvent>,
+    pub events_tx: mpsc::Sender<InterfaceEvent>,
 }
 
 /// Requests that can be queued.
 const REQUEST_QUEUE: usize = 8;
+
+/// The hello thread.
+pub(crate) const TASK: &str = "election";
+
+/// Starts what decides on ownership: the hello thread or, where hellos are off, the Lease alone. Returns the queue of requests to
+/// the thread, which is closed if there is none.
+pub(crate) fn start(
+    context: &Context,
+    daemon: &mut Daemon,
+    kernel: KernelState,
+) -> anyhow::Result<mpsc::Sender<ElectionRequest>> {
+    let (config, metrics) = (&context.config, HelloMetrics::register(daemon.registry()));
+    daemon.endpoints.heartbeats.push(("hello thread", context.election_heartbeat.clone()));
+    let Some(interval) = config.hello.interval else {
+        by_lease::start(context, daemon, metrics)?;
+        return Ok(mpsc::channel(1).0);
+    };
+    let hello = HelloOptions {
+        interval,
+        port: config.hello.port,
+        key: context.files.hello_key.clone().map(Arc::new),
+        fence_timeout: config.fence_timeout(),
+        spread: config.config.ownership_mode == OwnershipMode::PerService,
+        policy: config.election_policy(),
+    };
+    let thread_config = HelloThreadConfig {
+        sender: config.hello.sender.clone(),
+        boot_id: context.boot_id,
+        hello,
+        left_to_kernel: kernel.left_to_kernel,
+        forwarding: kernel.forwarding,
+        clock: context.clock,
+        heartbeat: context.election_heartbeat.clone(),
+        metrics,
+    };
+    let inputs = HelloThreadInputs {
+        interfaces_rx: context.interfaces.subscribe(),
+        installed_rx: context.installed.subscribe(),
+        lease_view_rx: context.records.subscribe(),
+        shutdown_rx: daemon.stop_signal(TASK),
+    };
+    let outputs = HelloThreadOutputs {
+        ownership_tx: context.ownership.clone(),
+        heard_tx: context.heard.clone(),
+        events_tx: context.election_events_tx.clone(),
+    };
+    let (thread, requests_tx) = start_thread(thread_config, inputs, outputs)?;
+    daemon.spawn_fallible(TASK, async { thread.await.context("its thread has panicked") });
+    Ok(requests_tx)
+}
 
 /// Starts the thread. The first value resolves when it ends, or finds its sender dropped if the thread panicked; the
 /// second takes requests.
 ///
 /// # Errors
 /// The thread cannot be started, or the name of this node or instance does not fit into a hello.
-pub fn start(
+pub fn start_thread(
     config: HelloThreadConfig,
     inputs: HelloThreadInputs,
     outputs: HelloThreadOutputs,
-) -> anyhow::Result<(oneshot::Receiver<()>, mpsc::Sender<ElectionRequest>)> {
+) -> anyhow::Result<(ThreadEnd<()>, mpsc::Sender<ElectionRequest>)> {
     check_sender(&config.sender)
         .context("cannot send hellos with this node name and instance name")?;
     let (requests_tx, requests_rx) = mpsc::channel(REQUEST_QUEUE);
-    let (ended_tx, ended_rx) = oneshot::channel();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot create the runtime of the hello thread")?;
-    let body = move || {
-        runtime.block_on(HelloThread::new(config, outputs).run(inputs, requests_rx));
-        // At process exit there may be no receiver any more.
-        let _ = ended_tx.send(());
-    };
-    std::thread::Builder::new()
-        .name("segment".to_owned())
-        .spawn(body)
-        .context("cannot start the hello thread")?;
+    let ended_rx =
+        spawn_thread("segment", || HelloThread::new(config, outputs).run(inputs, requests_rx))
+            .context("cannot start the hello thread")?;
     Ok((ended_rx, requests_tx))
-}
-
-/// How the fence recognises hellos of this process.
-#[must_use]
-pub const fn fence_match(hello: &HelloConfig, boot_id: BootId) -> HelloMatch {
-    HelloMatch {
-        port: hello.port,
-        boot: boot_id,
-        boot_offset: announcer_core::election::frame::BOOT_ID_OFFSET,
-    }
-}
-
-/// Returns a random number that distinguishes this process from earlier ones and from others of the same name.
-#[must_use]
-pub fn boot_id() -> BootId {
-    // The standard library seeds each of these from the random number generator of the system.
-    BootId(RandomState::new().build_hasher().finish())
 }
 
 // The hello thread: waits for frames, inputs and timeouts, and runs the election of each interface. Nothing else runs
@@ -232,6 +250,7 @@ impl HelloThread {
             }
             tokio::select! {
                 biased;
+                Ok(()) = inputs.shutdown_rx.changed() => return,
                 changed = inputs.interfaces_rx.changed() => {
                     if changed.is_err() {
                         return;
@@ -362,7 +381,7 @@ impl HelloThread {
         for (name, interface) in interfaces {
             for event in interface.execute_outputs(now, codec, &config.metrics) {
                 config.metrics.count_event(&event);
-                send_event(outputs, OwnershipEvent { link: name.clone(), event });
+                send_event(outputs, InterfaceEvent { link: name.clone(), event });
             }
         }
         self.publish();
@@ -419,7 +438,7 @@ impl HelloThread {
 
 /// Events that do not fit into the queue are dropped: they are only for the log, ownership is published separately.
 /// Single lost hellos are only counted.
-fn send_event(outputs: &HelloThreadOutputs, event: OwnershipEvent) {
+fn send_event(outputs: &HelloThreadOutputs, event: InterfaceEvent) {
     if matches!(event.event, ElectionEvent::HellosLost(_)) {
         return;
     }

@@ -172,7 +172,7 @@ impl ForwardingTables {
             count_at: Time::START,
             rules_rx,
             tables_tx,
-            _connection_counter: AbortOnDrop::spawn(counter),
+            _connection_counter: AbortOnDrop::spawn("connection counter", counter),
         };
         Some((tables, ForwarderChannels { inherited, rules_tx, tables_rx, connections_rx }))
     }

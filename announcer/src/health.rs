@@ -1,11 +1,13 @@
 //! Health probes on this host: the API server, the configured health check of the control plane, and kube-proxy.
 
 use crate::config::control_plane::ControlPlaneHealthCheck;
+use crate::context::Context;
+use crate::daemon::Daemon;
 use announcer_core::health::api_server::{
-    API_SERVER_PROBE_TIMEOUT, ApiServerHealth, ApiServerMonitor, Input, Output, ProbeResponse,
-    UNRESPONSIVE_AFTER,
+    API_SERVER_PROBE_TIMEOUT, ApiServerMonitor, Input, Output, ProbeResponse, UNRESPONSIVE_AFTER,
 };
 use announcer_core::health::checks::{HealthCheckMonitor, KubeProxyMonitor};
+use announcer_core::model::state::health::{HealthEvent, ServerHealth};
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
 use shared::clock::Clock;
@@ -23,7 +25,32 @@ const READYZ_PATH: &str = "/readyz?exclude=etcd&exclude=etcd-readiness";
 /// Result of a probe, and the reason if it failed.
 type ProbeOutcome = (Input, String);
 
-/// Probes `server`, and sends [`Event::ApiServerHealthChanged`] to `events_tx` whenever its health changes. Waits while the
+/// Starts the probes of a process in a cluster: of the API server for the control plane, and of kube-proxy for Services.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let Some(cluster) = &context.cluster else { return };
+    let (config, events_tx) = (&context.config, || context.events_tx.clone());
+    if config.config.control_plane.is_some() {
+        if let Some(server) = cluster.local.clone() {
+            daemon.spawn(
+                "API server probe",
+                run_api_server_probe(server, context.clock, events_tx()),
+            );
+        }
+        if let Some((check, client)) =
+            config.health_check.clone().zip(context.files.health_client.clone())
+        {
+            daemon.spawn("health check", run_control_plane_check(check, client, events_tx()));
+        }
+    }
+    if config.config.services {
+        daemon.spawn(
+            "kube-proxy probe",
+            run_kube_proxy_probe(KUBE_PROXY_HEALTHZ, KUBE_PROXY_PROBE_INTERVAL, events_tx()),
+        );
+    }
+}
+
+/// Probes `server`, and sends [`|value| Event::Health(HealthEvent::ServerHealthChanged(value))`] to `events_tx` whenever its health changes. Waits while the
 /// queue is full. Ends when the receiver is dropped.
 pub async fn run_api_server_probe(
     server: LocalApiServer,
@@ -63,7 +90,11 @@ pub async fn run_api_server_probe(
                         was_healthy = server_health.is_serving();
                         server.set_health(was_healthy);
                     }
-                    if events_tx.send(Event::ApiServerHealthChanged(server_health)).await.is_err() {
+                    if events_tx
+                        .send(Event::Health(HealthEvent::ServerHealthChanged(server_health)))
+                        .await
+                        .is_err()
+                    {
                         return;
                     }
                 }
@@ -93,16 +124,16 @@ async fn probe_api_server(server: &LocalApiServer) -> ProbeOutcome {
 }
 
 /// Logs a change of the health. Slow responses are only logged at debug level.
-fn log_api_server_health(server_health: ApiServerHealth, was_healthy: bool, reason: &str) {
+fn log_api_server_health(server_health: ServerHealth, was_healthy: bool, reason: &str) {
     match server_health {
-        ApiServerHealth::Unresponsive => {
+        ServerHealth::Unresponsive => {
             tracing::warn!(timeout = ?UNRESPONSIVE_AFTER, "API server on this host does not respond");
         }
-        ApiServerHealth::Down => tracing::warn!(reason = reason, "API server on this host is down"),
-        ApiServerHealth::Healthy | ApiServerHealth::Slow if !was_healthy => {
+        ServerHealth::Down => tracing::warn!(reason = reason, "API server on this host is down"),
+        ServerHealth::Healthy | ServerHealth::Slow if !was_healthy => {
             tracing::info!("API server on this host is healthy");
         }
-        ApiServerHealth::Healthy | ApiServerHealth::Slow => {
+        ServerHealth::Healthy | ServerHealth::Slow => {
             tracing::debug!(health = ?server_health, "API server on this host")
         }
     }
@@ -120,7 +151,7 @@ fn log_startup_hint(server: &LocalApiServer, reason: &str) {
 
 // Probes the health check URL of the control plane.
 
-/// Probes with `health_client` as `options` says, and sends [`Event::ControlPlaneHealthChecked`] to `events_tx` at once and whenever
+/// Probes with `health_client` as `options` says, and sends [`|value| Event::Health(HealthEvent::ControlPlaneHealthChecked(value))`] to `events_tx` at once and whenever
 /// the result changes. Waits while the queue is full. Ends when the receiver is dropped.
 pub async fn run_control_plane_check(
     options: ControlPlaneHealthCheck,
@@ -133,7 +164,10 @@ pub async fn run_control_plane_check(
     let mut changed = Some(false);
     loop {
         if let Some(serves) = changed
-            && events_tx.send(Event::ControlPlaneHealthChecked(serves)).await.is_err()
+            && events_tx
+                .send(Event::Health(HealthEvent::ControlPlaneHealthChecked(serves)))
+                .await
+                .is_err()
         {
             return;
         }
@@ -166,7 +200,7 @@ pub const KUBE_PROXY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of a probe.
 const KUBE_PROXY_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Probes `address` at the interval `period`, and sends [`Event::KubeProxyHealthChanged`] to `events_tx` whenever the result changes.
+/// Probes `address` at the interval `period`, and sends [`|value| Event::Health(HealthEvent::KubeProxyHealthChanged(value))`] to `events_tx` whenever the result changes.
 /// Waits while the queue is full. Ends when the receiver is dropped.
 pub async fn run_kube_proxy_probe(
     address: SocketAddr,
@@ -193,7 +227,11 @@ pub async fn run_kube_proxy_probe(
         } else {
             tracing::warn!(reason = failure, "kube-proxy on this host is unhealthy");
         }
-        if events_tx.send(Event::KubeProxyHealthChanged(is_healthy)).await.is_err() {
+        if events_tx
+            .send(Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)))
+            .await
+            .is_err()
+        {
             return;
         }
     }

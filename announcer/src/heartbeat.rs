@@ -47,3 +47,6 @@ impl Heartbeat {
         self.clock.now()
     }
 }
+
+/// A thread or loop that reports no progress for this time counts as stuck; each wakes at least once a second.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,5 +1,6 @@
 //! Reads from and writes to the API server.
 
+pub mod cluster_id;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;

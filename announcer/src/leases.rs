@@ -7,7 +7,9 @@
 //!          responses -----------------+
 //! ```
 
-use crate::cluster_id::{ClusterIdState, restore_note};
+use crate::context::Context;
+use crate::daemon::Daemon;
+use crate::k8s::cluster_id::{ClusterIdState, restore_note};
 use announcer_core::leases::view::{NodeGroups, is_watched};
 use announcer_core::leases::{
     Input, LeaseAnnotations, LeaseSnapshot, LeaseSync, LeaseWatchEvent, Output, WatchScope,
@@ -68,6 +70,32 @@ pub struct LeaseSyncInputs {
     pub cluster_id_rx: latest::Receiver<ClusterIdState>,
     /// Becomes true when all VIPs are handed over.
     pub shutdown_rx: latest::Receiver<bool>,
+}
+
+/// Releases the Leases when it is stopped.
+pub(crate) const TASK: &str = "Leases";
+
+/// Starts the task that records owners in Leases, in a cluster with hellos.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let metrics = LeaseMetrics::register(&mut daemon.endpoints.registry, &daemon.node_label);
+    let config = &context.config.config;
+    let Some(cluster) = context.cluster.as_ref().filter(|_| config.hellos) else { return };
+    let inputs = LeaseSyncInputs {
+        interfaces_rx: context.interfaces.subscribe(),
+        ownership_rx: context.ownership.subscribe(),
+        heard_rx: context.heard.subscribe(),
+        cluster_id_rx: context.cluster_id.subscribe(),
+        shutdown_rx: daemon.stop_signal(TASK),
+    };
+    let annotations =
+        config.control_plane.as_ref().map(|control_plane| control_plane.lease_annotations.clone());
+    let settings = LeaseSyncConfig {
+        election: context.config.election.clone(),
+        control_plane_annotations: annotations.unwrap_or_default(),
+    };
+    let (client, records_tx) = (cluster.client.clone(), context.records.clone());
+    daemon
+        .spawn(TASK, run_lease_sync(client, settings, context.clock, metrics, inputs, records_tx));
 }
 
 /// Writes what is owned to Leases, and publishes what the Leases say on `view_tx`. All Leases of nodes are in the
@@ -537,7 +565,7 @@ impl LeaseWatchTask {
     fn start(client: Client, lease: ObjectKey, scope: WatchScope) -> Self {
         let (events_tx, events_rx) = mpsc::channel(LEASE_EVENT_QUEUE);
         let watch = watch_leases(client, lease, scope, events_tx);
-        Self { scope, events_rx, task: AbortOnDrop::spawn(watch) }
+        Self { scope, events_rx, task: AbortOnDrop::spawn("Lease watch", watch) }
     }
 
     /// Waits for the next event.

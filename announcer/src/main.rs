@@ -131,7 +131,7 @@ async fn run(arguments: Vec<String>, env: Environment) -> ExitCode {
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
     if daemon_config.hello_key.is_none()
         && daemon_config.config.hellos
-        && daemon_config.standalone.is_none()
+        && daemon_config.mode.standalone().is_none()
     {
         tracing::info!(
             "hellos are not signed, so any host on the segment can take part in the election; see vip_hello_key"

@@ -4,8 +4,11 @@
 mod exchange;
 pub(crate) mod status;
 
+use crate::context::Context;
+use crate::daemon::Daemon;
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::port_mapping::client::{Client, Input, Output};
 use announcer_core::port_mapping::plan::PlannedMappings;
@@ -26,14 +29,12 @@ use types::state_machine::{StateMachine, Time};
 
 type LinkKey = (InterfaceName, Family);
 
-/// Starts the task. Returns the sender for its part of the plan.
-pub(crate) fn start(
-    clock: Clock,
-    network_rx: &watch::Receiver<Arc<HostNetwork>>,
-    events_tx: &mpsc::Sender<Event>,
-) -> (watch::Sender<Arc<PlannedMappings>>, AbortOnDrop<()>) {
-    let (planned_tx, planned_rx) = watch::channel(Arc::default());
-    (planned_tx, AbortOnDrop::spawn(run(clock, planned_rx, network_rx.clone(), events_tx.clone())))
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let planned_rx = daemon.on_plan(|plan, _| Arc::clone(&plan.port_mappings));
+    daemon.spawn(
+        "port mappings",
+        run(context.clock, planned_rx, context.network.subscribe(), context.events_tx.clone()),
+    );
 }
 
 async fn run(
@@ -67,7 +68,7 @@ async fn run(
         if outcomes != reported {
             log_changes(&reported, &outcomes);
             reported.clone_from(&outcomes);
-            if events_tx.send(Event::PortMappingsChanged(outcomes)).await.is_err() {
+            if events_tx.send(Event::Feature(FeatureEvent::PortMapping(outcomes))).await.is_err() {
                 return;
             }
         }
@@ -148,12 +149,7 @@ fn link(network: &HostNetwork, interface: &InterfaceName, family: Family) -> Lin
     let addresses =
         network.addresses().iter().filter(|it| !it.is_host_prefix() && it.interface == *interface);
     Link {
-        gateway: network
-            .gateways(interface)
-            .into_iter()
-            .flatten()
-            .copied()
-            .find(|ip| Family::of(*ip) == family),
+        gateway: network.gateways(interface).into_iter().find(|ip| Family::of(*ip) == family),
         subnets: addresses.filter_map(|it| IpNet::new(it.ip, it.prefix_len).ok()).collect(),
     }
 }

@@ -12,6 +12,9 @@ pub(crate) mod status;
 mod store;
 mod wire;
 
+use crate::config::Mode;
+use crate::context::Context;
+use crate::daemon::Daemon;
 use crate::raft::member::Member;
 use crate::raft::problems::PeerProblems;
 use crate::raft::wire::Encryption;
@@ -55,6 +58,32 @@ impl RaftMetrics {
         );
         metrics
     }
+}
+
+/// Records the release of the VIP when it is stopped.
+pub(crate) const TASK: &str = "raft";
+
+/// Starts the task, outside a cluster.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+    let metrics = RaftMetrics::register(daemon.registry());
+    let Mode::Standalone(_) = context.config.mode else { return Ok(()) };
+    let config_rx = daemon.follow("raft peers", context.latest_config_rx.clone(), |config| {
+        config.mode.standalone()?.raft()
+    });
+    let (status_tx, status_rx) = watch::channel(None);
+    daemon.on_status(move |status| status.raft.clone_from(&status_rx.borrow()));
+    let options =
+        RaftOptions { config_rx, key: context.files.hello_key.clone(), status_tx, metrics };
+    let channels = RecordChannels {
+        ownership_rx: context.ownership.subscribe(),
+        view_tx: context.records.clone(),
+        shutdown_rx: daemon.stop_signal(TASK),
+    };
+    daemon.spawn(
+        TASK,
+        RaftTask::new(context.config.config.node.clone(), context.clock, options, channels)?.run(),
+    );
+    Ok(())
 }
 
 /// Settings of the raft task, and where it reports.
@@ -143,7 +172,7 @@ impl RaftTask {
                 return self.run_alone().await;
             }
         };
-        let mut server = AbortOnDrop::spawn(server::serve(Arc::clone(&member)));
+        let mut server = AbortOnDrop::spawn("raft server", server::serve(Arc::clone(&member)));
         let mut status_ticks = tokio::time::interval(STATUS_INTERVAL);
         status_ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         self.channels.ownership_rx.mark_changed();

@@ -6,6 +6,8 @@ use crate::config::options::{
     LB_TYPE, LOAD_BALANCERS, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER,
 };
 use crate::config::{DaemonConfig, Environment, ParsedConfig, all_options};
+use crate::daemon::Daemon;
+use anyhow::Context as _;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use std::io;
@@ -63,14 +65,31 @@ impl ReloadMetrics {
     }
 }
 
+/// Returns the configuration in use. It follows the file where that has peers or load balancers.
+pub(crate) fn start(
+    config: &DaemonConfig,
+    sources: ConfigSources,
+    daemon: &mut Daemon,
+) -> anyhow::Result<watch::Receiver<Arc<DaemonConfig>>> {
+    let metrics = ReloadMetrics::register(daemon.registry());
+    let (config_tx, config_rx) = watch::channel(Arc::new(config.clone()));
+    if config.runs_balancer() {
+        let (note_tx, note_rx) = watch::channel(None);
+        let task = Reloader { sources, config_tx, note_tx, metrics }.into_task();
+        daemon.spawn("reload", task.context("cannot install signal handlers")?);
+        daemon.on_status(move |status| status.notes.extend(note_rx.borrow().clone()));
+    }
+    Ok(config_rx)
+}
+
 /// Follows the configuration file.
-pub(crate) struct Reloader {
-    pub(crate) sources: ConfigSources,
+struct Reloader {
+    sources: ConfigSources,
     /// The configuration in use.
-    pub(crate) config_tx: watch::Sender<Arc<DaemonConfig>>,
+    config_tx: watch::Sender<Arc<DaemonConfig>>,
     /// What `kube-vip status` says about the file.
-    pub(crate) note_tx: watch::Sender<Option<String>>,
-    pub(crate) metrics: ReloadMetrics,
+    note_tx: watch::Sender<Option<String>>,
+    metrics: ReloadMetrics,
 }
 
 impl Reloader {
@@ -78,7 +97,7 @@ impl Reloader {
     ///
     /// # Errors
     /// The signal handler cannot be installed.
-    pub(crate) fn into_task(self) -> io::Result<impl Future<Output = ()> + Send + 'static> {
+    fn into_task(self) -> io::Result<impl Future<Output = ()> + Send + 'static> {
         let mut hangups = signal(SignalKind::hangup())?;
         Ok(async move {
             let Some(mut applied) = self.sources.env.config_file.clone() else {
@@ -134,8 +153,9 @@ impl Reloader {
         {
             shared::log::warn_unlimited(warning);
         }
-        let later = needing_restart(&at_start.options, &parsed.options, new.standalone.is_some())
-            .join(", ");
+        let later =
+            needing_restart(&at_start.options, &parsed.options, new.mode.standalone().is_some())
+                .join(", ");
         if !later.is_empty() {
             tracing::warn!(
                 file = path,
@@ -154,7 +174,7 @@ impl Reloader {
 /// Returns why the running process cannot change from `old` to `new`.
 fn conflict(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
     let interface = |it: &DaemonConfig| it.config.control_plane.as_ref()?.interface.clone();
-    if old.standalone.is_some() != new.standalone.is_some() {
+    if old.mode.standalone().is_some() != new.mode.standalone().is_some() {
         Some("a change between a cluster and peers needs a restart".to_owned())
     } else if old.config.node != new.config.node {
         Some(format!(

@@ -9,12 +9,14 @@
 //! Our routes are all in the table that have our protocol number (`rtm_protocol`), whichever process added them. No
 //! others are touched, and correct routes are left as they are, so that daemons see only real changes.
 
+use crate::context::Context;
+use crate::daemon::Daemon;
 use crate::net::addresses::rtnetlink_io_error;
 use crate::net::rtnetlink::group_mask;
 use announcer_core::model::config::{RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceVip;
-use announcer_core::planner::state::ClusterState;
-use anyhow::Context;
+use announcer_core::model::state::State;
+use anyhow::Context as _;
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt, stream};
 use ipnet::IpNet;
@@ -57,66 +59,26 @@ pub struct WantedRoutes {
     pub complete: bool,
 }
 
-/// Handle of the task that keeps the routes; dropping it stops the task.
-#[derive(Debug)]
-pub struct RouteSyncHandle {
-    wanted_tx: watch::Sender<Arc<WantedRoutes>>,
-    shutdown_tx: watch::Sender<bool>,
-    task: AbortOnDrop<anyhow::Result<()>>,
-}
+/// Removes all routes when it is stopped, and waits until routers have been told.
+pub(crate) const TASK: &str = "routing table";
 
-impl RouteSyncHandle {
-    /// Starts the task; without `table` it only waits for the shutdown.
-    #[must_use]
-    pub fn start(table: Option<RoutingTable>) -> Self {
-        let (wanted_tx, wanted_rx) = watch::channel(Arc::default());
-        let (shutdown_tx, mut shutdown_rx) = watch::channel(false);
-        let task = AbortOnDrop::spawn(async move {
-            match table {
-                Some(table) => run_route_sync(table, wanted_rx, shutdown_rx).await,
-                None => {
-                    signals::wait_for_shutdown(&mut shutdown_rx).await;
-                    Ok(())
-                }
-            }
-        });
-        Self { wanted_tx, shutdown_tx, task }
-    }
-
-    /// Sets the VIPs that need routes to `routed_vips`; `complete` if these are all.
-    pub fn set_routes(
-        &self,
-        routed_vips: &BTreeSet<InterfaceVip>,
-        complete: bool,
-        cluster: &ClusterState,
-    ) {
-        let vips = routed_vips
-            .iter()
-            .filter_map(|it| Some((it.vip, cluster.interface(&it.interface)?.index)));
-        let wanted_routes = WantedRoutes { vips: vips.collect(), complete };
-        tasks::send_if_changed(&self.wanted_tx, Arc::new(wanted_routes));
-    }
-
-    /// Waits until the task ends, which it does only after a shutdown request.
-    ///
-    /// # Errors
-    /// The error that ended the task.
-    pub async fn ended(&mut self) -> anyhow::Result<()> {
-        self.task.join().await.context("routing table sync failed")?
-    }
-
-    /// Removes all routes, and waits until routers have been told.
-    ///
-    /// # Errors
-    /// Some routes may be left.
-    pub async fn withdraw_all(&mut self) -> anyhow::Result<()> {
-        self.shutdown_tx.send_replace(true);
-        self.ended().await?;
-        if !self.wanted_tx.borrow().vips.is_empty() {
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let Some(table) = context.config.config.routing_table else { return };
+    let wanted_rx = daemon.on_plan(|plan, state| {
+        let with_index = |route: &InterfaceVip| {
+            Some((route.vip, state.common.network.interface(&route.interface)?.index))
+        };
+        let vips = plan.table_routes.iter().filter_map(with_index).collect();
+        Arc::new(WantedRoutes { vips, complete: plan.withdraw_stale_routes })
+    });
+    let stop_rx = daemon.stop_signal(TASK);
+    daemon.spawn_fallible(TASK, async move {
+        run_route_sync(table, wanted_rx.clone(), stop_rx).await?;
+        if !wanted_rx.borrow().vips.is_empty() {
             sleep(WITHDRAW_DELAY).await;
         }
         Ok(())
-    }
+    });
 }
 
 /// Keeps routes to `wanted_rx` in `table` until shutdown is requested and all our routes are removed.
@@ -131,7 +93,7 @@ pub async fn run_route_sync(
     let socket_error = "cannot open a netlink socket for the routing table";
     let (connection, handle, _) =
         rtnetlink::new_connection_with_strict_check().context(socket_error)?;
-    let _netlink = AbortOnDrop::spawn(connection);
+    let _netlink = AbortOnDrop::spawn("netlink", connection);
     let mut route_events = RouteEvents::subscribe(table.protocol).context(socket_error)?;
     let mut route_sync = RouteSync::new(table, handle);
     let mut shutting_down = false;

@@ -1,7 +1,83 @@
-//! VIPs on interfaces: addresses, fences and gratuitous ARP.
+//! VIPs on interfaces: addresses and gratuitous ARP. Its nftables thread runs fence, port filter and forwarding, which an address
+//! waits for.
 
 pub mod gratuitous_arp;
 mod host_addresses;
 pub mod manager;
 pub mod state;
 mod tables;
+
+use crate::context::Context;
+use crate::daemon::Daemon;
+use crate::fence::PreviousFences;
+use crate::forwarding::{ForwarderChannels, ForwardingMetrics, ForwardingTables};
+use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
+use crate::net::link_monitor::LinkMonitorMetrics;
+use crate::vip::manager::{VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics};
+use announcer_core::election::frame::BOOT_ID_OFFSET;
+use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::interface::InterfaceName;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::address::Vip;
+
+/// Removes the addresses when it is stopped, except those that are left to the kernel.
+pub(crate) const TASK: &str = "vips";
+
+/// What the election needs of the tables in the kernel.
+pub(crate) struct KernelState {
+    /// VIPs that the kernel still answers for since the process before this one ended.
+    pub(crate) left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
+    /// Channels to the forwarding tables, if connections are kept.
+    pub(crate) forwarding: Option<ForwarderChannels>,
+}
+
+/// Starts the VIP thread. Returns what the election has to know of the kernel.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<KernelState> {
+    let (config, instance) = (&context.config, &context.config.hello.sender.instance);
+    let links = LinkMonitorMetrics::register(daemon.registry());
+    let metrics = VipMetrics::register(daemon.registry(), links);
+    let heartbeat = Heartbeat::new(context.clock, STALL_TIMEOUT);
+    daemon.endpoints.heartbeats.push(("VIP thread", heartbeat.clone()));
+    let has_fences = config.config.hellos && config.config.arp;
+    let previous =
+        if has_fences { PreviousFences::read(instance) } else { PreviousFences::default() };
+    let left_to_kernel = previous.left_to_kernel.clone();
+    let forwarding_metrics = ForwardingMetrics::register(daemon.registry());
+    let (tables, forwarding) = ForwardingTables::start(
+        instance,
+        config.keeps_connections(),
+        context.clock,
+        forwarding_metrics,
+    )
+    .unzip();
+    let own_hello =
+        HelloMatch { port: config.hello.port, boot: context.boot_id, boot_offset: BOOT_ID_OFFSET };
+    let announces = config.mode.standalone().is_none_or(|standalone| standalone.announces);
+    let manager_config = VipManagerConfig {
+        instance: instance.clone(),
+        arp: config.config.arp,
+        loopback_is_global: config.lo_global_scope,
+        own_hello: config.config.hellos.then_some(own_hello),
+        lease_duration: config.election.settings.duration,
+        fence_timeout: config.fence_timeout(),
+        previous,
+        announce_interval: announces.then_some(config.arp_interval.0),
+        election_heartbeat: context.election_heartbeat.clone(),
+        heartbeat,
+    };
+    let inputs = VipManagerInputs {
+        ownership_rx: context.ownership.subscribe(),
+        port_rules_rx: daemon
+            .on_plan(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
+        routed_vips_rx: daemon.on_plan(|plan, _| Arc::new(std::mem::take(&mut plan.routed_vips))),
+        forwarding: tables,
+        shutdown_rx: daemon.stop_signal(TASK),
+    };
+    let outputs = VipManagerOutputs {
+        installed_tx: context.installed.clone(),
+        network_tx: context.network.clone(),
+    };
+    daemon.supervise(TASK, manager::start(manager_config, metrics, inputs, outputs)?);
+    Ok(KernelState { left_to_kernel, forwarding })
+}

@@ -1,8 +1,20 @@
 //! Checks the metrics table in docs/reference/metrics.md; `UPDATE=1` regenerates it.
 
-use announcer::bgp::metrics::PeerMetrics;
+use announcer::admin::address_metrics::AddressMetrics;
+use announcer::balancer::metrics::BalancerMetrics;
+use announcer::bfd::BfdMetrics;
+use announcer::bgp::metrics::{BgpMetrics, PeerMetrics};
+use announcer::cloud::CloudMetrics;
 use announcer::config::{self, Environment};
-use announcer::metrics::AllMetrics;
+use announcer::controller::metrics::ControllerMetrics;
+use announcer::daemon::Daemon;
+use announcer::election::metrics::HelloMetrics;
+use announcer::forwarding::ForwardingMetrics;
+use announcer::leases::LeaseMetrics;
+use announcer::net::link_monitor::LinkMonitorMetrics;
+use announcer::raft::RaftMetrics;
+use announcer::reload::ReloadMetrics;
+use announcer::vip::manager::VipMetrics;
 use announcer_core::balancer::pool::Refusal;
 use announcer_core::balancer::{Frontend, Protocol};
 use announcer_core::election::address_ownership::{AddressOwnership, WantedAddress};
@@ -11,6 +23,8 @@ use announcer_core::model::bgp_peer::{
 };
 use announcer_core::model::interface::InterfaceName;
 use prometheus_client::registry::Registry;
+use shared::events::EventMetrics;
+use shared::kube_client::metrics::ApiRequestMetrics;
 use shared::metrics_docs::metrics_markdown;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -37,31 +51,46 @@ fn documentation_has_every_metric() {
     let env = Environment { host_name: "n1".to_owned(), ..Environment::default() };
     let daemon_config =
         config::parse_config(&["--arp".to_owned(), "--services".to_owned()], &env).unwrap();
-    let mut registry = Registry::default();
-    let mut all_metrics = AllMetrics::register(&mut registry, &daemon_config);
-    all_metrics.lease_sync.count_acquisition(&daemon_config.election.lease);
-    all_metrics.lease_sync.update([(&daemon_config.election.lease, true)].into_iter());
+    let mut daemon = Daemon::new("n1");
+    let registry = daemon.registry();
+    let links = LinkMonitorMetrics::register(registry);
+    let _ = ApiRequestMetrics::register(registry);
+    let _ = ControllerMetrics::register(registry);
+    let addresses = AddressMetrics::register(registry);
+    let vips = VipMetrics::register(registry, links);
+    let _ = ForwardingMetrics::register(registry);
+    let _ = EventMetrics::register(registry);
+    let _ = HelloMetrics::register(registry);
+    let mut lease_sync = LeaseMetrics::register(registry, "n1");
+    let bgp = BgpMetrics::register(registry);
+    let _ = BfdMetrics::register(registry);
+    let balancer = BalancerMetrics::register(registry);
+    let _ = RaftMetrics::register(registry);
+    let _ = CloudMetrics::register(registry);
+    let _ = ReloadMetrics::register(registry);
+    lease_sync.count_acquisition(&daemon_config.election.lease);
+    lease_sync.update([(&daemon_config.election.lease, true)].into_iter());
     let address = WantedAddress {
         vip: Ipv4Addr::new(192, 0, 2, 7).to_string().parse().unwrap(),
         interface: InterfaceName("eth0".to_owned()),
         services: [ServiceKey::new("default", "web")].into(),
     };
-    all_metrics.addresses.set(AddressOwnership {
+    addresses.set(AddressOwnership {
         owned: vec![(address.clone(), Time::START)],
         unowned: vec![address],
     });
-    all_metrics.vips.fences.set(&InterfaceName("eth0".to_owned()), true);
-    let _peer = PeerMetrics::new(&all_metrics.bgp, &peer());
+    vips.fences.set(&InterfaceName("eth0".to_owned()), true);
+    let _peer = PeerMetrics::new(&bgp, &peer());
     let frontend = Frontend { protocol: Protocol::Tcp, port: 8443 };
-    all_metrics.balancer.set_accepting([(frontend, "API servers", true)]);
-    all_metrics.balancer.refused(frontend, Refusal::ALL[0]).inc();
-    let _backend = all_metrics.balancer.backend(frontend, ([192, 0, 2, 11], 6443).into());
+    balancer.set_accepting([(frontend, "API servers", true)]);
+    balancer.refused(frontend, Refusal::ALL[0]).inc();
+    let _backend = balancer.backend(frontend, ([192, 0, 2, 11], 6443).into());
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     let text = std::fs::read_to_string(path).unwrap();
     let (begin, end) = ("<!-- announcer metrics: begin -->\n", "<!-- announcer metrics: end -->");
     let (before, rest) = text.split_once(begin).unwrap();
     let (_, after) = rest.split_once(end).unwrap();
-    let expected = format!("{before}{begin}{}{end}{after}", metrics_markdown(&registry).unwrap());
+    let expected = format!("{before}{begin}{}{end}{after}", metrics_markdown(registry).unwrap());
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(path, &expected).unwrap();
     }

@@ -35,18 +35,20 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     let (ready_tx, ready_rx) = watch::channel(false);
     let (healthy_tx, healthy_rx) = watch::channel(false);
     let _admin = config.admin.map(|address| {
-        AbortOnDrop::spawn(http_admin::serve(
-            address,
-            Arc::new(registry),
-            Handlers::ready_while(healthy_rx),
-        ))
+        AbortOnDrop::spawn(
+            "HTTP server",
+            http_admin::serve(address, Arc::new(registry), Handlers::ready_while(healthy_rx)),
+        )
     });
     let (recorder, event_writer) =
         EventRecorder::new(client.clone(), "kube-vip-cloud-provider", host, metrics.events.clone());
-    let _event_writer = AbortOnDrop::spawn(event_writer);
+    let _event_writer = AbortOnDrop::spawn("Event writer", event_writer);
     let (resign_tx, resign_rx) = watch::channel(false);
     let (leadership_rx, mut election) = start_election(&config, client.clone(), clock, resign_rx);
-    let _health = AbortOnDrop::spawn(report_readiness(leadership_rx.clone(), ready_rx, healthy_tx));
+    let _health = AbortOnDrop::spawn(
+        "readiness",
+        report_readiness(leadership_rx.clone(), ready_rx, healthy_tx),
+    );
     let cloud_client = config
         .metal
         .as_ref()
@@ -98,14 +100,14 @@ fn start_election(
                 LeaderElection::new(client, key.clone(), settings.clone(), clock);
             let election = election.deposing(original_provider::may_depose(powerless_rx));
             let election = async move {
-                let _rights = AbortOnDrop::spawn(rights);
+                let _rights = AbortOnDrop::spawn("rights of the original", rights);
                 election.run(resign_rx).await;
             };
-            (leadership_rx, AbortOnDrop::spawn(election))
+            (leadership_rx, AbortOnDrop::spawn("election", election))
         }
         None => {
             let (leadership_tx, leadership_rx) = watch::channel(Leadership::permanent());
-            let waiting = AbortOnDrop::spawn(async move {
+            let waiting = AbortOnDrop::spawn("wait for the original", async move {
                 signals::wait_for_shutdown(&mut resign_rx).await;
                 drop(leadership_tx);
             });

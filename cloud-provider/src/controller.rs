@@ -84,9 +84,16 @@ pub async fn run_while_leader(
     let this_term = leadership.term();
     let (events_tx, mut events_rx) = mpsc::channel(EVENT_QUEUE_LEN);
     let client = &context.client;
-    let _reserved = AbortOnDrop::spawn(watch_reserved_addresses(client.clone(), events_tx.clone()));
-    let _services = AbortOnDrop::spawn(watch_services(client.clone(), events_tx.clone()));
-    let _pools = AbortOnDrop::spawn(watch_pools(client.clone(), &config.pools, events_tx));
+    let _reserved = AbortOnDrop::spawn(
+        "reserved addresses",
+        watch_reserved_addresses(client.clone(), events_tx.clone()),
+    );
+    let _services =
+        AbortOnDrop::spawn("Service watch", watch_services(client.clone(), events_tx.clone()));
+    let _pools = AbortOnDrop::spawn(
+        "ConfigMap watch",
+        watch_pools(client.clone(), &config.pools, events_tx),
+    );
     let writer = ServiceWriter::new(client.clone(), context.clock, leadership_rx.clone());
     let metal =
         config.metal.as_ref().zip(context.cloud_client.clone()).map(|(metal, cloud_client)| {

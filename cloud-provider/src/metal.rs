@@ -52,7 +52,10 @@ impl MetalDriver {
             leadership_rx,
             open: None,
             cluster_rx,
-            _cluster_reader: AbortOnDrop::spawn(read_cluster_uid(kube_client, cluster_tx)),
+            _cluster_reader: AbortOnDrop::spawn(
+                "cluster UID",
+                read_cluster_uid(kube_client, cluster_tx),
+            ),
         }
     }
 

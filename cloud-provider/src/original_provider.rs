@@ -112,7 +112,7 @@ mod tests {
         let (election, _leadership_rx) = LeaderElection::new(client, key, settings, Clock::start());
         let (_shutdown_tx, shutdown_rx) = watch::channel(false);
         let election = election.deposing(may_depose(powerless_rx)).run(shutdown_rx);
-        let _election = AbortOnDrop::spawn(election);
+        let _election = AbortOnDrop::spawn("election of the original", election);
         let spec = json!({"holderIdentity": ORIGINAL, "leaseDurationSeconds": 15});
         let lease = json!({"metadata": {"name": "x", "resourceVersion": "7"}, "spec": spec});
         let written = async {

@@ -110,7 +110,7 @@ async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handle
             serve_connection(stream, registry.clone().filter(|_| shows_all), handlers.clone());
         connections.push((
             Client { ip, is_local: ip == local || ip.is_loopback() },
-            AbortOnDrop::spawn(task),
+            AbortOnDrop::spawn("HTTP connection", task),
         ));
         // A request that has arrived is answered before a flood of connections can close this one.
         tokio::task::yield_now().await;

@@ -1,9 +1,11 @@
-//! Tasks that are aborted on drop, and watch channels between tasks.
+//! Named tasks and threads, and watch channels between tasks.
 
 use futures::future::BoxFuture;
 use std::future::Future;
-use tokio::sync::watch;
+use std::io;
+use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinError, JoinHandle};
+use tracing::Instrument;
 
 /// Handle of a task; dropping it aborts the task.
 #[derive(Debug)]
@@ -12,11 +14,9 @@ pub struct AbortOnDrop<T> {
 }
 
 impl<T: Send + 'static> AbortOnDrop<T> {
-    /// Spawns `future`.
-    pub fn spawn(future: impl Future<Output = T> + Send + 'static) -> Self {
-        // tokio's code for a task is compiled for each type of future: some kilobytes, sixty times.
-        let future: BoxFuture<'static, T> = Box::pin(future);
-        Self { handle: tokio::spawn(future) }
+    /// Spawns `future`. With the log level debug, its lines have `name`.
+    pub fn spawn(name: &'static str, future: impl Future<Output = T> + Send + 'static) -> Self {
+        Self { handle: tokio::spawn(named(name, future)) }
     }
 
     /// Aborts the task and waits until it is dropped.
@@ -47,15 +47,37 @@ impl<T> Drop for AbortOnDrop<T> {
     }
 }
 
-/// Waits until one of `tasks` has ended for any reason and returns its index; never completes if there are
-/// none.
-pub async fn join_any(tasks: &mut [AbortOnDrop<()>]) -> usize {
-    if tasks.is_empty() {
-        return std::future::pending().await;
-    }
-    let joins = tasks.iter_mut().map(|task| Box::pin(task.join()));
-    let (_, index, _) = futures::future::select_all(joins).await;
-    index
+/// Puts `future` into the span of a task.
+pub fn named<T>(
+    name: &'static str,
+    future: impl Future<Output = T> + Send + 'static,
+) -> BoxFuture<'static, T> {
+    // Boxed, because tokio's code for a task is compiled for each type of future: some kilobytes, sixty times.
+    Box::pin(future.instrument(span(name)))
+}
+
+fn span(name: &'static str) -> tracing::Span {
+    tracing::debug_span!("task", name)
+}
+
+/// Gets the result of a thread; its sender is dropped if the thread panics.
+pub type ThreadEnd<T> = oneshot::Receiver<T>;
+
+/// Starts a thread with a runtime of its own for the future that `run` returns.
+///
+/// # Errors
+/// The runtime or the thread cannot be created.
+pub fn spawn_thread<F: Future<Output: Send + 'static>>(
+    name: &'static str,
+    run: impl FnOnce() -> F + Send + 'static,
+) -> io::Result<ThreadEnd<F::Output>> {
+    let (ended_tx, ended_rx) = oneshot::channel();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+        // At process exit there may be no receiver any more.
+        let _ = ended_tx.send(runtime.block_on(async { run().await }.instrument(span(name))));
+    })?;
+    Ok(ended_rx)
 }
 
 /// Sends `value` if it differs from the last one, so that receivers wake up for changes only.

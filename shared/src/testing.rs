@@ -181,7 +181,7 @@ impl FakeHttpServer {
         let (requests_tx, requests_rx) = mpsc::unbounded_channel();
         let address = listener.local_addr().unwrap();
         let listener_task =
-            AbortOnDrop::spawn(accept_connections(listener, behaviour_rx, requests_tx));
+            AbortOnDrop::spawn("test", accept_connections(listener, behaviour_rx, requests_tx));
         Self { address, behaviour_tx, requests_rx, listener_task }
     }
 

@@ -2,7 +2,7 @@
 //! API server has in its certificate.
 
 use announcer::health;
-use announcer_core::health::api_server::ApiServerHealth;
+use announcer_core::model::state::health::{HealthEvent, ServerHealth};
 use announcer_core::planner::state::Event;
 use anyhow::{Context, Result, bail, ensure};
 use shared::clock::Clock;
@@ -33,7 +33,8 @@ impl Asking {
         let local = connection.local.context("no local API server")?;
         let (events_tx, events_rx) = mpsc::channel(8);
         let following = health::run_api_server_probe(local.clone(), Clock::start(), events_tx);
-        let mut asking = Self { local, events_rx, _following: AbortOnDrop::spawn(following) };
+        let mut asking =
+            Self { local, events_rx, _following: AbortOnDrop::spawn("test", following) };
         ensure!(
             asking.told().await?.is_serving(),
             "the first thing that is told is that it is ill"
@@ -41,9 +42,9 @@ impl Asking {
         Ok(asking)
     }
 
-    async fn told(&mut self) -> Result<ApiServerHealth> {
+    async fn told(&mut self) -> Result<ServerHealth> {
         match timeout(LATER, self.events_rx.recv()).await.context("nothing is told")? {
-            Some(Event::ApiServerHealthChanged(serving)) => Ok(serving),
+            Some(Event::Health(HealthEvent::ServerHealthChanged(serving))) => Ok(serving),
             other => bail!("{other:?}"),
         }
     }
@@ -83,7 +84,7 @@ async fn an_api_server_whose_etcd_is_away_is_healthy() -> Result<()> {
     while let Ok(event) = asking.events_rx.try_recv() {
         // It may be late: what asks etcd holds it up.
         ensure!(
-            matches!(&event, Event::ApiServerHealthChanged(serving) if serving.is_serving()),
+            matches!(&event, Event::Health(HealthEvent::ServerHealthChanged(serving)) if serving.is_serving()),
             "{event:?}"
         );
     }

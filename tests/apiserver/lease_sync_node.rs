@@ -1,6 +1,6 @@
 //! Nodes without links, told what they own, that record it; and everything that is ever written on a Lease.
 
-use announcer::cluster_id::ClusterIdState;
+use announcer::k8s::cluster_id::ClusterIdState;
 use announcer::leases::{self, LeaseMetrics, LeaseSyncConfig, LeaseSyncInputs, LeaseView};
 use announcer_core::model::config::ElectionConfig;
 use announcer_core::model::hello::{Epoch, GroupId, GroupName};

@@ -25,8 +25,7 @@ async fn told(bare: &Bare, service: &TestService) -> Result<WriteResult> {
         conditions: None,
         version: ResourceVersion(service.made.resource_version().context("no version")?),
         ingress: Some(vec![Ingress { ip: "192.0.2.7".parse()?, is_vip: true, ports }]),
-        port_mappings: None,
-        dhcp: Default::default(),
+        annotations: Default::default(),
         vip_host: Some(VipHost { node: NodeName("n1".to_owned()), epoch: Epoch(1) }),
     };
     let key = ServiceKey::new(service.namespace.as_str(), service.name.as_str());

@@ -7,10 +7,10 @@
 use crate::Violation;
 use crate::event_queue::Agenda;
 use crate::rng::Chance;
-use announcer_core::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
+use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::ttl_limits;
 use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
-use announcer_core::model::forwarding_advert::NodeAddresses;
+use announcer_core::model::forwarding_advert::{MAX_RING_NODES, NodeAddresses};
 use announcer_core::model::hello::{
     BootId, CandidateGroups, Epoch, GroupId, GroupName, Hello, HelloKind, ReportedState, Sender,
     Statement,

@@ -1,4 +1,4 @@
-//! Rules of the repository that no compiler checks: what pure packages may use, that modules form no circle, that kept manifests are those that the
+//! Rules of the repository that no compiler checks: what pure packages may use, that modules form no cycle, that kept manifests are those that the
 //! program prints, that charts fit the programs, that documented commands are tested, and that links lead somewhere.
 
 mod charts;
@@ -87,8 +87,10 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
         }
         let text = read(&path)?;
         let product = text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+        let product: String =
+            product.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let used = uses.entry(module.clone()).or_default();
-        for rest in product.split("crate::repo_checks::").skip(1) {
+        for rest in product.split("crate::").skip(1) {
             let group = rest.strip_prefix('{').and_then(|it| it.split_once('}')).map(|it| it.0);
             let names = group.map_or(vec![rest], |group| group.split(',').map(str::trim).collect());
             let name = |it: &str| {
@@ -105,38 +107,66 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
     Ok(uses)
 }
 
-/// Modules of the package in `folder` that depend on each other in a circle, or on such modules: whatever is left when those
-/// that use nothing else are taken away again and again.
-fn circles(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> {
-    let mut uses = uses_of_modules(folder)?;
+/// Returns the modules that are in a cycle, or between two: those that are left when all that use no other, or that no other
+/// uses, are taken away again and again.
+fn cycles(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTreeSet<String>> {
     loop {
-        let free: Vec<_> =
-            uses.iter().filter(|(_, used)| used.is_empty()).map(|it| it.0.clone()).collect();
-        if free.is_empty() {
-            return Ok(uses);
-        }
-        for module in free {
-            uses.remove(&module);
-            for used in uses.values_mut() {
-                used.remove(&module);
-            }
+        let is_used = |module: &String| uses.values().any(|used| used.contains(module));
+        let free = uses.iter().find(|(module, used)| used.is_empty() || !is_used(module));
+        let Some(module) = free.map(|(module, _)| module.clone()) else { return uses };
+        uses.remove(&module);
+        for used in uses.values_mut() {
+            used.remove(&module);
         }
     }
 }
 
 #[test]
-fn modules_depend_on_each_other_in_one_direction() -> Result<()> {
-    for package in ["announcer/src", "cloud-provider/src", "shared/src"] {
-        let circles = circles(&root().join(package))?;
-        ensure!(circles.is_empty(), "{package}: {circles:#?}");
+fn modules_have_no_import_cycle() -> Result<()> {
+    let packages = files(&root(), "toml")?.into_iter().filter(|path| path.ends_with("Cargo.toml"));
+    let sources: Vec<_> = packages
+        .map(|manifest| manifest.with_file_name("src"))
+        .filter(|folder| folder.is_dir())
+        .collect();
+    ensure!(sources.len() >= 7, "found only {sources:?}");
+    let libraries = ["tests/support", "tests/simulation"].map(|folder| root().join(folder));
+    for folder in sources.iter().chain(&libraries) {
+        let uses = uses_of_modules(folder)?;
+        ensure!(
+            uses.values().any(|used| !used.is_empty()),
+            "{}: no import was read",
+            shown(folder)
+        );
+        let cycles = cycles(uses);
+        ensure!(cycles.is_empty(), "{}: {cycles:?}", shown(folder));
     }
     Ok(())
 }
 
 #[test]
-fn access_to_the_kernel_and_to_kubernetes_uses_no_feature() -> Result<()> {
+fn imports_point_from_the_planner_to_features_to_model_and_wire() -> Result<()> {
+    let above_features = ["doctor", "planner", "status", "manifest", "kernel_features"];
+    for (module, used) in uses_of_modules(&root().join("announcer/core/src"))? {
+        let is_allowed = |name: &String| match module.as_str() {
+            "model" => false,
+            "wire" => name == "model",
+            _ => above_features.contains(&module.as_str()) || name == "model" || name == "wire",
+        };
+        ensure!(used.iter().all(is_allowed), "{module} uses {used:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn controller_and_access_to_kernel_and_kubernetes_use_no_feature() -> Result<()> {
     let uses = uses_of_modules(&root().join("announcer/src"))?;
-    for (module, below) in [("net", &[][..]), ("k8s", &["config"][..])] {
+    let rules = [
+        ("net", &[][..]),
+        ("k8s", &["config"]),
+        ("daemon", &["heartbeat"]),
+        ("controller", &["context", "daemon", "heartbeat", "k8s"]),
+    ];
+    for (module, below) in rules {
         let used = uses.get(module).with_context(|| format!("there is no module {module}"))?;
         let above: Vec<_> = used.iter().filter(|name| !below.contains(&name.as_str())).collect();
         ensure!(above.is_empty(), "{module} uses {above:?}, which use it or should");
@@ -259,7 +289,7 @@ fn the_manifest_that_is_kept_is_the_one_that_is_printed() -> Result<()> {
 
 #[test]
 fn the_figure_of_a_hello_is_the_one_in_the_code() -> Result<()> {
-    let code = read(&root().join("announcer/protocols/src/hello.rs"))?;
+    let code = read(&root().join("announcer/core/src/election/frame.rs"))?;
     let in_code = code.lines().filter_map(|line| line.strip_prefix("//! "));
     let drawn = |line: &&str| line.starts_with(['|', '+']);
     let in_code: Vec<_> = in_code.filter(drawn).collect();

@@ -10,7 +10,9 @@ use announcer_core::model::bgp_peer::UpdateSource;
 use announcer_core::model::config::{
     Aggregates, BgpConfig, Config, OwnershipMode, PeerSource, RouterIdSource,
 };
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::planner::{Plan, Planner};
 use anyhow::{Context, Result, bail, ensure};
@@ -63,7 +65,7 @@ fn measure(title: &str, config: Config, services: u32, events: u32) -> Result<()
         let mut service = service(number % services);
         service.version = ResourceVersion(format!("changed-{number}"));
         service.ports = vec![ServicePort { protocol: Protocol::Tcp, port: 81 }];
-        Event::ServiceUpdated(service)
+        Event::Cluster(ClusterEvent::ServiceUpdated(service))
     };
     type NewEvent<'a> = &'a dyn Fn(u32) -> Event;
     let kinds: [(&str, NewEvent<'_>); 5] = [
@@ -74,15 +76,15 @@ fn measure(title: &str, config: Config, services: u32, events: u32) -> Result<()
             slice("web", number % services, number)
         }),
         ("Service listed again, unchanged", &|number| {
-            Event::ServiceUpdated(service(number % services))
+            Event::Cluster(ClusterEvent::ServiceUpdated(service(number % services)))
         }),
         ("EndpointSlice of a load balancer, no pod left", &|number| {
-            Event::EndpointSliceUpdated(EndpointSlice {
+            Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
                 endpoint_count: 0,
                 serving_nodes: Box::default(),
                 ready_nodes: Box::default(),
                 ..endpoint_slice("web", number % services, number)
-            })
+            }))
         }),
         ("Service with another port", &changed_port),
     ];
@@ -124,18 +126,18 @@ fn started_planner(config: Config, services: u32) -> Result<(Planner, Plan)> {
     };
     let objects = (0..services).flat_map(|number| {
         [
-            Event::ServiceUpdated(service(number)),
+            Event::Cluster(ClusterEvent::ServiceUpdated(service(number))),
             slice("web", number, number),
             slice("inner", number, number),
         ]
     });
     let start = [
-        Event::DefaultInterfaceChanged(Some(interface.name.clone())),
-        Event::InterfaceUpdated(interface),
-        Event::ServicesSynced,
-        Event::EndpointSlicesSynced,
-        Event::NodesSynced,
-        Event::InterfacesSynced,
+        Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(interface.name.clone()))),
+        Event::Network(NetworkEvent::InterfaceUpdated(interface)),
+        Event::Cluster(ClusterEvent::ServicesSynced),
+        Event::Cluster(ClusterEvent::EndpointSlicesSynced),
+        Event::Cluster(ClusterEvent::NodesSynced),
+        Event::Network(NetworkEvent::InterfacesSynced),
     ];
     for event in objects.chain(start) {
         planner.handle_input(Time::START, event);
@@ -150,7 +152,7 @@ fn started_planner(config: Config, services: u32) -> Result<(Planner, Plan)> {
 }
 
 fn slice(kind: &str, number: u32, node: u32) -> Event {
-    Event::EndpointSliceUpdated(endpoint_slice(kind, number, node))
+    Event::Cluster(ClusterEvent::EndpointSliceUpdated(endpoint_slice(kind, number, node)))
 }
 
 /// The slice of a Service with one pod.

@@ -12,6 +12,7 @@ pub mod metal;
 pub mod metal_bgp;
 pub mod mover;
 pub mod notifier;
+pub mod planning;
 mod template;
 
 use crate::model::hello::Epoch;
@@ -35,7 +36,7 @@ pub struct Claim {
     /// Services or control plane.
     pub role: Role,
     /// Time until which the Lease or the raft log names this node as the owner: `Time::START` if they do not, `None` with
-    /// [`Recorder::None`].
+    /// [`OwnerStore::None`].
     pub recorded_until: Option<Time>,
     /// The address must not be moved before the record names this node. A node that cannot reach the API server or its
     /// peers sees the record of a healthy owner expire, and takes over, too.
@@ -51,7 +52,7 @@ impl Claim {
 
 /// What records the owners beside the hellos.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Recorder {
+pub enum OwnerStore {
     /// Nothing that matters here: there is no other node, ARP moves the addresses, or the Lease is the election itself.
     None,
     /// The raft log of two peers. A takeover cannot wait for it, because one of them is no majority.
@@ -71,7 +72,8 @@ pub fn claims(
     node: &NodeName,
     interfaces: &InterfaceInputs,
     ownership: &OwnershipByInterface,
-    (recorder, records): (Recorder, Option<&RecordedOwners>),
+    store: OwnerStore,
+    records: Option<&RecordedOwners>,
 ) -> Claims {
     let mut claims = Claims::new();
     for (interface, ownership) in ownership {
@@ -83,16 +85,16 @@ pub fn claims(
             let recorded_until = record.map_or(Time::START, |it| it.expires_at);
             let is_unheard =
                 matches!(owned.reason, TakeoverReason::Unowned | TakeoverReason::LeaseExpired);
-            let can_wait = match recorder {
-                Recorder::None | Recorder::RaftOfTwo => false,
-                Recorder::Raft => true,
+            let can_wait = match store {
+                OwnerStore::None | OwnerStore::RaftOfTwo => false,
+                OwnerStore::Raft => true,
                 // `kubeadm init` needs the address before it grants access to Leases.
-                Recorder::Leases => records.is_some() || group.role == Role::Services,
+                OwnerStore::Leases => records.is_some() || group.role == Role::Services,
             };
             let claim = Claim {
                 epoch: owned.epoch,
                 role: group.role,
-                recorded_until: (recorder != Recorder::None).then_some(recorded_until),
+                recorded_until: (store != OwnerStore::None).then_some(recorded_until),
                 needs_record: is_unheard && can_wait,
             };
             let vips = if group.routed { &group.vips } else { &owned.vips };
@@ -113,14 +115,6 @@ pub struct Assignment {
 
 /// The state of all owned addresses.
 pub type Assignments = BTreeMap<Vip, Assignment>;
-
-/// Returns the addresses whose state differs.
-pub(crate) fn changed_vips<'a>(
-    before: &'a Assignments,
-    after: &'a Assignments,
-) -> impl Iterator<Item = Vip> + 'a {
-    before.keys().chain(after.keys()).filter(|vip| before.get(vip) != after.get(vip)).copied()
-}
 
 /// What a response says about one address.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,6 +10,7 @@ pub mod frames;
 pub mod leases;
 pub mod mac_translation;
 pub mod plan;
+pub(crate) mod planning;
 pub mod record;
 pub mod services;
 mod v4;

@@ -110,9 +110,9 @@ pub(crate) fn choose_addresses<'a>(
 impl DnsTracker {
     /// Creates the tracker for the names of `config`; none is resolved yet.
     #[must_use]
-    pub fn for_control_plane(config: &ControlPlaneConfig, mode: DnsMode) -> Self {
+    pub fn for_control_plane(addresses: &[ControlPlaneAddress], mode: DnsMode) -> Self {
         let mut tracker = Self { purpose: Purpose::ControlPlane, ..Self::for_services(mode) };
-        for name in &config.addresses {
+        for name in addresses {
             match name {
                 ControlPlaneAddress::Vip(vip) => drop(tracker.configured.insert(*vip)),
                 ControlPlaneAddress::Dns(name) => {

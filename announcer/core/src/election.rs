@@ -44,22 +44,16 @@ use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardProbes;
 use crate::election::witnesses::Witnesses;
 use crate::model::heard_members::HeardMembers;
-use crate::model::hello::{BootId, CandidateGroups, Epoch, GroupId, Hello, Sender, SenderId};
-use crate::model::interface::InterfaceName;
-use crate::model::interface_input::{
-    DesiredState, ForwardingPlan, InstalledGroups, InterfaceState,
-};
+use crate::model::hello::{BootId, Epoch, GroupId, Hello, Sender, SenderId};
+use crate::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
 use crate::model::recorded_owners::RecordedOwners;
-use crate::model::vip_groups::{
-    OwnedGroup, Ownership, ShutdownProgress, TakeoverReason, VipGroups,
-};
+use crate::model::vip_groups::{OwnedGroup, Ownership, ShutdownProgress, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 use types::state_machine::{StateMachine, Time};
 
 /// State machine of the election on one interface. Call `handle_timeout` at once and whenever its next timeout has

@@ -98,9 +98,9 @@ fn other_interfaces(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::host_network::NetworkEvent;
     use crate::model::interface::AddressOwner;
     use crate::model::vip_groups::Ownership;
-    use crate::planner::state::Event;
     use types::address::MacAddress;
 
     fn fence(name: &str) -> WantedFence {
@@ -119,9 +119,9 @@ mod tests {
             let (interface, ip) = (InterfaceName(name.to_owned()), ip.parse().unwrap());
             let mac = Some(MacAddress::new([2, 0, 0, 0, 0, 1]));
             let link = Interface { name: interface.clone(), index, mac, carrier: true };
-            network.apply(Event::InterfaceUpdated(link));
+            network.apply(NetworkEvent::InterfaceUpdated(link));
             let address = HostAddress { interface, ip, prefix_len, owner, is_temporary: false };
-            network.apply(Event::AddressUpdated(address));
+            network.apply(NetworkEvent::AddressUpdated(address));
         }
         let name = InterfaceName(name.to_owned());
         let ownership = [(name.clone(), Ownership::default())].into();

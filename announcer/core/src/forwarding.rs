@@ -20,18 +20,18 @@ pub mod rules;
 pub mod table;
 
 use crate::forwarding::peers::Peers;
-use crate::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
-use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
+use crate::forwarding::rules::ForwardingRules;
+use crate::model::forwarding_advert::{
+    ForwardingAdvert, ForwardingFailure, ForwardingReport, MAX_RING_NODES, VipBuckets,
+};
 use crate::model::hello::{GroupId, Hello, ReportedState, Sender};
 use crate::model::interface_input::ForwardingPlan;
-use crate::model::traffic_rules::TrafficRules;
-use crate::model::vip_groups::VipGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::kubernetes::{NodeName, Role};
+use types::kubernetes::NodeName;
 use types::state_machine::{StateMachine, Time};
 
 /// Longest time for which a former owner serves connections: conntrack remembers vanished clients for days.
@@ -105,37 +105,6 @@ pub enum Output {
     },
     /// Log that connections are not kept.
     Report(ForwardingFailure),
-}
-
-/// Reason why connections cannot be kept on an interface.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ForwardingFailure {
-    /// Packets do not arrive at this next hop.
-    #[error(
-        "forwarded packets do not arrive at {0}, forwarding is off for an hour; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
-    )]
-    PacketsDropped(IpAddr),
-    /// The kernel has rejected the rules, with this error.
-    #[error(
-        "cannot install the nftables table ({0}), forwarding is off for an hour; load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
-    )]
-    RulesRejected(String),
-    /// The ring of some VIPs is too long; those of others still work.
-    #[error(
-        "some VIPs have connections on more than {MAX_RING_NODES} nodes of this segment, which is the limit"
-    )]
-    TooManyNodes,
-}
-
-/// State of forwarding on one interface, for `kube-vip status`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct ForwardingReport {
-    /// Open connections of the VIPs that this node has given away.
-    pub here: BTreeMap<Vip, u32>,
-    /// Open connections of other former owners.
-    pub elsewhere: BTreeMap<NodeName, u32>,
-    /// Why connections are not kept.
-    pub failure: Option<ForwardingFailure>,
 }
 
 /// State machine of forwarding on one interface.

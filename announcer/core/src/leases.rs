@@ -37,7 +37,7 @@ use crate::model::recorded_owners::{RecordedOwners, is_named_by_lease};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use types::kubernetes::{NodeName, ObjectKey, ResourceVersion};
+use types::kubernetes::{ObjectKey, ResourceVersion};
 use types::leader_election::{HolderUpdate, LeaseRecord};
 use types::state_machine::{StateMachine, Time};
 

@@ -1,15 +1,20 @@
 //! What the planner and several features speak of. Imports no feature.
 
+pub mod affected;
 pub mod bgp_peer;
 pub mod config;
+pub mod eligible_service;
 pub mod forwarding_advert;
 pub mod heard_members;
 pub mod hello;
 pub mod host_network;
 pub mod interface;
 pub mod interface_input;
+pub mod interface_resolver;
 pub mod problems;
 pub mod recorded_owners;
+pub mod reserved_addresses;
+pub mod state;
 pub mod tenants;
 pub mod traffic_rules;
 pub mod vip_groups;

@@ -2,20 +2,17 @@
 //! complete sets, not commands: one that is repeated or lost changes nothing.
 //!
 //! ```text
-//!   Event -> ClusterState -> plan() -> delays and limits, which need memory -> Plan
+//!   Event -> PlannerState -> plan() -> delays and limits, which need memory -> Plan
 //! ```
 
 mod admission;
-mod cloud;
 pub mod control_plane;
-mod dhcp;
+pub mod features;
 pub mod groups;
-pub mod node;
+pub mod interface_inputs;
+pub mod node_labels;
 mod ownerless;
-mod port_mapping_removal;
-mod port_mappings;
 pub mod readiness;
-pub mod reserved_addresses;
 mod route_delay;
 mod route_withdrawal;
 pub mod routes;
@@ -27,27 +24,31 @@ mod service_warnings;
 mod sharing;
 pub mod state;
 mod status_limiter;
+mod traffic_rules;
 pub mod unannounced;
 pub mod warning_schedule;
 
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
-use crate::health::checks;
+use crate::model::affected::Affected;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
+use crate::model::eligible_service::{AnnotationChanges, Contribution};
 use crate::model::hello::{Epoch, GroupName};
 use crate::model::interface::{InterfaceName, InterfaceVip};
-use crate::model::problems::{NodeError, Warnings};
+use crate::model::problems::{NodeError, Warnings, add_warning};
+use crate::model::state::cluster::ClusterEvent;
+use crate::model::state::ownership::WantedProbes;
 use crate::model::tenants::TenantRules;
 use crate::model::traffic_rules::TrafficRules;
 use crate::model::vip_groups::VipGroups;
+use crate::planner::features::KeptVips;
 use crate::planner::groups::PlannedGroups;
-use crate::planner::node::LabelChanges;
-use crate::planner::port_mapping_removal::MappingRemovals;
+use crate::planner::node_labels::LabelChanges;
 use crate::planner::route_delay::FirstRouteDelay;
 use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
-use crate::planner::state::{ClusterState, Event};
+use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
 use crate::port_mapping::plan::PlannedMappings;
 use crate::status::ServiceReport;
@@ -70,7 +71,7 @@ const REPORT_DELAY: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub struct Planner {
     config: Config,
-    state: ClusterState,
+    state: PlannerState,
     service_plan: ServicePlan,
     /// Time of the next plan, if there are events that no plan includes yet.
     plan_due_at: Option<Time>,
@@ -80,7 +81,7 @@ pub struct Planner {
     status_limiter: StatusLimiter,
     rewrite_limiter: RewriteLimiter,
     removal_limiter: RemovalLimiter,
-    mapping_removals: MappingRemovals,
+    kept_vips: KeptVips,
 }
 
 impl Planner {
@@ -88,7 +89,7 @@ impl Planner {
     #[must_use]
     pub fn new(config: Config) -> Self {
         Self {
-            state: ClusterState::for_config(&config),
+            state: PlannerState::new(&config),
             config,
             service_plan: ServicePlan::default(),
             plan_due_at: None,
@@ -98,7 +99,7 @@ impl Planner {
             status_limiter: StatusLimiter::default(),
             rewrite_limiter: RewriteLimiter::default(),
             removal_limiter: RemovalLimiter::default(),
-            mapping_removals: MappingRemovals::default(),
+            kept_vips: KeptVips::default(),
         }
     }
 
@@ -110,7 +111,7 @@ impl Planner {
 
     /// Returns the state after all events so far.
     #[must_use]
-    pub const fn state(&self) -> &ClusterState {
+    pub const fn state(&self) -> &PlannerState {
         &self.state
     }
 
@@ -123,7 +124,13 @@ impl Planner {
     /// Returns the DNS names of Services to resolve, as [`Plan::dns_names`].
     #[must_use]
     pub fn dns_names(&self) -> Vec<String> {
-        dns_names(&self.state, &self.config)
+        self.state.features.dns_names(&self.state.common, &self.config)
+    }
+
+    /// Returns whether all those names were looked up, successfully or not.
+    #[must_use]
+    pub fn are_names_looked_up(&self) -> bool {
+        self.dns_names().iter().all(|name| self.state.features.names.is_looked_up(name))
     }
 
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
@@ -140,18 +147,27 @@ impl StateMachine for Planner {
     type Output = Plan;
 
     fn handle_input(&mut self, now: Time, event: Event) -> Vec<Plan> {
-        if self.state.may_change_plan(&event) {
-            let only_reports = self.config.update_status && self.state.shows_only_reports(&event);
-            let due_at = if only_reports { now + REPORT_DELAY } else { now };
-            self.plan_due_at = Some(self.plan_due_at.map_or(due_at, |known| known.min(due_at)));
-            self.service_plan.handle_event(&event, &self.state);
-        } else if let Event::VipHostWritten(..) = event {
-            self.service_plan.handle_event(&event, &self.state);
+        let delay = match &event {
+            // The watch delivers the written Service, which leads to a plan.
+            Event::Cluster(ClusterEvent::VipHostWritten(..)) => None,
+            Event::Cluster(ClusterEvent::ServiceUpdated(service))
+                if self.config.update_status
+                    && self.state.common.cluster.shows_only_reports(service) =>
+            {
+                Some(REPORT_DELAY)
+            }
+            Event::ControlPlaneConfigured(control_plane) => {
+                self.config.control_plane.clone_from(control_plane);
+                Some(Duration::ZERO)
+            }
+            _ => Some(Duration::ZERO),
+        };
+        let affected = self.state.apply(event);
+        if affected != Affected::Nothing {
+            self.plan_due_at =
+                self.plan_due_at.into_iter().chain(delay.map(|delay| now + delay)).min();
+            self.service_plan.mark(affected);
         }
-        if let Event::ControlPlaneConfigured(control_plane) = &event {
-            self.config.control_plane.clone_from(control_plane);
-        }
-        self.state.apply(event);
         Vec::new()
     }
 
@@ -162,15 +178,21 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.keep_router_id(&plan);
-        self.state.forget_ended_conflicts(&plan.vip_groups);
+        self.state.common.ownership.forget_ended_conflicts(&plan.vip_groups);
         self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
         self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
-        let is_leased = |key: &_| self.state.dhcp().lease_of(key).is_some();
+        let is_leased = |key: &_| self.state.features.has_lease(key);
         self.rewrite_limiter.limit(&mut plan.status_updates, is_leased, now);
         self.status_limiter.limit(&mut plan.status_updates, now);
-        self.mapping_removals.add_to(&mut plan, (&self.state, &self.config), now);
+        self.kept_vips.add_to(
+            &mut plan,
+            &self.state.features,
+            &self.state.common,
+            &self.config,
+            now,
+        );
         vec![plan]
     }
 
@@ -183,7 +205,7 @@ impl StateMachine for Planner {
             self.status_limiter.next_timeout(),
             self.rewrite_limiter.next_timeout(),
             self.removal_limiter.next_timeout(),
-            self.mapping_removals.next_timeout(),
+            self.kept_vips.next_timeout(),
         ];
         timeouts.into_iter().flatten().min()
     }
@@ -238,13 +260,29 @@ pub struct Plan {
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.
-    pub probes: unannounced::WantedProbes,
+    pub probes: WantedProbes,
     /// Labels of this Node that need an update.
     pub label_changes: LabelChanges,
     /// Problems of Services to report as Events.
     pub warnings: Arc<Warnings>,
     /// Problems of this node.
     pub node_errors: BTreeSet<NodeError>,
+}
+
+impl Plan {
+    /// Adds the annotations and local warnings of `contribution`, whether `service` is announced or not.
+    fn add_reports(&mut self, service: &Service, contribution: Contribution, config: &Config) {
+        for warning in contribution.local_warnings {
+            add_warning(Arc::make_mut(&mut self.warnings), service, warning);
+        }
+        if config.update_status && !contribution.annotations.is_empty() {
+            let update = self.status_updates.entry(service.key.clone());
+            update
+                .or_insert_with(|| StatusUpdate::unchanged(service))
+                .annotations
+                .extend(contribution.annotations);
+        }
+    }
 }
 
 /// Changes of a Service, written in one request.
@@ -258,10 +296,8 @@ pub struct StatusUpdate {
     pub conditions: Option<StatusConditions>,
     /// New value of the announcing node; `None`: unchanged or not known here.
     pub vip_host: Option<VipHost>,
-    /// New value of [`types::annotations::PORT_MAPPINGS`]; `None`: unchanged; empty: removed.
-    pub port_mappings: Option<String>,
-    /// New values of the annotations about its DHCP lease.
-    pub dhcp: BTreeMap<&'static str, String>,
+    /// New values of the annotations of features.
+    pub annotations: AnnotationChanges,
 }
 
 impl StatusUpdate {
@@ -281,67 +317,63 @@ pub struct VipHost {
     pub epoch: Epoch,
 }
 
-fn dns_names(state: &ClusterState, config: &Config) -> Vec<String> {
-    state.dns_names(|service| admission::check_scope(service, config).is_ok())
-}
-
 /// Computes the plan from the state alone, without the delays and limits of [`Planner`]. Until all initial lists are
 /// complete, it has only the control-plane address, which does not depend on them.
 #[must_use]
-pub fn plan(state: &ClusterState, config: &Config) -> Plan {
+pub fn plan(state: &PlannerState, config: &Config) -> Plan {
     next_plan(&mut ServicePlan::default(), state, config)
 }
 
 /// Like [`plan`], and looks only at Services that have changed since `service_plan`.
-fn next_plan(service_plan: &mut ServicePlan, state: &ClusterState, config: &Config) -> Plan {
+fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config) -> Plan {
+    let PlannerState { common: state, features } = all;
     let mut plan = Plan { incomplete: !state.is_synced(), ..Plan::default() };
-    if !state.interfaces_synced() {
+    if !state.network.is_synced() {
         return plan;
     }
-    plan.peers = routes::peers(state, config, &mut plan.node_errors);
+    features.plan_host(&mut plan, state, config);
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
     }
-    let health = NodeHealthByRole {
-        services: checks::kube_proxy_health(state)
-            .max(state.node(&config.node).map(|node| node.health).unwrap_or_default()),
+    plan.health = NodeHealthByRole {
+        services: state
+            .health
+            .kube_proxy()
+            .max(state.cluster.node(&config.node).map(|node| node.health).unwrap_or_default()),
         control_plane: control_plane::health(state, config),
     };
-    plan.health = cloud::health(health, state, config);
     if !config.arp {
-        plan.unhealthy_nodes = state.other_unhealthy_nodes(&config.node);
+        plan.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
     }
-    plan.is_only_node = state.is_only_node(&config.node);
+    plan.is_only_node = state.cluster.is_only_node(&config.node);
     let mut vip_groups = PlannedGroups::default();
     if config.services && state.is_synced() {
-        if state.is_unknown_node(&config.node) && !state.shutting_down() {
+        if state.cluster.is_unknown_node(&config.node) && !state.shutting_down {
             plan.node_errors.insert(NodeError::NodeUnknown(config.node.clone()));
         }
-        if let (TenantRules::WithoutPools, Some(key)) = (state.tenant_rules(), &config.tenant_pools)
+        if let (TenantRules::WithoutPools, Some(key)) =
+            (&state.cluster.tenant_rules, &config.tenant_pools)
         {
             plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
         }
-        plan.dns_names = dns_names(state, config);
-        service_plan.update(state, config);
+        service_plan.update(all, config);
         vip_groups = service_plan.groups.planned(state, config);
         plan.traffic_rules = Arc::clone(&service_plan.traffic_rules);
         plan.label_changes =
-            node::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);
-        service_plan.routes.add_interface_vips(state, config, &mut plan);
-        plan.port_mappings = Arc::clone(&service_plan.port_mappings);
+            node_labels::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);
+        service_plan.routed_vips.add_to(&mut plan, state, config);
         plan.status_updates = service_plan.status_updates.clone();
         plan.probes = service_plan.probes.clone();
         plan.warnings = Arc::clone(&service_plan.warnings);
     }
-    control_plane::add(&mut vip_groups, state, config);
-    dhcp::add(&mut plan, service_plan, &vip_groups, state, config);
-    plan.label_changes.extend(node::control_plane_label(&vip_groups, state, config));
+    control_plane::add(&mut vip_groups, features, state, config);
+    plan.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
-    service_plan.routes.add_bgp_routes(&control_plane_routes, config, &mut plan);
+    features.plan(&mut plan, service_plan, &control_plane_routes, state, config);
+    features.plan_leases(&mut plan, service_plan, &vip_groups, state, config);
     plan.routes_incomplete = routes::routes_incomplete(state, config);
-    if !state.shutting_down() {
+    if !state.shutting_down {
         plan.node_errors.extend(vip_groups.node_errors);
-        plan.node_errors.extend(cloud::control_plane_errors(state));
     }
     let requested = vip_groups.by_interface.keys().filter(|it| !vip_groups.required.contains(it));
     plan.requested_interfaces = requested.cloned().collect();

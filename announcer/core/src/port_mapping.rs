@@ -14,7 +14,9 @@ pub mod igd;
 pub mod nat_pmp;
 pub mod pcp;
 pub mod plan;
+pub(crate) mod planning;
 pub mod record;
+pub(crate) mod removal;
 pub mod ssdp;
 
 use ipnet::IpNet;

@@ -14,7 +14,7 @@ use crate::raft::RaftStatus;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use types::address::{Family, Vip};
+use types::address::Vip;
 use types::kubernetes::{Role, ServiceKey};
 use types::state_machine::Time;
 

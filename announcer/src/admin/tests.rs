@@ -170,7 +170,7 @@ fn answer_requests<R: Send + 'static>(
 ) -> (mpsc::Sender<R>, watch::Receiver<u32>, tasks::AbortOnDrop<()>) {
     let (requests_tx, mut requests_rx) = mpsc::channel::<R>(8);
     let (count_tx, count_rx) = watch::channel(0);
-    let answers = tasks::AbortOnDrop::spawn(async move {
+    let answers = tasks::AbortOnDrop::spawn("test", async move {
         while let Some(request) = requests_rx.recv().await {
             count_tx.send_modify(|count| *count += 1);
             answer(request);
@@ -236,7 +236,7 @@ fn collector(
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),
         addresses_updated_at: tokio::sync::Mutex::default(),
-        optional: OptionalStatus::default(),
+        status_parts: Vec::new(),
     }
 }
 
@@ -325,12 +325,12 @@ fn heartbeat(clock: Clock) -> Heartbeat {
 
 #[test]
 fn liveness_fails_if_one_thread_is_stuck() {
-    let well = [Duration::from_secs(9); 3];
-    assert_eq!(check_ages(well), Ok(()));
     let names = ["hello thread", "VIP thread", "controller loop"];
+    let well = names.map(|name| (name, Duration::from_secs(9)));
+    assert_eq!(check_ages(well), Ok(()));
     for (number, name) in names.iter().enumerate() {
         let mut ages = well;
-        ages[number] = Duration::from_secs(11);
+        ages[number].1 = Duration::from_secs(11);
         let why = check_ages(ages).unwrap_err();
         assert!(why.contains(name) && why.contains("11 s") && !why.contains(';'), "{why}");
     }
@@ -349,23 +349,16 @@ fn heartbeat_without_a_beat_is_as_old_as_the_process() {
 
 #[tokio::test]
 async fn readiness_reports_what_is_missing() {
-    let clock = Clock::start();
-    let watchdogs = Watchdogs {
-        hello_thread: heartbeat(clock),
-        vip_thread: heartbeat(clock),
-        controller: heartbeat(clock),
-    };
-    let (unready_tx, unready_rx) = watch::channel(Some("a list is missing".to_owned()));
+    let (not_ready_tx, not_ready_rx) = watch::channel(Some("a list is missing".to_owned()));
     let (segment, services) = (mpsc::channel(1).0, mpsc::channel(1).0);
-    let nothing: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
     let answers = http_handlers(
-        watchdogs,
-        unready_rx,
+        Vec::new(),
+        not_ready_rx,
         collector(segment, services),
-        nothing,
+        BTreeMap::new(),
         Arc::new(|_| true),
     );
     assert_eq!((answers.ready)(), Err("a list is missing".to_owned()));
-    unready_tx.send_replace(None);
+    not_ready_tx.send_replace(None);
     assert_eq!((answers.ready)(), Ok(()));
 }

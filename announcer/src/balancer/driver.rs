@@ -101,7 +101,7 @@ impl Driver {
             settings: BalancerSettings::default(),
             names_tx,
             resolved_rx,
-            _resolver: AbortOnDrop::spawn(resolve_names(names_rx, resolved_tx)),
+            _resolver: AbortOnDrop::spawn("backend names", resolve_names(names_rx, resolved_tx)),
             local_addresses: BTreeSet::new(),
             local_vips: BTreeSet::new(),
             ports_in_use: BTreeSet::new(),
@@ -123,7 +123,7 @@ impl Driver {
     /// Runs until `shutdown_rx` resolves.
     pub(super) async fn run(
         mut self,
-        mut shutdown_rx: oneshot::Receiver<()>,
+        mut shutdown_rx: watch::Receiver<bool>,
     ) -> anyhow::Result<()> {
         let mut retries = tokio::time::interval(RETRY_INTERVAL);
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -141,7 +141,7 @@ impl Driver {
                 Ok(()) = self.resolved_rx.changed() => {}
                 () = self.health_changed.notified() => {}
                 _ = retries.tick() => {}
-                _ = &mut shutdown_rx => return self.execute(Command::ResetAll).await,
+                _ = shutdown_rx.changed() => return self.execute(Command::ResetAll).await,
             }
             anyhow::ensure!(
                 !self.workers.as_ref().is_some_and(Workers::has_failed),
@@ -312,7 +312,7 @@ impl Driver {
     ) -> AbortOnDrop<()> {
         let (pool, clock, changed) =
             (Arc::clone(pool), self.clock, Arc::clone(&self.health_changed));
-        AbortOnDrop::spawn(async move {
+        AbortOnDrop::spawn("backend health check", async move {
             let (mut checker, listener) = (Checker::new(target), pool.frontend);
             loop {
                 let result = checker.next_result().await;

@@ -62,7 +62,7 @@ impl ConnectionHandle {
         events: ConnectionEventSender,
     ) -> Self {
         let (commands_tx, commands_rx) = mpsc::channel(WRITE_QUEUE);
-        let task = AbortOnDrop::spawn(async move {
+        let task = AbortOnDrop::spawn("BGP connection", async move {
             let connection = events.connection;
             match connecting.await {
                 Ok((stream, local)) => {

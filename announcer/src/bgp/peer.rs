@@ -82,7 +82,7 @@ impl PeerHandle {
             desired_tx,
             incoming_tx,
             status_requests_tx,
-            task: AbortOnDrop::spawn(peer_task.run()),
+            task: AbortOnDrop::spawn("BGP peer", peer_task.run()),
         }
     }
 

@@ -2,7 +2,10 @@
 
 use crate::cloud::CloudMetrics;
 use crate::config::cloud::{ApiConfig, CloudConfig};
+use crate::context::Context;
+use crate::daemon::Daemon;
 use announcer_core::cloud::metal_bgp::MetalBgp;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::CloudClient;
@@ -11,25 +14,25 @@ use tokio::sync::mpsc;
 use types::kubernetes::NodeName;
 use types::state_machine::StateMachine;
 
-/// Starts the task; `None` unless the peers come from Equinix Metal.
-///
-/// # Errors
-/// The HTTP client cannot be created.
-pub(crate) fn start(
-    config: &CloudConfig,
-    node: &NodeName,
-    clock: Clock,
+/// Starts the task, if the peers come from Equinix Metal.
+pub(super) fn start(
+    context: &Context,
+    daemon: &mut Daemon,
     metrics: &CloudMetrics,
-    events_tx: &mpsc::Sender<Event>,
-) -> anyhow::Result<Option<AbortOnDrop<()>>> {
-    let metal = match &config.api {
+) -> anyhow::Result<()> {
+    let metal = match &context.config.cloud.api {
         Some(ApiConfig::Metal(metal)) if metal.bgp => metal,
-        _ => return Ok(None),
+        _ => return Ok(()),
     };
     let client = CloudClient::new(metal.key.clone(), metrics.requests.clone())
         .map_err(anyhow::Error::msg)?;
-    let machine = MetalBgp::new(metal.node(node), metal.local_as, metal.bgp_password.clone());
-    Ok(Some(AbortOnDrop::spawn(run(machine, client, clock, events_tx.clone()))))
+    let machine = MetalBgp::new(
+        metal.node(&context.config.config.node),
+        metal.local_as,
+        metal.bgp_password.clone(),
+    );
+    daemon.spawn("Metal BGP peers", run(machine, client, context.clock, context.events_tx.clone()));
+    Ok(())
 }
 
 async fn run(
@@ -38,7 +41,7 @@ async fn run(
     clock: Clock,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let mut event = Some(Event::NodePeersUnavailable("no response yet".to_owned()));
+    let mut event = Some(Event::Feature(FeatureEvent::BgpPeers(Err("no response yet".to_owned()))));
     let (mut request, mut reported, mut has_peers) = (None, None, false);
     loop {
         if let Some(event) = event.take()
@@ -63,7 +66,7 @@ async fn run(
         event = match reported.clone() {
             Some(Ok(peers)) => {
                 has_peers = true;
-                Some(Event::NodePeersRead(peers))
+                Some(Event::Feature(FeatureEvent::BgpPeers(Ok(peers))))
             }
             Some(Err(error)) if has_peers => {
                 tracing::warn!(
@@ -72,7 +75,7 @@ async fn run(
                 );
                 None
             }
-            Some(Err(error)) => Some(Event::NodePeersUnavailable(error)),
+            Some(Err(error)) => Some(Event::Feature(FeatureEvent::BgpPeers(Err(error)))),
             None => None,
         };
     }

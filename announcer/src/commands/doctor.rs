@@ -14,7 +14,7 @@ use crate::k8s::node_name::correct_node_name;
 use announcer_core::doctor::{Facts, Finding, Level, SegmentFacts, announced_vips, diagnose};
 use announcer_core::election::frame::HelloKey;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::planner::state::ClusterState;
+use announcer_core::model::state::State;
 use announcer_core::planner::{Plan, plan};
 use futures::future::{OptionFuture, join_all};
 use prometheus_client::registry::Registry;
@@ -109,7 +109,7 @@ fn parse(arguments: &[String], env: &Environment) -> Result<ParsedArgs, ConfigEr
 async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     let requests = ApiRequestMetrics::register(&mut Registry::default());
     let connect = || kube_client::connect_lazily(&daemon_config.kubeconfig_search, &requests);
-    let connection = daemon_config.standalone.is_none().then(connect);
+    let connection = daemon_config.mode.standalone().is_none().then(connect);
     if let Some(connection) = &connection {
         correct_node_name(&connection.client, &mut daemon_config).await;
     }
@@ -126,7 +126,7 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     let plan = plan(planner.state(), &daemon_config.config);
     let key = files.hello_key.map(Arc::new);
     let (segments, missing_features) = tokio::join!(
-        observe_segments(&daemon_config, &plan, planner.state(), key),
+        observe_segments(&daemon_config, &plan, &planner.state().common, key),
         host::missing_features(&daemon_config, &plan),
     );
     Facts {
@@ -151,12 +151,12 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
 async fn observe_segments(
     daemon_config: &DaemonConfig,
     plan: &Plan,
-    state: &ClusterState,
+    state: &State,
     key: Option<Arc<HelloKey>>,
 ) -> BTreeMap<InterfaceName, SegmentFacts> {
     let vips = announced_vips(plan);
     let usable = vips.iter().filter_map(|(name, vips)| {
-        let interface = state.interface(name)?;
+        let interface = state.network.interface(name)?;
         (interface.carrier && interface.mac.is_some()).then_some((interface, vips))
     });
     let observed = usable.map(|(interface, vips)| {

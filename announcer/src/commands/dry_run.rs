@@ -95,7 +95,7 @@ impl OptionRow {
 fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<String> {
     let (config, timings) = (&daemon_config.config, &daemon_config.election.settings);
     let link = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
-    let standalone = daemon_config.standalone.as_ref();
+    let standalone = daemon_config.mode.standalone();
     Some(match variable {
         "vip_arp" => (config.arp && standalone.is_none_or(|it| it.announces)).to_string(),
         "vip_localpeer" => standalone?.local_peer.as_ref()?.to_string(),

@@ -100,7 +100,7 @@ fn scalar(text: &str) -> String {
 }
 
 fn render_config(daemon_config: &DaemonConfig, is_single: bool) -> Option<String> {
-    let standalone = daemon_config.standalone.as_ref()?;
+    let standalone = daemon_config.mode.standalone()?;
     let peer = |first: &str, Peer { id, host, port }: &Peer| {
         format!(
             "{first}id: {}\n  address: {}\n  port: {port}\n",

@@ -91,7 +91,7 @@ impl Macvlans {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         let group =
             FIRST_GROUP | u32::try_from(hash64(instance.as_bytes()) >> 40).unwrap_or_default();
-        let _connection = AbortOnDrop::spawn(connection);
+        let _connection = AbortOnDrop::spawn("netlink", connection);
         let macvlans = Self {
             handle,
             group,

@@ -31,17 +31,6 @@ impl Resolve for &FakeResolver {
     }
 }
 
-fn config(names: &[ControlPlaneAddress]) -> ControlPlaneConfig {
-    ControlPlaneConfig {
-        interface: None,
-        addresses: names.to_vec(),
-        port: 6443,
-        lease: ObjectKey::new("kube-system", "plndr-cp-lock"),
-        lease_annotations: BTreeMap::new(),
-        leader_election: true,
-    }
-}
-
 fn literal(text: &str) -> ControlPlaneAddress {
     ControlPlaneAddress::Vip(text.parse().unwrap())
 }
@@ -70,7 +59,7 @@ async fn reported_addresses(
     };
     tokio::select! {
         reported_addresses = collect_events => reported_addresses,
-        () = resolve_control_plane(config(names), DnsMode::First, Clock::start(), answers, events_tx) => panic!("it ended"),
+        () = resolve_control_plane(names.to_vec(), DnsMode::First, Clock::start(), answers, events_tx) => panic!("it ended"),
     }
 }
 
@@ -122,12 +111,11 @@ async fn it_ends_when_the_receiver_is_dropped() {
     let (events_tx, events_rx) = mpsc::channel(4);
     drop(events_rx);
     let answers = FakeResolver::of(&[]);
-    let config = |name| config(&[name]);
     let (first, clock) = (DnsMode::First, Clock::start());
-    resolve_control_plane(config(dns_name()), first, clock, &answers, events_tx).await;
+    resolve_control_plane(vec![dns_name()], first, clock, &answers, events_tx).await;
     let (events_tx, events_rx) = mpsc::channel(4);
     drop(events_rx);
-    resolve_control_plane(config(literal("192.0.2.40")), first, clock, &answers, events_tx).await;
+    resolve_control_plane(vec![literal("192.0.2.40")], first, clock, &answers, events_tx).await;
 }
 
 // Names of Services.
@@ -163,7 +151,7 @@ impl Resolve for &Zone {
 /// Returns the names in the next event with their address, or with `-` if there is none.
 async fn next_names(events_rx: &mut mpsc::Receiver<Event>) -> Vec<String> {
     let event = events_rx.recv().await.unwrap();
-    let Event::ServiceNamesResolved(names) = event else { panic!("{event:?}") };
+    let Event::Feature(FeatureEvent::ServiceNames(names)) = event else { panic!("{event:?}") };
     let text = |(name, result): (String, Result<BTreeSet<Vip>, _>)| {
         let first = result.ok().and_then(|vips| vips.first().copied());
         format!("{name} {}", first.map_or("-".to_owned(), |vip| vip.to_string()))

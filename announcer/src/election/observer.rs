@@ -6,7 +6,7 @@ use announcer_core::doctor::SegmentFacts;
 use announcer_core::election::frame::HelloKey;
 use announcer_core::election::{Input, Output};
 use announcer_core::model::interface::Interface;
-use announcer_core::planner::unannounced::ProbeResults;
+use announcer_core::model::state::ownership::ProbeResults;
 use shared::clock::Clock;
 use std::collections::BTreeSet;
 use std::future::poll_fn;

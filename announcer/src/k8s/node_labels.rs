@@ -1,6 +1,6 @@
 //! Labels this Node with the VIPs that it announces: all changes in one request, at most one a second.
 
-use announcer_core::planner::node::LabelChanges;
+use announcer_core::planner::node_labels::LabelChanges;
 use kube::Client;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
@@ -70,7 +70,7 @@ mod tests {
         let (client, server) = mock_client();
         let (changes_tx, changes_rx) = watch::channel(first);
         let node = NodeName("n1".to_owned());
-        (changes_tx, server, AbortOnDrop::spawn(run_node_labeler(client, node, changes_rx)))
+        (changes_tx, server, AbortOnDrop::spawn("test", run_node_labeler(client, node, changes_rx)))
     }
 
     fn accept(request: shared::testing::MockRequest) {

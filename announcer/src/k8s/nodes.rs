@@ -3,7 +3,10 @@
 
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::model::config::{Config, OwnershipMode};
-use announcer_core::planner::reserved_addresses::{NodeAddressKind, NodeAddresses};
+use announcer_core::model::reserved_addresses::{
+    NodeAddressKind, NodeAddresses, ReservedAddressEvent,
+};
+use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use kube::api::ListParams;
 use kube::core::PartialObjectMeta;
@@ -63,7 +66,7 @@ pub async fn watch_nodes(
             addresses: Vec::new(),
         };
         // The receiver is dropped at shutdown.
-        let _ = events_tx.send(Event::NodeUpdated(other)).await;
+        let _ = events_tx.send(Event::Cluster(ClusterEvent::NodeUpdated(other))).await;
         selector = selector.fields(&format!("metadata.name={own}"));
     }
     let is_partial = selector.field_selector.is_some();
@@ -94,7 +97,7 @@ async fn other_of_many(
             Ok(Err(_)) | Err(_) => None,
         };
         if error.as_ref().is_some_and(|status| status.code == 403) {
-            let _ = events_tx.send(Event::NodesForbidden).await;
+            let _ = events_tx.send(Event::Cluster(ClusterEvent::NodesForbidden)).await;
         }
         sleep(backoff.delay_after(error.as_deref())).await;
     }
@@ -109,20 +112,32 @@ async fn watch_selected(client: Client, selector: watcher::Config, events_tx: mp
         let (event, has_other_addresses) = match observed {
             WatchUpdate::Applied((node, addresses)) => {
                 let before = by_node.0.insert(node.name.0.clone(), addresses.clone());
-                (if_changed(node, &mut reported).map(Event::NodeUpdated), before != Some(addresses))
+                (
+                    if_changed(node, &mut reported)
+                        .map(ClusterEvent::NodeUpdated)
+                        .map(Event::Cluster),
+                    before != Some(addresses),
+                )
             }
             WatchUpdate::Deleted(key) => {
                 let name = NodeName(key.name.to_string());
                 reported.remove(&name);
-                (Some(Event::NodeDeleted(name)), by_node.0.remove(&*key.name).is_some())
+                (
+                    Some(Event::Cluster(ClusterEvent::NodeDeleted(name))),
+                    by_node.0.remove(&*key.name).is_some(),
+                )
             }
-            WatchUpdate::Synced => {
-                (Some(Event::NodesSynced), !std::mem::replace(&mut is_synced, true))
-            }
-            WatchUpdate::Forbidden => (Some(Event::NodesForbidden), false),
+            WatchUpdate::Synced => (
+                Some(Event::Cluster(ClusterEvent::NodesSynced)),
+                !std::mem::replace(&mut is_synced, true),
+            ),
+            WatchUpdate::Forbidden => (Some(Event::Cluster(ClusterEvent::NodesForbidden)), false),
         };
-        let addresses = (has_all && is_synced && has_other_addresses)
-            .then(|| Event::NodeAddressesChanged(by_node.all()));
+        let addresses = (has_all && is_synced && has_other_addresses).then(|| {
+            Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(
+                by_node.all(),
+            )))
+        });
         addresses.into_iter().chain(event)
     };
     let trim = |object| {
@@ -213,7 +228,7 @@ mod tests {
         let scope = NodeScope::OwnOfMany(name("n1"));
         let installed_rx = tokio::sync::watch::channel(Default::default()).1;
         let unwatched = UnwatchedAddresses { client, control_plane_lease: None, installed_rx };
-        let task = AbortOnDrop::spawn(watch_nodes(scope, unwatched, events_tx));
+        let task = AbortOnDrop::spawn("test", watch_nodes(scope, unwatched, events_tx));
         (server, events_rx, task)
     }
 
@@ -223,7 +238,7 @@ mod tests {
         server.next_request().await.respond(200, &list(&["n1", "n2"], "more"));
         assert_eq!(
             events_rx.recv().await,
-            Some(Event::NodeUpdated(node("n2", NodeHealth::HEALTHY)))
+            Some(Event::Cluster(ClusterEvent::NodeUpdated(node("n2", NodeHealth::HEALTHY))))
         );
         let status = json!({"addresses": [
             {"type": "InternalIP", "address": "192.0.2.1"},
@@ -242,7 +257,12 @@ mod tests {
             ("198.51.100.1", additional),
         ];
         let expected = expected.map(|(ip, kind)| (ip.parse().unwrap(), kind)).into();
-        assert_eq!(events_rx.recv().await, Some(Event::NodeAddressesChanged(expected)));
+        assert_eq!(
+            events_rx.recv().await,
+            Some(Event::Cluster(ClusterEvent::Reserved(
+                ReservedAddressEvent::NodeAddressesChanged(expected)
+            )))
+        );
         let request = server.next_request().await;
         assert!(request.uri.contains("fieldSelector=metadata.name%3Dn1"), "{}", request.uri);
     }
@@ -255,17 +275,23 @@ mod tests {
         assert!(!request.uri.contains("fieldSelector"), "{}", request.uri);
         request.respond(200, &list(&["n1", "n2"], ""));
         for name in ["n1", "n2"] {
-            let expected = Event::NodeUpdated(node(name, NodeHealth::HEALTHY));
+            let expected =
+                Event::Cluster(ClusterEvent::NodeUpdated(node(name, NodeHealth::HEALTHY)));
             assert_eq!(events_rx.recv().await, Some(expected));
         }
-        assert_eq!(events_rx.recv().await, Some(Event::NodeAddressesChanged(NodeAddresses::new())));
-        assert_eq!(events_rx.recv().await, Some(Event::NodesSynced));
+        assert_eq!(
+            events_rx.recv().await,
+            Some(Event::Cluster(ClusterEvent::Reserved(
+                ReservedAddressEvent::NodeAddressesChanged(NodeAddresses::new())
+            )))
+        );
+        assert_eq!(events_rx.recv().await, Some(Event::Cluster(ClusterEvent::NodesSynced)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_role_without_nodes_does_not_keep_the_program_from_starting() {
         let (mut server, mut events_rx, _task) = watch();
         server.next_request().await.respond_error(403);
-        assert_eq!(events_rx.recv().await, Some(Event::NodesForbidden));
+        assert_eq!(events_rx.recv().await, Some(Event::Cluster(ClusterEvent::NodesForbidden)));
     }
 }

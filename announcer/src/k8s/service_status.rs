@@ -46,13 +46,8 @@ impl VersionedPatch for StatusPatch {
         let status: Map<_, _> = ingress.into_iter().chain(conditions).collect();
         let status = (!status.is_empty()).then(|| object("status", status));
         let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));
-        let mappings = self
-            .0
-            .port_mappings
-            .as_ref()
-            .map(|text| (PORT_MAPPINGS, (!text.is_empty()).then_some(text)));
-        let dhcp = self.0.dhcp.iter().map(|(name, value)| (*name, Some(value)));
-        let annotations: BTreeMap<_, _> = host.into_iter().chain(mappings).chain(dhcp).collect();
+        let of_features = self.0.annotations.iter().map(|(name, value)| (*name, value.as_ref()));
+        let annotations: BTreeMap<_, _> = host.into_iter().chain(of_features).collect();
         let metadata = (!annotations.is_empty())
             .then(|| ("metadata".to_owned(), json!({"annotations": annotations})));
         Value::Object(status.into_iter().chain(metadata).collect())

@@ -5,6 +5,8 @@
 use crate::k8s::nodes::{AddressesByNode, node_addresses};
 use announcer_core::model::config::Config;
 use announcer_core::model::interface_input::InstalledByInterface;
+use announcer_core::model::reserved_addresses::ReservedAddressEvent;
+use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::groups::CONTROL_PLANE_LEASE;
 use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -105,7 +107,9 @@ impl UnwatchedAddresses {
         let api: Api<Lease> = Api::namespaced(self.client.clone(), &key.namespace);
         let lease = timeout(REQUEST_TIMEOUT, api.get_opt(&key.name)).await??;
         let addresses = lease.iter().flat_map(control_plane_vips).map(Vip::ip);
-        Ok(Some(Event::ControlPlaneLeaseRead(addresses.collect())))
+        Ok(Some(Event::Cluster(ClusterEvent::Reserved(
+            ReservedAddressEvent::ControlPlaneLeaseRead(addresses.collect()),
+        ))))
     }
 
     async fn list_nodes(&self) -> anyhow::Result<Event> {
@@ -115,6 +119,8 @@ impl UnwatchedAddresses {
         while let Some(node) = timeout(REQUEST_TIMEOUT, list.next()).await?? {
             by_node.0.insert(node.metadata.name.clone().unwrap_or_default(), node_addresses(&node));
         }
-        Ok(Event::NodeAddressesChanged(by_node.all()))
+        Ok(Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(
+            by_node.all(),
+        ))))
     }
 }

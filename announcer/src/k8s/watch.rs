@@ -1,17 +1,23 @@
 //! Watches for changes of the cluster and of this node, and sends them as events.
 
-use crate::cluster_id::{self, ClusterIdTask};
 use crate::config::DaemonConfig;
+use crate::k8s::cluster_id::{self, ClusterIdTask};
 use crate::k8s::nodes::{NodeScope, watch_nodes};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
+use announcer_core::model::reserved_addresses::ReservedAddressEvent;
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
 use kube::{Api, Client};
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
+use shared::kube_client::KubeConnection;
 use shared::kube_client::connector::ApiServers;
 use shared::tasks::AbortOnDrop;
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
@@ -20,43 +26,46 @@ use std::net::{IpAddr, SocketAddr};
 use tokio::sync::mpsc;
 use types::kubernetes::{NodeName, ObjectKey, Service, ServiceType};
 
-// Watches Services, EndpointSlices and Nodes.
-
-/// Starts the watches that the controller needs. Services and EndpointSlices are those of the configured namespace, or
-/// of all. If only the control plane is announced, the watch is just for the addresses of the API servers.
+/// Returns the watches that the controller needs, with their names. Services and EndpointSlices are those of the configured
+/// namespace, or of all. If only the control plane is announced, the watch is just for the addresses of the API servers.
 #[must_use]
-pub fn watch_cluster(
-    client: &Client,
-    options: &DaemonConfig,
-    (nodes, unwatched): (NodeScope, UnwatchedAddresses),
-    servers: Option<ApiServers>,
+pub fn cluster_watches(
+    connection: &KubeConnection,
+    config: &DaemonConfig,
+    nodes: NodeScope,
+    unwatched: UnwatchedAddresses,
     cluster_id: ClusterIdTask,
     events_tx: &mpsc::Sender<Event>,
-) -> Vec<AbortOnDrop<()>> {
-    let namespace = options.services_namespace.clone();
-    let (client, events_tx) = (|| client.clone(), || events_tx.clone());
-    if !options.config.services {
-        let api_server_watch =
-            servers.map(|servers| watch_api_server_endpoints(client(), Some(servers), events_tx()));
-        return api_server_watch.map(AbortOnDrop::spawn).into_iter().collect();
+) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
+    let (namespace, servers) = (config.services_namespace.clone(), connection.servers.clone());
+    let (client, events_tx) = (|| connection.client.clone(), || events_tx.clone());
+    if !config.config.services {
+        let watch =
+            |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
+        return servers.map(|servers| ("API server watch", watch(servers))).into_iter().collect();
     }
-    let mut tasks = vec![
-        AbortOnDrop::spawn(watch_services(client(), namespace.clone(), cluster_id, events_tx())),
-        AbortOnDrop::spawn(watch_endpoint_slices(client(), namespace, servers, events_tx())),
-        AbortOnDrop::spawn(watch_nodes(nodes, unwatched, events_tx())),
+    let mut watches = vec![
+        (
+            "Service watch",
+            watch_services(client(), namespace.clone(), cluster_id, events_tx()).boxed(),
+        ),
+        (
+            "EndpointSlice watch",
+            watch_endpoint_slices(client(), namespace, servers, events_tx()).boxed(),
+        ),
+        ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
     ];
-    let pools = options.config.tenant_pools.clone();
-    tasks.extend(
-        pools.map(|key| AbortOnDrop::spawn(watch_tenant_pools(client(), key, events_tx()))),
-    );
-    tasks
+    if let Some(key) = config.config.tenant_pools.clone() {
+        watches.push(("ConfigMap watch", watch_tenant_pools(client(), key, events_tx()).boxed()));
+    }
+    watches
 }
 
 async fn watch_tenant_pools(client: Client, key: ObjectKey, events_tx: mpsc::Sender<Event>) {
     let to_event = |update| {
         Some(match update {
-            ConfigMapUpdate::Data(data) => Event::TenantPoolsChanged(data),
-            ConfigMapUpdate::Forbidden => Event::TenantPoolsForbidden,
+            ConfigMapUpdate::Data(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
+            ConfigMapUpdate::Forbidden => Event::Cluster(ClusterEvent::TenantPoolsForbidden),
         })
     };
     watch_config_map(client, key, to_event, events_tx).await;
@@ -90,16 +99,23 @@ async fn watch_load_balancer_services(
     let to_events = |observed: WatchUpdate<(Service, Box<[IpAddr]>)>| {
         let (key, ips, event) = match observed {
             WatchUpdate::Applied((service, ips)) if service.kind == ServiceType::LoadBalancer => {
-                (service.key.clone(), ips, Event::ServiceUpdated(service))
+                (service.key.clone(), ips, Event::Cluster(ClusterEvent::ServiceUpdated(service)))
             }
             WatchUpdate::Applied((Service { key, .. }, ips)) => {
-                (key.clone(), ips, Event::ServiceDeleted(key))
+                (key.clone(), ips, Event::Cluster(ClusterEvent::ServiceDeleted(key)))
             }
-            WatchUpdate::Deleted(key) => (key.clone(), Box::default(), Event::ServiceDeleted(key)),
-            WatchUpdate::Synced => return vec![Event::ServicesSynced],
+            WatchUpdate::Deleted(key) => {
+                (key.clone(), Box::default(), Event::Cluster(ClusterEvent::ServiceDeleted(key)))
+            }
+            WatchUpdate::Synced => return vec![Event::Cluster(ClusterEvent::ServicesSynced)],
             WatchUpdate::Forbidden => return Vec::new(),
         };
-        vec![Event::ClusterIpsChanged(key, ips), event]
+        vec![
+            Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::ClusterIpsChanged(
+                key, ips,
+            ))),
+            event,
+        ]
     };
     let trim = |object| {
         let ips = convert::cluster_ips(&object);
@@ -130,12 +146,16 @@ async fn watch_endpoint_slices(
         .labels("kubernetes.io/service-name,!service.kubernetes.io/headless");
     let to_events = |observed| match observed {
         WatchUpdate::Applied((slice, addresses)) => [
-            Some(Event::EndpointSliceUpdated(slice)),
+            Some(Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice))),
             report_api_servers(addresses, servers.as_ref()),
         ],
-        WatchUpdate::Deleted(key) => [Some(Event::EndpointSliceDeleted(key)), None],
-        WatchUpdate::Synced => [Some(Event::EndpointSlicesSynced), None],
-        WatchUpdate::Forbidden => [Some(Event::EndpointSlicesForbidden), None],
+        WatchUpdate::Deleted(key) => {
+            [Some(Event::Cluster(ClusterEvent::EndpointSliceDeleted(key))), None]
+        }
+        WatchUpdate::Synced => [Some(Event::Cluster(ClusterEvent::EndpointSlicesSynced)), None],
+        WatchUpdate::Forbidden => {
+            [Some(Event::Cluster(ClusterEvent::EndpointSlicesForbidden)), None]
+        }
     };
     let trim = |object| {
         let addresses = convert::api_server_addresses(&object);
@@ -181,12 +201,13 @@ fn report_api_servers(
     servers: Option<&ApiServers>,
 ) -> Option<Event> {
     let addresses = addresses?;
-    let event = Event::ApiServerAddressesChanged(addresses.iter().map(SocketAddr::ip).collect());
+    let event =
+        Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::ApiServerAddressesChanged(
+            addresses.iter().map(SocketAddr::ip).collect(),
+        )));
     servers.into_iter().for_each(|servers| servers.set(addresses.clone()));
     Some(event)
 }
-
-// Watches the annotations of this Node that configure BGP peers.
 
 /// Sends the BGP peers in those annotations of `node` whose names begin with `prefix` to `events_tx`, whenever the Node
 /// changes.
@@ -208,17 +229,15 @@ fn bgp_peers_event(
     observed: WatchUpdate<Result<NodePeers, String>>,
     node: &NodeName,
 ) -> Option<Event> {
-    match observed {
-        WatchUpdate::Applied(Ok(annotated)) => Some(Event::NodePeersRead(annotated)),
-        WatchUpdate::Applied(Err(reason)) => Some(Event::NodePeersUnavailable(reason)),
-        WatchUpdate::Deleted(_) => {
-            Some(Event::NodePeersUnavailable(format!("there is no Node {node}")))
+    let peers = match observed {
+        WatchUpdate::Applied(peers) => peers,
+        WatchUpdate::Deleted(_) => Err(format!("there is no Node {node}")),
+        WatchUpdate::Forbidden => {
+            Err("the role does not allow listing and watching nodes".to_owned())
         }
-        WatchUpdate::Forbidden => Some(Event::NodePeersUnavailable(
-            "the role does not allow listing and watching nodes".to_owned(),
-        )),
-        WatchUpdate::Synced => None,
-    }
+        WatchUpdate::Synced => return None,
+    };
+    Some(Event::Feature(FeatureEvent::BgpPeers(peers)))
 }
 
 #[cfg(test)]

@@ -16,8 +16,8 @@ use crate::net::rtnetlink::{
     group_mask,
 };
 use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use announcer_core::planner::state::Event;
 use announcer_core::wire::netlink::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, encode_message,
     errno,
@@ -92,14 +92,14 @@ impl From<ReceiverDropped> for MonitorExit {
 }
 
 /// Sends an event for every interface, every address and the default interface of this network namespace, then
-/// [`Event::InterfacesSynced`] once, then an event for every change, until the receiver is dropped. Addresses with `mark`
+/// [`NetworkEvent::InterfacesSynced`] once, then an event for every change, until the receiver is dropped. Addresses with `mark`
 /// are ours.
 ///
 /// Waits while the queue is full. If the kernel's own queue overruns meanwhile, everything is listed again. Readers of
 /// `network_tx` are never waited for: they get the latest picture after each burst of changes.
 pub async fn run_link_monitor(
     mark: AddressMark,
-    events: Sender<Event>,
+    events: Sender<NetworkEvent>,
     network_tx: watch::Sender<Arc<HostNetwork>>,
     metrics: LinkMonitorMetrics,
 ) {
@@ -125,31 +125,9 @@ pub async fn run_link_monitor(
     }
 }
 
-/// Sends the changes between the pictures of `network_rx` as events, until the receiver of the events is dropped. While
-/// it is slow, only the latest picture counts.
-pub async fn forward_changes(
-    mut network_rx: watch::Receiver<Arc<HostNetwork>>,
-    events: Sender<Event>,
-) {
-    let mut forwarded = Arc::<HostNetwork>::default();
-    loop {
-        let latest = Arc::clone(&network_rx.borrow_and_update());
-        for event in forwarded.events_to(&latest) {
-            if events.send(event).await.is_err() {
-                return;
-            }
-        }
-        forwarded = latest;
-        if network_rx.changed().await.is_err() {
-            // The thread of the monitor has ended, which its starter learns from the receiver of its result.
-            return std::future::pending().await;
-        }
-    }
-}
-
 struct LinkMonitor {
     kernel_state: KernelState,
-    events: Sender<Event>,
+    events: Sender<NetworkEvent>,
     /// What all events so far add up to.
     network: Arc<HostNetwork>,
     network_tx: watch::Sender<Arc<HostNetwork>>,
@@ -172,7 +150,7 @@ impl LinkMonitor {
         self.send_events(new_events).await?;
         self.send_default_routes(&mut dump_socket).await?;
         if !self.network.is_synced() {
-            self.send_events([Event::InterfacesSynced]).await?;
+            self.send_events([NetworkEvent::InterfacesSynced]).await?;
         }
         let mut default_routes_stale = false;
         let mut reread_at = None;
@@ -234,7 +212,7 @@ impl LinkMonitor {
 
     async fn send_events(
         &mut self,
-        events: impl IntoIterator<Item = Event>,
+        events: impl IntoIterator<Item = NetworkEvent>,
     ) -> Result<(), ReceiverDropped> {
         for event in events {
             Arc::make_mut(&mut self.network).apply(event.clone());
@@ -312,7 +290,7 @@ impl KernelState {
     }
 
     /// Applies a change that the kernel reported. Returns the events for it; none if it was known.
-    fn apply(&mut self, kernel_event: NetlinkEvent) -> Vec<Event> {
+    fn apply(&mut self, kernel_event: NetlinkEvent) -> Vec<NetworkEvent> {
         match kernel_event {
             NetlinkEvent::InterfaceUpdated(link) => self.interface_updated(link),
             NetlinkEvent::InterfaceRemoved(index) => self.interface_removed(index),
@@ -326,13 +304,13 @@ impl KernelState {
 
     /// Replaces everything by a new dump. Returns the events for the differences, removals first, so that a name that
     /// moved to another interface is never reported twice.
-    fn replace(&mut self, listed: KernelTables) -> Vec<Event> {
+    fn replace(&mut self, listed: KernelTables) -> Vec<NetworkEvent> {
         let known = self.tables.links.values().map(|known| &known.interface);
         let renamed_or_gone = |link: &&Interface| {
             listed.links.get(&link.index).is_none_or(|new| new.interface.name != link.name)
         };
         let gone: Vec<u32> = known.filter(renamed_or_gone).map(|link| link.index).collect();
-        let mut events: Vec<Event> =
+        let mut events: Vec<NetworkEvent> =
             gone.into_iter().flat_map(|index| self.interface_removed(index)).collect();
         let known = self.tables.addresses.iter();
         let stale = known.filter(|(key, _)| !listed.addresses.contains_key(key));
@@ -356,7 +334,7 @@ impl KernelState {
     }
 
     /// Returns an event if the gateways differ from those reported last.
-    fn gateway_event(&mut self) -> Option<Event> {
+    fn gateway_event(&mut self) -> Option<NetworkEvent> {
         let known = self.default_routes.gateways.iter();
         let named =
             known.filter_map(|(index, gateways)| Some((self.name(*index)?, gateways.clone())));
@@ -365,17 +343,17 @@ impl KernelState {
             return None;
         }
         self.reported_gateways = gateways.clone();
-        Some(Event::GatewaysChanged(gateways))
+        Some(NetworkEvent::GatewaysChanged(gateways))
     }
 
     /// Returns an event if the default interface differs from the one reported last.
-    fn default_interface_event(&mut self) -> Option<Event> {
+    fn default_interface_event(&mut self) -> Option<NetworkEvent> {
         let name = self.default_routes.link.and_then(|index| self.name(index));
         if self.reported_default.as_ref() == Some(&name) {
             return None;
         }
         self.reported_default = Some(name.clone());
-        Some(Event::DefaultInterfaceChanged(name))
+        Some(NetworkEvent::DefaultInterfaceChanged(name))
     }
 
     /// Returns whether `kernel_event` may have changed the default routes. The kernel removes IPv4 routes silently when their
@@ -397,7 +375,7 @@ impl KernelState {
         }
     }
 
-    fn interface_updated(&mut self, link: KernelInterface) -> Vec<Event> {
+    fn interface_updated(&mut self, link: KernelInterface) -> Vec<NetworkEvent> {
         let index = link.interface.index;
         let known = self.tables.links.get(&index);
         if known == Some(&link) {
@@ -412,13 +390,13 @@ impl KernelState {
         events.extend(self.interface_event(index, reported.filter(|_| same_name)));
         if !same_name {
             let kept = self.addresses_on(index);
-            events.extend(kept.into_iter().map(Event::AddressUpdated));
+            events.extend(kept.into_iter().map(NetworkEvent::AddressUpdated));
         }
         events.extend(self.bridge_events(masters));
         events
     }
 
-    fn interface_removed(&mut self, index: u32) -> Vec<Event> {
+    fn interface_removed(&mut self, index: u32) -> Vec<NetworkEvent> {
         let mut events = self.removal_events(index);
         let gone = self.tables.links.remove(&index);
         self.tables.addresses.retain(|(on, ..), _| *on != index);
@@ -428,7 +406,7 @@ impl KernelState {
     }
 
     /// Returns an event for the interface `index` if it differs from `reported`.
-    fn interface_event(&mut self, index: u32, reported: Option<Interface>) -> Option<Event> {
+    fn interface_event(&mut self, index: u32, reported: Option<Interface>) -> Option<NetworkEvent> {
         let known = self.tables.links.get(&index)?;
         let down = !self.has_uplink_carrier(known);
         if down {
@@ -437,11 +415,11 @@ impl KernelState {
             self.reported_down.remove(&index)
         };
         let link = self.last_reported(self.tables.links.get(&index)?);
-        (reported.as_ref() != Some(&link)).then_some(Event::InterfaceUpdated(link))
+        (reported.as_ref() != Some(&link)).then_some(NetworkEvent::InterfaceUpdated(link))
     }
 
     /// Returns events for bridges whose carrier changed because of a port.
-    fn bridge_events(&mut self, masters: [Option<u32>; 2]) -> Vec<Event> {
+    fn bridge_events(&mut self, masters: [Option<u32>; 2]) -> Vec<NetworkEvent> {
         let mut events = Vec::new();
         for index in masters.into_iter().flatten() {
             let reported = self.tables.links.get(&index).map(|known| self.last_reported(known));
@@ -471,12 +449,12 @@ impl KernelState {
     }
 
     /// Returns the events for an interface that was removed or renamed; none if it was not known.
-    fn removal_events(&self, index: u32) -> Vec<Event> {
-        let link = self.name(index).map(Event::InterfaceRemoved);
-        self.addresses_on(index).into_iter().map(Event::AddressRemoved).chain(link).collect()
+    fn removal_events(&self, index: u32) -> Vec<NetworkEvent> {
+        let link = self.name(index).map(NetworkEvent::InterfaceRemoved);
+        self.addresses_on(index).into_iter().map(NetworkEvent::AddressRemoved).chain(link).collect()
     }
 
-    fn address_updated(&mut self, address: KernelAddress) -> Vec<Event> {
+    fn address_updated(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
         let before = self.tables.addresses.insert(address.key(), address);
         if before == Some(address) {
             return Vec::new();
@@ -488,14 +466,14 @@ impl KernelState {
         }
         let owner_changed =
             |known: &HostAddress| current.as_ref().map(|it| it.owner) != Some(known.owner);
-        let gone = known.filter(owner_changed).map(Event::AddressRemoved);
-        gone.into_iter().chain(current.map(Event::AddressUpdated)).collect()
+        let gone = known.filter(owner_changed).map(NetworkEvent::AddressRemoved);
+        gone.into_iter().chain(current.map(NetworkEvent::AddressUpdated)).collect()
     }
 
-    fn address_removed(&mut self, address: KernelAddress) -> Vec<Event> {
+    fn address_removed(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
         let known = self.tables.addresses.remove(&address.key());
         let gone = known.and_then(|known| self.host_address(known));
-        gone.map(Event::AddressRemoved).into_iter().collect()
+        gone.map(NetworkEvent::AddressRemoved).into_iter().collect()
     }
 
     /// Returns all addresses on the interface `index`; none while its name is not known.

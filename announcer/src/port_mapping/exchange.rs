@@ -150,7 +150,7 @@ impl Exchange {
             .max_buf_size(MAX_DOCUMENT_LEN)
             .handshake(TokioIo::new(stream))
             .await?;
-        let _connection = AbortOnDrop::spawn(connection);
+        let _connection = AbortOnDrop::spawn("UPnP connection", connection);
         let request = hyper::Request::builder()
             .uri(&url.path)
             .header("host", url.server.to_string())
@@ -172,7 +172,7 @@ impl Exchange {
 
     async fn neighbor(&self, ip: IpAddr) -> Result<Vec<u8>> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
-        let _connection = AbortOnDrop::spawn(connection);
+        let _connection = AbortOnDrop::spawn("UPnP connection", connection);
         let destination = NeighbourAttribute::Destination(match ip {
             IpAddr::V4(ip) => NeighbourAddress::Inet(ip),
             IpAddr::V6(ip) => NeighbourAddress::Inet6(ip),

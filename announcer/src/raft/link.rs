@@ -53,7 +53,7 @@ impl Link {
     ) -> (Self, AbortOnDrop<()>) {
         let (calls_tx, calls_rx) = mpsc::channel(QUEUE);
         let task = LinkTask { from, peer, encryption, problems, open: None };
-        (Self(Some(calls_tx)), AbortOnDrop::spawn(task.run(calls_rx)))
+        (Self(Some(calls_tx)), AbortOnDrop::spawn("raft link", task.run(calls_rx)))
     }
 
     /// Sends a request whose response does not matter.

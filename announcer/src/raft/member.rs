@@ -84,7 +84,10 @@ impl Member {
         let raft =
             Raft::new(id, Arc::new(settings), links.clone(), store.clone(), store.clone()).await?;
         let may_vote_tx = watch::Sender::new(false);
-        tasks.push(AbortOnDrop::spawn(end_abstention(raft.clone(), may_vote_tx.clone())));
+        tasks.push(AbortOnDrop::spawn(
+            "raft abstention",
+            end_abstention(raft.clone(), may_vote_tx.clone()),
+        ));
         let diverged = Notify::new();
         Ok(Self {
             config,

@@ -53,7 +53,10 @@ pub(super) async fn serve(member: Arc<Member>) {
             connections.remove(oldest.map_or(0, |(index, _)| index));
         }
         let ip = from.ip().to_canonical();
-        connections.push_back((ip, AbortOnDrop::spawn(handle(Arc::clone(&member), stream, ip))));
+        connections.push_back((
+            ip,
+            AbortOnDrop::spawn("raft connection", handle(Arc::clone(&member), stream, ip)),
+        ));
     }
 }
 

@@ -57,7 +57,13 @@ impl RunningPeer {
         let channels = RecordChannels { ownership_rx, view_tx, shutdown_rx };
         let task =
             RaftTask::new(config.local.id.clone(), Clock::start(), options, channels).unwrap();
-        Self { ownership_tx, view_rx, status_rx, shutdown_tx, task: AbortOnDrop::spawn(task.run()) }
+        Self {
+            ownership_tx,
+            view_rx,
+            status_rx,
+            shutdown_tx,
+            task: AbortOnDrop::spawn("test", task.run()),
+        }
     }
 
     fn own(&self, epoch: u64) {

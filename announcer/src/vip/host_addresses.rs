@@ -2,10 +2,10 @@
 //! reports it.
 
 use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{
     AddressOwner, HostAddress, InterfaceAddress, InterfaceName,
 };
-use announcer_core::planner::state::Event;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -23,9 +23,9 @@ impl HostAddresses {
     }
 
     /// Applies an event of the link monitor.
-    pub(super) fn apply(&mut self, mut event: Event) {
+    pub(super) fn apply(&mut self, mut event: NetworkEvent) {
         match &mut event {
-            Event::AddressUpdated(address)
+            NetworkEvent::AddressUpdated(address)
                 if !self.network.is_synced()
                     && address.is_host_prefix()
                     && address.is_temporary
@@ -33,7 +33,7 @@ impl HostAddresses {
             {
                 address.owner = AddressOwner::ThisProgram;
             }
-            Event::InterfacesSynced => self.inherited.clear(),
+            NetworkEvent::InterfacesSynced => self.inherited.clear(),
             _ => {}
         }
         self.network.apply(event);
@@ -42,12 +42,12 @@ impl HostAddresses {
     /// Records that the kernel has accepted `address` from this process. The link monitor may report it before or after
     /// this.
     pub(super) fn mark_installed(&mut self, address: &InterfaceAddress) {
-        self.apply(Event::AddressUpdated(our_address(address)));
+        self.apply(NetworkEvent::AddressUpdated(our_address(address)));
     }
 
     /// Records that the kernel has removed `address` for this process.
     pub(super) fn mark_removed(&mut self, address: &InterfaceAddress) {
-        self.apply(Event::AddressRemoved(our_address(address)));
+        self.apply(NetworkEvent::AddressRemoved(our_address(address)));
     }
 
     /// Returns all interfaces and addresses.
@@ -82,17 +82,21 @@ mod tests {
 
     #[test]
     fn an_unmarked_address_is_ours_if_a_previous_process_had_it_in_its_fence() {
-        let deprecated = || Event::AddressUpdated(HostAddress { is_temporary: true, ..unmarked() });
+        let deprecated =
+            || NetworkEvent::AddressUpdated(HostAddress { is_temporary: true, ..unmarked() });
         let inheriting = || HostAddresses::new([(vip("eth0").interface, vip("eth0").ip)].into());
-        let after = |mut host: HostAddresses, events: Vec<Event>| {
+        let after = |mut host: HostAddresses, events: Vec<NetworkEvent>| {
             events.into_iter().for_each(|event| host.apply(event));
             owners(&host)
         };
         assert_eq!(after(inheriting(), vec![deprecated()]), [AddressOwner::ThisProgram]);
         let foreign = [AddressOwner::OtherProgram];
         assert_eq!(after(HostAddresses::default(), vec![deprecated()]), foreign);
-        assert_eq!(after(inheriting(), vec![Event::AddressUpdated(unmarked())]), foreign);
-        assert_eq!(after(inheriting(), vec![Event::InterfacesSynced, deprecated()]), foreign);
+        assert_eq!(after(inheriting(), vec![NetworkEvent::AddressUpdated(unmarked())]), foreign);
+        assert_eq!(
+            after(inheriting(), vec![NetworkEvent::InterfacesSynced, deprecated()]),
+            foreign
+        );
     }
 
     #[test]

@@ -20,21 +20,20 @@ use crate::vip::state::{
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::fence::{WantedFences, wanted_fences};
-use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::{
     self, AnnouncedVip, InterfaceAddress, InterfaceName, InterfaceVip,
 };
 use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
 use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
-use announcer_core::planner::state::Event;
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use shared::clock::sleep_until;
 use shared::signals;
-use shared::tasks::{self, AbortOnDrop};
+use shared::tasks::{self, AbortOnDrop, ThreadEnd, spawn_thread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -148,22 +147,9 @@ pub fn start(
     metrics: VipMetrics,
     inputs: VipManagerInputs,
     outputs: VipManagerOutputs,
-) -> anyhow::Result<oneshot::Receiver<anyhow::Result<()>>> {
-    let (ended_tx, ended_rx) = oneshot::channel();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot create the runtime of the VIP thread")?;
-    let body = move || {
-        let result = runtime.block_on(run_vip_manager(config, metrics, inputs, outputs));
-        // At process exit there may be no receiver any more.
-        let _ = ended_tx.send(result);
-    };
-    std::thread::Builder::new()
-        .name("vips".to_owned())
-        .spawn(body)
-        .context("cannot start the VIP thread")?;
-    Ok(ended_rx)
+) -> anyhow::Result<ThreadEnd<anyhow::Result<()>>> {
+    spawn_thread("vips", || run_vip_manager(config, metrics, inputs, outputs))
+        .context("cannot start the VIP thread")
 }
 
 async fn run_vip_manager(
@@ -175,16 +161,14 @@ async fn run_vip_manager(
     let mark = AddressMark::for_instance(&config.instance);
     let (connection, handle, _) =
         rtnetlink::new_connection().context("cannot open a netlink socket")?;
-    let _netlink = AbortOnDrop::spawn(connection);
+    let _netlink = AbortOnDrop::spawn("netlink", connection);
     let (events_tx, events_rx) = mpsc::channel(INTERFACE_EVENT_QUEUE);
     let VipManagerOutputs { installed_tx, network_tx } = outputs;
     let network_rx = network_tx.subscribe();
-    let _link_monitor = AbortOnDrop::spawn(link_monitor::run_link_monitor(
-        mark,
-        events_tx,
-        network_tx,
-        metrics.links,
-    ));
+    let _link_monitor = AbortOnDrop::spawn(
+        "link monitor",
+        link_monitor::run_link_monitor(mark, events_tx, network_tx, metrics.links),
+    );
     let (announced_tx, announced_rx) = watch::channel(BTreeSet::new());
     let takeover_timer = TakeoverTimer::new(metrics.first_frame);
     let (election_heartbeat, clock) =
@@ -192,17 +176,13 @@ async fn run_vip_manager(
     let may_announce = move || election_heartbeat.is_fresh();
     let pending_takeovers = takeover_timer.clone();
     let on_sent = move |claim: &_| pending_takeovers.observe_first_frame(claim, clock.now());
-    let gateway_of = move |link: &_| first_ipv4(network_rx.borrow().gateways(link)?);
+    let gateway_of = move |link: &_| first_ipv4(&network_rx.borrow().gateways(link));
     let _announcer = config.announce_interval.map(|interval| {
         let frames = metrics.frames;
-        AbortOnDrop::spawn(run_announcer(
-            announced_rx,
-            interval,
-            may_announce,
-            on_sent,
-            gateway_of,
-            frames,
-        ))
+        AbortOnDrop::spawn(
+            "announcer",
+            run_announcer(announced_rx, interval, may_announce, on_sent, gateway_of, frames),
+        )
     });
     let own_hello = config.own_hello.filter(|_| config.arp);
     let unfenced_lifetime = match own_hello {
@@ -351,7 +331,7 @@ impl VipManager {
     /// Runs until `shutdown_rx` is true and all our addresses are removed.
     async fn run(
         mut self,
-        mut events_rx: mpsc::Receiver<Event>,
+        mut events_rx: mpsc::Receiver<NetworkEvent>,
         mut shutdown_rx: watch::Receiver<bool>,
     ) -> anyhow::Result<()> {
         let mut tick = interval(ROUND_INTERVAL);
@@ -386,7 +366,7 @@ impl VipManager {
         }
     }
 
-    fn apply_events(&mut self, first: Event, events_rx: &mut mpsc::Receiver<Event>) {
+    fn apply_events(&mut self, first: NetworkEvent, events_rx: &mut mpsc::Receiver<NetworkEvent>) {
         let queued = std::iter::from_fn(|| events_rx.try_recv().ok());
         std::iter::once(first).chain(queued).for_each(|event| self.host.apply(event));
     }

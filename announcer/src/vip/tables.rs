@@ -20,7 +20,7 @@ use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
 use announcer_core::model::traffic_rules::TrafficRules;
 use anyhow::Context;
 use futures::future::OptionFuture;
-use shared::tasks::send_if_changed;
+use shared::tasks::{send_if_changed, spawn_thread};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -88,11 +88,7 @@ impl TableManager {
         wanted_rx: watch::Receiver<Arc<WantedTables>>,
     ) -> anyhow::Result<watch::Receiver<InstalledTables>> {
         let (installed_tx, installed_rx) = watch::channel(InstalledTables::default());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let thread = std::thread::Builder::new().name("nftables".to_owned());
-        let run = self.run(wanted_rx, installed_tx);
-        runtime
-            .and_then(|runtime| thread.spawn(move || runtime.block_on(run)))
+        spawn_thread("nftables", || self.run(wanted_rx, installed_tx))
             .context("cannot start the nftables thread")?;
         Ok(installed_rx)
     }

@@ -18,7 +18,7 @@ impl Server {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let seen = Arc::clone(&requests);
-        let task = AbortOnDrop::spawn(async move {
+        let task = AbortOnDrop::spawn("test", async move {
             for response in responses {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = vec![0; 4096];

@@ -12,7 +12,7 @@ async fn serve_on_free_port(
 ) -> (SocketAddr, AbortOnDrop<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
-    (address, AbortOnDrop::spawn(serve_on(listener, registry, handlers)))
+    (address, AbortOnDrop::spawn("test", serve_on(listener, registry, handlers)))
 }
 
 fn healthy() -> Handlers {
@@ -119,7 +119,7 @@ async fn somebody_who_speaks_otherwise_is_not_taken_for_the_program() {
     use tokio::io::AsyncWriteExt;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let _other = AbortOnDrop::spawn(async move {
+    let _other = AbortOnDrop::spawn("test", async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.write_all(b"SSH-2.0-OpenSSH_9.2\r\n").await.unwrap();
     });

@@ -3,17 +3,11 @@
 pub mod community;
 pub mod service_annotations;
 
-use crate::address::Family;
 use crate::bgp::community::{Community, ExtendedCommunity, LargeCommunity};
-use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::num::NonZeroU8;
-use std::sync::Arc;
-use std::time::Duration;
+use std::net::IpAddr;
 
 /// Autonomous system number of four octets (RFC 6793); 0 is reserved (RFC 7607).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

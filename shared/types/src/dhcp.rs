@@ -1,16 +1,13 @@
 //! Annotations of a Service about DHCP.
 
-use crate::address::{Family, MacAddress, Vip};
+use crate::address::MacAddress;
 use crate::annotations::{
     DDNS, DHCP_BROADCAST, DHCP_LEASE, DHCP_NODE_MAC, HOSTNAME, HWADDR, MACVLAN_NAME, REQUESTED_IP,
     RP_FILTER,
 };
 use crate::hash::hash64;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
 /// Annotations of a Service about DHCP, not parsed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

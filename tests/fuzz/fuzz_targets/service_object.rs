@@ -13,10 +13,13 @@ mod texts;
 
 use announcer_core::model::config::Config;
 use announcer_core::model::hello::Epoch;
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::model::state::ownership::OwnershipEvent;
 use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason, VipGroup};
 use announcer_core::planner::plan;
-use announcer_core::planner::state::{ClusterState, Event};
+use announcer_core::planner::state::{Event, PlannerState};
 use libfuzzer_sys::arbitrary::{self, Arbitrary, Unstructured};
 use libfuzzer_sys::fuzz_target;
 use serde_json::{Value, json};
@@ -114,15 +117,20 @@ fn announce(service: &Service) {
         serving_nodes: ["n1".to_owned()].into(),
         ready_nodes: ["n1".to_owned()].into(),
     };
-    let mut state = ClusterState::default();
+    let mut state = PlannerState::default();
     for event in [
-        Event::InterfaceUpdated(Interface { name: name.clone(), index: 2, mac, carrier: true }),
-        Event::ServiceUpdated(service.clone()),
-        Event::EndpointSliceUpdated(slice),
-        Event::ServicesSynced,
-        Event::EndpointSlicesSynced,
-        Event::NodesSynced,
-        Event::InterfacesSynced,
+        Event::Network(NetworkEvent::InterfaceUpdated(Interface {
+            name: name.clone(),
+            index: 2,
+            mac,
+            carrier: true,
+        })),
+        Event::Cluster(ClusterEvent::ServiceUpdated(service.clone())),
+        Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)),
+        Event::Cluster(ClusterEvent::ServicesSynced),
+        Event::Cluster(ClusterEvent::EndpointSlicesSynced),
+        Event::Cluster(ClusterEvent::NodesSynced),
+        Event::Network(NetworkEvent::InterfacesSynced),
     ] {
         state.apply(event);
     }
@@ -141,14 +149,18 @@ fn announce(service: &Service) {
     let vips: Vec<_> = groups.values().flat_map(|group| group.vips.clone()).collect();
     let groups = groups.iter().map(|(id, group)| (*id, owned(group))).collect();
     let ownership = Ownership { groups, settled: true, ..Ownership::default() };
-    state.apply(Event::OwnershipChanged([(name.clone(), ownership)].into()));
-    state.apply(Event::AnnouncedVipsChanged(vips.iter().map(|vip| (name.clone(), *vip)).collect()));
+    state.apply(Event::Ownership(OwnershipEvent::OwnershipChanged(
+        [(name.clone(), ownership)].into(),
+    )));
+    state.apply(Event::Ownership(OwnershipEvent::AnnouncedVipsChanged(
+        vips.iter().map(|vip| (name.clone(), *vip)).collect(),
+    )));
     let owning = plan(&state, &config);
     assert_eq!(owning.vip_groups, before.vip_groups);
     let update = owning.status_updates.get(&service.key);
     let names_host = update.is_some_and(|update| update.vip_host.is_some());
     assert_eq!(names_host, !vips.is_empty() && service.options.vip_host.as_deref() != Some("n1"));
-    state.apply(Event::ServiceUpdated(service.clone()));
+    state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service.clone())));
     assert_eq!(plan(&state, &config), owning);
 }
 

@@ -52,11 +52,11 @@ impl Exchange {
 }
 
 #[derive(Default)]
-struct Recorder {
+struct OwnerStore {
     exchanges: Vec<Exchange>,
 }
 
-impl Recorder {
+impl OwnerStore {
     fn record(&mut self, call: Call, response: Option<Response>) -> Result<Value> {
         let Response { status, body, .. } = response.context("no response")?;
         let body = if body.is_empty() { Value::Null } else { serde_json::from_str(&body)? };
@@ -78,7 +78,7 @@ impl Recorder {
 /// Makes every call that the client has, also where the double rejects it.
 fn exchanges() -> Result<Vec<Exchange>> {
     let (api, mut recorder) =
-        (MetalApi { url: format!("https://double{BASE_PATH}") }, Recorder::default());
+        (MetalApi { url: format!("https://double{BASE_PATH}") }, OwnerStore::default());
     let double = &mut MetalDouble::new(&["n1", "n10"]);
     double.page_size = 1;
     recorder.send(double, api.projects(PROJECT_NAME, 1))?;

@@ -1,9 +1,10 @@
 //! A node that says hello: the segment thread in a namespace, with the rest of the program played by the test.
 
+use announcer::context::InterfaceEvent;
 use announcer::election::metrics::HelloMetrics;
 use announcer::election::{
-    self, ElectionReports, ElectionRequest, HelloConfig, HelloThreadConfig, HelloThreadInputs,
-    HelloThreadOutputs, OwnershipEvent,
+    self, ElectionReports, ElectionRequest, HelloOptions, HelloThreadConfig, HelloThreadInputs,
+    HelloThreadOutputs,
 };
 use announcer::heartbeat::Heartbeat;
 use announcer_core::election::frame::HelloKey;
@@ -18,6 +19,7 @@ use announcer_core::model::vip_groups::{EligibleNodes, OwnershipByInterface, Vip
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +43,7 @@ pub(crate) struct Speaker {
     asks: mpsc::Sender<ElectionRequest>,
     ended_rx: oneshot::Receiver<()>,
     _records_tx: watch::Sender<Option<Arc<RecordedOwners>>>,
-    _news_rx: mpsc::Receiver<OwnershipEvent>,
+    _news_rx: mpsc::Receiver<InterfaceEvent>,
 }
 
 /// The link that everything happens on.
@@ -91,7 +93,7 @@ impl Speaker {
         let pulse = Heartbeat::new(clock, FENCE / 2);
         let sender = Sender { node: NodeName(node.to_owned()), instance: "svc".to_owned() };
         let key = key.map(|key| Arc::new(HelloKey::new(key.as_bytes()).unwrap()));
-        let hello = HelloConfig {
+        let hello = HelloOptions {
             interval: INTERVAL,
             port: PORT,
             key,
@@ -99,7 +101,7 @@ impl Speaker {
             spread: false,
             policy: announcer_core::election::ElectionPolicy::default(),
         };
-        let boot = election::boot_id();
+        let boot = BootId(RandomState::new().hash_one(()));
         let (counted, beats) = (metrics.clone(), pulse.clone());
         let wiring = HelloThreadConfig {
             sender,
@@ -112,6 +114,7 @@ impl Speaker {
             metrics: counted,
         };
         let inlets = HelloThreadInputs {
+            shutdown_rx: watch::channel(false).1,
             interfaces_rx: links_rx,
             installed_rx: placed_rx,
             lease_view_rx: records_rx,
@@ -123,7 +126,7 @@ impl Speaker {
         };
         // The thread stays in the namespace in which it was started.
         let starting =
-            namespace.start(move || async move { election::start(wiring, inlets, outlets) });
+            namespace.start(move || async move { election::start_thread(wiring, inlets, outlets) });
         let (ended_rx, asks) = starting.finish().unwrap();
         Self {
             metrics,

@@ -2,8 +2,8 @@
 
 use announcer::net::addresses::AddressMark;
 use announcer::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use announcer_core::planner::state::Event;
 use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 /// A running monitor and what it has told.
 pub(crate) struct View {
-    events: mpsc::Receiver<Event>,
+    events: mpsc::Receiver<NetworkEvent>,
     metrics: LinkMonitorMetrics,
     _monitor: Inside<()>,
     pub(crate) links: BTreeMap<InterfaceName, Interface>,
@@ -85,10 +85,12 @@ impl View {
     }
 
     /// A change must follow from what was told before it: nothing goes that was not there, nothing comes twice.
-    fn take(&mut self, event: Event) {
+    fn take(&mut self, event: NetworkEvent) {
         match event {
-            Event::InterfaceUpdated(link) => drop(self.links.insert(link.name.clone(), link)),
-            Event::InterfaceRemoved(name) => {
+            NetworkEvent::InterfaceUpdated(link) => {
+                drop(self.links.insert(link.name.clone(), link))
+            }
+            NetworkEvent::InterfaceRemoved(name) => {
                 assert!(self.links.remove(&name).is_some(), "{name} goes and was never there");
                 assert!(
                     self.addresses.iter().all(|address| address.interface != name),
@@ -96,26 +98,26 @@ impl View {
                 );
                 self.gone.insert(name);
             }
-            Event::AddressUpdated(address) => {
+            NetworkEvent::AddressUpdated(address) => {
                 assert!(
                     self.links.contains_key(&address.interface),
                     "{address:?} is on an unknown link"
                 );
                 assert!(self.addresses.insert(address.clone()), "{address:?} comes twice");
             }
-            Event::AddressRemoved(address) => {
+            NetworkEvent::AddressRemoved(address) => {
                 assert!(self.addresses.remove(&address), "{address:?} goes and was never there");
             }
-            Event::DefaultInterfaceChanged(name) => {
+            NetworkEvent::DefaultInterfaceChanged(name) => {
                 assert!(!self.told_default || self.default != name, "{name:?} is told twice");
                 self.told_default = true;
                 self.default = name;
             }
-            Event::GatewaysChanged(gateways) => {
+            NetworkEvent::GatewaysChanged(gateways) => {
                 assert_ne!(self.gateways, gateways, "told twice");
                 self.gateways = gateways;
             }
-            Event::InterfacesSynced => {
+            NetworkEvent::InterfacesSynced => {
                 assert!(!self.listed, "the first list is called whole twice");
                 self.listed = true;
             }

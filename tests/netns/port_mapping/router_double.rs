@@ -51,9 +51,9 @@ impl RouterDouble {
         ssdp.set_nonblocking(true)?;
         let listener = netns_socket::listen(lan, "router", (ADDRESS, 5000).into())?;
         let ports = Ports::default();
-        let searches = AbortOnDrop::spawn(answer_searches(UdpSocket::from_std(ssdp)?));
+        let searches = AbortOnDrop::spawn("test", answer_searches(UdpSocket::from_std(ssdp)?));
         Ok(Self {
-            _tasks: [searches, AbortOnDrop::spawn(serve(listener, Arc::clone(&ports)))],
+            _tasks: [searches, AbortOnDrop::spawn("test", serve(listener, Arc::clone(&ports)))],
             ports,
         })
     }

@@ -4,6 +4,7 @@ use super::given::Answer;
 use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus};
 use announcer_core::dhcp::record::{LeaseRecord, RecordedAddress};
 use announcer_core::dhcp::services::default_macvlan;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -32,7 +33,7 @@ pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
         }
         (record.mac, LeaseStatus { addresses, record: record.into(), is_writer: true, problem })
     });
-    Event::DhcpLeasesChanged(statuses.collect())
+    Event::Feature(FeatureEvent::Dhcp(statuses.collect()))
 }
 
 pub(crate) fn readable(plan: &DhcpPlan) -> Value {

@@ -3,13 +3,18 @@
 use super::group;
 use announcer_core::bgp::node_peers;
 use announcer_core::cloud::Assignment;
+use announcer_core::cloud::planning::CloudState;
 use announcer_core::dns::{DnsTracker, LookupResult};
-use announcer_core::health::api_server::ApiServerHealth;
 use announcer_core::model::config::{Config, PeerSource};
 use announcer_core::model::hello::{Epoch, GroupId};
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::model::state::health::{HealthEvent, ServerHealth};
+use announcer_core::model::state::ownership::OwnershipEvent;
 use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
-use announcer_core::planner::reserved_addresses::NodeAddressKind;
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use anyhow::{Context, Result, bail, ensure};
 use ipnet::IpNet;
@@ -124,7 +129,7 @@ enum ApiServer {
     Down,
 }
 
-impl From<ApiServer> for ApiServerHealth {
+impl From<ApiServer> for ServerHealth {
     fn from(health: ApiServer) -> Self {
         match health {
             ApiServer::Healthy => Self::Healthy,
@@ -215,7 +220,7 @@ impl<'a> Given<'a> {
             ensure!(read(&without)? != service, "the program does not read the annotation {name}");
         }
         self.services.insert(service.key.to_string());
-        Ok(Event::ServiceUpdated(service))
+        Ok(Event::Cluster(ClusterEvent::ServiceUpdated(service)))
     }
 
     fn slice(&self, object: &Value) -> Result<Event> {
@@ -224,7 +229,7 @@ impl<'a> Given<'a> {
         let slice = slice.context("the label kubernetes.io/service-name is missing")?;
         let service = slice.service.to_string();
         ensure!(self.services.contains(&service), "Service {service} was not given");
-        Ok(Event::EndpointSliceUpdated(slice))
+        Ok(Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)))
     }
 
     fn node(&self, object: &Value) -> Result<Vec<Event>> {
@@ -235,11 +240,16 @@ impl<'a> Given<'a> {
             Some(PeerSource::Annotations(prefix)) if node.name == self.config.node => {
                 let annotations = read.metadata.annotations.unwrap_or_default();
                 let peers = node_peers::read(prefix, &annotations);
-                Some(peers.map_or_else(Event::NodePeersUnavailable, Event::NodePeersRead))
+                Some(peers.map_or_else(
+                    |value| Event::Feature(FeatureEvent::BgpPeers(Err(value))),
+                    |value| Event::Feature(FeatureEvent::BgpPeers(Ok(value))),
+                ))
             }
             _ => None,
         };
-        Ok(std::iter::once(Event::NodeUpdated(node)).chain(node_peers).collect())
+        Ok(std::iter::once(Event::Cluster(ClusterEvent::NodeUpdated(node)))
+            .chain(node_peers)
+            .collect())
     }
 
     fn fact(&mut self, fact: Fact) -> Result<Vec<Event>> {
@@ -254,12 +264,17 @@ impl<'a> Given<'a> {
                 // A removed interface that comes back has another index.
                 self.links += 1;
                 let mac = ethernet.then_some(MacAddress::new([2, 0, 0, 0, 0, 1]));
-                Event::InterfaceUpdated(Interface { name, index: self.links, mac, carrier: up })
+                Event::Network(NetworkEvent::InterfaceUpdated(Interface {
+                    name,
+                    index: self.links,
+                    mac,
+                    carrier: up,
+                }))
             }
-            Fact::LinkRemoved(name) => Event::InterfaceRemoved(name),
-            Fact::DefaultRoute(link) => Event::DefaultInterfaceChanged(link),
+            Fact::LinkRemoved(name) => Event::Network(NetworkEvent::InterfaceRemoved(name)),
+            Fact::DefaultRoute(link) => Event::Network(NetworkEvent::DefaultInterfaceChanged(link)),
             Fact::Address(AddressFact { link, address, ours }) => {
-                Event::AddressUpdated(HostAddress {
+                Event::Network(NetworkEvent::AddressUpdated(HostAddress {
                     interface: link,
                     ip: address.addr(),
                     prefix_len: address.prefix_len(),
@@ -269,35 +284,51 @@ impl<'a> Given<'a> {
                         AddressOwner::OtherProgram
                     },
                     is_temporary: false,
-                })
+                }))
             }
             Fact::Announced(links) => {
                 let at = |(link, vips): (InterfaceName, BTreeSet<Vip>)| {
                     vips.into_iter().map(move |vip| (link.clone(), vip))
                 };
-                Event::AnnouncedVipsChanged(links.into_iter().flat_map(at).collect())
+                Event::Ownership(OwnershipEvent::AnnouncedVipsChanged(
+                    links.into_iter().flat_map(at).collect(),
+                ))
             }
-            Fact::ApiServer(health) => Event::ApiServerHealthChanged(health.into()),
-            Fact::KubeProxy(health) => Event::KubeProxyHealthChanged(health == KubeProxy::Healthy),
+            Fact::ApiServer(health) => {
+                Event::Health(HealthEvent::ServerHealthChanged(health.into()))
+            }
+            Fact::KubeProxy(health) => {
+                Event::Health(HealthEvent::KubeProxyHealthChanged(health == KubeProxy::Healthy))
+            }
             Fact::ControlPlaneAddresses(vips) => Event::ControlPlaneAddressesResolved(vips),
             Fact::Leased(answers) => super::dhcp::event(answers),
             Fact::LookedUp(answers) => self.looked_up(answers),
-            Fact::NodeAddresses(addresses) => Event::NodeAddressesChanged(
-                addresses.into_iter().map(|ip| (ip, NodeAddressKind::Primary)).collect(),
-            ),
-            Fact::ApiServerAddresses(addresses) => Event::ApiServerAddressesChanged(addresses),
+            Fact::NodeAddresses(addresses) => {
+                Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(
+                    addresses.into_iter().map(|ip| (ip, NodeAddressKind::Primary)).collect(),
+                )))
+            }
+            Fact::ApiServerAddresses(addresses) => Event::Cluster(ClusterEvent::Reserved(
+                ReservedAddressEvent::ApiServerAddressesChanged(addresses),
+            )),
             Fact::ClusterIps(all) => {
-                let event =
-                    |(key, ips): (String, _)| Ok(Event::ClusterIpsChanged(parse_key(&key)?, ips));
+                let event = |(key, ips): (String, _)| {
+                    Ok(Event::Cluster(ClusterEvent::Reserved(
+                        ReservedAddressEvent::ClusterIpsChanged(parse_key(&key)?, ips),
+                    )))
+                };
                 return all.into_iter().map(event).collect();
             }
-            Fact::Heard(nodes) => Event::HeardNodesChanged(nodes),
-            Fact::Probed(results) => Event::AddressesProbed(results),
-            Fact::Conflict(vip) => Event::AddressConflictConfirmed(vip),
-            Fact::Pools(data) => Event::TenantPoolsChanged(data),
+            Fact::Heard(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
+            Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
+            Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
+            Fact::Pools(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
             Fact::Cloud(states) => {
                 let assignments = states.into_iter().map(assignment).collect();
-                Event::CloudStateChanged { assignments, is_api_failing: false }
+                Event::Feature(FeatureEvent::Cloud(CloudState {
+                    assignments,
+                    is_api_failing: false,
+                }))
             }
             Fact::Router(answers) => super::port_mapping::event(answers)?,
             Fact::Shutdown(asked) => {
@@ -317,10 +348,10 @@ impl<'a> Given<'a> {
             Kind::Service => {
                 let known = self.services.contains(&key.to_string());
                 ensure!(known, "Service {key} was not given");
-                Event::ServiceDeleted(key)
+                Event::Cluster(ClusterEvent::ServiceDeleted(key))
             }
-            Kind::EndpointSlice => Event::EndpointSliceDeleted(key),
-            Kind::Node => Event::NodeDeleted(NodeName(name)),
+            Kind::EndpointSlice => Event::Cluster(ClusterEvent::EndpointSliceDeleted(key)),
+            Kind::Node => Event::Cluster(ClusterEvent::NodeDeleted(NodeName(name))),
         })
     }
 
@@ -348,7 +379,7 @@ impl<'a> Given<'a> {
             };
             self.dns_tracker.handle_input(Time::START, LookupResult { name, result });
         }
-        Event::ServiceNamesResolved(self.dns_tracker.resolved_names())
+        Event::Feature(FeatureEvent::ServiceNames(self.dns_tracker.resolved_names()))
     }
 
     /// Returns the event for a change of the leader election.
@@ -380,7 +411,7 @@ impl<'a> Given<'a> {
             }
             _ => {}
         }
-        Event::OwnershipChanged(self.ownership.clone())
+        Event::Ownership(OwnershipEvent::OwnershipChanged(self.ownership.clone()))
     }
 
     /// Returns the state of the election on `link`, which is settled unless a fact says otherwise.
@@ -409,19 +440,19 @@ fn parse_key(text: &str) -> Result<ObjectKey> {
 
 const fn listed(list: &List) -> Event {
     match list {
-        List::Services => Event::ServicesSynced,
-        List::EndpointSlices => Event::EndpointSlicesSynced,
-        List::Nodes => Event::NodesSynced,
-        List::Interfaces => Event::InterfacesSynced,
-        List::Pools => Event::TenantPoolsChanged(None),
+        List::Services => Event::Cluster(ClusterEvent::ServicesSynced),
+        List::EndpointSlices => Event::Cluster(ClusterEvent::EndpointSlicesSynced),
+        List::Nodes => Event::Cluster(ClusterEvent::NodesSynced),
+        List::Interfaces => Event::Network(NetworkEvent::InterfacesSynced),
+        List::Pools => Event::Cluster(ClusterEvent::TenantPoolsChanged(None)),
     }
 }
 
 fn forbidden(list: &List) -> Result<Event> {
     match list {
-        List::EndpointSlices => Ok(Event::EndpointSlicesForbidden),
-        List::Nodes => Ok(Event::NodesForbidden),
-        List::Pools => Ok(Event::TenantPoolsForbidden),
+        List::EndpointSlices => Ok(Event::Cluster(ClusterEvent::EndpointSlicesForbidden)),
+        List::Nodes => Ok(Event::Cluster(ClusterEvent::NodesForbidden)),
+        List::Pools => Ok(Event::Cluster(ClusterEvent::TenantPoolsForbidden)),
         _ => bail!("the program needs these"),
     }
 }

@@ -1,5 +1,6 @@
 //! Port mappings in the words of the case files.
 
+use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use announcer_core::port_mapping::plan::PlannedMappings;
 use announcer_core::port_mapping::record::{Grant, MappingKey, Method, Outcome, Problem};
@@ -32,7 +33,7 @@ pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Result<Event> {
         }
         Ok((key, outcome))
     });
-    Ok(Event::PortMappingsChanged(outcomes.collect::<Result<_>>()?))
+    Ok(Event::Feature(FeatureEvent::PortMapping(outcomes.collect::<Result<_>>()?)))
 }
 
 pub(crate) fn readable(mappings: &PlannedMappings) -> Value {

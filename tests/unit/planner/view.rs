@@ -213,7 +213,10 @@ fn route(attributes: &Attributes) -> Value {
 }
 
 fn status(write: &StatusUpdate) -> Value {
-    let StatusUpdate { version, ingress, conditions, vip_host: host, port_mappings, dhcp } = write;
+    let StatusUpdate { version, ingress, conditions, vip_host: host, annotations } = write;
+    let mut dhcp = annotations.clone();
+    let port_mappings =
+        dhcp.remove(types::annotations::PORT_MAPPINGS).map(Option::unwrap_or_default);
     let entries = |show: fn(&Ingress) -> Value| {
         let shown = ingress.as_ref()?.iter().map(show);
         Some(shown.collect::<Vec<_>>())

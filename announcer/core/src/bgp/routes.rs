@@ -1,10 +1,21 @@
-//! Routes to advertise by BGP.
+//! Routes to advertise by BGP: one for each prefix, merged from what the Services inside request.
+//!
+//! If healthier nodes serve the same VIP, its route is first advertised with GRACEFUL_SHUTDOWN (RFC 8326), so that routers with
+//! another path switch over; the planner withdraws it afterwards.
 
+use crate::model::bgp_peer::PeerConfig;
+use crate::model::config::{BgpConfig, Config};
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::problems::ServiceWarning;
+use crate::model::state::State;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::address::Family;
+use types::address::{Family, Vip};
 use types::bgp::Attributes;
+use types::bgp::community::Community;
+use types::kubernetes::Service;
 
 /// All routes to advertise to a peer; others are withdrawn.
 pub type Routes = BTreeMap<IpNet, Arc<Attributes>>;
@@ -28,4 +39,189 @@ pub const fn family_of(prefix: &IpNet) -> Family {
         IpNet::V4(_) => Family::V4,
         IpNet::V6(_) => Family::V6,
     }
+}
+
+/// Properties of the route to a VIP or prefix.
+#[derive(Debug, Clone, Default)]
+struct PlannedRoute {
+    attributes: Attributes,
+    /// Namespace of its Services; `None` for the control plane.
+    namespace: Option<Arc<str>>,
+    /// The route is to be withdrawn, because healthier nodes serve the VIP.
+    draining: bool,
+}
+
+impl PlannedRoute {
+    /// Merges the attributes of another Service with the same VIP: the first value wins, communities are combined.
+    fn merge_same_vip(&mut self, other: &Self) {
+        self.attributes = std::mem::take(&mut self.attributes).with_defaults(&other.attributes);
+        self.draining &= other.draining;
+    }
+
+    /// Merges the attributes of another VIP with the same prefix. A changed next hop and BLACKHOLE apply only if both
+    /// VIPs request them.
+    fn merge_same_prefix(&mut self, other: &Self) {
+        let (ours, theirs) = (&self.attributes, &other.attributes);
+        let next_hop = ours.next_hop.filter(|_| ours.next_hop == theirs.next_hop);
+        let has_blackhole = |it: &Attributes| it.communities.contains(&Community::BLACKHOLE);
+        let both_blackhole = has_blackhole(ours) && has_blackhole(theirs);
+        self.merge_same_vip(other);
+        self.attributes.next_hop = next_hop;
+        if !both_blackhole {
+            self.attributes.communities.remove(&Community::BLACKHOLE);
+        }
+    }
+
+    /// Merges the attributes of another namespace with the same prefix: only those stay that both request. One community of a
+    /// tenant could otherwise take the whole prefix off the network.
+    fn merge_other_namespace(&mut self, other: &Self) {
+        fn common<T: Copy + PartialEq + Default>(ours: T, theirs: T) -> T {
+            if ours == theirs { ours } else { T::default() }
+        }
+        let (ours, theirs) = (&self.attributes, &other.attributes);
+        self.attributes = Attributes {
+            next_hop: common(ours.next_hop, theirs.next_hop),
+            local_preference: common(ours.local_preference, theirs.local_preference),
+            med: common(ours.med, theirs.med),
+            prepend: common(ours.prepend, theirs.prepend),
+            communities: &ours.communities & &theirs.communities,
+            extended_communities: &ours.extended_communities & &theirs.extended_communities,
+            large_communities: &ours.large_communities & &theirs.large_communities,
+        };
+        self.draining &= other.draining;
+    }
+}
+
+/// Routes to the Services that this node serves.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceRoutes {
+    by_vip: BTreeMap<Vip, PlannedRoute>,
+    advertised: AdvertisedRoutes,
+}
+
+impl ServiceRoutes {
+    /// Replaces the routes to `vips` by those to the `announced` Services that this node serves.
+    pub(crate) fn replace(
+        &mut self,
+        vips: &BTreeSet<Vip>,
+        announced: &[EligibleService<'_>],
+        state: &State,
+        config: &Config,
+    ) {
+        let Some(bgp) = &config.bgp else { return };
+        let mut new: BTreeMap<Vip, PlannedRoute> = BTreeMap::new();
+        for eligible in announced.iter().filter(|eligible| eligible.is_served_here(state, config)) {
+            let requested = eligible.service.options.bgp_attributes.as_deref();
+            for vip in eligible.own_vips() {
+                let route = PlannedRoute {
+                    attributes: requested
+                        .map(|requested| requested.for_family(vip.family()))
+                        .unwrap_or_default(),
+                    namespace: Some(Arc::clone(&eligible.service.key.namespace)),
+                    draining: eligible.should_drain(state, config),
+                };
+                new.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
+            }
+        }
+        let prefixes: BTreeSet<IpNet> =
+            vips.iter().chain(new.keys()).map(|vip| bgp.aggregates.prefix_for(*vip)).collect();
+        vips.iter().for_each(|vip| drop(self.by_vip.remove(vip)));
+        self.by_vip.extend(new);
+        for prefix in prefixes {
+            self.advertised.set(prefix, self.in_prefix(prefix, bgp));
+        }
+    }
+
+    /// Returns the routes to VIPs that are advertised as `prefix`.
+    fn in_prefix(&self, prefix: IpNet, bgp: &BgpConfig) -> BTreeMap<Vip, PlannedRoute> {
+        let is_host = prefix.prefix_len() == prefix.max_prefix_len();
+        if let Some(vip) = Vip::new(prefix.addr()).ok().filter(|_| is_host) {
+            return self.by_vip.get(&vip).map(|route| (vip, route.clone())).into_iter().collect();
+        }
+        let inside =
+            self.by_vip.iter().filter(|(vip, _)| bgp.aggregates.prefix_for(**vip) == prefix);
+        inside.map(|(vip, route)| (*vip, route.clone())).collect()
+    }
+
+    /// Returns all routes, with those to `control_plane`.
+    pub(crate) fn with_control_plane(
+        &self,
+        control_plane: &[Vip],
+        config: &Config,
+    ) -> AdvertisedRoutes {
+        let mut advertised = self.advertised.clone();
+        let Some(bgp) = &config.bgp else { return advertised };
+        for prefix in control_plane.iter().map(|vip| bgp.aggregates.prefix_for(*vip)) {
+            let mut inside = self.in_prefix(prefix, bgp);
+            let more =
+                control_plane.iter().filter(|vip| bgp.aggregates.prefix_for(**vip) == prefix);
+            inside.extend(more.map(|vip| (*vip, PlannedRoute::default())));
+            advertised.set(prefix, inside);
+        }
+        advertised
+    }
+}
+
+/// Returns the warnings about invalid annotations of `service` for its routes.
+pub(crate) fn contribution(service: &Service, config: &Config) -> Contribution {
+    let requested = service.options.bgp_attributes.iter().filter(|_| config.bgp.is_some());
+    let warning = |error| ServiceWarning::OfFeature {
+        reason: "RouteIgnored",
+        message: format!("ignoring {error}"),
+    };
+    Contribution {
+        request_warnings: requested
+            .flat_map(|attributes| &attributes.errors)
+            .map(warning)
+            .collect(),
+        ..Contribution::default()
+    }
+}
+
+/// BGP routes, one for each prefix.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AdvertisedRoutes {
+    pub(crate) routes: Routes,
+    pub(crate) draining: BTreeSet<IpNet>,
+}
+
+impl AdvertisedRoutes {
+    /// Sets the route to `prefix`, merged from those to the VIPs `inside`.
+    fn set(&mut self, prefix: IpNet, inside: BTreeMap<Vip, PlannedRoute>) {
+        let mut by_namespace: BTreeMap<_, PlannedRoute> = BTreeMap::new();
+        for route in inside.into_values() {
+            let known = by_namespace.entry(route.namespace.clone());
+            known.and_modify(|known| known.merge_same_prefix(&route)).or_insert(route);
+        }
+        let mut inside = by_namespace.into_values();
+        self.draining.remove(&prefix);
+        let Some(mut route) = inside.next() else {
+            self.routes.remove(&prefix);
+            return;
+        };
+        inside.for_each(|other| route.merge_other_namespace(&other));
+        let PlannedRoute { mut attributes, draining, .. } = route;
+        // During shutdown, the BGP sessions mark all their routes themselves.
+        if draining {
+            attributes = attributes.with_graceful_shutdown();
+            self.draining.insert(prefix);
+        }
+        // Most routes have equal attributes: neighbors share them.
+        let neighbor = self.routes.range(..prefix).next_back().map(|(_, known)| known);
+        let shared = neighbor.filter(|known| ***known == attributes).cloned();
+        self.routes.insert(prefix, shared.unwrap_or_else(|| Arc::new(attributes)));
+    }
+}
+
+/// Returns `routes` with the default attributes of `peer`.
+#[must_use]
+pub fn with_peer_defaults<'a>(routes: &'a Routes, peer: &PeerConfig) -> Cow<'a, Routes> {
+    let defaults = &peer.options.attributes;
+    if *defaults == Attributes::default() {
+        return Cow::Borrowed(routes);
+    }
+    let completed = routes
+        .iter()
+        .map(|(prefix, own)| (*prefix, Attributes::clone(own).with_defaults(defaults)));
+    Cow::Owned(collect_routes(completed))
 }

@@ -1,6 +1,7 @@
 //! DHCP leases as the planner and the clients exchange them.
 
 use crate::dhcp::record::LeaseRecord;
+use crate::model::problems::ServiceWarning;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -147,4 +148,11 @@ pub struct DhcpLeaseStatus {
     pub expires_at: Option<u64>,
     /// What is wrong; only the node that holds the lease knows.
     pub problem: Option<String>,
+}
+
+impl LeaseProblem {
+    pub(super) fn warning(&self) -> ServiceWarning {
+        let reason = if matches!(self, Self::Waiting(_)) { "AwaitsDHCP" } else { "DHCPRefused" };
+        ServiceWarning::OfFeature { reason, message: self.to_string() }
+    }
 }

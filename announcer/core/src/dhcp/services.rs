@@ -2,14 +2,15 @@
 //! a Service can write.
 //!
 //! ```text
-//!   annotations -> leases -> Plan::dhcp -> clients -> Event::DhcpLeasesChanged -> addresses of the Services
+//!   annotations -> leases -> Plan::dhcp -> clients -> Event::Dhcp -> addresses of the Services
 //! ```
 
 use crate::dhcp::plan::{ClientSpec, LeaseProblem, LeaseStatus, LeaseStatuses};
 use crate::dhcp::record::{LeaseRecord, RecordedAddress};
+use crate::model::affected::Affected;
 use crate::model::config::{ClassRule, Config, ControlPlaneAddress, DhcpConfig};
+use crate::model::eligible_service::AnnotationChanges;
 use crate::model::tenants::TenantRules;
-use crate::planner::state::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use types::address::{
@@ -198,39 +199,36 @@ impl DhcpServices {
     ) {
         self.tenant_rules = rules;
         self.assignment.take();
-        services.for_each(|service| self.update_service(&service.key, Some(service)));
+        self.requests = services
+            .filter_map(|service| Some((service.key.clone(), self.request(service)?)))
+            .collect();
     }
 
-    /// Takes over a Service that was added or changed, or with `None` deleted.
-    pub(crate) fn update_service(&mut self, key: &ServiceKey, service: Option<&Service>) {
-        let request = service.and_then(|it| self.request(it));
-        if request.as_ref() != self.requests.get(key) {
-            self.assignment.take();
-            self.requests.remove(key);
-            self.requests.extend(request.map(|it| (key.clone(), it)));
+    /// Takes over a Service that was added or changed, or with `None` deleted. One changed request may give others another lease.
+    pub(crate) fn update_service(
+        &mut self,
+        key: &ServiceKey,
+        service: Option<&Service>,
+    ) -> Affected {
+        let request = service.and_then(|service| self.request(service));
+        if request.as_ref() == self.requests.get(key) {
+            return Affected::Nothing;
         }
+        self.assignment.take();
+        self.requests.remove(key);
+        self.requests.extend(request.map(|request| (key.clone(), request)));
+        Affected::services(self.requests.keys().cloned())
     }
 
-    /// Returns the Services whose leased addresses `event` may change; `None` if those of the control plane change, which concerns
-    /// all. One changed request may give others another lease.
-    pub(crate) fn services_affected_by(&self, event: &Event) -> Option<Vec<ServiceKey>> {
-        let is_request_changed = match event {
-            Event::ServiceUpdated(it) => {
-                !self.requests.is_empty() && self.request(it).as_ref() != self.requests.get(&it.key)
-            }
-            Event::ServiceDeleted(key) => self.requests.contains_key(key),
-            Event::DhcpLeasesChanged(statuses) => {
-                let is_changed = |it: &ClientSpec| statuses.get(&it.mac) != self.status(it.mac);
-                let changed = self
-                    .leases()
-                    .filter(|it| is_changed(&it.spec))
-                    .flat_map(|it| it.services.clone());
-                return (!self.control_plane.as_ref().is_some_and(is_changed))
-                    .then(|| changed.collect());
-            }
-            _ => false,
-        };
-        Some(if is_request_changed { self.requests.keys().cloned().collect() } else { Vec::new() })
+    /// Replaces what the clients know. The addresses of the control plane concern all Services.
+    pub(crate) fn apply(&mut self, statuses: LeaseStatuses) -> Affected {
+        let known = std::mem::replace(&mut self.statuses, statuses);
+        let is_changed = |spec: &ClientSpec| known.get(&spec.mac) != self.status(spec.mac);
+        if self.control_plane.as_ref().is_some_and(is_changed) {
+            return Affected::Everything;
+        }
+        let changed = self.leases().filter(|lease| is_changed(&lease.spec));
+        Affected::services(changed.flat_map(|lease| lease.services.clone()))
     }
 
     /// Returns where the addresses of `service` come from, with leased addresses in place of the requests for them.
@@ -250,10 +248,6 @@ impl DhcpServices {
             }
         }
         Ok(sources)
-    }
-
-    pub(crate) fn set_statuses(&mut self, statuses: LeaseStatuses) {
-        self.statuses = statuses;
     }
 
     pub(crate) fn status(&self, mac: MacAddress) -> Option<&LeaseStatus> {
@@ -328,10 +322,7 @@ impl DhcpServices {
     }
 
     /// Returns the annotations that this node has to write to `service`.
-    pub(crate) fn annotations_to_write(
-        &self,
-        service: &Service,
-    ) -> Option<BTreeMap<&'static str, String>> {
+    pub(crate) fn annotations_to_write(&self, service: &Service) -> Option<AnnotationChanges> {
         let record =
             &self.status(self.lease_of(&service.key)?.mac).filter(|it| it.is_writer)?.record;
         let own = self.requests.get(&service.key)?.spec.as_ref()?.as_ref().ok()?;
@@ -349,7 +340,7 @@ impl DhcpServices {
                 (!own.is_mac_preset || own.mac != record.mac)
                     .then(|| (HWADDR, record.mac.to_string())),
             );
-            annotations
+            annotations.into_iter().map(|(name, value)| (name, Some(value))).collect()
         })
     }
 }

@@ -1,7 +1,7 @@
 //! DNS names that Services request instead of addresses.
 //!
 //! ```text
-//!   annotations -> Plan::dns_names -> lookups -> Event::ServiceNamesResolved -> addresses of the Services
+//!   annotations -> Plan::dns_names -> lookups -> Event::ServiceNames -> addresses of the Services
 //! ```
 //!
 //! Each node looks the names up by itself, so answers may differ for a moment. What a Service gets of an answer follows
@@ -9,10 +9,15 @@
 //! not go because a DNS server is away, not even when this process is started again meanwhile.
 
 use crate::dns::{LookupError, ResolvedNames, choose_addresses};
+use crate::model::affected::Affected;
 use crate::model::config::DnsMode;
+use crate::model::eligible_service::Contribution;
+use crate::model::problems::{MissingAddress, ServiceWarning};
+use crate::model::state::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::{AddressRequest, AddressSource, Vip};
+use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{Service, ServiceKey};
 
 /// DNS names of all Services, and what they resolve to.
@@ -39,50 +44,62 @@ impl ServiceNames {
         Self { mode, ..Self::default() }
     }
 
-    /// Takes over the names of a Service that was added or changed.
-    pub(crate) fn update_service(&mut self, service: &Service) {
-        let names = service.dns_names();
-        if names.is_empty() || service.uses_ddns() {
-            self.by_service.remove(&service.key);
+    /// Takes over a Service that was added or changed, or with `None` deleted.
+    pub(crate) fn update_service(&mut self, key: &ServiceKey, service: Option<&Service>) {
+        let names = service
+            .filter(|service| !service.uses_ddns())
+            .map(Service::dns_names)
+            .unwrap_or_default();
+        if names.is_empty() {
+            self.by_service.remove(key);
         } else {
-            self.by_service.insert(service.key.clone(), names.into());
+            self.by_service.insert(key.clone(), names.into());
         }
     }
 
-    /// Forgets a Service that was deleted.
-    pub(crate) fn remove_service(&mut self, key: &ServiceKey) {
-        self.by_service.remove(key);
-    }
-
     /// Replaces the results of all lookups.
-    pub(crate) fn set_resolved(&mut self, resolved: ResolvedNames) {
-        self.resolved = resolved;
+    pub(crate) fn apply(&mut self, resolved: ResolvedNames) -> Affected {
+        Affected::by_replacing(&mut self.resolved, resolved, |known, new| {
+            let is_changed = |name: &String| known.get(name) != new.get(name);
+            let affected = self.by_service.iter().filter(|(_, names)| names.iter().any(is_changed));
+            Affected::services(affected.map(|(key, _)| key.clone()))
+        })
     }
 
-    /// Returns the results of all lookups.
-    pub(crate) const fn resolved(&self) -> &ResolvedNames {
-        &self.resolved
+    /// Returns the names to resolve for the Services of `cluster` that are `in_scope`, the most important first, so that all nodes
+    /// resolve the same if there are too many. Namespaces take turns. In each, a new name does not take the place of one in use.
+    pub(crate) fn plan(
+        &self,
+        cluster: &Cluster,
+        in_scope: impl Fn(&Service) -> bool,
+    ) -> Vec<String> {
+        let mut by_namespace: BTreeMap<&str, BTreeSet<(bool, &String)>> = BTreeMap::new();
+        for (key, names) in &self.by_service {
+            let Some(service) = cluster.service(key).filter(|service| in_scope(service)) else {
+                continue;
+            };
+            let of_namespace = by_namespace.entry(&key.namespace).or_default();
+            of_namespace.extend(names.iter().map(|name| (service.ingress.is_empty(), name)));
+        }
+        let turns: BTreeSet<_> =
+            by_namespace.values().flat_map(|names| names.iter().enumerate()).collect();
+        let mut seen = BTreeSet::new();
+        turns
+            .into_iter()
+            .map(|(_, (_, name))| *name)
+            .filter(|name| seen.insert(*name))
+            .cloned()
+            .collect()
     }
 
-    /// Returns the names of each Service that has any.
-    pub(crate) fn by_service(&self) -> impl Iterator<Item = (&ServiceKey, &[String])> {
-        self.by_service.iter().map(|(key, names)| (key, names.as_ref()))
+    /// Returns whether `name` was looked up, successfully or not.
+    pub(crate) fn is_looked_up(&self, name: &str) -> bool {
+        self.resolved.contains_key(name)
     }
 
     /// Returns the names of a Service.
     pub(crate) fn of_service(&self, key: &ServiceKey) -> &[String] {
         self.by_service.get(key).map(Box::as_ref).unwrap_or_default()
-    }
-
-    /// Returns the Services with a name that has another result in `resolved`.
-    pub(crate) fn services_affected_by(
-        &self,
-        resolved: &ResolvedNames,
-    ) -> impl Iterator<Item = &ServiceKey> {
-        let is_changed = move |name: &String| self.resolved.get(name) != resolved.get(name);
-        let affected =
-            self.by_service.iter().filter(move |(_, names)| names.iter().any(is_changed));
-        affected.map(|(key, _)| key)
     }
 
     /// Returns the addresses that `sources` stand for, in their order. `reported` are those in the status of `service`; the
@@ -120,6 +137,39 @@ impl ServiceNames {
         addresses
     }
 
+    /// Returns why the names of `service` give it no address at all.
+    pub(crate) fn missing_address(&self, service: &Service) -> Option<MissingAddress> {
+        let unresolved = self.unresolved(service)?;
+        let explanation = match &unresolved.error {
+            Some(error) => format!(
+                "{} gives it no address: correct the annotation {LOADBALANCER_IPS} or the records of the name; error of \
+                 the last lookup: {error}",
+                unresolved.name
+            ),
+            None => unresolved.to_string(),
+        };
+        let (label, warning) = match unresolved.error {
+            Some(LookupError::InvalidVip(_)) => {
+                ("addressInvalid", ServiceWarning::AddressInvalid(unresolved.to_string()))
+            }
+            Some(_) => ("nameNotResolved", unresolved.warning()),
+            None => (
+                "nameNotResolved",
+                ServiceWarning::NoAddress(format!("{unresolved}: check the resolver of the nodes")),
+            ),
+        };
+        Some(MissingAddress { label, explanation, warning, empties_status: false })
+    }
+
+    /// Returns the warning about a name that does not resolve, for a Service that has other addresses.
+    pub(crate) fn contribution(&self, service: &Service) -> Contribution {
+        let failed = self.unresolved(service).filter(|name| name.error.is_some());
+        Contribution {
+            request_warnings: failed.iter().map(UnresolvedName::warning).collect(),
+            ..Contribution::default()
+        }
+    }
+
     /// Returns the first name of `service` that gives it no address.
     pub(crate) fn unresolved(&self, service: &Service) -> Option<UnresolvedName> {
         self.of_service(&service.key).iter().find_map(|name| {
@@ -146,6 +196,14 @@ impl ServiceNames {
 
 fn has_family(service: &Service, vip: Vip) -> bool {
     service.families.is_empty() || service.families.contains(&vip.family())
+}
+
+impl UnresolvedName {
+    fn warning(&self) -> ServiceWarning {
+        let message =
+            format!("{self}; correct the annotation {LOADBALANCER_IPS} or the records of the name");
+        ServiceWarning::OfFeature { reason: "NameNotResolved", message }
+    }
 }
 
 impl fmt::Display for UnresolvedName {

@@ -7,24 +7,9 @@ fn at(seconds: u64) -> Time {
     Time::at(Duration::from_secs(seconds))
 }
 
-fn config(tracker: &[&str]) -> ControlPlaneConfig {
-    let name = |text: &&str| {
-        text.parse()
-            .map_or_else(|_| ControlPlaneAddress::Dns((*text).to_owned()), ControlPlaneAddress::Vip)
-    };
-    ControlPlaneConfig {
-        interface: None,
-        addresses: tracker.iter().map(name).collect(),
-        port: 6443,
-        lease: types::kubernetes::ObjectKey::new("kube-system", "plndr-cp-lock"),
-        lease_annotations: BTreeMap::new(),
-        leader_election: true,
-    }
-}
-
 /// Creates a tracker for one name.
 fn tracker(mode: DnsMode) -> DnsTracker {
-    DnsTracker::for_control_plane(&config(&[NAME]), mode)
+    DnsTracker::for_control_plane(&configured(&[NAME]), mode)
 }
 
 fn resolved(addresses: &[&str]) -> Result<Vec<IpAddr>, String> {
@@ -62,7 +47,7 @@ fn answer_lookup(
 #[test]
 fn a_configured_address_needs_no_lookup() {
     let mut tracker =
-        DnsTracker::for_control_plane(&config(&["192.0.2.40", "2001:db8::40"]), DnsMode::First);
+        DnsTracker::for_control_plane(&configured(&["192.0.2.40", "2001:db8::40"]), DnsMode::First);
     assert_eq!(addresses(&tracker, 0), "192.0.2.40 2001:db8::40");
     assert_eq!((tracker.handle_timeout(at(0)), tracker.next_timeout()), (vec![], None));
 }
@@ -84,7 +69,7 @@ fn a_name_is_looked_up_at_once_and_again_three_seconds_after_each_answer() {
 #[test]
 fn each_name_is_looked_up_by_itself_and_all_addresses_count() {
     let mut tracker = DnsTracker::for_control_plane(
-        &config(&["a.example", "192.0.2.40", "b.example"]),
+        &configured(&["a.example", "192.0.2.40", "b.example"]),
         DnsMode::First,
     );
     let both = ["a.example", "b.example"].map(|name| Output::LookUp(name.to_owned()));
@@ -404,4 +389,12 @@ fn names_beyond_the_limit_are_not_looked_up() {
     assert!(looked_up.iter().eq(&all[..64]));
     let too_many = "n64.example: Services have more than 64 DNS names, write the address instead";
     assert_eq!((known(&tracker).len(), known(&tracker)[64].as_str()), (70, too_many));
+}
+
+fn configured(texts: &[&str]) -> Vec<ControlPlaneAddress> {
+    let parse = |text: &&str| {
+        text.parse()
+            .map_or_else(|_| ControlPlaneAddress::Dns((*text).to_owned()), ControlPlaneAddress::Vip)
+    };
+    texts.iter().map(parse).collect()
 }

@@ -63,15 +63,18 @@ fn permissions(api: &ApiFacts) -> Finding {
 
 /// Checks that this Node exists, and whether other nodes are preferred to it.
 fn node(facts: &Facts) -> Option<Finding> {
-    let (state, name) = (facts.planner.state(), &facts.config.node);
+    let (state, name) = (&facts.planner.state().common, &facts.config.node);
     // Without Services, Nodes are not read.
-    state.nodes().next()?;
-    let Some(node) = state.node(name) else {
+    state.cluster.nodes().next()?;
+    let Some(node) = state.cluster.node(name) else {
         return Some(Finding::fails(
             "node",
             format!("the cluster has no Node {name}"),
             "Services with externalTrafficPolicy Local are not announced here, and a cordon is not noticed",
-            format!("set vip_nodename to one of: {}", list(state.nodes().map(|node| &node.name))),
+            format!(
+                "set vip_nodename to one of: {}",
+                list(state.cluster.nodes().map(|node| &node.name))
+            ),
         ));
     };
     let (reason, remedy) = match node.health {

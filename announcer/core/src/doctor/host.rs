@@ -3,8 +3,8 @@
 use super::{Facts, Finding, announced_vips, list};
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::NodeError;
+use crate::model::state::State;
 use crate::planner::Plan;
-use crate::planner::state::ClusterState;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
@@ -26,9 +26,9 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     // An unknown Node is a finding about the cluster.
     let errors = plan.node_errors.iter().filter(|it| !matches!(it, NodeError::NodeUnknown(_)));
     findings.extend(errors.map(node_error));
-    let state = facts.planner.state();
+    let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
-        let is_down = state.interface(interface).is_none_or(|it| !it.carrier);
+        let is_down = state.network.interface(interface).is_none_or(|it| !it.carrier);
         if facts.config.arp && !is_down {
             let addresses = list(own_addresses(state, interface).map(|it| {
                 let HostAddress { ip, prefix_len, .. } = it;
@@ -119,10 +119,11 @@ fn node_error(error: &NodeError) -> Finding {
 
 /// Returns the addresses of `interface` that are not ours.
 fn own_addresses<'a>(
-    state: &'a ClusterState,
+    state: &'a State,
     interface: &'a InterfaceName,
 ) -> impl Iterator<Item = &'a HostAddress> + Clone {
-    let on_interface = state.addresses().iter().filter(move |it| it.interface == *interface);
+    let on_interface =
+        state.network.addresses().iter().filter(move |it| it.interface == *interface);
     on_interface.filter(|it| it.owner == AddressOwner::OtherProgram && !it.is_link_local())
 }
 
@@ -132,7 +133,7 @@ fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
 }
 
 /// Checks that clients and this node have a route to each other: an address of the interface's subnet needs nothing else.
-fn subnets(state: &ClusterState, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
+fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for family in [Family::V4, Family::V6] {
         let own = own_addresses(state, interface).filter(|it| Family::of(it.ip) == family);
@@ -142,8 +143,8 @@ fn subnets(state: &ClusterState, interface: &InterfaceName, vips: &BTreeSet<Vip>
             .filter(|vip| !own.clone().any(|address| has_subnet_of(address, **vip)))
             .collect();
         let Some(first) = outside.first() else { continue };
-        let has_gateway = state.has_gateway(family);
-        let other = state.addresses().iter().find(|it| has_subnet_of(it, **first));
+        let has_gateway = state.network.has_gateway(family);
+        let other = state.network.addresses().iter().find(|it| has_subnet_of(it, **first));
         let remedy = match other {
             Some(other) => format!(
                 "{} has that subnet: set vip_servicesinterface=auto, or that interface",
@@ -175,21 +176,18 @@ fn subnets(state: &ClusterState, interface: &InterfaceName, vips: &BTreeSet<Vip>
 }
 
 /// Finds addresses that another program has added to this host: it answers for them although it does not own them.
-fn left_behind(
-    state: &ClusterState,
-    interface: &InterfaceName,
-    vips: &BTreeSet<Vip>,
-) -> Option<Finding> {
+fn left_behind(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Option<Finding> {
     let is_vip = |it: &&HostAddress| {
         it.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == it.ip)
     };
     // A former owner keeps a VIP on `lo` for IPVS.
-    let has_ipvs = state.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
+    let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
     let is_for_ipvs = |address: &HostAddress| {
         address.interface.0 == IPVS_INTERFACE
             || has_ipvs && address.interface.0 == "lo" && address.is_temporary
     };
-    let foreign = state.addresses().iter().filter(is_vip).filter(|address| !is_for_ipvs(address));
+    let foreign =
+        state.network.addresses().iter().filter(is_vip).filter(|address| !is_for_ipvs(address));
     let foreign: Vec<_> =
         foreign.map(|it| format!("{}/{} on {}", it.ip, it.prefix_len, it.interface)).collect();
     let first = foreign.first()?;
@@ -209,9 +207,9 @@ fn left_behind(
 
 /// Checks which addresses the kernel answers ARP requests for.
 fn arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
-    let state = facts.planner.state();
+    let state = &facts.planner.state().common;
     let arp_ignore = facts.sysctls.ipv4_maximum(interface, "arp_ignore")?;
-    let has_ipvs = state.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
+    let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
     if !facts.config.arp {
         return None;
     }
@@ -256,7 +254,7 @@ fn reverse_path_filter(
 ) -> Option<Finding> {
     let is_strict = facts.sysctls.ipv4_maximum(interface, "rp_filter") == Some(1);
     let has_ipv4 = vips.iter().any(|vip| vip.family() == Family::V4);
-    let default_interface = facts.planner.state().default_interface();
+    let default_interface = facts.planner.state().common.network.default_interface();
     if !is_strict || !has_ipv4 || default_interface == Some(interface) {
         return None;
     }

@@ -44,14 +44,14 @@ fn other_announcers(facts: &Facts) -> Vec<Finding> {
 }
 
 fn has_interface(facts: &Facts, name: &str) -> bool {
-    facts.planner.state().interface(&InterfaceName(name.to_owned())).is_some()
+    facts.planner.state().common.network.interface(&InterfaceName(name.to_owned())).is_some()
 }
 
 /// The kernel lists a new IPv6 address first, and several programs take the first one for that of the node.
 fn vips_as_node_address(facts: &Facts) -> Vec<Finding> {
-    let state = facts.planner.state();
-    let control_plane = state.control_plane_addresses().into_iter().flatten().copied();
-    let vips = state.services_by_vip().into_keys().chain(control_plane);
+    let state = &facts.planner.state().common;
+    let control_plane = state.control_plane.iter().flatten().copied();
+    let vips = facts.planner.state().services_by_vip().into_keys().chain(control_plane);
     let taken =
         vips.filter_map(|vip| Some((vip, facts.api.as_ref()?.node_addresses.get(&vip.ip())?)));
     let findings = taken.map(|(vip, field)| {
@@ -79,7 +79,7 @@ fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 
 /// kube-vip gives its macvlan interfaces no address, not even a link-local one.
 fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
-    let addresses = facts.planner.state().addresses();
+    let addresses = facts.planner.state().common.network.addresses();
     let names = plan.dhcp.leases.values().map(|it| &it.spec.macvlan);
     let managed: Vec<_> =
         names.filter(|name| addresses.iter().any(|it| it.interface.0 == **name)).collect();
@@ -96,7 +96,7 @@ fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
 /// For masquerading in BPF, Cilium prefers any public address of an interface to a private one.
 fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let is_public = |ip| matches!(ip, IpAddr::V4(ip) if crate::port_mapping::record::is_public(ip));
-    let addresses = facts.planner.state().addresses();
+    let addresses = facts.planner.state().common.network.addresses();
     let has_public = |name| {
         addresses.iter().any(|it| it.interface == name && !it.may_be_vip() && is_public(it.ip))
     };

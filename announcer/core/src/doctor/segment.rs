@@ -54,9 +54,13 @@ fn hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> V
             "give each node its own name (vip_nodename), and each cluster its own instance_name",
         )
     }));
-    let state = facts.planner.state();
-    let other_nodes: Vec<&NodeName> =
-        state.nodes().map(|node| &node.name).filter(|name| **name != facts.config.node).collect();
+    let state = &facts.planner.state().common;
+    let other_nodes: Vec<&NodeName> = state
+        .cluster
+        .nodes()
+        .map(|node| &node.name)
+        .filter(|name| **name != facts.config.node)
+        .collect();
     let heard: BTreeSet<&NodeName> = cluster_members(facts, segment)
         .map(|(sender, _)| &sender.node)
         .filter(|name| **name != facts.config.node)
@@ -83,12 +87,12 @@ fn cluster_members<'a>(
     facts: &'a Facts,
     segment: &'a SegmentFacts,
 ) -> impl Iterator<Item = (&'a Sender, &'a BTreeSet<MacAddress>)> {
-    let state = facts.planner.state();
-    let knows_nodes = state.nodes().next().is_some();
+    let state = &facts.planner.state().common;
+    let knows_nodes = state.cluster.nodes().next().is_some();
     segment
         .members
         .iter()
-        .filter(move |(sender, _)| !knows_nodes || state.node(&sender.node).is_some())
+        .filter(move |(sender, _)| !knows_nodes || state.cluster.node(&sender.node).is_some())
 }
 
 /// Checks that one host answers for each address, and that it is one of ours.
@@ -98,16 +102,16 @@ fn owners(
     segment: &SegmentFacts,
     vips: &BTreeSet<Vip>,
 ) -> Vec<Finding> {
-    let state = facts.planner.state();
+    let state = &facts.planner.state().common;
     let own_macs: BTreeSet<MacAddress> =
-        state.interfaces().filter_map(|interface| interface.mac).collect();
+        state.network.interfaces().filter_map(|interface| interface.mac).collect();
     let members: BTreeSet<MacAddress> =
         cluster_members(facts, segment).flat_map(|(_, macs)| macs).copied().collect();
     let (mut answered, mut silent) = (Vec::new(), Vec::new());
     // By those who answer, because one host may have many of the addresses.
     let (mut foreign, mut shared) = (VipsByHost::new(), VipsByHost::new());
     for vip in vips.intersection(&segment.probed) {
-        let is_here = state.has_host_address(interface, vip.ip());
+        let is_here = state.network.has_host_address(interface, vip.ip());
         let macs = segment.answers.get(&vip.ip()).into_iter().flatten();
         let macs: BTreeSet<MacAddress> =
             macs.filter(|mac| !own_macs.contains(*mac)).copied().collect();

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::model::config::Config;
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::state::cluster::ClusterEvent;
 use crate::planner::state::Event;
 use crate::planner::state::tests::facts::start;
 use crate::planner::tests::{config, endpoint, service};
@@ -25,23 +27,23 @@ fn mac(number: u8) -> MacAddress {
 }
 
 fn address(interface: &str, ip: &str, prefix_len: u8) -> Event {
-    Event::AddressUpdated(HostAddress {
+    Event::Network(NetworkEvent::AddressUpdated(HostAddress {
         interface: InterfaceName(interface.to_owned()),
         ip: ip.parse().unwrap(),
         prefix_len,
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
-    })
+    }))
 }
 
 fn node(name: &str, health: NodeHealth) -> Event {
     let name = NodeName(name.to_owned());
-    Event::NodeUpdated(Node {
+    Event::Cluster(ClusterEvent::NodeUpdated(Node {
         name,
         health,
         service_labels: BTreeMap::new(),
         addresses: Vec::new(),
-    })
+    }))
 }
 
 /// n1 and n2 of one cluster, with a Service whose addresses n2 has.
@@ -85,7 +87,7 @@ fn healthy() -> Facts {
         node("n1", NodeHealth::HEALTHY),
         node("n2", NodeHealth::HEALTHY),
         endpoint(&web),
-        Event::ServiceUpdated(web),
+        Event::Cluster(ClusterEvent::ServiceUpdated(web)),
     ];
     facts.after(start().into_iter().chain(objects))
 }
@@ -145,7 +147,8 @@ fn a_healthy_node_has_no_problems_and_says_what_was_checked() {
 #[test]
 fn interfaces_that_cannot_announce() {
     let interface = |carrier| Interface { name: eth0(), index: 2, mac: Some(mac(1)), carrier };
-    let mut down = healthy().after([Event::InterfaceUpdated(interface(false))]);
+    let mut down =
+        healthy().after([Event::Network(NetworkEvent::InterfaceUpdated(interface(false)))]);
     down.segments.clear();
     down.has_only(Level::Fails, "interface", &["eth0", "no carrier"]);
     let mut missing = healthy();
@@ -158,7 +161,9 @@ fn interfaces_that_cannot_announce() {
 #[test]
 fn an_address_needs_a_subnet_or_a_router() {
     let gone = |event| match event {
-        Event::AddressUpdated(address) => Event::AddressRemoved(address),
+        Event::Network(NetworkEvent::AddressUpdated(address)) => {
+            Event::Network(NetworkEvent::AddressRemoved(address))
+        }
         event => event,
     };
     let no_ipv6 = healthy().after([gone(address("eth0", "2001:db8::1", 64))]);
@@ -182,7 +187,9 @@ fn kernel_parameters_that_keep_addresses_from_answering() {
         healthy().with_sysctl(name, value).has_only(level, check, &[]);
     }
     // Strict filtering matters only where the default route uses another interface.
-    let other_default = Event::DefaultInterfaceChanged(Some(InterfaceName("eth1".to_owned())));
+    let other_default = Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(InterfaceName(
+        "eth1".to_owned(),
+    ))));
     let mut behind = healthy().after([other_default]);
     behind.config.services_interface = Some(eth0());
     behind.has_only(Level::Warning, "rpFilter", &["eth0"]);
@@ -200,8 +207,12 @@ impl Facts {
 fn kube_proxy_in_mode_ipvs_needs_strict_arp() {
     let name = InterfaceName("kube-ipvs0".to_owned());
     let ipvs = Interface { name, index: 9, mac: Some(mac(9)), carrier: false };
-    let with_ipvs =
-        || healthy().after([Event::InterfaceUpdated(ipvs.clone()), address("kube-ipvs0", VIP, 32)]);
+    let with_ipvs = || {
+        healthy().after([
+            Event::Network(NetworkEvent::InterfaceUpdated(ipvs.clone())),
+            address("kube-ipvs0", VIP, 32),
+        ])
+    };
     with_ipvs().has_only(Level::Fails, "strictARP", &["arp_ignore is 0"]);
     let ignoring = || with_ipvs().with_sysctl("ipv4/conf/all/arp_ignore", 1);
     let announce = "ipv4/conf/all/arp_announce";
@@ -248,14 +259,21 @@ fn a_vip_that_the_node_names_as_its_own_address() {
 
 fn interface(name: &str) -> Event {
     let name = InterfaceName(name.to_owned());
-    Event::InterfaceUpdated(Interface { name, index: 9, mac: Some(mac(9)), carrier: true })
+    Event::Network(NetworkEvent::InterfaceUpdated(Interface {
+        name,
+        index: 9,
+        mac: Some(mac(9)),
+        carrier: true,
+    }))
 }
 
 /// Returns the checks that find a problem about other programs, after `events` on a node with a Service that has `address`.
 fn checks_of_other_programs(address: &str, events: Vec<Event>) -> Vec<&'static str> {
     let mut other = service("other", address);
     other.uid = "01234567-89ab".to_owned();
-    let facts = healthy().after([endpoint(&other), Event::ServiceUpdated(other)]).after(events);
+    let facts = healthy()
+        .after([endpoint(&other), Event::Cluster(ClusterEvent::ServiceUpdated(other))])
+        .after(events);
     let plan = plan(facts.planner.state(), &facts.config);
     other_programs::findings(&facts, &plan).into_iter().map(|it| it.check).collect()
 }
@@ -307,14 +325,19 @@ fn an_address_that_several_nodes_or_none_answer_for() {
     facts.segment().answers.remove(&vip);
     facts.has_only(Level::Fails, "owner", &["no host answers", VIP]);
     // This node has it: its own kernel does not answer its own question.
-    let Event::AddressUpdated(ours) = address("eth0", VIP, 32) else { panic!("not an address") };
-    let ours = Event::AddressUpdated(HostAddress { owner: AddressOwner::ThisProgram, ..ours });
+    let Event::Network(NetworkEvent::AddressUpdated(ours)) = address("eth0", VIP, 32) else {
+        panic!("not an address")
+    };
+    let ours = Event::Network(NetworkEvent::AddressUpdated(HostAddress {
+        owner: AddressOwner::ThisProgram,
+        ..ours
+    }));
     facts.after([ours]).has_only_none();
     let new = healthy().after([address("eth0", VIP, 32)]);
     new.has_only(Level::Warning, "service", &[VIP, "another program"]);
     let mut web = service("web", &format!("{VIP},{VIP6}"));
     web.ingress = vec![Ingress { ip: vip, is_vip: true, ports: web.ports.clone() }];
-    let left = new.after([Event::ServiceUpdated(web)]);
+    let left = new.after([Event::Cluster(ClusterEvent::ServiceUpdated(web))]);
     let checks: Vec<_> = left.problems().into_iter().map(|(_, check, _)| check).collect();
     assert_eq!(checks, ["address", "conflict"], "this host and n2 answer");
 }
@@ -368,7 +391,8 @@ fn the_cluster_and_its_rights() {
     facts.has_only(Level::Fails, "node", &["no Node typo"]);
     let cordoned = healthy().after([node("n1", NodeHealth::EXCLUDED)]);
     cordoned.has_only(Level::Warning, "node", &["cordoned"]);
-    let waiting = healthy().after([Event::ServiceUpdated(service("db", "192.0.2.9"))]);
+    let waiting =
+        healthy().after([Event::Cluster(ClusterEvent::ServiceUpdated(service("db", "192.0.2.9")))]);
     waiting.has_only(Level::Warning, "service", &["shop/db", "no endpoints"]);
 }
 

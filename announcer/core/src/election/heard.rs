@@ -5,9 +5,8 @@ use crate::election::{ElectionEvent, HelloElection, Output};
 use crate::model::heard_members::HeardMembers;
 use crate::model::hello::GroupId;
 use crate::model::recorded_owners::is_named_by_lease;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::kubernetes::{NodeName, Role};
+use types::kubernetes::Role;
 use types::state_machine::Time;
 
 /// Number of other live members from which on the loss of one leaves a witness for its successor.

@@ -3,7 +3,7 @@
 use crate::election::HelloElection;
 use crate::election::members::Member;
 use crate::election::takeover::RankKey;
-use crate::forwarding::ForwardingReport;
+use crate::model::forwarding_advert::ForwardingReport;
 use crate::model::hello::{Epoch, GroupId, GroupName, Sender};
 use crate::model::interface_input::DesiredState;
 use crate::model::vip_groups::{Ownership, TakeoverReason, VipGroup};

@@ -1,9 +1,11 @@
 //! Other nodes that ask for forwarded packets: which of them is the next hop, whether it is alive, and whether the packets
 //! arrive there.
 
-use crate::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
+use crate::forwarding::rules::ForwardingRules;
 use crate::forwarding::{MAX_SILENCE, Output, TableState};
-use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
+use crate::model::forwarding_advert::{
+    ForwardingAdvert, MAX_RING_NODES, NodeAddresses, VipBuckets,
+};
 use crate::model::hello::{BootId, Hello};
 use crate::model::vip_groups::RESTART_TIME;
 use std::collections::{BTreeMap, BTreeSet};

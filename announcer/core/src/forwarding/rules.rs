@@ -2,16 +2,10 @@
 //! kernel do. The rules are in `announcer-core`, the nftables table is in `protocols`.
 
 use crate::model::forwarding_advert::{NodeAddresses, VipBuckets};
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::ops::{BitAnd, BitOr};
-use std::time::Duration;
+use std::net::IpAddr;
 use types::address::{Family, Vip};
 use types::state_machine::Time;
-
-/// Limit of the nodes that a packet is offered to, one after the other.
-pub const MAX_RING_NODES: u8 = 12;
 
 /// What the kernel has to forward on one interface.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

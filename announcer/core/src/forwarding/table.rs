@@ -30,7 +30,8 @@
 //! The TTL tells whether a packet has passed the last node of the ring before: when it gets there again, every node has
 //! seen it. No rule raises a TTL, so no packet circles, whatever the tables of other nodes say.
 
-use crate::forwarding::rules::{ForwardingRules, MAX_RING_NODES};
+use crate::forwarding::rules::ForwardingRules;
+use crate::model::forwarding_advert::MAX_RING_NODES;
 use crate::wire::nftables::Expression::{
     self, Accept, AtRegisterOffset, ConntrackState, Count, Drop, Duplicate, Equal, Goto, Greater,
     Immediate, InNamedSet, Less, Mask, NotEqual, OverRate, RejectWithReset, WriteHeaderByte,

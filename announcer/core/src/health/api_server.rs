@@ -26,9 +26,8 @@
 //! When this process itself was delayed, an answer may be waiting to be read. The timeout is then extended by the
 //! delay, once for each timeout and by one probe interval at most.
 
-use serde::{Deserialize, Serialize};
+use crate::model::state::health::ServerHealth;
 use std::time::Duration;
-use types::kubernetes::NodeHealth;
 use types::state_machine::{StateMachine, Time};
 
 /// Time from one probe to the next.
@@ -70,41 +69,6 @@ pub enum Input {
     Failed,
 }
 
-/// Health of the API server.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
-)]
-pub enum ApiServerHealth {
-    /// Answers in time.
-    Healthy,
-    /// Answers, but took too long for the last answer.
-    Slow,
-    /// Does not answer; the reason is not known yet.
-    Unresponsive,
-    /// Not running, not ready, or without an answer for so long that the reason does not matter.
-    #[default]
-    Down,
-}
-
-impl ApiServerHealth {
-    /// Returns whether the server answers.
-    #[must_use]
-    pub const fn is_serving(self) -> bool {
-        matches!(self, Self::Healthy | Self::Slow)
-    }
-
-    /// Returns the health of a node with such a server, for the control plane.
-    #[must_use]
-    pub const fn node_health(self) -> NodeHealth {
-        match self {
-            Self::Healthy => NodeHealth::HEALTHY,
-            Self::Slow => NodeHealth::SLOW,
-            Self::Unresponsive => NodeHealth::UNRESPONSIVE,
-            Self::Down => NodeHealth::DOWN,
-        }
-    }
-}
-
 /// Action requested by the monitor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Output {
@@ -113,7 +77,7 @@ pub enum Output {
     /// Cancel the pending probe.
     CancelProbe,
     /// Report the new health.
-    Report(ApiServerHealth),
+    Report(ServerHealth),
     /// Log why the server has not become healthy since the start.
     LogHint,
 }
@@ -125,7 +89,7 @@ pub struct ApiServerMonitor {
     /// Time of the next probe.
     next_probe_at: Time,
     state: ProbeState,
-    reported: ApiServerHealth,
+    reported: ServerHealth,
     failures: u32,
     on_good: u32,
     /// Time since which all answers were in time and good or refused.
@@ -250,10 +214,10 @@ impl ApiServerMonitor {
     /// Returns `first`, followed by the health of the server if it has changed.
     fn report_change(&mut self, first: Option<Output>) -> Vec<Output> {
         let health = match self.state {
-            ProbeState::Healthy if self.is_slow => ApiServerHealth::Slow,
-            ProbeState::Healthy => ApiServerHealth::Healthy,
-            ProbeState::Unresponsive => ApiServerHealth::Unresponsive,
-            ProbeState::Unknown | ProbeState::Down => ApiServerHealth::Down,
+            ProbeState::Healthy if self.is_slow => ServerHealth::Slow,
+            ProbeState::Healthy => ServerHealth::Healthy,
+            ProbeState::Unresponsive => ServerHealth::Unresponsive,
+            ProbeState::Unknown | ProbeState::Down => ServerHealth::Down,
         };
         let before = std::mem::replace(&mut self.reported, health);
         let report = (before != health).then_some(Output::Report(health));

@@ -1,8 +1,5 @@
 //! Failure counts of two HTTP checks: the configured health check of the control plane, and kube-proxy on this host.
 
-use crate::planner::state::ClusterState;
-use types::kubernetes::NodeHealth;
-
 /// Health of the control plane according to a configured URL (`control_plane_health_check_address`): unhealthy after a
 /// number of failures in a row, healthy after one good answer. It is unhealthy before the first answer.
 #[derive(Debug, Clone, Copy)]
@@ -57,11 +54,6 @@ impl KubeProxyMonitor {
         };
         (self.reported.replace(is_healthy) != Some(is_healthy)).then_some(is_healthy)
     }
-}
-
-/// Returns the health of this node for Services, as far as it depends on kube-proxy.
-pub(crate) const fn kube_proxy_health(world: &ClusterState) -> NodeHealth {
-    if world.kube_proxy_failed() { NodeHealth::FAILING } else { NodeHealth::HEALTHY }
 }
 
 #[cfg(test)]

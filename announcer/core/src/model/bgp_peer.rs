@@ -1,6 +1,5 @@
 //! Options of a BGP peer, and the parameters of a session with it.
 
-use crate::bgp::routes::{Routes, collect_routes};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -101,20 +100,6 @@ pub struct PeerConfig {
     pub hold_time: Duration,
     /// Interval between KEEPALIVE messages; at most a third of the negotiated hold time.
     pub keepalive: Duration,
-}
-
-impl PeerConfig {
-    /// Returns `routes` with the default attributes of this peer.
-    #[must_use]
-    pub fn routes_with_defaults<'a>(&self, routes: &'a Routes) -> Cow<'a, Routes> {
-        if self.options.attributes == Attributes::default() {
-            return Cow::Borrowed(routes);
-        }
-        let own = |own: &Attributes| own.clone().with_defaults(&self.options.attributes);
-        Cow::Owned(collect_routes(
-            routes.iter().map(|(prefix, attributes)| (*prefix, own(attributes))),
-        ))
-    }
 }
 
 /// Distance to a BGP peer.

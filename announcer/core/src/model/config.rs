@@ -1,6 +1,6 @@
 //! Configuration of the announcer: parsed settings in types that exclude invalid combinations.
 
-use crate::model::bgp_peer::{NextHops, PeerName, PeerOptions, PeerSpec, RouterId, UpdateSource};
+use crate::model::bgp_peer::{PeerSpec, RouterId, UpdateSource};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use ipnet::IpNet;

@@ -1,10 +1,12 @@
-//! What a hello says about kept connections.
+//! What a hello and `kube-vip status` say about kept connections.
 
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::{BitAnd, BitOr};
 use std::time::Duration;
 use types::address::{Family, Vip};
+use types::kubernetes::NodeName;
 
 /// Set of hash buckets of VIPs; the bucket of a VIP is its lowest seven bits. So any number of VIPs fits into each
 /// hello, and VIPs that share a bucket only cost additional hops.
@@ -100,3 +102,37 @@ pub struct ForwardingAdvert {
     /// The same for IPv6.
     pub received_v6_ago: Duration,
 }
+
+/// Reason why connections cannot be kept on an interface.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ForwardingFailure {
+    /// Packets do not arrive at this next hop.
+    #[error(
+        "forwarded packets do not arrive at {0}, forwarding is off for an hour; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
+    )]
+    PacketsDropped(IpAddr),
+    /// The kernel has rejected the rules, with this error.
+    #[error(
+        "cannot install the nftables table ({0}), forwarding is off for an hour; load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
+    )]
+    RulesRejected(String),
+    /// The ring of some VIPs is too long; those of others still work.
+    #[error(
+        "some VIPs have connections on more than {MAX_RING_NODES} nodes of this segment, which is the limit"
+    )]
+    TooManyNodes,
+}
+
+/// State of forwarding on one interface, for `kube-vip status`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ForwardingReport {
+    /// Open connections of the VIPs that this node has given away.
+    pub here: BTreeMap<Vip, u32>,
+    /// Open connections of other former owners.
+    pub elsewhere: BTreeMap<NodeName, u32>,
+    /// Why connections are not kept.
+    pub failure: Option<ForwardingFailure>,
+}
+
+/// Limit of the nodes that a packet is offered to, one after the other.
+pub const MAX_RING_NODES: u8 = 12;

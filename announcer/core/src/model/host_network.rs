@@ -1,13 +1,36 @@
 //! Interfaces of this host, their addresses and the default routes: one picture, which the link monitor publishes.
 
+use crate::model::affected::Affected;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use crate::planner::state::Event;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::Family;
+use types::address::Vip;
 
 /// Gateways of the default routes, by interface.
 pub type GatewaysByInterface = BTreeMap<InterfaceName, BTreeSet<IpAddr>>;
+
+/// A change of the network configuration of this host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NetworkEvent {
+    /// An interface was added or changed.
+    InterfaceUpdated(Interface),
+    /// An interface was removed.
+    InterfaceRemoved(InterfaceName),
+    /// An address was added to an interface or changed.
+    AddressUpdated(HostAddress),
+    /// An address was removed from an interface.
+    AddressRemoved(HostAddress),
+    /// Interface of the default route: of the IPv4 one if there is one, otherwise of the IPv6 one.
+    DefaultInterfaceChanged(Option<InterfaceName>),
+    /// Complete set of gateways of default routes, by interface.
+    GatewaysChanged(GatewaysByInterface),
+    /// The initial list of interfaces, addresses and default routes is complete.
+    InterfacesSynced,
+    /// The result of any number of these changes, for a reader that may lag behind.
+    Replaced(Arc<HostNetwork>),
+}
 
 /// The network configuration of this host, as far as the announcer needs it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,29 +44,29 @@ pub struct HostNetwork {
 }
 
 impl HostNetwork {
-    /// Applies an event about interfaces, addresses or default routes; ignores all others.
-    pub fn apply(&mut self, event: Event) {
+    /// Applies an event.
+    pub fn apply(&mut self, event: NetworkEvent) {
         match event {
-            Event::InterfaceUpdated(interface) => {
+            NetworkEvent::InterfaceUpdated(interface) => {
                 self.interfaces.insert(interface.name.clone(), interface);
             }
-            Event::InterfaceRemoved(name) => {
+            NetworkEvent::InterfaceRemoved(name) => {
                 self.interfaces.remove(&name);
                 self.addresses.retain(|address| address.interface != name);
             }
-            Event::AddressUpdated(address) => {
+            NetworkEvent::AddressUpdated(address) => {
                 self.remove_address(&address);
                 self.addresses.insert(address);
             }
-            Event::AddressRemoved(address) => self.remove_address(&address),
-            Event::DefaultInterfaceChanged(interface) => {
+            NetworkEvent::AddressRemoved(address) => self.remove_address(&address),
+            NetworkEvent::DefaultInterfaceChanged(interface) => {
                 self.last_default_interface =
                     interface.clone().or_else(|| self.last_default_interface.take());
                 self.default_interface = interface;
             }
-            Event::GatewaysChanged(gateways) => self.gateways = gateways,
-            Event::InterfacesSynced => self.synced = true,
-            _ => {}
+            NetworkEvent::GatewaysChanged(gateways) => self.gateways = gateways,
+            NetworkEvent::InterfacesSynced => self.synced = true,
+            NetworkEvent::Replaced(network) => self.clone_from(&network),
         }
     }
 
@@ -58,40 +81,68 @@ impl HostNetwork {
         }
     }
 
-    /// Returns the events that turn this picture into `new`. Removals come first, so that a name that moved to another
-    /// interface is never known twice.
+    /// Applies `event` to the picture of the planner. The monitor's own picture is taken over as it is, and compared once.
+    pub(crate) fn update(known: &mut Arc<Self>, event: NetworkEvent) -> Affected {
+        let new = if let NetworkEvent::Replaced(new) = event {
+            new
+        } else {
+            let mut new = Self::clone(known);
+            new.apply(event);
+            Arc::new(new)
+        };
+        Affected::by_replacing(known, new, |known, new| known.affected_by(new))
+    }
+
+    fn affected_by(&self, new: &Self) -> Affected {
+        let changed: Vec<_> = self.addresses.symmetric_difference(&new.addresses).collect();
+        let only_host_prefixes = changed.iter().all(|address| address.is_host_prefix())
+            && self.interfaces == new.interfaces
+            && self.default_interface == new.default_interface
+            && self.last_default_interface == new.last_default_interface
+            && self.gateways == new.gateways
+            && self.synced == new.synced;
+        // An owner adds and removes thousands of its own.
+        let foreign = changed.iter().filter(|address| address.owner == AddressOwner::OtherProgram);
+        let vips = foreign.filter_map(|address| Vip::new(address.ip).ok());
+        if only_host_prefixes { Affected::vips(vips) } else { Affected::Everything }
+    }
+
+    /// Returns `true` if `ip` is on `interface` as a host address (/32 or /128), no matter who added it.
     #[must_use]
-    pub fn events_to(&self, new: &Self) -> Vec<Event> {
-        let key =
-            |address: &HostAddress| (address.interface.clone(), address.ip, address.prefix_len);
-        let added: Vec<&HostAddress> = new.addresses.difference(&self.addresses).collect();
-        // A changed address is replaced, and never missing for a moment.
-        let replaced: BTreeSet<_> = added.iter().map(|address| key(address)).collect();
-        let gone = self.addresses.difference(&new.addresses);
-        let gone = gone.filter(|address| !replaced.contains(&key(address))).cloned();
-        let mut events: Vec<Event> = gone.map(Event::AddressRemoved).collect();
-        let removed = self.interfaces.keys().filter(|name| !new.interfaces.contains_key(name));
-        events.extend(removed.cloned().map(Event::InterfaceRemoved));
-        let updated = new.interfaces.values();
-        let updated = updated.filter(|it| self.interfaces.get(&it.name) != Some(it)).cloned();
-        events.extend(updated.map(Event::InterfaceUpdated));
-        events.extend(added.into_iter().cloned().map(Event::AddressUpdated));
-        // Also one that came and went in the meantime, because it is the last known.
-        let mut known_default = &self.default_interface;
-        if self.last_default_interface != new.last_default_interface {
-            known_default = &new.last_default_interface;
-            events.push(Event::DefaultInterfaceChanged(known_default.clone()));
-        }
-        if *known_default != new.default_interface {
-            events.push(Event::DefaultInterfaceChanged(new.default_interface.clone()));
-        }
-        if self.gateways != new.gateways {
-            events.push(Event::GatewaysChanged(new.gateways.clone()));
-        }
-        if new.synced && !self.synced {
-            events.push(Event::InterfacesSynced);
-        }
-        events
+    pub fn has_host_address(&self, interface: &InterfaceName, ip: IpAddr) -> bool {
+        self.host_addresses(interface, ip).next().is_some()
+    }
+
+    fn host_addresses(
+        &self,
+        interface: &InterfaceName,
+        ip: IpAddr,
+    ) -> impl Iterator<Item = &HostAddress> {
+        let length = if ip.is_ipv4() { 32 } else { 128 };
+        let (us, other) = (AddressOwner::ThisProgram, AddressOwner::OtherProgram);
+        let host_address = |owner, is_temporary| HostAddress {
+            interface: interface.clone(),
+            ip,
+            prefix_len: length,
+            owner,
+            is_temporary,
+        };
+        self.addresses.range(host_address(us, false)..=host_address(other, true))
+    }
+
+    /// Returns `true` if `interface` has IPv6, which gives it a link-local address at least.
+    #[must_use]
+    pub fn has_ipv6(&self, interface: &InterfaceName) -> bool {
+        let lowest = HostAddress {
+            interface: interface.clone(),
+            ip: std::net::Ipv6Addr::UNSPECIFIED.into(),
+            prefix_len: 0,
+            owner: AddressOwner::ThisProgram,
+            is_temporary: false,
+        };
+        let on_interface =
+            self.addresses.range(lowest..).take_while(|address| address.interface == *interface);
+        on_interface.into_iter().any(|address| !address.is_host_prefix())
     }
 
     /// Returns the interface `name`.
@@ -130,8 +181,8 @@ impl HostNetwork {
 
     /// Returns the gateways of default routes through `interface`.
     #[must_use]
-    pub fn gateways(&self, interface: &InterfaceName) -> Option<&BTreeSet<IpAddr>> {
-        self.gateways.get(interface)
+    pub fn gateways(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
+        self.gateways.get(interface).cloned().unwrap_or_default()
     }
 
     /// Returns whether a default route of `family` has a gateway.
@@ -150,69 +201,42 @@ impl HostNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::planner::state::tests::facts::event;
-    use proptest::collection::vec;
-    use proptest::prelude::*;
 
-    /// Applies events as the link monitor sends them: no address before its interface.
-    fn network_after(events: impl IntoIterator<Item = Event>) -> HostNetwork {
-        let mut network = HostNetwork::default();
-        for event in events {
-            let is_early = |address: &HostAddress| network.interface(&address.interface).is_none();
-            if !matches!(&event, Event::AddressUpdated(address) if is_early(address)) {
-                network.apply(event);
-            }
-        }
-        network
-    }
-
-    fn eth(number: u32) -> InterfaceName {
-        InterfaceName(format!("eth{number}"))
-    }
-
-    fn address(ip: &str, owner: AddressOwner) -> HostAddress {
-        HostAddress {
-            interface: eth(0),
-            ip: ip.parse().unwrap(),
-            prefix_len: 32,
+    fn address(prefix_len: u8, owner: AddressOwner) -> NetworkEvent {
+        let (interface, ip) = (InterfaceName("eth0".to_owned()), [192, 0, 2, 1].into());
+        NetworkEvent::AddressUpdated(HostAddress {
+            interface,
+            ip,
+            prefix_len,
             owner,
             is_temporary: false,
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn the_events_between_two_pictures_turn_one_into_the_other(
-            before in vec(event(), 0..40),
-            after in vec(event(), 0..40),
-        ) {
-            let old = network_after(before.clone());
-            let new = network_after(before.into_iter().chain(after));
-            let mut followed = old.clone();
-            old.events_to(&new).into_iter().for_each(|event| followed.apply(event));
-            prop_assert_eq!(&followed, &new);
-            prop_assert_eq!(new.events_to(&new), []);
-        }
+        })
     }
 
     #[test]
-    fn an_address_whose_owner_changes_is_never_missing() {
-        let other = Event::AddressUpdated(address("192.0.2.1", AddressOwner::OtherProgram));
-        let ours = Event::AddressUpdated(address("192.0.2.1", AddressOwner::ThisProgram));
-        let interface = Interface { name: eth(0), index: 2, mac: None, carrier: true };
-        let interface = Event::InterfaceUpdated(interface);
-        let old = network_after([interface.clone(), other]);
-        let new = network_after([interface, ours.clone()]);
-        assert_eq!(old.events_to(&new), [ours]);
+    fn host_prefix_affects_its_service_only_if_another_program_has_or_had_it() {
+        let mut network = Arc::default();
+        let mut update =
+            |prefix_len, owner| HostNetwork::update(&mut network, address(prefix_len, owner));
+        let its_service = Affected::vips(["192.0.2.1".parse().unwrap()]);
+        assert_eq!(update(32, AddressOwner::ThisProgram), Affected::NODE);
+        assert_eq!(update(32, AddressOwner::ThisProgram), Affected::Nothing);
+        assert_eq!(update(32, AddressOwner::OtherProgram), its_service);
+        assert_eq!(update(32, AddressOwner::ThisProgram), its_service);
+        assert_eq!(update(24, AddressOwner::OtherProgram), Affected::Everything);
     }
 
     #[test]
-    fn a_default_interface_that_came_and_went_is_the_last_known() {
-        let old = network_after([Event::DefaultInterfaceChanged(Some(eth(0)))]);
-        let mut new = old.clone();
-        new.apply(Event::DefaultInterfaceChanged(Some(eth(1))));
-        new.apply(Event::DefaultInterfaceChanged(None));
-        let expected = [Some(eth(1)), None].map(Event::DefaultInterfaceChanged);
-        assert_eq!(old.events_to(&new), expected);
+    fn default_interface_that_came_and_went_is_the_last_known() {
+        let (mut monitor, mut planner) = (HostNetwork::default(), Arc::default());
+        let eth1 = InterfaceName("eth1".to_owned());
+        monitor.apply(NetworkEvent::DefaultInterfaceChanged(Some(eth1.clone())));
+        monitor.apply(NetworkEvent::DefaultInterfaceChanged(None));
+        let affected = HostNetwork::update(&mut planner, NetworkEvent::Replaced(Arc::new(monitor)));
+        assert_eq!(affected, Affected::Everything);
+        assert_eq!(
+            (planner.default_interface(), planner.last_default_interface()),
+            (None, Some(&eth1))
+        );
     }
 }

@@ -1,9 +1,6 @@
 //! Reasons why a Service is not announced, and warnings about Services and this node. Logs, metrics and Events use the
 //! same texts.
 
-use crate::dhcp::plan::LeaseProblem;
-use crate::dns::LookupError;
-use crate::dns::service_names::UnresolvedName;
 use crate::model::config::{ClassRule, UnusableMode};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,8 +27,8 @@ pub enum NotAnnouncedReason {
     NoAddress,
     /// One of its addresses is invalid.
     AddressInvalid(InvalidVipError),
-    /// A DNS name gives it no address.
-    NameNotResolved(UnresolvedName),
+    /// The feature that it asks for an address has none.
+    AddressMissing(Box<MissingAddress>),
     /// It has no endpoint; with externalTrafficPolicy Local, no serving one.
     NoEndpoints,
     /// Another Service or the cluster already uses its address, with details.
@@ -46,10 +43,20 @@ pub enum NotAnnouncedReason {
     NotAllowed(String),
     /// Tenants are isolated, and this ConfigMap, which says what they may have, cannot be read.
     PoolsUnreadable(ObjectKey),
-    /// It requests addresses by DHCP only, and has no lease; with the problem, if this node knows one.
-    AwaitsDhcp(Option<LeaseProblem>),
     /// The only enabled announcement mode is not supported.
     ModeUnsupported(UnusableMode),
+}
+
+/// Why a feature has no address for a Service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingAddress {
+    /// Value in JSON.
+    pub(crate) label: &'static str,
+    /// Text for `kube-vip status`.
+    pub(crate) explanation: String,
+    pub(crate) warning: ServiceWarning,
+    /// The addresses in its status are not its own any more.
+    pub(crate) empties_status: bool,
 }
 
 impl NotAnnouncedReason {
@@ -61,18 +68,13 @@ impl NotAnnouncedReason {
             Self::ForeignClass => "class",
             Self::Deleting => "deleting",
             Self::NoAddress => "noAddress",
-            Self::AddressInvalid(_)
-            | Self::NameNotResolved(UnresolvedName {
-                error: Some(LookupError::InvalidVip(_)),
-                ..
-            }) => "addressInvalid",
-            Self::NameNotResolved(_) => "nameNotResolved",
+            Self::AddressInvalid(_) => "addressInvalid",
+            Self::AddressMissing(missing) => missing.label,
             Self::NoEndpoints => "noEndpoints",
             Self::AddressTaken(_) | Self::HostAddress(_) => "addressTaken",
             Self::LimitExceeded(_) => "limitExceeded",
             Self::InterfaceInvalid(_) => "interfaceInvalid",
             Self::NotAllowed(_) | Self::PoolsUnreadable(_) => "notAllowed",
-            Self::AwaitsDhcp(_) => "dhcp",
             Self::ModeUnsupported(_) => "modeUnsupported",
         }
     }
@@ -110,11 +112,7 @@ impl NotAnnouncedReason {
             Self::AddressInvalid(error) => {
                 format!("{error}: correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP")
             }
-            Self::NameNotResolved(UnresolvedName { name, error: Some(error) }) => format!(
-                "{name} gives it no address: correct the annotation {LOADBALANCER_IPS} or the records of the name; error of \
-                 the last lookup: {error}"
-            ),
-            Self::NameNotResolved(name) => name.to_string(),
+            Self::AddressMissing(missing) => missing.explanation.clone(),
             Self::NoEndpoints => without_endpoints(service.traffic_policy),
             Self::AddressTaken(detail)
             | Self::HostAddress(detail)
@@ -125,10 +123,6 @@ impl NotAnnouncedReason {
                 "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the administrator to allow it to \
                  list and watch that"
             ),
-            Self::AwaitsDhcp(Some(problem)) => problem.to_string(),
-            Self::AwaitsDhcp(None) => {
-                "waiting for a DHCP lease: \"kubectl describe service\" shows problems".to_owned()
-            }
             Self::ModeUnsupported(mode) => without_mode(*mode),
         }
     }
@@ -170,12 +164,15 @@ pub(crate) fn add_warning(all: &mut Warnings, service: &Service, warning: Servic
 /// Problem of a Service, reported once as a Warning Event.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ServiceWarning {
-    /// It gets no DHCP lease, or is about to lose it.
-    Dhcp(LeaseProblem),
+    /// A problem of a feature.
+    OfFeature {
+        /// `reason` of the Event.
+        reason: &'static str,
+        /// What is wrong, and what to do.
+        message: String,
+    },
     /// One of its addresses is invalid, with the reason.
     AddressInvalid(String),
-    /// A DNS name gives it no address, with the reason.
-    NameNotResolved(String),
     /// Another Service or the cluster already uses its address, with details.
     AddressTaken(String),
     /// It exceeds a limit, with details.
@@ -194,14 +191,6 @@ pub enum ServiceWarning {
     NotAnnounced(String),
     /// The group that it requests is ignored, with the reason. It is announced without.
     LeaseNameIgnored(String),
-    /// An annotation about its routes is ignored, with the reason. It is announced without.
-    RouteIgnored(String),
-    /// An annotation about port mappings is ignored, with the reason. It is announced without.
-    PortMappingIgnored(String),
-    /// The router does not forward all its ports, with details.
-    PortMappingFailed(String),
-    /// The cloud does not assign this address to its owner, with the reason.
-    CloudAssignmentFailed(Vip, String),
     /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
     NodeUnknown(NodeName),
     /// It requests features that this version does not have. It is announced without.
@@ -221,10 +210,8 @@ impl ServiceWarning {
     #[must_use]
     pub const fn reason(&self) -> &'static str {
         match self {
-            Self::Dhcp(LeaseProblem::Waiting(_)) => "AwaitsDHCP",
-            Self::Dhcp(LeaseProblem::Refused(_) | LeaseProblem::Ignored(_)) => "DHCPRefused",
+            Self::OfFeature { reason, .. } => reason,
             Self::AddressInvalid(_) => "AddressInvalid",
-            Self::NameNotResolved(_) => "NameNotResolved",
             Self::AddressTaken(_) => "AddressTaken",
             Self::LimitExceeded(_) => "LimitExceeded",
             Self::InterfaceInvalid(_) => "InterfaceInvalid",
@@ -234,10 +221,6 @@ impl ServiceWarning {
             Self::NoEndpoints(_) => "NoEndpoints",
             Self::NotAnnounced(_) => "NotAnnounced",
             Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
-            Self::RouteIgnored(_) => "RouteIgnored",
-            Self::PortMappingIgnored(_) => "PortMappingIgnored",
-            Self::PortMappingFailed(_) => "PortMappingFailed",
-            Self::CloudAssignmentFailed(..) => "CloudAssignmentFailed",
             Self::NodeUnknown(_) => "NodeUnknown",
             Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
         }
@@ -247,13 +230,7 @@ impl ServiceWarning {
 impl fmt::Display for ServiceWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Dhcp(problem) => problem.fmt(f),
-            Self::NameNotResolved(detail) => {
-                write!(
-                    f,
-                    "{detail}; correct the annotation {LOADBALANCER_IPS} or the records of the name"
-                )
-            }
+            Self::OfFeature { message, .. } => f.write_str(message),
             Self::AddressTaken(detail)
             | Self::LimitExceeded(detail)
             | Self::InterfaceInvalid(detail)
@@ -264,15 +241,7 @@ impl fmt::Display for ServiceWarning {
             Self::LeaseNameIgnored(detail) => {
                 write!(f, "ignoring {LEASE_NAME}: {detail}")
             }
-            Self::RouteIgnored(detail)
-            | Self::PortMappingIgnored(detail)
-            | Self::AddressShared(detail) => {
-                write!(f, "ignoring {detail}")
-            }
-            Self::PortMappingFailed(detail) => f.write_str(detail),
-            Self::CloudAssignmentFailed(vip, reason) => {
-                write!(f, "cannot assign {vip} to the node that owns it: {reason}")
-            }
+            Self::AddressShared(detail) => write!(f, "ignoring {detail}"),
             Self::NodeUnknown(name) => write!(
                 f,
                 "not announced by {name}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a \

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
-use types::address::{MacAddress, Vip};
+use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, Role, ServiceKey};
 use types::state_machine::Time;
 
@@ -59,6 +59,17 @@ impl EligibleNodes {
         match self {
             Self::All => Some(NodeHealth::HEALTHY),
             Self::Only(nodes) => nodes.get(node).copied(),
+        }
+    }
+
+    /// Returns `true` if `node` may serve without election. With externalTrafficPolicy Local it needs a ready endpoint; one
+    /// with only terminating endpoints counts if no other node has a better one.
+    pub(crate) fn may_serve(&self, node: &NodeName) -> bool {
+        match self {
+            Self::All => true,
+            Self::Only(nodes) => nodes.get(node).is_some_and(|health| {
+                *health == NodeHealth::HEALTHY || nodes.values().all(|other| *other >= *health)
+            }),
         }
     }
 }

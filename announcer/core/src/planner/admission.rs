@@ -1,10 +1,13 @@
 //! Decides whether a Service may have what it requests, whatever other Services request.
 
 use crate::model::config::Config;
-use crate::model::interface::InterfaceName;
+use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
-use crate::planner::reserved_addresses::HostAddresses;
-use crate::planner::state::ClusterState;
+use crate::model::state::State;
+use crate::planner::state::PlannerState;
+use ipnet::Ipv4Net;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use types::address::Vip;
 use types::annotations::SERVICE_INTERFACE;
 use types::kubernetes::Service;
@@ -39,47 +42,92 @@ pub(super) fn check_scope(service: &Service, config: &Config) -> Result<(), NotA
 pub(super) fn admitted_vips(
     service: &Service,
     host: &HostAddresses,
-    state: &ClusterState,
+    all: &PlannerState,
     config: &Config,
 ) -> Result<Vec<Vip>, NotAnnouncedReason> {
+    let PlannerState { common: state, features } = all;
     check_scope(service, config)?;
-    state.tenant_rules().check_features(service)?;
+    state.cluster.tenant_rules.check_features(service)?;
     let interface =
         service.interface.as_deref().map(str::trim).filter(|it| config.arp && !it.is_empty());
     if let Some(Err(error)) = interface.map(str::parse::<InterfaceName>) {
         return Err(NotAnnouncedReason::InterfaceInvalid(format!("{SERVICE_INTERFACE}: {error}")));
     }
-    let requests = state.addresses_of(service).map_err(NotAnnouncedReason::AddressInvalid)?;
-    if requests.is_empty() {
-        let unresolved = state.unresolved_name(service);
-        return Err(
-            unresolved.map_or(NotAnnouncedReason::NoAddress, NotAnnouncedReason::NameNotResolved)
-        );
-    }
+    let requests = features
+        .addresses_of(service, &state.cluster)
+        .map_err(NotAnnouncedReason::AddressInvalid)?;
     let vips: Vec<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
     if vips.is_empty() {
-        let (dhcp, key) = (state.dhcp(), &service.key);
-        return Err(NotAnnouncedReason::AwaitsDhcp(
-            dhcp.refusal(key).or_else(|| dhcp.problem(key)),
-        ));
+        let missing = features.missing_address(service, &requests).map(Box::new);
+        return Err(
+            missing.map_or(NotAnnouncedReason::NoAddress, NotAnnouncedReason::AddressMissing)
+        );
     }
-    vips.iter().try_for_each(|vip| check_address(service, *vip, host, state))?;
+    for vip in &vips {
+        check_address(service, *vip, features.is_leased(&service.key, *vip), host, state)?;
+    }
     Ok(vips)
 }
 
 fn check_address(
     service: &Service,
     vip: Vip,
+    is_leased: bool,
     host: &HostAddresses,
-    state: &ClusterState,
+    state: &State,
 ) -> Result<(), NotAnnouncedReason> {
     let detail = |purpose| format!("{vip} is {purpose}, use another address");
-    let is_control_plane = state.control_plane_addresses().is_some_and(|it| it.contains(&vip));
+    let is_control_plane = state.control_plane.as_ref().is_some_and(|it| it.contains(&vip));
     let in_cluster = is_control_plane.then_some("the control-plane address");
-    if let Some(purpose) = in_cluster.or_else(|| state.cluster_addresses().purpose(vip, service)) {
+    if let Some(purpose) = in_cluster.or_else(|| state.cluster.addresses.purpose(vip, service)) {
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
-    let is_leased = state.dhcp().address(&service.key, vip.family()) == Some(vip);
-    state.tenant_rules().check_address(service, vip, is_leased)?;
+    state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
     host.purpose(vip, service).map_or(Ok(()), |it| Err(NotAnnouncedReason::HostAddress(detail(it))))
+}
+
+/// Addresses that have another purpose on this host or its networks. Other nodes may not know them.
+#[derive(Debug, Default)]
+pub(super) struct HostAddresses {
+    purposes: BTreeMap<IpAddr, &'static str>,
+    /// Addresses of other programs that a legacy kube-vip may have left. This host does not answer its own probes.
+    configured: BTreeMap<IpAddr, &'static str>,
+}
+
+impl HostAddresses {
+    pub(super) fn new(state: &State, config: &Config) -> Self {
+        let mut host = Self::default();
+        let interface = config.services_interface.as_ref().or(state.network.default_interface());
+        let interface = interface.filter(|_| config.arp && config.update_status);
+        for address in
+            state.network.addresses().iter().filter(|it| it.owner == AddressOwner::OtherProgram)
+        {
+            if address.is_host_prefix() {
+                // Addresses of another instance have another mark, and are deprecated.
+                if Some(&address.interface) == interface && !address.is_temporary {
+                    host.configured.insert(address.ip, "an address of another program on a node");
+                }
+                continue;
+            }
+            host.configured.insert(address.ip, "the address of a node");
+            // A /31 has neither (RFC 3021).
+            if let IpAddr::V4(ip) = address.ip
+                && let Ok(subnet) = Ipv4Net::new(ip, address.prefix_len)
+                && address.prefix_len < 31
+            {
+                host.purposes.insert(subnet.network().into(), "the address of the nodes' subnet");
+                host.purposes.insert(
+                    subnet.broadcast().into(),
+                    "the broadcast address of the nodes' subnet",
+                );
+            }
+        }
+        host
+    }
+
+    /// Returns what `vip` is, if `service` must not have it. An address that is in its status was left by a legacy kube-vip.
+    fn purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
+        let configured = self.configured.get(&vip.ip()).filter(|_| !service.has_in_status(vip));
+        self.purposes.get(&vip.ip()).or(configured).copied()
+    }
 }

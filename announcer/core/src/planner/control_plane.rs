@@ -1,24 +1,31 @@
 //! VIP group of the control-plane address. It does not need the Kubernetes API: the address must exist before the first
 //! API server starts and after the last one has stopped.
 
-use crate::health::api_server::ApiServerHealth;
 use crate::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::hello::GroupName;
 use crate::model::interface::AddressOwner;
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NodeError;
+use crate::model::state::State;
+use crate::model::state::health::ServerHealth;
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
-use crate::planner::groups::{InterfaceResolver, PlannedGroups};
-use crate::planner::state::ClusterState;
+use crate::planner::features::Features;
+use crate::planner::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
 use types::kubernetes::{NodeHealth, Role};
 
 /// Adds the group if the control plane is announced and has an address.
-pub(super) fn add(vip_groups: &mut PlannedGroups, state: &ClusterState, config: &Config) {
+pub(super) fn add(
+    vip_groups: &mut PlannedGroups,
+    features: &Features,
+    state: &State,
+    config: &Config,
+) {
     let Some(control_plane) = &config.control_plane else { return };
     let group_name = group_name(control_plane);
     vip_groups.candidate_for.insert(Role::ControlPlane, group_name.clone());
-    let Some(addresses) = state.control_plane_addresses() else { return };
+    let Some(addresses) = state.control_plane.as_ref() else { return };
     let (own_addresses, vips): (BTreeSet<Vip>, BTreeSet<Vip>) =
         addresses.iter().partition(|vip| is_own_address(**vip, state));
     vip_groups
@@ -28,8 +35,7 @@ pub(super) fn add(vip_groups: &mut PlannedGroups, state: &ClusterState, config: 
         vip_groups
             .node_errors
             .extend(own_addresses.is_empty().then_some(NodeError::NoControlPlaneAddress));
-        // With dynamic DNS, the name has no address until the owner of the group has leased one.
-        if state.dhcp().control_plane().is_none() {
+        if !features.leases_control_plane_address() {
             return;
         }
     }
@@ -63,50 +69,50 @@ pub(super) fn add(vip_groups: &mut PlannedGroups, state: &ClusterState, config: 
 
 /// Returns `true` if routes for the address should lead to this node: it owns the address, if there is an election, and
 /// its API server is healthy, if there is no ARP.
-pub(super) fn is_served_here(
-    vip_groups: &PlannedGroups,
-    state: &ClusterState,
-    config: &Config,
-) -> bool {
+pub(super) fn is_served_here(vip_groups: &PlannedGroups, state: &State, config: &Config) -> bool {
     let Some(control_plane) = &config.control_plane else { return false };
     let group = vip_groups.control_plane.as_ref();
-    let owned = || group.is_some_and(|(interface, id)| state.owned_group(interface, *id).is_some());
+    let owned = || {
+        group.is_some_and(|(interface, id)| state.ownership.owned_group(interface, *id).is_some())
+    };
     (config.arp || is_api_server_usable(state)) && (!control_plane.leader_election || owned())
 }
 
 /// Returns `true` if routes may still be missing because the address, its owner or the health of the local API server
 /// is not known yet.
-pub(super) fn routes_incomplete(state: &ClusterState, config: &Config) -> bool {
+pub(super) fn routes_incomplete(state: &State, config: &Config) -> bool {
     config.control_plane.as_ref().is_some_and(|control_plane| {
-        state.control_plane_addresses().is_none()
-            || control_plane.leader_election && !state.ownership_settled()
+        state.control_plane.is_none()
+            || control_plane.leader_election && !state.ownership.is_settled()
             || !config.arp && !is_api_server_usable(state)
     })
 }
 
 /// Returns `true` if the local API server can serve. An unresponsive one may just be busy: it counts until a healthier
 /// one is known.
-fn is_api_server_usable(state: &ClusterState) -> bool {
-    match state.api_server_health() {
-        ApiServerHealth::Healthy | ApiServerHealth::Slow => true,
-        ApiServerHealth::Unresponsive => state.healthier_nodes(Role::ControlPlane).next().is_none(),
-        ApiServerHealth::Down => false,
+fn is_api_server_usable(state: &State) -> bool {
+    match state.health.server() {
+        ServerHealth::Healthy | ServerHealth::Slow => true,
+        ServerHealth::Unresponsive => {
+            state.ownership.healthier_nodes(Role::ControlPlane).next().is_none()
+        }
+        ServerHealth::Down => false,
     }
 }
 
 /// Returns the health of this node for the control plane: that of its API server, if the control plane is announced.
-pub(super) const fn health(state: &ClusterState, config: &Config) -> NodeHealth {
+pub(super) const fn health(state: &State, config: &Config) -> NodeHealth {
     if config.control_plane.is_some() {
-        state.api_server_health().node_health()
+        state.health.server().node_health()
     } else {
         NodeHealth::HEALTHY
     }
 }
 
 /// Returns `true` if `vip` is a regular address of this host. Those have a subnet; VIPs are host addresses.
-pub(super) fn is_own_address(vip: Vip, state: &ClusterState) -> bool {
+pub(super) fn is_own_address(vip: Vip, state: &State) -> bool {
     let host_prefix_len = if vip.family() == Family::V4 { 32 } else { 128 };
-    let mut matching = state.addresses().iter().filter(|it| it.ip == vip.ip());
+    let mut matching = state.network.addresses().iter().filter(|it| it.ip == vip.ip());
     matching.any(|it| it.owner == AddressOwner::OtherProgram && it.prefix_len < host_prefix_len)
 }
 

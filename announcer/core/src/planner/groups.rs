@@ -2,17 +2,16 @@
 
 use crate::cluster_id::group_name_suffix;
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::interface::{Interface, InterfaceName};
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::problems::NodeError;
+use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
-use crate::planner::service_eligibility::{ClassifiedServices, EligibleService, eligible_nodes};
-use crate::planner::state::ClusterState;
-use ipnet::IpNet;
+use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{
@@ -85,7 +84,7 @@ impl PlannedGroups {
 /// empty: its owner writes the statuses that no other owner writes.
 pub(super) fn default_group(
     resolver: &InterfaceResolver<'_>,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> Option<(InterfaceName, GroupId)> {
     let interface = resolver.interface(&InterfaceChoice::Default).ok()?;
@@ -110,9 +109,6 @@ pub(super) fn without_interface<'a>(
     };
     classified.announced.iter().filter_map(error).collect()
 }
-
-/// A group and its interface: one group on two interfaces is two VIP groups.
-pub(super) type GroupKey = (InterfaceChoice, GroupIdentity);
 
 // Groups are kept between plans, so that a changed Service does not cost a look at all others.
 
@@ -142,7 +138,7 @@ struct PlacedGroup {
 }
 
 impl PlacedGroup {
-    fn new(key: GroupKey, state: &ClusterState) -> Self {
+    fn new(key: GroupKey, state: &State) -> Self {
         let name = group_name(&key, state);
         Self { choice: key.0, id: GroupId::from(&name), name }
     }
@@ -155,7 +151,8 @@ impl ServiceGroups {
         services: &BTreeSet<ServiceKey>,
         announced: &mut [EligibleService<'_>],
         resolver: &InterfaceResolver<'_>,
-        (state, config): (&ClusterState, &Config),
+        state: &State,
+        config: &Config,
     ) {
         let default_group = Arc::new(PlacedGroup::new(default_group_key(config), state));
         if self.by_choice.is_empty() {
@@ -177,7 +174,7 @@ impl ServiceGroups {
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
             members.insert(eligible.service.key.clone(), member);
         }
-        self.replace_members(services, members, &default_group, (state, config));
+        self.replace_members(services, members, &default_group, state, config);
     }
 
     fn replace_members(
@@ -185,7 +182,8 @@ impl ServiceGroups {
         services: &BTreeSet<ServiceKey>,
         members: BTreeMap<ServiceKey, Member>,
         default_group: &PlacedGroup,
-        (state, config): (&ClusterState, &Config),
+        state: &State,
+        config: &Config,
     ) {
         let mut changed_groups: BTreeSet<Arc<PlacedGroup>> = BTreeSet::new();
         for key in services {
@@ -219,7 +217,7 @@ impl ServiceGroups {
             }
         }
         for group in &changed_groups {
-            self.update_nodes(group, default_group, (state, config));
+            self.update_nodes(group, default_group, state, config);
         }
     }
 
@@ -244,11 +242,12 @@ impl ServiceGroups {
         &mut self,
         group: &PlacedGroup,
         default_group: &PlacedGroup,
-        (state, config): (&ClusterState, &Config),
+        state: &State,
+        config: &Config,
     ) {
         let first = (group.id, ServiceKey::new("", ""));
         let restricted = self.restricted.range(first..).take_while(|(id, _)| *id == group.id);
-        let services = restricted.filter_map(|(_, key)| state.service(key));
+        let services = restricted.filter_map(|(_, key)| state.cluster.service(key));
         let nodes = common_nodes(services.filter_map(|service| eligible_nodes(service, state)));
         let groups = self.by_choice.get(&group.choice);
         let Some(known) = groups.and_then(|groups| groups.get(&group.id)) else { return };
@@ -277,7 +276,7 @@ impl ServiceGroups {
     }
 
     /// Returns all groups that have a usable interface.
-    pub(super) fn planned(&self, state: &ClusterState, config: &Config) -> PlannedGroups {
+    pub(super) fn planned(&self, state: &State, config: &Config) -> PlannedGroups {
         let resolver = InterfaceResolver::new(state, config);
         let mut planned = PlannedGroups::default();
         let default_group = PlacedGroup::new(default_group_key(config), state);
@@ -302,8 +301,8 @@ impl ServiceGroups {
 
 /// Returns the name of a group. It includes the interface unless that is the default one, and the cluster, because
 /// other clusters on the segment use the same Lease names. An address is unique in both respects.
-fn group_name((choice, group): &GroupKey, state: &ClusterState) -> GroupName {
-    let cluster = group_name_suffix(state.cluster_uid());
+fn group_name((choice, group): &GroupKey, state: &State) -> GroupName {
+    let cluster = group_name_suffix(state.cluster.uid());
     GroupName(match group {
         GroupIdentity::Lease(lease) => format!("lease:{lease}{choice}{cluster}"),
         GroupIdentity::DnsName(name) => format!("dns:{name}"),
@@ -345,18 +344,6 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
 /// Default name of the Lease of the control-plane address (`vip_leasename`).
 pub const CONTROL_PLANE_LEASE: &str = "plndr-cp-lock";
 
-/// Subject that a VIP group is named after.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum GroupIdentity {
-    /// Services of a group, named by a Lease.
-    Lease(ObjectKey),
-    /// Services named by a DNS name. Nodes may see different addresses of it for a moment, and still must agree on one owner:
-    /// two would overwrite each other's status.
-    DnsName(String),
-    /// Services that share addresses, named by the lowest one.
-    Address(Vip),
-}
-
 /// Returns the group requested by the annotation of a Service: `name` in its own namespace, or `namespace/name`.
 ///
 /// # Errors
@@ -378,174 +365,4 @@ pub(super) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, St
         );
     }
     Ok(Some(ObjectKey::new(namespace, name)))
-}
-
-// Selects the interface of a Service. The choice follows the configuration and the subnets, not the interface names of
-// this node where possible, because all nodes on a segment must derive the same VIP groups.
-
-/// Interface selection of a Service.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum InterfaceChoice {
-    /// The interface for Services.
-    Default,
-    /// The interface that the Service requests.
-    Named(InterfaceName),
-    /// The interface that has this subnet.
-    Subnet(IpNet),
-}
-
-/// Suffix of the name of a group that is not on the interface for Services.
-impl fmt::Display for InterfaceChoice {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Default => Ok(()),
-            Self::Named(interface) => write!(f, "@{interface}"),
-            Self::Subnet(subnet) => write!(f, "@{subnet}"),
-        }
-    }
-}
-
-/// Finds interfaces of this node that VIPs can be announced on.
-pub(super) struct InterfaceResolver<'a> {
-    state: &'a ClusterState,
-    config: &'a Config,
-    subnets: BTreeMap<IpNet, &'a InterfaceName>,
-}
-
-impl<'a> InterfaceResolver<'a> {
-    pub(super) fn new(state: &'a ClusterState, config: &'a Config) -> Self {
-        let mut subnets = BTreeMap::new();
-        for address in state.addresses() {
-            // An owner has thousands of VIPs, which are host prefixes.
-            let has_neighbours = !address.is_host_prefix() && !is_link_local(address.ip);
-            let is_usable = |interface: &Interface| interface.mac.is_some();
-            if has_neighbours
-                && state.interface(&address.interface).is_some_and(is_usable)
-                && let Ok(smallest_subnet) = IpNet::new(address.ip, address.prefix_len)
-            {
-                subnets.entry(smallest_subnet.trunc()).or_insert(&address.interface);
-            }
-        }
-        Self { state, config, subnets }
-    }
-
-    /// Returns the selection for a Service. All its addresses use the subnet of the first that has one, so both address
-    /// families stay together.
-    pub(super) fn requested_interface(&self, service: &Service, vips: &[Vip]) -> InterfaceChoice {
-        if !self.config.arp {
-            return InterfaceChoice::Default;
-        }
-        let by_subnet = || {
-            let smallest_subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
-            smallest_subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
-        };
-        match service.interface.as_deref().map(str::trim) {
-            Some("auto") => by_subnet(),
-            None | Some("") if self.config.interface_by_subnet => by_subnet(),
-            None | Some("") => InterfaceChoice::Default,
-            Some(name) => self.choice_for_name(InterfaceName(name.to_owned())),
-        }
-    }
-
-    fn choice_for_name(&self, interface: InterfaceName) -> InterfaceChoice {
-        let is_default = self.config.services_interface.as_ref() == Some(&interface);
-        if is_default { InterfaceChoice::Default } else { InterfaceChoice::Named(interface) }
-    }
-
-    /// Returns `true` if `ip` is in a subnet of this node.
-    pub(super) fn is_on_link(&self, ip: IpAddr) -> bool {
-        self.subnets.keys().any(|subnet| subnet.contains(&ip))
-    }
-
-    /// Returns the interface on which `vip` is a neighbour.
-    pub(super) fn interface_of_subnet(&self, vip: Vip) -> Option<&'a Interface> {
-        self.state.interface(self.subnets.get(&self.smallest_subnet(vip)?)?)
-    }
-
-    /// Returns the smallest subnet that contains `vip`.
-    fn smallest_subnet(&self, vip: Vip) -> Option<IpNet> {
-        let containing =
-            self.subnets.keys().filter(|smallest_subnet| smallest_subnet.contains(&vip.ip()));
-        containing.max_by_key(|smallest_subnet| smallest_subnet.prefix_len()).copied()
-    }
-
-    /// Returns the interface of this node for a selection.
-    ///
-    /// # Errors
-    /// Why nothing can be announced there.
-    fn interface(&self, choice: &InterfaceChoice) -> Result<&'a Interface, NodeError> {
-        let (name, missing): (_, fn(String) -> NodeError) = match choice {
-            InterfaceChoice::Default if !self.config.arp => return self.election_interface(),
-            InterfaceChoice::Default => {
-                let choice_for_name =
-                    self.config.services_interface.as_ref().or(self.state.default_interface());
-                (choice_for_name.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
-            }
-            InterfaceChoice::Named(name) => (name, NodeError::RequestedInterfaceMissing),
-            InterfaceChoice::Subnet(smallest_subnet) => {
-                let interface = self.subnets.get(smallest_subnet).copied();
-                (interface.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
-            }
-        };
-        self.usable_interface(name, missing)
-    }
-
-    /// Returns the interface on which a Service gets its DHCP lease. There is no subnet yet to choose one by.
-    ///
-    /// # Errors
-    /// This node has no such Ethernet interface.
-    pub(super) fn dhcp_interface(
-        &self,
-        requested: Option<&str>,
-    ) -> Result<&'a Interface, NodeError> {
-        match requested.map(str::trim) {
-            None | Some("" | "auto") => self.interface(&InterfaceChoice::Default),
-            Some(name) => self.interface(&InterfaceChoice::Named(InterfaceName(name.to_owned()))),
-        }
-    }
-
-    /// Returns the interface for the election of VIPs that are reached by routes: the one for Services, or that of the
-    /// default route if the former is not an Ethernet interface (such as `lo`).
-    ///
-    /// # Errors
-    /// There is no such interface.
-    pub(super) fn election_interface(&self) -> Result<&'a Interface, NodeError> {
-        let choice_for_name = self.config.services_interface.as_ref();
-        let interfaces = choice_for_name.into_iter().chain(self.state.default_interface());
-        let mut interfaces = interfaces.filter_map(|name| self.state.interface(name));
-        interfaces.find(|interface| interface.mac.is_some()).ok_or(NodeError::NoElectionInterface)
-    }
-
-    /// Returns the interface for the control-plane address: `named`, or that of the default route.
-    ///
-    /// # Errors
-    /// Why nothing can be announced there.
-    pub(super) fn control_plane_interface(
-        &self,
-        choice_for_name: Option<&'a InterfaceName>,
-    ) -> Result<&'a Interface, NodeError> {
-        let name =
-            choice_for_name.or(self.state.default_interface()).ok_or(NodeError::NoDefaultRoute)?;
-        self.usable_interface(name, NodeError::InterfaceMissing)
-    }
-
-    fn usable_interface(
-        &self,
-        name: &InterfaceName,
-        missing: fn(String) -> NodeError,
-    ) -> Result<&'a Interface, NodeError> {
-        let InterfaceName(text) = name;
-        let interface = self.state.interface(name).ok_or_else(|| missing(text.clone()))?;
-        if interface.mac.is_none() {
-            return Err(NodeError::InterfaceWithoutMac(text.clone()));
-        }
-        Ok(interface)
-    }
-}
-
-fn is_link_local(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(four) => four.is_link_local(),
-        IpAddr::V6(six) => six.is_unicast_link_local(),
-    }
 }

@@ -2,10 +2,10 @@
 //! whose hellos arrive, and from the node that the Service names as its announcer.
 
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::groups::{GroupIdentity, GroupKey, InterfaceChoice, InterfaceResolver};
-use crate::planner::service_eligibility::EligibleService;
-use crate::planner::state::ClusterState;
 use std::collections::BTreeMap;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::NodeName;
@@ -18,11 +18,14 @@ pub(super) fn by_group<'a>(
     announced: &'a [EligibleService<'_>],
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
-    (state, config): (&ClusterState, &Config),
+    state: &State,
+    config: &Config,
 ) -> BTreeMap<&'a GroupKey, String> {
     let decides = |it: &&EligibleService<'_>| {
-        let is_owned =
-            it.group.as_ref().is_some_and(|(name, id)| state.owned_group(name, *id).is_some());
+        let is_owned = it
+            .group
+            .as_ref()
+            .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
         let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
         is_elected
             && !is_owned
@@ -30,7 +33,7 @@ pub(super) fn by_group<'a>(
             && matches!(it.eligible_nodes, EligibleNodes::Only(_))
     };
     let reasons = announced.iter().filter(decides).filter_map(|it| {
-        let reason = reason(it, owns_default_group, resolver, (state, config))?;
+        let reason = reason(it, owns_default_group, resolver, state, config)?;
         Some((&it.placement.group, format!("it moves with Service {}: {reason}", it.service.key)))
     });
     reasons.collect()
@@ -42,13 +45,14 @@ pub(super) fn reason(
     eligible: &EligibleService<'_>,
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
-    (state, config): (&ClusterState, &Config),
+    state: &State,
+    config: &Config,
 ) -> Option<String> {
     let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
     let records_owner = is_elected && config.update_status;
     let recorded = eligible.service.options.vip_host.as_ref();
     let has_no_process = |name: &NodeName| {
-        if *name == config.node || state.is_heard(name) {
+        if *name == config.node || state.cluster.is_heard(name) {
             return false;
         }
         if !config.hellos {
@@ -56,6 +60,7 @@ pub(super) fn reason(
         }
         // Hellos do not leave their segment, and with routes they need not even cross that.
         let is_on_link = state
+            .cluster
             .node(name)
             .is_some_and(|it| it.addresses.iter().any(|ip| resolver.is_on_link(*ip)));
         records_owner && recorded != Some(&name.0) || is_on_link && (config.arp || !records_owner)

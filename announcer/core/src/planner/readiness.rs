@@ -1,8 +1,8 @@
 //! Readiness of this node, for `/readyz`.
 
+use crate::model::state::State;
 use crate::model::vip_groups::VipGroups;
 use crate::planner::Plan;
-use crate::planner::state::ClusterState;
 use types::kubernetes::Role;
 
 /// Limit of addresses listed in the answer.
@@ -13,48 +13,51 @@ const MAX_LISTED_VIPS: usize = 3;
 /// It is ready when the first lists of all watches have arrived, all required interfaces work, the election on each of
 /// them has discovered the other nodes, and all owned addresses are installed.
 #[must_use]
-pub fn not_ready_reason(world: &ClusterState, plan: &Plan) -> Option<String> {
-    let lists: Vec<_> = world.pending_lists().collect();
+pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
+    let lists: Vec<_> = state.pending_lists().collect();
     if !lists.is_empty() {
         return Some(format!("initial sync not finished: {}", lists.join(", ")));
     }
-    if plan.candidate_for.contains_key(&Role::ControlPlane)
-        && world.control_plane_addresses().is_none()
-    {
+    if plan.candidate_for.contains_key(&Role::ControlPlane) && state.control_plane.is_none() {
         return Some("resolving the DNS name of the control plane".to_owned());
     }
     let errors = plan.node_errors.iter().filter(|it| it.is_blocking()).map(ToString::to_string);
     // Groups reached by routes need no election on a segment.
     let needs_election =
-        |claims: &VipGroups| claims.is_empty() || claims.values().any(|it| !it.routed);
+        |groups: &VipGroups| groups.is_empty() || groups.values().any(|it| !it.routed);
     let interfaces = plan
         .vip_groups
         .iter()
-        .filter(|(name, claims)| {
-            needs_election(claims) && !plan.requested_interfaces.contains(name)
+        .filter(|(name, groups)| {
+            needs_election(groups) && !plan.requested_interfaces.contains(name)
         })
         .map(|(interface, _)| interface);
-    let unsettled = interfaces
-        .filter(|interface| world.ownership().get(*interface).is_none_or(|it| !it.settled));
+    let unsettled = interfaces.filter(|interface| {
+        state.ownership.by_interface.get(*interface).is_none_or(|it| !it.settled)
+    });
     let unsettled = unsettled.map(|interface| format!("still discovering nodes on {interface}"));
-    let missing: Vec<_> = errors.chain(unsettled).chain(missing_vips(world, plan)).collect();
+    let missing: Vec<_> = errors.chain(unsettled).chain(missing_vips(state, plan)).collect();
     (!missing.is_empty()).then(|| missing.join("; "))
 }
 
 /// Returns the owned addresses that are not installed yet, as text; without those that only the request of a Service makes
 /// impossible.
-fn missing_vips(world: &ClusterState, plan: &Plan) -> Option<String> {
-    let required =
-        world.ownership().iter().filter(|(name, _)| !plan.requested_interfaces.contains(name));
+fn missing_vips(state: &State, plan: &Plan) -> Option<String> {
+    let required = state
+        .ownership
+        .by_interface
+        .iter()
+        .filter(|(name, _)| !plan.requested_interfaces.contains(name));
     let owned = required.flat_map(|(interface, owned)| {
-        let has_ipv6 = world.has_ipv6(interface);
-        let vips = owned.groups.values().flat_map(move |claim| {
-            let is_control_plane = plan.candidate_for.get(&Role::ControlPlane) == Some(&claim.name);
-            claim.vips.iter().filter(move |vip| vip.ip().is_ipv4() || has_ipv6 || is_control_plane)
+        let has_ipv6 = state.network.has_ipv6(interface);
+        let vips = owned.groups.values().flat_map(move |group| {
+            let is_control_plane = plan.candidate_for.get(&Role::ControlPlane) == Some(&group.name);
+            group.vips.iter().filter(move |vip| vip.ip().is_ipv4() || has_ipv6 || is_control_plane)
         });
         vips.map(move |vip| (interface, *vip))
     });
-    let mut missing_vips = owned.filter(|(interface, vip)| !world.is_announced(interface, *vip));
+    let mut missing_vips =
+        owned.filter(|(interface, vip)| !state.ownership.is_announced(interface, *vip));
     let named: Vec<_> = missing_vips
         .by_ref()
         .take(MAX_LISTED_VIPS)

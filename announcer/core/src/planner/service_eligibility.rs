@@ -1,5 +1,5 @@
 //! Sorts Services by whether they are announced. Nodes with the same state get the same result. Services without a common
-//! address or DNS name do not influence each other.
+//! address or name do not influence each other.
 //!
 //! ```text
 //!   Services -> admission -> port conflicts -> placement -> with endpoints: announced
@@ -7,17 +7,15 @@
 //! ```
 
 use crate::model::config::Config;
-use crate::model::hello::GroupId;
-use crate::model::interface::InterfaceName;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
+use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::admission::admitted_vips;
-use crate::planner::groups::InterfaceResolver;
-use crate::planner::reserved_addresses::HostAddresses;
-use crate::planner::sharing::{self, Placement, Requester};
-use crate::planner::state::ClusterState;
+use crate::planner::admission::{HostAddresses, admitted_vips};
+use crate::planner::sharing::{self, Requester};
+use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
-use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, Service, TrafficPolicy};
 
 /// Services sorted by whether they are announced.
@@ -31,54 +29,28 @@ pub(super) struct ClassifiedServices<'a> {
     pub(super) not_announced: Vec<(&'a Service, NotAnnouncedReason)>,
 }
 
-/// Service that has its addresses.
-pub(super) struct EligibleService<'a> {
-    /// The Service.
-    pub(super) service: &'a Service,
-    /// Its addresses, without those that are not leased yet; at least one.
-    vips: Vec<Vip>,
-    /// Nodes that may announce it.
-    pub(super) eligible_nodes: EligibleNodes,
-    pub(super) placement: Placement,
-    /// Its VIP group, if there is an election and an interface for it.
-    pub(super) group: Option<(InterfaceName, GroupId)>,
-}
-
-impl EligibleService<'_> {
-    pub(super) fn vips(&self) -> impl Iterator<Item = Vip> {
-        self.vips.iter().copied()
-    }
-
-    /// Returns the addresses whose routes and packet filter it has a say in.
-    pub(super) fn own_vips(&self) -> impl Iterator<Item = Vip> {
-        self.vips().filter(|vip| !self.placement.announced_for_others.contains(vip))
-    }
-}
-
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
 pub(super) fn classified<'a>(
     services: impl Iterator<Item = &'a Service>,
     resolver: &InterfaceResolver<'_>,
-    state: &'a ClusterState,
+    all: &'a PlannerState,
     config: &Config,
 ) -> ClassifiedServices<'a> {
     let (mut classified, mut requesters) = (ClassifiedServices::default(), Vec::new());
+    let state = &all.common;
     let host = HostAddresses::new(state, config);
     for service in services {
-        match admitted_vips(service, &host, state, config) {
-            Ok(vips) => {
-                let dns_name = state.dns_names_of(&service.key).iter().min();
-                requesters.push(Requester {
-                    service,
-                    vips,
-                    dns_name,
-                    nodes: eligible_nodes(service, state),
-                });
-            }
+        match admitted_vips(service, &host, all, config) {
+            Ok(vips) => requesters.push(Requester::new(
+                service,
+                vips,
+                eligible_nodes(service, state),
+                &all.features,
+            )),
             Err(reason) => classified.not_announced.push((service, reason)),
         }
     }
-    let mut conflicts = sharing::conflicts(&requesters, state.tenant_rules().is_on());
+    let mut conflicts = sharing::conflicts(&requesters, state.cluster.tenant_rules.is_on());
     requesters.retain(|it| {
         let Some(detail) = conflicts.remove(&it.service.key) else { return true };
         classified.not_announced.push((it.service, NotAnnouncedReason::AddressTaken(detail)));
@@ -96,7 +68,15 @@ pub(super) fn classified<'a>(
         let eligible_nodes = nodes.unwrap_or_else(|| EligibleNodes::Only(BTreeMap::new()));
         match placement {
             Ok(placement) => {
-                list.push(EligibleService { service, vips, eligible_nodes, placement, group: None })
+                let contribution = Contribution::default();
+                list.push(EligibleService {
+                    service,
+                    vips,
+                    eligible_nodes,
+                    placement,
+                    group: None,
+                    contribution,
+                });
             }
             Err(detail) => {
                 classified.not_announced.push((service, NotAnnouncedReason::AddressTaken(detail)))
@@ -108,14 +88,14 @@ pub(super) fn classified<'a>(
 
 /// Returns the nodes that may announce `service`, by the rules of kube-vip: externalTrafficPolicy Cluster needs an
 /// endpoint, ready or not; Local needs a serving endpoint on the node.
-pub(super) fn eligible_nodes(service: &Service, state: &ClusterState) -> Option<EligibleNodes> {
-    if state.endpoints_forbidden() {
+pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<EligibleNodes> {
+    if state.cluster.endpoints_forbidden() {
         return Some(EligibleNodes::All);
     }
     match service.traffic_policy {
         TrafficPolicy::Cluster => {
             let has_endpoint =
-                state.endpoint_slices(&service.key).any(|slice| slice.endpoint_count > 0);
+                state.cluster.endpoint_slices(&service.key).any(|slice| slice.endpoint_count > 0);
             let is_eligible = has_endpoint || service.options.without_endpoints;
             is_eligible.then_some(EligibleNodes::All)
         }
@@ -128,14 +108,14 @@ pub(super) fn eligible_nodes(service: &Service, state: &ClusterState) -> Option<
 
 /// Returns the nodes with a serving endpoint in any slice. Nodes whose endpoints are all terminating are excluded from
 /// load balancing if there are others.
-fn serving_nodes(service: &Service, state: &ClusterState) -> BTreeMap<NodeName, NodeHealth> {
+fn serving_nodes(service: &Service, state: &State) -> BTreeMap<NodeName, NodeHealth> {
     let mut serving_nodes = BTreeMap::new();
-    for slice in state.endpoint_slices(&service.key) {
+    for slice in state.cluster.endpoint_slices(&service.key) {
         for node in &slice.serving_nodes {
             serving_nodes.entry(NodeName(node.clone())).or_insert(NodeHealth::EXCLUDED);
         }
     }
-    for slice in state.endpoint_slices(&service.key) {
+    for slice in state.cluster.endpoint_slices(&service.key) {
         for node in &slice.ready_nodes {
             serving_nodes
                 .entry(NodeName(node.clone()))

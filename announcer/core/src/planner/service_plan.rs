@@ -1,18 +1,19 @@
 //! The part of the plan that follows from Services. It is kept between plans: Services without a common address do not
 //! influence each other, so a change costs as much as the Services that are connected with it, not all of them.
 
+use crate::model::affected::Affected;
 use crate::model::config::Config;
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::Warnings;
+use crate::model::state::ownership::WantedProbes;
 use crate::model::traffic_rules::TrafficRules;
-use crate::planner::groups::{InterfaceResolver, ServiceGroups, default_group};
-use crate::planner::node::{self, ServiceLabel};
-use crate::planner::routes::ServiceRoutes;
-use crate::planner::state::{AffectedServices, ClusterState, Event};
-use crate::planner::unannounced::WantedProbes;
-use crate::planner::{
-    StatusUpdate, port_mappings, service_eligibility, service_status, service_warnings,
-};
-use crate::port_mapping::plan::PlannedMappings;
+use crate::planner::features::ServiceParts;
+use crate::planner::groups::{ServiceGroups, default_group};
+use crate::planner::node_labels::{self, ServiceLabel};
+use crate::planner::routes::RoutedVips;
+use crate::planner::state::PlannerState;
+use crate::planner::traffic_rules::traffic_rules;
+use crate::planner::{StatusUpdate, service_eligibility, service_status, service_warnings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -21,25 +22,25 @@ use types::kubernetes::{Service, ServiceKey};
 /// What follows from all Services, after the last plan.
 #[derive(Debug, Default)]
 pub(super) struct ServicePlan {
-    /// What has changed since; `None` before the first plan.
-    affected: Option<AffectedServices>,
+    /// What has changed since.
+    affected: Affected,
     pub(super) groups: ServiceGroups,
     pub(super) traffic_rules: Arc<TrafficRules>,
     pub(super) labels: BTreeMap<ServiceKey, ServiceLabel>,
-    pub(super) routes: ServiceRoutes,
+    pub(super) routed_vips: RoutedVips,
     pub(super) status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     pub(super) probes: WantedProbes,
     /// Services whose status this node keeps empty.
     pub(super) refused: BTreeSet<ServiceKey>,
     pub(super) warnings: Arc<Warnings>,
-    pub(super) port_mappings: Arc<PlannedMappings>,
+    pub(super) features: ServiceParts,
     addresses: AddressIndex,
 }
 
 impl ServicePlan {
-    /// Takes note of what `event`, which `state` does not include yet, may change.
-    pub(super) fn handle_event(&mut self, event: &Event, state: &ClusterState) {
-        self.affected = self.affected.take().and_then(|affected| affected.add(event, state));
+    /// Takes note of what an event may have changed.
+    pub(super) fn mark(&mut self, affected: Affected) {
+        self.affected = std::mem::take(&mut self.affected).and(affected);
     }
 
     /// Returns the addresses of all Services.
@@ -49,18 +50,24 @@ impl ServicePlan {
     }
 
     /// Plans the Services again that events have affected, and those that have an address in common with them.
-    pub(super) fn update(&mut self, state: &ClusterState, config: &Config) {
-        if let Some(affected) = self.affected.replace(AffectedServices::default()) {
-            if affected.is_empty() {
-                return;
+    pub(super) fn update(&mut self, all: &PlannerState, config: &Config) {
+        let cluster = &all.common.cluster;
+        match std::mem::replace(&mut self.affected, Affected::Nothing) {
+            Affected::Some { services, vips } if !services.is_empty() || !vips.is_empty() => {
+                let connected = self.addresses.update(services, &vips, all);
+                let services = connected.services.iter().filter_map(|key| cluster.service(key));
+                self.replace(&connected, services, all, config);
             }
-            let connected = self.addresses.update(&affected, state);
-            let services = connected.services.iter().filter_map(|key| state.service(key));
-            return self.replace(&connected, services, state, config);
+            Affected::Nothing | Affected::Some { .. } => {}
+            Affected::Everything => {
+                *self = Self {
+                    affected: Affected::Nothing,
+                    addresses: AddressIndex::new(all),
+                    ..Self::default()
+                };
+                self.replace(&ConnectedServices::default(), cluster.services(), all, config);
+            }
         }
-        let addresses = AddressIndex::new(state);
-        *self = Self { affected: Some(AffectedServices::default()), addresses, ..Self::default() };
-        self.replace(&ConnectedServices::default(), state.services(), state, config);
     }
 
     /// Replaces what is known of `connected` by the plan for `services`, which are those of them that still exist.
@@ -68,45 +75,46 @@ impl ServicePlan {
         &mut self,
         connected: &ConnectedServices,
         services: impl Iterator<Item = &'a Service>,
-        state: &'a ClusterState,
+        all: &'a PlannerState,
         config: &Config,
     ) {
+        let state = &all.common;
         let resolver = InterfaceResolver::new(state, config);
-        let mut classified = service_eligibility::classified(services, &resolver, state, config);
+        let mut classified = service_eligibility::classified(services, &resolver, all, config);
         let announced = &mut classified.announced;
-        self.groups.update(&connected.services, announced, &resolver, (state, config));
-        let mut traffic_rules = node::traffic_rules(announced, state, config);
-        let mappings = port_mappings::planned(announced, state, config);
-        port_mappings::open_client_ports(&mut traffic_rules, mappings.keys());
-        port_mappings::replace(&mut self.port_mappings, &connected.vips, mappings);
+        self.groups.update(&connected.services, announced, &resolver, state, config);
+        let mut traffic_rules = traffic_rules(announced, state, config);
+        self.features.replace(&connected.vips, announced, &mut traffic_rules, state, config);
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
         {
             Arc::make_mut(&mut self.traffic_rules).replace(&connected.vips, traffic_rules);
         }
-        let routes = ServiceRoutes::new(announced, state, config);
-        self.routes.replace(&connected.vips, routes, config);
-        let labels = node::service_labels(announced, state, config);
+        self.routed_vips.replace(&connected.vips, announced, state, config);
+        let labels = node_labels::service_labels(announced, state, config);
         replace(&mut self.labels, &connected.services, labels);
         let (mut status_updates, mut probes, mut warnings) = Default::default();
         for key in &connected.services {
             self.refused.remove(key);
         }
-        if !state.shutting_down() {
-            let owns_default_group = default_group(&resolver, state, config)
-                .is_some_and(|(interface, id)| state.owned_group(&interface, id).is_some());
-            warnings = service_warnings::warnings(
-                &classified,
-                owns_default_group,
-                &resolver,
-                (state, config),
-            );
+        if !state.shutting_down {
+            for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints)
+            {
+                eligible.contribution = all.features.contribution(eligible, config);
+            }
+            let owns_default_group =
+                default_group(&resolver, state, config).is_some_and(|(interface, id)| {
+                    state.ownership.owned_group(&interface, id).is_some()
+                });
+            warnings =
+                service_warnings::warnings(&classified, owns_default_group, &resolver, all, config);
             if config.update_status {
                 (status_updates, probes) = service_status::status_updates(
                     &classified,
                     owns_default_group,
                     &resolver,
-                    (state, config),
+                    all,
+                    config,
                 );
             }
             let refused = classified.not_announced.iter().filter(|(service, reason)| {
@@ -160,23 +168,22 @@ struct AddressIndex {
 }
 
 impl AddressIndex {
-    fn new(state: &ClusterState) -> Self {
+    fn new(all: &PlannerState) -> Self {
         let mut index = Self::default();
-        state.services().for_each(|service| index.insert(service, state));
+        all.common.cluster.services().for_each(|service| index.insert(service, all));
         index
     }
 
-    fn insert(&mut self, service: &Service, state: &ClusterState) {
-        let requests = state.addresses_of(service).unwrap_or_default();
+    fn insert(&mut self, service: &Service, all: &PlannerState) {
         let name =
-            state.dns_names_of(&service.key).iter().min().map(|it| Claim::Name(it.as_str().into()));
+            all.features.dns_name(&service.key).map(|name| Claim::Name(name.as_str().into()));
         // What is left in the status of a Service that is not served concerns the next one with that address.
         let left = service
             .ingress
             .iter()
             .flat_map(|it| Vip::new(it.ip))
             .map(|vip| (Claim::Vip(vip), false));
-        let requested = requests.iter().filter_map(|it| it.vip()).map(Claim::Vip).chain(name);
+        let requested = all.vips_of(service).into_iter().map(Claim::Vip).chain(name);
         let claims: BTreeMap<Claim, bool> = left.chain(requested.map(|it| (it, true))).collect();
         self.by_claim.extend(
             claims
@@ -186,21 +193,25 @@ impl AddressIndex {
         self.by_service.insert(service.key.clone(), claims.into_keys().collect());
     }
 
-    /// Takes over the addresses of the `affected` Services. Returns all Services that are connected with them, before or
+    /// Takes over the addresses of `services`. Returns all Services that are connected with them or with `vips`, before or
     /// after the change.
-    fn update(&mut self, affected: &AffectedServices, state: &ClusterState) -> ConnectedServices {
-        let mut claims: BTreeSet<Claim> = affected.vips.iter().copied().map(Claim::Vip).collect();
-        for key in &affected.services {
+    fn update(
+        &mut self,
+        mut services: BTreeSet<ServiceKey>,
+        vips: &BTreeSet<Vip>,
+        all: &PlannerState,
+    ) -> ConnectedServices {
+        let mut claims: BTreeSet<Claim> = vips.iter().copied().map(Claim::Vip).collect();
+        for key in &services {
             for claim in self.by_service.remove(key).unwrap_or_default() {
                 self.by_claim.remove(&(claim.clone(), key.clone()));
                 claims.insert(claim);
             }
-            if let Some(service) = state.service(key) {
-                self.insert(service, state);
+            if let Some(service) = all.common.cluster.service(key) {
+                self.insert(service, all);
             }
             claims.extend(self.by_service.get(key).into_iter().flatten().cloned());
         }
-        let mut services = affected.services.clone();
         let mut next: Vec<Claim> = claims.iter().cloned().collect();
         while let Some(claim) = next.pop() {
             let first = (claim.clone(), ServiceKey::new("", ""));

@@ -1,12 +1,11 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::groups::{self, InterfaceResolver};
-use crate::planner::state::ClusterState;
-use crate::planner::{dhcp, routes, service_eligibility};
-use crate::port_mapping::plan;
+use crate::planner::state::PlannerState;
+use crate::planner::{groups, service_eligibility};
 use crate::status::{
     MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceReport, ServiceStatus,
 };
@@ -15,37 +14,46 @@ use types::address::Vip;
 use types::kubernetes::{Node, NodeName, Role, Service, ServiceKey};
 
 /// Returns all Services of type LoadBalancer that the watch delivers.
-pub(super) fn service_report(state: &ClusterState, config: &Config) -> ServiceReport {
-    let reasons = not_announced_reasons(state, config);
+pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceReport {
+    let state = &all.common;
+    let reasons = not_announced_reasons(all, config);
     let status = |service: &Service| {
         let reason = reasons.get(&service.key);
-        ServiceStatus {
+        let mut status = ServiceStatus {
             service: service.key.to_string(),
             announced: reason.is_none(),
             cause: reason.map(|(cause, _)| (*cause).to_owned()),
             why: reason.map(|(_, why)| why.clone()),
-            port_mappings: crate::port_mapping::plan::statuses(service, state),
-        }
+            port_mappings: Vec::new(),
+        };
+        all.features.report_service(&mut status, service, &all.vips_of(service));
+        status
     };
-    let unknown_node =
-        state.is_unknown_node(&config.node).then(|| NodeError::NodeUnknown(config.node.clone()));
-    ServiceReport {
-        by_vip: state.services_by_vip(),
-        services: state.services().map(status).collect(),
-        dhcp_leases: dhcp::report(state),
-        routed: routed_addresses(state, config),
+    let unknown_node = state
+        .cluster
+        .is_unknown_node(&config.node)
+        .then(|| NodeError::NodeUnknown(config.node.clone()));
+    let mut report = ServiceReport {
+        by_vip: all.services_by_vip(),
+        services: state.cluster.services().map(status).collect(),
+        routed: routed_addresses(all, config),
         notes: unknown_node.map(|it| it.to_string()).into_iter().collect(),
-    }
+        ..ServiceReport::default()
+    };
+    all.features.report(&mut report);
+    report
 }
 
 /// Returns the addresses that every node announces which can serve them; none where one owner is elected.
-fn routed_addresses(state: &ClusterState, config: &Config) -> Vec<RoutedAddressStatus> {
+fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressStatus> {
+    let state = &all.common;
     if config.ownership_mode != OwnershipMode::AllNodes || !state.is_synced() {
         return Vec::new();
     }
     let mut by_vip: BTreeMap<Vip, (Vec<&ServiceKey>, ServingNodes<'_>)> = BTreeMap::new();
     let resolver = InterfaceResolver::new(state, config);
-    let classified = service_eligibility::classified(state.services(), &resolver, state, config);
+    let classified =
+        service_eligibility::classified(state.cluster.services(), &resolver, all, config);
     for eligible in &classified.announced {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
@@ -55,7 +63,7 @@ fn routed_addresses(state: &ClusterState, config: &Config) -> Vec<RoutedAddressS
             }
         }
     }
-    let mut all_nodes: Vec<&Node> = state.nodes().collect();
+    let mut all_nodes: Vec<&Node> = state.cluster.nodes().collect();
     sort_by_health(&mut all_nodes);
     let routed = by_vip.into_iter().map(|(vip, (services, serving))| {
         let (node_count, nodes) = match serving {
@@ -64,7 +72,7 @@ fn routed_addresses(state: &ClusterState, config: &Config) -> Vec<RoutedAddressS
             }
             ServingNodes::Only(names) => {
                 let mut nodes: Vec<&Node> =
-                    names.iter().filter_map(|name| state.node(name)).collect();
+                    names.iter().filter_map(|name| state.cluster.node(name)).collect();
                 sort_by_health(&mut nodes);
                 (nodes.len(), nodes.iter().map(to_status).take(MAX_ROUTED_NODES).collect())
             }
@@ -98,7 +106,7 @@ impl<'a> ServingNodes<'a> {
             (Self::All, _) => {}
             (_, EligibleNodes::All) => *self = Self::All,
             (Self::Only(names), EligibleNodes::Only(nodes)) => {
-                names.extend(nodes.keys().filter(|name| routes::may_serve(eligible_nodes, name)));
+                names.extend(nodes.keys().filter(|name| eligible_nodes.may_serve(name)));
             }
         }
     }
@@ -117,16 +125,18 @@ fn to_status(node: &&Node) -> RoutedNodeStatus {
 
 /// Returns the reason for each Service that is not announced, as a label and as a sentence.
 fn not_announced_reasons<'a>(
-    state: &'a ClusterState,
+    all: &'a PlannerState,
     config: &Config,
 ) -> BTreeMap<&'a ServiceKey, (&'static str, String)> {
+    let state = &all.common;
     let pending: Vec<_> = state.pending_lists().collect();
     if !pending.is_empty() {
         let why = format!("not known yet: waiting for the list of {}", pending.join(", "));
-        return state.services().map(|it| (&it.key, ("starting", why.clone()))).collect();
+        return state.cluster.services().map(|it| (&it.key, ("starting", why.clone()))).collect();
     }
     let resolver = InterfaceResolver::new(state, config);
-    let classified = service_eligibility::classified(state.services(), &resolver, state, config);
+    let classified =
+        service_eligibility::classified(state.cluster.services(), &resolver, all, config);
     let without_interface = groups::without_interface(&classified, &resolver, config).into_iter();
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));

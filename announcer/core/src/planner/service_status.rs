@@ -2,13 +2,15 @@
 //! Services without an owner.
 
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::eligible_service::{EligibleService, GroupIdentity, Placement};
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
-use crate::planner::groups::{GroupIdentity, InterfaceResolver};
-use crate::planner::service_eligibility::{ClassifiedServices, EligibleService};
-use crate::planner::sharing::Placement;
-use crate::planner::state::ClusterState;
-use crate::planner::unannounced::{ProbeRule, WantedProbes};
-use crate::planner::{StatusUpdate, VipHost, cloud, ownerless, port_mappings};
+use crate::model::state::State;
+use crate::model::state::ownership::WantedProbes;
+use crate::planner::service_eligibility::ClassifiedServices;
+use crate::planner::state::PlannerState;
+use crate::planner::unannounced::ProbeRule;
+use crate::planner::{StatusUpdate, VipHost, ownerless};
 use std::collections::BTreeMap;
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service, ServiceKey};
@@ -19,14 +21,16 @@ pub(super) fn status_updates(
     classified: &ClassifiedServices<'_>,
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
-    (state, config): (&ClusterState, &Config),
+    planner_state: &PlannerState,
+    config: &Config,
 ) -> (BTreeMap<ServiceKey, StatusUpdate>, WantedProbes) {
+    let state = &planner_state.common;
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
-    let rule = ProbeRule::new(classified, resolver, (state, config));
+    let rule = ProbeRule::new(classified, resolver, planner_state, config);
     let mut after_probes = |eligible: &EligibleService<'_>| {
         let wanted = rule.probes(eligible);
-        let is_free = wanted.keys().all(|vip| state.probe_result(*vip) == Some(false));
-        let is_in_use = wanted.keys().any(|vip| state.probe_result(*vip) == Some(true));
+        let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
+        let is_in_use = wanted.keys().any(|vip| state.ownership.probe_result(*vip) == Some(true));
         probes.extend(wanted);
         let kept = || kept_status(eligible, |_| true);
         is_free.then(|| unannounced_status(eligible)).or_else(|| is_in_use.then(kept))
@@ -36,10 +40,10 @@ pub(super) fn status_updates(
         updates.extend(update.map(|it| (service.key.clone(), it)));
     };
     let by_group =
-        ownerless::by_group(&classified.announced, owns_default_group, resolver, (state, config));
+        ownerless::by_group(&classified.announced, owns_default_group, resolver, state, config);
     for eligible in &classified.announced {
         let update = if config.ownership_mode == OwnershipMode::AllNodes {
-            owns_default_group.then(|| announced_status(eligible, state, config))
+            owns_default_group.then(|| announced_status(eligible))
         } else if let Some(vip_host) = vip_host(eligible, state, config) {
             owner_update(eligible, vip_host, state, config)
         } else {
@@ -48,7 +52,7 @@ pub(super) fn status_updates(
             let was_removed = service.ingress.is_empty() && service.options.vip_host.is_some();
             let stands_in = owns_default_group && !config.cloud && !was_removed;
             let reason =
-                stands_in.then(|| ownerless::reason(eligible, true, resolver, (state, config)));
+                stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
             let is_ownerless = reason
                 .is_some_and(|it| it.is_some() || by_group.contains_key(&eligible.placement.group));
             is_ownerless.then(|| after_probes(eligible)).flatten()
@@ -61,7 +65,7 @@ pub(super) fn status_updates(
         }
         for (service, reason) in &classified.not_announced {
             let is_empty = is_refusal(service, reason, config)
-                || matches!(reason, NotAnnouncedReason::AwaitsDhcp(_));
+                || matches!(reason, NotAnnouncedReason::AddressMissing(missing) if missing.empties_status);
             add(service, is_empty.then(|| with_ingress(service, Vec::new(), None)));
         }
         for (service, update) in superseded(classified) {
@@ -119,13 +123,13 @@ pub(super) fn is_refusal(service: &Service, reason: &NotAnnouncedReason, config:
 /// once per epoch: two owners on two segments would otherwise overwrite each other forever.
 fn vip_host(
     eligible: &EligibleService<'_>,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> Option<Option<VipHost>> {
     let (service, (interface, id)) = (eligible.service, eligible.group.as_ref()?);
-    let epoch = state.owned_group(interface, *id)?.epoch;
+    let epoch = state.ownership.owned_group(interface, *id)?.epoch;
     let is_recorded = service.options.vip_host.as_ref() == Some(&config.node.0);
-    let is_needed = !is_recorded && state.written_host_epoch(&service.key) != Some(epoch);
+    let is_needed = !is_recorded && state.cluster.written_host_epoch(&service.key) != Some(epoch);
     Some(is_needed.then(|| VipHost { node: config.node.clone(), epoch }))
 }
 
@@ -133,24 +137,22 @@ fn vip_host(
 fn owner_update(
     eligible: &EligibleService<'_>,
     vip_host: Option<VipHost>,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> Option<StatusUpdate> {
-    let service = eligible.service;
     let (interface, id) = eligible.group.as_ref()?;
-    let owned = &state.owned_group(interface, *id)?.vips;
+    let owned = &state.ownership.owned_group(interface, *id)?.vips;
     // An interface without IPv6 never gets that address; a warning says so.
     let is_done = |vip: Vip| {
         owned.contains(&vip)
-            && (state.is_announced(interface, vip)
-                || vip.ip().is_ipv6() && !state.has_ipv6(interface))
+            && (state.ownership.is_announced(interface, vip)
+                || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
     };
-    if (!config.arp || eligible.vips().all(is_done)) && !cloud::is_awaited(eligible, state, config)
-    {
-        return Some(StatusUpdate { vip_host, ..announced_status(eligible, state, config) });
+    if (!config.arp || eligible.vips().all(is_done)) && !eligible.contribution.is_unreachable {
+        return Some(StatusUpdate { vip_host, ..announced_status(eligible) });
     }
-    let has_conflict = |vip| state.has_conflict(vip) && !owned.contains(&vip);
-    let is_unusable = |vip| has_conflict(vip) || cloud::is_refused(vip, service, state, config);
+    let has_conflict = |vip| state.ownership.has_conflict(vip) && !owned.contains(&vip);
+    let is_unusable = |vip| has_conflict(vip) || eligible.contribution.unusable_vips.contains(&vip);
     let update = kept_status(eligible, |vip| !is_unusable(vip));
     let vip_host = vip_host.filter(|_| eligible.vips().any(has_conflict));
     eligible.vips().any(is_unusable).then_some(StatusUpdate { vip_host, ..update })
@@ -163,17 +165,12 @@ fn kept_status(eligible: &EligibleService<'_>, is_usable: impl Fn(Vip) -> bool) 
     with_ingress(service, ingress(kept, service), Some(&eligible.placement))
 }
 
-/// Returns the status with what the router has answered.
-fn announced_status(
-    eligible: &EligibleService<'_>,
-    state: &ClusterState,
-    config: &Config,
-) -> StatusUpdate {
+/// Returns the status with what features add to it.
+fn announced_status(eligible: &EligibleService<'_>) -> StatusUpdate {
     let mut ingress = ingress(eligible.vips(), eligible.service);
-    let (public, port_mappings) = port_mappings::status(eligible, state, config);
-    ingress.extend(public);
+    ingress.extend(eligible.contribution.ingress.iter().cloned());
     StatusUpdate {
-        port_mappings,
+        annotations: eligible.contribution.annotations.clone(),
         ..with_ingress(eligible.service, ingress, Some(&eligible.placement))
     }
 }

@@ -1,15 +1,17 @@
 //! Warnings about Services. The owner of the default group reports what all nodes know, and the owner of a Service what only it
 //! knows.
 
-use crate::dns::LookupError;
 use crate::model::config::Config;
+use crate::model::eligible_service::EligibleService;
+use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning, Warnings, add_warning};
+use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::groups::{InterfaceResolver, requested_lease};
-use crate::planner::service_eligibility::{ClassifiedServices, EligibleService, eligible_nodes};
-use crate::planner::state::ClusterState;
+use crate::planner::groups::requested_lease;
+use crate::planner::ownerless;
+use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
+use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
-use crate::planner::{cloud, ownerless, port_mappings};
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::Service;
 
@@ -18,17 +20,19 @@ pub(super) fn warnings(
     classified: &ClassifiedServices<'_>,
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,
-    (state, config): (&ClusterState, &Config),
+    planner_state: &PlannerState,
+    config: &Config,
 ) -> Warnings {
+    let state = &planner_state.common;
     let mut all = Warnings::new();
     let mut add = |service, warnings: &mut dyn Iterator<Item = ServiceWarning>| {
         warnings.for_each(|warning| add_warning(&mut all, service, warning));
     };
     if owns_default_group {
         for (service, reason) in &classified.not_announced {
-            add(service, &mut not_announced(service, reason, state, config).into_iter());
+            add(service, &mut not_announced(service, reason, config).into_iter());
         }
-        let probe_rule = ProbeRule::new(classified, resolver, (state, config));
+        let probe_rule = ProbeRule::new(classified, resolver, planner_state, config);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             let in_use = probe_rule.address_in_use(eligible).map(|vip| {
                 ServiceWarning::NoAddress(format!(
@@ -42,38 +46,42 @@ pub(super) fn warnings(
             add(service, &mut std::iter::once(ServiceWarning::NoEndpoints(service.traffic_policy)));
         }
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
-            add(eligible.service, &mut ignored_requests(eligible, state, config).into_iter());
+            add(eligible.service, &mut ignored_requests(eligible).into_iter());
         }
     } else {
         // Other nodes may not know that address, and leave the Service to the nodes of its pods.
         for (service, reason) in &classified.not_announced {
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
             if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
-                add(service, &mut not_announced(service, reason, state, config).into_iter());
+                add(service, &mut not_announced(service, reason, config).into_iter());
             }
         }
     }
     let by_group =
-        ownerless::by_group(&classified.announced, owns_default_group, resolver, (state, config));
+        ownerless::by_group(&classified.announced, owns_default_group, resolver, state, config);
     for eligible in &classified.announced {
         let is_owner = eligible
             .group
             .as_ref()
-            .is_some_and(|(name, id)| state.owned_group(name, *id).is_some());
+            .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
         let unreachable = match is_owner {
             true => unreachable_here(eligible, state, config),
-            false => ownerless::reason(eligible, owns_default_group, resolver, (state, config))
+            false => ownerless::reason(eligible, owns_default_group, resolver, state, config)
                 .or_else(|| by_group.get(&eligible.placement.group).cloned()),
         };
-        let unknown_node = owns_default_group && state.is_unknown_node(&config.node);
+        let unknown_node = owns_default_group && state.cluster.is_unknown_node(&config.node);
         let needs_node = matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
         let warnings = [
             unreachable.map(ServiceWarning::NotAnnounced),
             (unknown_node && needs_node).then(|| ServiceWarning::NodeUnknown(config.node.clone())),
-            port_mappings::failure(eligible, state, config).map(ServiceWarning::PortMappingFailed),
-            cloud::warning(eligible, state),
         ];
-        add(eligible.service, &mut warnings.into_iter().flatten());
+        add(
+            eligible.service,
+            &mut warnings
+                .into_iter()
+                .flatten()
+                .chain(eligible.contribution.local_warnings.iter().cloned()),
+        );
     }
     all
 }
@@ -82,7 +90,6 @@ pub(super) fn warnings(
 fn not_announced(
     service: &Service,
     reason: &NotAnnouncedReason,
-    state: &ClusterState,
     config: &Config,
 ) -> Option<ServiceWarning> {
     use NotAnnouncedReason as Reason;
@@ -97,20 +104,8 @@ fn not_announced(
             "it has no address: see the Events of kube-vip-cloud-provider, check that it runs, or set the annotation \
              {LOADBALANCER_IPS}"
         )),
-        Reason::AwaitsDhcp(_) => state.dhcp().refusal(&service.key).map_or_else(
-            || {
-                ServiceWarning::NoAddress(
-                    "it has no DHCP lease: check that a server answers on its network".to_owned(),
-                )
-            },
-            ServiceWarning::Dhcp,
-        ),
+        Reason::AddressMissing(missing) => missing.warning.clone(),
         Reason::AddressInvalid(error) => ServiceWarning::AddressInvalid(error.to_string()),
-        Reason::NameNotResolved(name) => match &name.error {
-            Some(LookupError::InvalidVip(_)) => ServiceWarning::AddressInvalid(name.to_string()),
-            Some(_) => ServiceWarning::NameNotResolved(name.to_string()),
-            None => ServiceWarning::NoAddress(format!("{name}: check the resolver of the nodes")),
-        },
         Reason::AddressTaken(_) | Reason::HostAddress(_) => ServiceWarning::AddressTaken(detail()),
         Reason::LimitExceeded(_) => ServiceWarning::LimitExceeded(detail()),
         Reason::InterfaceInvalid(_) => ServiceWarning::InterfaceInvalid(detail()),
@@ -120,31 +115,24 @@ fn not_announced(
 }
 
 /// Returns what a Service asks for and does not get, although it has an address.
-fn ignored_requests(
-    eligible: &EligibleService<'_>,
-    state: &ClusterState,
-    config: &Config,
-) -> Vec<ServiceWarning> {
-    let (service, options) = (eligible.service, &eligible.service.options);
-    let unresolved = state.unresolved_name(service).filter(|name| name.error.is_some());
+fn ignored_requests(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
+    let unsupported = &eligible.service.options.unsupported;
     let warnings = [
-        (!options.unsupported.is_empty())
-            .then(|| ServiceWarning::FeatureUnsupported(options.unsupported.clone())),
-        unresolved.map(|name| ServiceWarning::NameNotResolved(name.to_string())),
-        state.dhcp().refusal(&service.key).map(ServiceWarning::Dhcp),
-        requested_lease(service).err().map(ServiceWarning::LeaseNameIgnored),
+        (!unsupported.is_empty()).then(|| ServiceWarning::FeatureUnsupported(unsupported.clone())),
+        requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
         eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
-        port_mappings::ignored(eligible, config).map(ServiceWarning::PortMappingIgnored),
     ];
-    let route = options.bgp_attributes.iter().filter(|_| config.bgp.is_some());
-    let route_errors = route.flat_map(|it| &it.errors).cloned().map(ServiceWarning::RouteIgnored);
-    warnings.into_iter().flatten().chain(route_errors).collect()
+    warnings
+        .into_iter()
+        .flatten()
+        .chain(eligible.contribution.request_warnings.iter().cloned())
+        .collect()
 }
 
 /// Returns why clients do not reach a Service that this node owns.
 fn unreachable_here(
     eligible: &EligibleService<'_>,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> Option<String> {
     let (node, (interface, _)) = (&config.node, eligible.group.as_ref()?);
@@ -154,8 +142,11 @@ fn unreachable_here(
              one there, or use the policy Cluster or another address"
         ));
     }
-    let is_missing =
-        |vip: &_| config.arp && !state.is_announced(interface, *vip) && !state.has_ipv6(interface);
+    let is_missing = |vip: &_| {
+        config.arp
+            && !state.ownership.is_announced(interface, *vip)
+            && !state.network.has_ipv6(interface)
+    };
     let vip = eligible.vips().filter(|vip| vip.ip().is_ipv6()).find(is_missing)?;
     Some(format!(
         "{vip} cannot be configured, because {interface} of node {node} has no IPv6: enable it, or use IPv4"

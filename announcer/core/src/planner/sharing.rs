@@ -2,10 +2,11 @@
 //! alone. So a Service never moves or removes the address of another namespace, and never changes a group that others are in.
 
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
+use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::groups::{
-    GroupIdentity, GroupKey, InterfaceChoice, InterfaceResolver, default_group_key, requested_lease,
-};
+use crate::planner::features::Features;
+use crate::planner::groups::{default_group_key, requested_lease};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
@@ -22,6 +23,17 @@ pub(super) struct Requester<'a> {
     pub(super) dns_name: Option<&'a String>,
     /// Nodes that may announce it; `None` without endpoints. It has its addresses all the same.
     pub(super) nodes: Option<EligibleNodes>,
+}
+
+impl<'a> Requester<'a> {
+    pub(super) fn new(
+        service: &'a Service,
+        vips: Vec<Vip>,
+        nodes: Option<EligibleNodes>,
+        features: &'a Features,
+    ) -> Self {
+        Self { service, vips, dns_name: features.dns_name(&service.key), nodes }
+    }
 }
 
 impl<'a> Requester<'a> {
@@ -138,19 +150,6 @@ impl<'a> AddressUsers<'a> {
             ))
         })
     }
-}
-
-/// Where a Service is announced.
-pub(super) struct Placement {
-    pub(super) group: GroupKey,
-    /// Its pods decide which nodes may own the group. Not if it follows another namespace.
-    pub(super) restricts_nodes: bool,
-    /// Its addresses that another Service had first.
-    pub(super) shared: Vec<Vip>,
-    /// Those of them that belong to another namespace, and are announced for it.
-    pub(super) announced_for_others: Vec<Vip>,
-    /// Its annotation that has no effect there, with the reason.
-    pub(super) ignored: Option<String>,
 }
 
 /// The Service that had a shared address first.

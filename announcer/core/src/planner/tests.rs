@@ -9,7 +9,9 @@ mod service_report;
 use super::*;
 use crate::model::config::ClassRule;
 use crate::model::hello::GroupId;
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::InterfaceName;
+use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::state::Event;
 use crate::planner::state::tests::facts::{events, start};
@@ -27,21 +29,21 @@ pub(crate) fn config() -> Config {
     Config { class, ..Config::new(NodeName("n1".to_owned())) }
 }
 
-fn state_after(events: Vec<Event>) -> ClusterState {
-    let mut state = ClusterState::default();
-    events.into_iter().for_each(|event| state.apply(event));
+fn state_after(events: Vec<Event>) -> PlannerState {
+    let mut state = PlannerState::default();
+    events.into_iter().for_each(|event| drop(state.apply(event)));
     state
 }
 
 /// Returns a slice with one endpoint of `service`.
 pub(crate) fn endpoint(service: &Service) -> Event {
-    Event::EndpointSliceUpdated(EndpointSlice {
+    Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
         key: ObjectKey::new("shop", format!("{}-1", service.key.name)),
         service: service.key.clone(),
         endpoint_count: 1,
         serving_nodes: Box::default(),
         ready_nodes: Box::default(),
-    })
+    }))
 }
 
 /// Returns the Service `shop/<name>` that requests `addresses`.
@@ -89,7 +91,7 @@ fn apply_update(service: &mut Service, update: &StatusUpdate) {
 
 /// An event that leads to a plan and changes nothing in it.
 fn unrelated() -> Event {
-    Event::InterfaceRemoved(InterfaceName("eth9".to_owned()))
+    Event::Health(HealthEvent::KubeProxyHealthChanged(true))
 }
 
 /// Returns the plan after `events` that all arrive `seconds` after the start.
@@ -102,7 +104,7 @@ fn plan_after(
     for event in events {
         assert_eq!(planner.handle_input(now, event), []);
     }
-    planner.handle_timeout(now).pop().unwrap_or_default()
+    planner.handle_timeout(now).pop().expect("no plan was made")
 }
 
 /// Returns the VIP groups on all interfaces.
@@ -111,13 +113,14 @@ fn groups(plan: &Plan) -> impl Iterator<Item = &VipGroup> {
 }
 
 /// Returns the VIPs that this node owns and announces.
-fn owned_vips(plan: &Plan, state: &ClusterState) -> BTreeSet<Vip> {
+fn owned_vips(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
     let mut owned_vips = BTreeSet::new();
     for (interface, vip_groups) in &plan.vip_groups {
         for (id, group) in &**vip_groups {
-            let Some(it) = state.owned_group(interface, *id) else { continue };
+            let Some(it) = state.common.ownership.owned_group(interface, *id) else { continue };
             let both = group.vips.intersection(&it.vips).copied();
-            owned_vips.extend(both.filter(|vip| state.is_announced(interface, *vip)));
+            owned_vips
+                .extend(both.filter(|vip| state.common.ownership.is_announced(interface, *vip)));
         }
     }
     owned_vips
@@ -131,12 +134,12 @@ proptest! {
         let state = state_after(events);
         let plan = plan(&state, &config());
         for (key, update) in &plan.status_updates {
-            let service = state.services().find(|it| it.key == *key).unwrap();
+            let service = state.common.cluster.services().find(|it| it.key == *key).unwrap();
             prop_assert_eq!(&update.version, &service.version);
             prop_assert_ne!(update, &StatusUpdate::unchanged(service));
             let Some(ingress) = &update.ingress else { continue };
             prop_assert_ne!(ingress, &service.ingress);
-            let requested: Vec<_> = state.addresses_of(service).unwrap_or_default().iter().filter_map(|it| it.vip()).collect();
+            let requested: Vec<_> = state.vips_of(service);
             prop_assert!(ingress.is_empty() || ingress.iter().map(|it| it.ip).eq(requested.iter().map(|it| it.ip())));
             let is_announced = requested.iter().all(|vip| owned_vips(&plan, &state).contains(vip));
             let mut warnings = plan.warnings.get(key).into_iter().flat_map(|it| &it.warnings);
@@ -152,7 +155,7 @@ proptest! {
         for (key, update) in &plan.status_updates {
             let Some(host) = &update.vip_host else { continue };
             prop_assert_eq!(&host.node, &config().node);
-            let service = state.services().find(|it| it.key == *key).unwrap();
+            let service = state.common.cluster.services().find(|it| it.key == *key).unwrap();
             prop_assert_ne!(service.options.vip_host.as_deref(), Some("n1"));
             let owned_vips = owned_vips(&plan, &state);
             let mut vips = service.requested_addresses().unwrap().into_iter().filter_map(|it| it.vip());
@@ -164,11 +167,11 @@ proptest! {
     fn an_applied_status_update_is_not_repeated(events in events()) {
         let mut state = state_after(events);
         let before = plan(&state, &config());
-        let services: Vec<_> = state.services().cloned().collect();
+        let services: Vec<_> = state.common.cluster.services().cloned().collect();
         for mut service in services {
             let Some(update) = before.status_updates.get(&service.key) else { continue };
             apply_update(&mut service, update);
-            state.apply(Event::ServiceUpdated(service));
+            state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
         }
         let after = plan(&state, &config());
         // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
@@ -235,7 +238,10 @@ proptest! {
 #[test]
 fn a_configured_interface_needs_no_default_route() {
     let named = InterfaceName("eth0".to_owned());
-    let start = start().into_iter().chain([Event::DefaultInterfaceChanged(None)]).collect();
+    let start = start()
+        .into_iter()
+        .chain([Event::Network(NetworkEvent::DefaultInterfaceChanged(None))])
+        .collect();
     let state = state_after(start);
     let without = plan(&state, &config());
     assert_eq!(without.node_errors, BTreeSet::from([NodeError::NoDefaultRoute]));

@@ -90,7 +90,7 @@ mod tests {
         ServiceWarning::NoEndpoints(types::kubernetes::TrafficPolicy::Cluster);
 
     fn ignored(detail: &str) -> ServiceWarning {
-        ServiceWarning::RouteIgnored(detail.to_owned())
+        ServiceWarning::AddressShared(detail.to_owned())
     }
 
     /// Returns what is reported `seconds` after the start, when the Service with this UID has `warnings`.

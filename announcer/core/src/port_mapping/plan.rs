@@ -1,7 +1,6 @@
 //! Port mappings in the plan and in `kube-vip status`.
 
 use crate::model::interface::InterfaceName;
-use crate::planner::state::ClusterState;
 use crate::port_mapping::record::{MappingKey, MappingSpec, Outcomes, parse_record};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,15 +25,6 @@ pub struct PlannedMapping {
     pub interface: Option<InterfaceName>,
 }
 
-/// Returns the VIPs of the outcomes that differ.
-pub(crate) fn changed_vips<'a>(
-    before: &'a Outcomes,
-    after: &'a Outcomes,
-) -> impl Iterator<Item = Vip> {
-    let keys = before.keys().chain(after.keys());
-    keys.filter(|key| before.get(key) != after.get(key)).map(|key| key.vip)
-}
-
 /// A port of a Service on the router.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -52,16 +42,20 @@ pub struct PortMappingStatus {
 }
 
 /// Returns the mappings of `service`: as the router has answered this node, else as the Service records them.
-pub(crate) fn statuses(service: &Service, state: &ClusterState) -> Vec<PortMappingStatus> {
+pub(crate) fn statuses(
+    service: &Service,
+    vips: &[Vip],
+    outcomes: &Outcomes,
+) -> Vec<PortMappingStatus> {
     let Some(options) = &service.options.port_mapping else { return Vec::new() };
     let recorded = parse_record(&options.record);
     let mut keys: BTreeSet<MappingKey> = recorded.keys().copied().collect();
-    for vip in state.addresses_of(service).unwrap_or_default().iter().filter_map(|it| it.vip()) {
+    for &vip in vips {
         let ports = service.ports.iter().map(|&port| MappingKey { vip, port });
-        keys.extend(ports.filter(|key| state.port_mappings().contains_key(key)));
+        keys.extend(ports.filter(|key| outcomes.contains_key(key)));
     }
     let status = |key: MappingKey| {
-        let outcome = state.port_mappings().get(&key);
+        let outcome = outcomes.get(&key);
         let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |it| it.grant);
         let told = outcome.and_then(|it| it.external_address).map(IpAddr::V4);
         let external_address = match key.vip.ip() {

@@ -1,19 +1,22 @@
 //! Facts about the cluster: its objects, as the planner gets them, and the rights of this identity.
 
-use crate::app::standalone::ConfigFollower;
-use crate::cluster_id::ClusterIdTask;
 use crate::commands::manifest::rbac_options;
 use crate::config::DaemonConfig;
 use crate::dns;
+use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::nodes::NodeScope;
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
-use crate::k8s::watch::watch_cluster;
+use crate::k8s::watch::cluster_watches;
 use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
+use crate::standalone::follow_config;
 use announcer_core::doctor::{ApiFacts, Permission};
 use announcer_core::manifest::rbac;
+use announcer_core::model::host_network::NetworkEvent;
+use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::Planner;
 use announcer_core::planner::state::Event;
+use futures::FutureExt;
 use futures::future::join_all;
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
@@ -61,48 +64,66 @@ pub(super) async fn read_cluster(
     let deadline = Instant::now() + READ_TIMEOUT;
     let clock = Clock::start();
     let (events_tx, mut events_rx) = mpsc::channel(EVENT_QUEUE);
+    let (links_tx, mut links_rx) = mpsc::channel(EVENT_QUEUE);
     let links = run_link_monitor(
         AddressMark::for_instance(&daemon_config.hello.sender.instance),
-        events_tx.clone(),
+        links_tx,
         watch::channel(Arc::default()).0,
         LinkMonitorMetrics::register(&mut Registry::default()),
     );
-    let (control_plane, mode) = (
-        daemon_config.config.control_plane.clone().filter(|_| connection.is_some()),
-        daemon_config.config.dns_mode,
-    );
-    let names = control_plane.map(|config| {
-        dns::resolve_control_plane(config, mode, clock, SystemResolver, events_tx.clone())
-    });
+    let (config, mode) = (&daemon_config.config, daemon_config.config.dns_mode);
     let (names_tx, names_rx) = watch::channel(Vec::new());
     let service_names =
         dns::resolve_service_names(mode, names_rx, clock, SystemResolver, events_tx.clone());
-    let _links = AbortOnDrop::spawn(links);
-    let _names = names.map(AbortOnDrop::spawn);
-    let _service_names = AbortOnDrop::spawn(service_names);
-    let _watches = match connection {
-        Some(connection) => watch_all(daemon_config, connection, &events_tx),
-        None => {
-            let (config_rx, raft_tx) =
-                (watch::channel(Arc::new(daemon_config.clone())).1, watch::channel(None).0);
-            vec![AbortOnDrop::spawn(ConfigFollower { config_rx, raft_tx, events_tx, clock }.run())]
+    let mut tasks = vec![("link monitor", links.boxed()), ("Service names", service_names.boxed())];
+    if let Some(connection) = connection {
+        if let Some(control_plane) = &config.control_plane {
+            let names = dns::resolve_control_plane(
+                control_plane.addresses.clone(),
+                mode,
+                clock,
+                SystemResolver,
+                events_tx.clone(),
+            );
+            tasks.push(("control-plane names", names.boxed()));
         }
-    };
-    let mut planner = Planner::new(daemon_config.config.clone());
+        let cluster_id =
+            ClusterIdTask::read_only(connection.client.clone(), daemon_config.election.clone());
+        let unwatched =
+            UnwatchedAddresses::new(&connection.client, config, watch::channel(Arc::default()).1);
+        tasks.extend(cluster_watches(
+            connection,
+            daemon_config,
+            NodeScope::All,
+            unwatched,
+            cluster_id,
+            &events_tx,
+        ));
+    } else {
+        let config_rx = watch::channel(Arc::new(daemon_config.clone())).1;
+        tasks.push(("peers and VIPs", follow_config(config_rx, clock, events_tx).boxed()));
+    }
+    let _tasks: Vec<_> =
+        tasks.into_iter().map(|(name, task)| AbortOnDrop::spawn(name, task)).collect();
+    let mut planner = Planner::new(config.clone());
     while !is_complete(&planner, daemon_config) {
-        let Ok(Some(event)) = timeout_at(deadline, events_rx.recv()).await else { break };
+        let event = tokio::select! {
+            Some(event) = events_rx.recv() => event,
+            Some(event) = links_rx.recv() => Event::Network(event),
+            () = tokio::time::sleep_until(deadline) => break,
+        };
         planner.handle_input(clock.now(), event);
-        if planner.state().is_synced() {
+        if planner.state().common.is_synced() {
             send_if_changed(&names_tx, planner.dns_names());
         }
     }
-    let missing: Vec<_> = planner.state().pending_lists().collect();
+    let missing: Vec<_> = planner.state().common.pending_lists().collect();
     let empty_lists = [
-        Event::InterfacesSynced,
-        Event::ServicesSynced,
-        Event::EndpointSlicesForbidden,
-        Event::NodesForbidden,
-        Event::TenantPoolsForbidden,
+        Event::Network(NetworkEvent::InterfacesSynced),
+        Event::Cluster(ClusterEvent::ServicesSynced),
+        Event::Cluster(ClusterEvent::EndpointSlicesForbidden),
+        Event::Cluster(ClusterEvent::NodesForbidden),
+        Event::Cluster(ClusterEvent::TenantPoolsForbidden),
     ];
     for event in empty_lists {
         planner.handle_input(clock.now(), event);
@@ -110,32 +131,11 @@ pub(super) async fn read_cluster(
     (planner, missing)
 }
 
-fn watch_all(
-    daemon_config: &DaemonConfig,
-    connection: &KubeConnection,
-    events_tx: &mpsc::Sender<Event>,
-) -> Vec<AbortOnDrop<()>> {
-    let client = &connection.client;
-    let cluster_id = ClusterIdTask::read_only(client.clone(), daemon_config.election.clone());
-    let unwatched =
-        UnwatchedAddresses::new(client, &daemon_config.config, watch::channel(Arc::default()).1);
-    let servers = connection.servers.clone();
-    watch_cluster(
-        client,
-        daemon_config,
-        (NodeScope::All, unwatched),
-        servers,
-        cluster_id,
-        events_tx,
-    )
-}
-
 fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
-    let state = planner.state();
+    let state = &planner.state().common;
     let has_control_plane =
-        daemon_config.config.control_plane.is_none() || state.control_plane_addresses().is_some();
-    let has_names = || planner.dns_names().iter().all(|name| state.is_looked_up(name));
-    state.is_synced() && has_control_plane && has_names()
+        daemon_config.config.control_plane.is_none() || state.control_plane.is_some();
+    state.is_synced() && has_control_plane && planner.are_names_looked_up()
 }
 
 /// Asks for each right that the manifest for these settings grants, and for other programs.

@@ -6,6 +6,7 @@ use crate::config::parse_config;
 use announcer_core::doctor::{ApiFacts, Capabilities, ProcessState, Sysctls};
 use announcer_core::model::config::{Config, ControlPlaneAddress, ControlPlaneConfig};
 use announcer_core::model::hello::Sender;
+use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface};
 use announcer_core::planner::Planner;
 use announcer_core::planner::state::Event;
@@ -30,21 +31,21 @@ fn facts() -> Facts {
         Config { services: false, control_plane: Some(control_plane), ..Config::new(node.clone()) };
     let mut planner = Planner::new(config.clone());
     for event in [
-        Event::InterfaceUpdated(Interface {
+        Event::Network(NetworkEvent::InterfaceUpdated(Interface {
             name: eth0.clone(),
             index: 2,
             mac: Some(MacAddress::new([2, 0, 0, 0, 0, 1])),
             carrier: true,
-        }),
-        Event::AddressUpdated(HostAddress {
+        })),
+        Event::Network(NetworkEvent::AddressUpdated(HostAddress {
             interface: eth0.clone(),
             ip: "192.0.2.11".parse().unwrap(),
             prefix_len: 24,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
-        }),
-        Event::DefaultInterfaceChanged(Some(eth0.clone())),
-        Event::InterfacesSynced,
+        })),
+        Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(eth0.clone()))),
+        Event::Network(NetworkEvent::InterfacesSynced),
         Event::ControlPlaneAddressesResolved([vip].into()),
     ] {
         planner.handle_input(Time::START, event);

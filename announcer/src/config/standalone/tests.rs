@@ -46,7 +46,7 @@ fn assert_mentions(messages: &[String], parts: &[&str]) {
 #[test]
 fn a_file_of_the_first_format_gives_peers_vip_and_load_balancers() {
     let parsed = parse(CAMEL_CASE);
-    let standalone = parsed.standalone.unwrap();
+    let standalone = parsed.mode.standalone().unwrap();
     let peers: Vec<_> = standalone.peers().map(ToString::to_string).collect();
     assert_eq!(peers, ["b:192.0.2.12:10000", "a:192.0.2.11:10000", "c:[2001:db8::13]:10001"]);
     assert!(standalone.start_as_leader && standalone.announces);
@@ -72,7 +72,7 @@ fn letter_case_line_endings_and_a_byte_order_mark_change_nothing() {
     let saved_on_windows = format!("\u{feff}{}", CAMEL_CASE.replace('\n', "\r\n"));
     for text in [spell(str::to_lowercase), spell(str::to_uppercase), saved_on_windows] {
         let parsed = parse(&text);
-        assert_eq!(parsed.standalone, expected.standalone, "{text}");
+        assert_eq!(parsed.mode.standalone(), expected.mode.standalone(), "{text}");
         assert_eq!(parsed.load_balancers, expected.load_balancers, "{text}");
     }
 }
@@ -90,7 +90,7 @@ fn variables_say_the_same_as_a_file() {
         ("lb_backends", "192.0.2.11:6443,cp2.example.org:6443"),
     ];
     let (parsed, expected) = (read(&[], &variables).unwrap(), parse(CAMEL_CASE));
-    assert_eq!(parsed.standalone, expected.standalone);
+    assert_eq!(parsed.mode.standalone(), expected.mode.standalone());
     assert_eq!(parsed.load_balancers, expected.load_balancers);
     assert_mentions(&parsed.warnings, &["octal"]);
 }
@@ -153,7 +153,7 @@ fn every_key_of_a_load_balancer_is_applied() {
 fn the_own_entry_among_remote_peers_is_left_out_and_two_peers_are_warned() {
     let text = "vip: 192.0.2.40\nlocalPeer: {id: a, address: h1}\nremotePeers: [{id: a, address: h1}, {id: b, address: h2}]";
     let parsed = parse(text);
-    assert_eq!(parsed.standalone.unwrap().raft().unwrap().remote.len(), 1);
+    assert_eq!(parsed.mode.standalone().unwrap().raft().unwrap().remote.len(), 1);
     assert_mentions(&parsed.warnings, &["witness"]);
 }
 
@@ -172,7 +172,11 @@ fn single_node_alone_counts_only_for_start() {
         let config_file = Some(ConfigFile { path: "f.yaml".to_owned(), text });
         let host_name = "n1".to_owned();
         let env = Environment { config_file, file_of_start, host_name, ..Environment::default() };
-        parse_config(&["--config-file=f.yaml".to_owned()], &env).unwrap().standalone.is_some()
+        parse_config(&["--config-file=f.yaml".to_owned()], &env)
+            .unwrap()
+            .mode
+            .standalone()
+            .is_some()
     };
     assert!(is_standalone(true) && !is_standalone(false));
 }
@@ -194,9 +198,9 @@ fn start_takes_the_file_by_c_or_config() {
 fn a_local_peer_in_a_manifest_for_a_cluster_means_nothing_to_the_manager() {
     let local_peer = ("vip_localpeer", "n1:192.0.2.11:10000");
     let services = [local_peer, ("svc_enable", "true"), ("vip_arp", "true")];
-    assert!(read(&[], &services).unwrap().standalone.is_none());
+    assert!(read(&[], &services).unwrap().mode.standalone().is_none());
     let alone = [local_peer, ("vip_address", "192.0.2.40"), ("vip_arp", "true")];
-    assert!(read(&[], &alone).unwrap().standalone.is_some(), "0.2.0 started with this");
+    assert!(read(&[], &alone).unwrap().mode.standalone().is_some(), "0.2.0 started with this");
     let variables =
         services.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
     let start = crate::config::Environment { variables, is_start: true, ..Default::default() };

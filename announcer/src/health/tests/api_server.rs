@@ -34,18 +34,19 @@ impl ApiServerFixture {
             connect_lazily(&kubeconfigs, &ApiRequestMetrics::default());
         let local = local.unwrap();
         let (events_tx, events_rx) = mpsc::channel(8);
-        let _probe = AbortOnDrop::spawn(run_api_server_probe(local, Clock::start(), events_tx));
+        let _probe =
+            AbortOnDrop::spawn("test", run_api_server_probe(local, Clock::start(), events_tx));
         let mut fixture = Self { server, events_rx, file, client, _probe };
         fixture.wait_for_health(true).await;
         fixture
     }
 
     /// Returns the health in the next event.
-    async fn next_health(&mut self) -> ApiServerHealth {
+    async fn next_health(&mut self) -> ServerHealth {
         let event =
             timeout(API_SERVER_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
         match event.expect("the probe has ended") {
-            Event::ApiServerHealthChanged(serving) => serving,
+            Event::Health(HealthEvent::ServerHealthChanged(serving)) => serving,
             other => panic!("{other:?}"),
         }
     }
@@ -59,7 +60,7 @@ impl ApiServerFixture {
     /// may be some: on a busy machine responses are slow, which is reported too.
     fn is_unchanged(&mut self, is_healthy: bool) -> bool {
         std::iter::from_fn(|| self.events_rx.try_recv().ok())
-            .all(|event| matches!(event, Event::ApiServerHealthChanged(it) if it.is_serving() == is_healthy))
+            .all(|event| matches!(event, Event::Health(HealthEvent::ServerHealthChanged(it)) if it.is_serving() == is_healthy))
     }
 }
 

@@ -22,10 +22,20 @@ async fn each_change_of_the_result_is_reported() {
     let health_client = options.url.build_client(None).unwrap();
     let (events_tx, mut events_rx) = mpsc::channel(1);
     let following = tokio::spawn(run_control_plane_check(options, health_client, events_tx));
-    assert_eq!(events_rx.recv().await, Some(Event::ControlPlaneHealthChecked(false)), "at first");
-    assert_eq!(events_rx.recv().await, Some(Event::ControlPlaneHealthChecked(true)));
+    assert_eq!(
+        events_rx.recv().await,
+        Some(Event::Health(HealthEvent::ControlPlaneHealthChecked(false))),
+        "at first"
+    );
+    assert_eq!(
+        events_rx.recv().await,
+        Some(Event::Health(HealthEvent::ControlPlaneHealthChecked(true)))
+    );
     healthy.store(false, Ordering::SeqCst);
-    assert_eq!(events_rx.recv().await, Some(Event::ControlPlaneHealthChecked(false)));
+    assert_eq!(
+        events_rx.recv().await,
+        Some(Event::Health(HealthEvent::ControlPlaneHealthChecked(false)))
+    );
     drop(events_rx);
     following.await.unwrap();
 }

@@ -18,11 +18,10 @@ impl KubeProxyFixture {
     async fn with_status(status: u16) -> Self {
         let server = FakeHttpServer::start(move |_| Some(status)).await;
         let (events_tx, events_rx) = mpsc::channel(8);
-        let _probe = AbortOnDrop::spawn(run_kube_proxy_probe(
-            server.address,
-            TEST_PROBE_INTERVAL,
-            events_tx,
-        ));
+        let _probe = AbortOnDrop::spawn(
+            "test",
+            run_kube_proxy_probe(server.address, TEST_PROBE_INTERVAL, events_tx),
+        );
         Self { server, events_rx, _probe }
     }
 
@@ -39,7 +38,7 @@ impl KubeProxyFixture {
         let event =
             timeout(KUBE_PROXY_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
         match event.expect("the probe has ended") {
-            Event::KubeProxyHealthChanged(is_healthy) => is_healthy,
+            Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)) => is_healthy,
             other => panic!("{other:?}"),
         }
     }

@@ -62,7 +62,7 @@ fn only_our_mark_makes_an_address_ours() {
         ("192.0.2.9", None, AddressOwner::OtherProgram),
     ] {
         let events = kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, ip, protocol)));
-        assert_eq!(events, [Event::AddressUpdated(host_address("eth0", ip, owner))]);
+        assert_eq!(events, [NetworkEvent::AddressUpdated(host_address("eth0", ip, owner))]);
     }
 }
 
@@ -73,7 +73,7 @@ fn a_permanent_address_with_our_mark_belongs_to_the_original_kube_vip() {
     let expected = host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram);
     assert_eq!(
         kernel_state.apply(NetlinkEvent::AddressUpdated(permanent)),
-        [Event::AddressUpdated(expected)]
+        [NetworkEvent::AddressUpdated(expected)]
     );
 }
 
@@ -83,8 +83,8 @@ fn an_address_with_a_new_owner_is_reported_as_removed_and_added() {
     kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", Some(248))));
     let events = kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None)));
     let expected = [
-        Event::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::ThisProgram)),
-        Event::AddressUpdated(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::ThisProgram)),
+        NetworkEvent::AddressUpdated(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
     ];
     assert_eq!(events, expected);
 }
@@ -100,7 +100,7 @@ fn a_deprecated_address_is_reported_again_but_not_as_removed() {
         is_temporary: true,
         ..host_address("eth0", "2001:db8::7", AddressOwner::OtherProgram)
     };
-    assert_eq!(events, [Event::AddressUpdated(seen)]);
+    assert_eq!(events, [NetworkEvent::AddressUpdated(seen)]);
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn an_address_is_reported_once_its_interface_is_known() {
     assert_eq!(kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None))), []);
     let events = kernel_state.apply(interface_updated(link(2, "eth0")));
     let expected = [
-        Event::InterfaceUpdated(link(2, "eth0")),
-        Event::AddressUpdated(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::InterfaceUpdated(link(2, "eth0")),
+        NetworkEvent::AddressUpdated(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
     ];
     assert_eq!(events, expected);
 }
@@ -133,10 +133,10 @@ fn a_renamed_link_takes_its_addresses_along() {
         NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None)),
     ]);
     let expected = [
-        Event::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
-        Event::InterfaceRemoved(name("eth0")),
-        Event::InterfaceUpdated(link(2, "lan0")),
-        Event::AddressUpdated(host_address("lan0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::InterfaceRemoved(name("eth0")),
+        NetworkEvent::InterfaceUpdated(link(2, "lan0")),
+        NetworkEvent::AddressUpdated(host_address("lan0", "192.0.2.7", AddressOwner::OtherProgram)),
     ];
     assert_eq!(kernel_state.apply(interface_updated(link(2, "lan0"))), expected);
 }
@@ -150,8 +150,8 @@ fn a_removed_interface_takes_its_addresses_and_no_others() {
         NetlinkEvent::AddressUpdated(address(3, "192.0.2.8", None)),
     ]);
     let expected = [
-        Event::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
-        Event::InterfaceRemoved(name("eth0")),
+        NetworkEvent::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::InterfaceRemoved(name("eth0")),
     ];
     assert_eq!(kernel_state.apply(NetlinkEvent::InterfaceRemoved(2)), expected);
     assert_eq!(kernel_state.apply(NetlinkEvent::InterfaceRemoved(2)), []);
@@ -171,11 +171,11 @@ fn a_new_dump_reports_removals_first() {
         NetlinkEvent::AddressUpdated(address(9, "192.0.2.9", None)),
     ]);
     let expected = [
-        Event::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
-        Event::InterfaceRemoved(name("eth0")),
-        Event::AddressRemoved(host_address("eth1", "192.0.2.8", AddressOwner::ThisProgram)),
-        Event::InterfaceUpdated(link(9, "eth0")),
-        Event::AddressUpdated(host_address("eth0", "192.0.2.9", AddressOwner::OtherProgram)),
+        NetworkEvent::AddressRemoved(host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram)),
+        NetworkEvent::InterfaceRemoved(name("eth0")),
+        NetworkEvent::AddressRemoved(host_address("eth1", "192.0.2.8", AddressOwner::ThisProgram)),
+        NetworkEvent::InterfaceUpdated(link(9, "eth0")),
+        NetworkEvent::AddressUpdated(host_address("eth0", "192.0.2.9", AddressOwner::OtherProgram)),
     ];
     assert_eq!(kernel_state.replace(listed.clone()), expected);
     assert_eq!(kernel_state.tables, listed);
@@ -184,14 +184,17 @@ fn a_new_dump_reports_removals_first() {
 #[test]
 fn the_default_interface_is_reported_once_even_if_there_is_none() {
     let mut kernel_state = KernelState::new(MARK);
-    assert_eq!(kernel_state.default_interface_event(), Some(Event::DefaultInterfaceChanged(None)));
+    assert_eq!(
+        kernel_state.default_interface_event(),
+        Some(NetworkEvent::DefaultInterfaceChanged(None))
+    );
     assert_eq!(kernel_state.default_interface_event(), None);
     kernel_state.set_default_routes(DefaultRoutes { link: Some(2), ..DefaultRoutes::default() });
     assert_eq!(kernel_state.default_interface_event(), None, "its name is not known yet");
     kernel_state.apply(interface_updated(link(2, "eth0")));
     assert_eq!(
         kernel_state.default_interface_event(),
-        Some(Event::DefaultInterfaceChanged(Some(name("eth0"))))
+        Some(NetworkEvent::DefaultInterfaceChanged(Some(name("eth0"))))
     );
 }
 
@@ -230,35 +233,44 @@ fn a_bridge_has_the_carrier_of_its_uplinks_and_not_of_its_pods() {
     let bridge = port_updated(link(5, "br0"), InterfaceKind::Bridge, None);
     let pod = port_updated(link(6, "veth0"), InterfaceKind::Virtual, Some(5));
     let mut kernel_state = KernelState::new(MARK);
-    assert_eq!(kernel_state.apply(bridge), [Event::InterfaceUpdated(link(5, "br0"))]);
+    assert_eq!(kernel_state.apply(bridge), [NetworkEvent::InterfaceUpdated(link(5, "br0"))]);
     assert_eq!(
         kernel_state.apply(pod),
-        [Event::InterfaceUpdated(link(6, "veth0"))],
+        [NetworkEvent::InterfaceUpdated(link(6, "veth0"))],
         "no uplink: its own counts"
     );
     let events = kernel_state.apply(uplink(down(2, "eth0")));
     assert_eq!(
         events,
-        [Event::InterfaceUpdated(down(2, "eth0")), Event::InterfaceUpdated(down(5, "br0"))]
+        [
+            NetworkEvent::InterfaceUpdated(down(2, "eth0")),
+            NetworkEvent::InterfaceUpdated(down(5, "br0"))
+        ]
     );
     let events = kernel_state.apply(uplink(link(3, "eth1")));
     assert_eq!(
         events,
-        [Event::InterfaceUpdated(link(3, "eth1")), Event::InterfaceUpdated(link(5, "br0"))]
+        [
+            NetworkEvent::InterfaceUpdated(link(3, "eth1")),
+            NetworkEvent::InterfaceUpdated(link(5, "br0"))
+        ]
     );
     assert_eq!(
         kernel_state.apply(uplink(link(2, "eth0"))),
-        [Event::InterfaceUpdated(link(2, "eth0"))]
+        [NetworkEvent::InterfaceUpdated(link(2, "eth0"))]
     );
     // Both uplinks lose their carrier; then one leaves the bridge and the other is removed: no uplink is left.
     assert_eq!(
         kernel_state.apply(uplink(down(2, "eth0"))),
-        [Event::InterfaceUpdated(down(2, "eth0"))]
+        [NetworkEvent::InterfaceUpdated(down(2, "eth0"))]
     );
     let events = kernel_state.apply(uplink(down(3, "eth1")));
     assert_eq!(
         events,
-        [Event::InterfaceUpdated(down(3, "eth1")), Event::InterfaceUpdated(down(5, "br0"))]
+        [
+            NetworkEvent::InterfaceUpdated(down(3, "eth1")),
+            NetworkEvent::InterfaceUpdated(down(5, "br0"))
+        ]
     );
     assert_eq!(
         kernel_state.apply(interface_updated(down(2, "eth0"))),
@@ -268,7 +280,10 @@ fn a_bridge_has_the_carrier_of_its_uplinks_and_not_of_its_pods() {
     let events = kernel_state.apply(NetlinkEvent::InterfaceRemoved(3));
     assert_eq!(
         events,
-        [Event::InterfaceRemoved(name("eth1")), Event::InterfaceUpdated(link(5, "br0"))]
+        [
+            NetworkEvent::InterfaceRemoved(name("eth1")),
+            NetworkEvent::InterfaceUpdated(link(5, "br0"))
+        ]
     );
 }
 
@@ -281,9 +296,9 @@ fn a_dump_reports_a_bridge_once_with_the_carrier_of_its_ports() {
         port_updated(pulled.clone(), InterfaceKind::Other, Some(5)),
     ];
     let expected = [
-        Event::InterfaceUpdated(link(6, "veth0")),
-        Event::InterfaceUpdated(pulled),
-        Event::InterfaceUpdated(Interface { carrier: false, ..link(5, "br0") }),
+        NetworkEvent::InterfaceUpdated(link(6, "veth0")),
+        NetworkEvent::InterfaceUpdated(pulled),
+        NetworkEvent::InterfaceUpdated(Interface { carrier: false, ..link(5, "br0") }),
     ];
     let mut kernel_state = KernelState::new(MARK);
     assert_eq!(kernel_state.replace(tables_of(listed.clone())), expected);
@@ -307,23 +322,17 @@ fn a_bond_has_a_carrier_of_its_own() {
 async fn the_published_picture_is_what_the_events_add_up_to() {
     let (events_tx, mut events_rx) = tokio::sync::mpsc::channel(4_096);
     let (network_tx, mut network_rx) = watch::channel(Arc::<HostNetwork>::default());
-    let (forwarded_tx, mut forwarded_rx) = tokio::sync::mpsc::channel(4_096);
     let metrics = LinkMonitorMetrics::register(&mut Registry::default());
-    let forwarder = forward_changes(network_rx.clone(), forwarded_tx);
     let monitor = run_link_monitor(MARK, events_tx, network_tx, metrics);
-    let _tasks = [AbortOnDrop::spawn(forwarder), AbortOnDrop::spawn(monitor)];
+    let _monitor = AbortOnDrop::spawn("link monitor", monitor);
 
-    let (mut sent, mut forwarded) = (HostNetwork::default(), HostNetwork::default());
+    let mut sent = HostNetwork::default();
     while !sent.is_synced() {
         sent.apply(events_rx.recv().await.unwrap());
-    }
-    while !forwarded.is_synced() {
-        forwarded.apply(forwarded_rx.recv().await.unwrap());
     }
     let published = Arc::clone(&network_rx.wait_for(|it| it.is_synced()).await.unwrap());
     // Other interfaces of that host may change meanwhile.
     let loopback = |network: &HostNetwork| network.interface(&name("lo")).cloned();
     assert_eq!(loopback(&published).map(|it| it.index), Some(1));
     assert_eq!(loopback(&published), loopback(&sent));
-    assert_eq!(loopback(&published), loopback(&forwarded));
 }

@@ -16,7 +16,7 @@ fn fixture() -> Fixture {
     let (client, server) = mock_client();
     let metrics = EventMetrics::default();
     let (recorder, writer) = EventRecorder::new(client, "kube-vip", "n1", metrics.clone());
-    Fixture { recorder, server, metrics, _writer: AbortOnDrop::spawn(writer) }
+    Fixture { recorder, server, metrics, _writer: AbortOnDrop::spawn("test", writer) }
 }
 
 impl Fixture {

@@ -19,7 +19,7 @@ fn event_request(name: &str, message: &str) -> EventRequest {
 fn fixture() -> (EventDeduplicator, MockApiServer, AbortOnDrop<()>) {
     let (client, server) = mock_client();
     let (recorder, writer) = EventRecorder::new(client, "kube-vip", "n1", EventMetrics::default());
-    (EventDeduplicator::new(recorder), server, AbortOnDrop::spawn(writer))
+    (EventDeduplicator::new(recorder), server, AbortOnDrop::spawn("test", writer))
 }
 
 /// The Events written until none arrives for a second, in order.

@@ -25,7 +25,7 @@ fn names(mode: DnsMode, resolved: &[(&str, &[&str])]) -> ServiceNames {
         vips => Ok(vips.into_iter().collect()),
     };
     let resolved = resolved.iter().map(|(name, addresses)| ((*name).to_owned(), result(addresses)));
-    names.set_resolved(resolved.collect());
+    names.apply(resolved.collect());
     names
 }
 
@@ -102,7 +102,7 @@ fn the_first_name_without_an_address_is_told_with_the_reason() {
     let mut names = names(DnsMode::First, &[("gone.example", &[]), ("web.example", ANSWER)]);
     let mut unresolved = |list: &str, families: &[Family]| {
         let service = Service { families: families.to_vec(), ..requesting(list, &[]) };
-        names.update_service(&service);
+        names.update_service(&service.key, Some(&service));
         names.unresolved(&service).map(|name| name.to_string())
     };
     assert_eq!(unresolved("web.example,192.0.2.9", &[]), None);
@@ -111,11 +111,9 @@ fn the_first_name_without_an_address_is_told_with_the_reason() {
     let waiting = "waiting for the addresses of new.example";
     assert_eq!(unresolved("new.example", &[]).as_deref(), Some(waiting));
     assert_eq!(unresolved("web.example", &[Family::V6]), None);
-    names.set_resolved(
-        [("web.example".to_owned(), Ok(vips(&ANSWER[..1]).into_iter().collect()))].into(),
-    );
+    names.apply([("web.example".to_owned(), Ok(vips(&ANSWER[..1]).into_iter().collect()))].into());
     let service = Service { families: vec![Family::V6], ..requesting("web.example", &[]) };
-    names.update_service(&service);
+    names.update_service(&service.key, Some(&service));
     let family = "cannot resolve web.example: no IPv6 address, as required by spec.ipFamilies";
     assert_eq!(names.unresolved(&service).map(|it| it.to_string()).as_deref(), Some(family));
 }

@@ -13,7 +13,7 @@ struct MonitoredServer {
 
 impl MonitoredServer {
     /// Sends the next probe, answers it with `input` after this time, and returns the reported health.
-    fn probe(&mut self, input: Input, after: Duration) -> Option<ApiServerHealth> {
+    fn probe(&mut self, input: Input, after: Duration) -> Option<ServerHealth> {
         self.now = self.now.max(self.monitor.next_timeout()?);
         let probe_actions = self.monitor.handle_timeout(self.now);
         assert_eq!(probe_actions.first(), Some(&Output::SendProbe));
@@ -23,7 +23,7 @@ impl MonitoredServer {
     }
 
     /// Answers one probe with each of `inputs` at once.
-    fn probe_each(&mut self, inputs: &[Input]) -> Vec<Option<ApiServerHealth>> {
+    fn probe_each(&mut self, inputs: &[Input]) -> Vec<Option<ServerHealth>> {
         inputs.iter().map(|input| self.probe(*input, Duration::from_millis(1))).collect()
     }
 
@@ -49,7 +49,7 @@ impl MonitoredServer {
     }
 }
 
-fn reported(outputs: &[Output]) -> Option<ApiServerHealth> {
+fn reported(outputs: &[Output]) -> Option<ServerHealth> {
     match outputs {
         [] => None,
         [Output::Report(serving)] => Some(*serving),
@@ -59,7 +59,7 @@ fn reported(outputs: &[Output]) -> Option<ApiServerHealth> {
 
 fn healthy() -> MonitoredServer {
     let mut server = MonitoredServer::default();
-    assert_eq!(server.probe_each(&[GOOD]), [Some(ApiServerHealth::Healthy)]);
+    assert_eq!(server.probe_each(&[GOOD]), [Some(ServerHealth::Healthy)]);
     server
 }
 
@@ -85,7 +85,7 @@ fn the_next_probe_follows_a_slow_answer_at_once() {
 fn the_first_good_answer_makes_it_healthy_however_long_it_took_to_come() {
     let mut server = MonitoredServer::default();
     assert_eq!(server.probe_each(&[Input::Failed, Input::Failed, BAD, Input::Failed]), [None; 4]);
-    assert_eq!(server.probe_each(&[GOOD, GOOD]), [Some(ApiServerHealth::Healthy), None]);
+    assert_eq!(server.probe_each(&[GOOD, GOOD]), [Some(ServerHealth::Healthy), None]);
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn only_the_second_failure_in_a_row_is_reported() {
     assert_eq!(server.probe_each(&[BAD, GOOD, Input::Failed, GOOD]), [None; 4]);
     assert_eq!(
         server.probe_each(&[Input::Failed, BAD, BAD]),
-        [None, Some(ApiServerHealth::Down), None]
+        [None, Some(ServerHealth::Down), None]
     );
 }
 
@@ -102,8 +102,8 @@ fn only_the_second_failure_in_a_row_is_reported() {
 fn a_server_that_does_not_answer_is_slow_and_then_unresponsive() {
     let mut server = healthy();
     let actions = [
-        (250, Output::Report(ApiServerHealth::Slow)),
-        (500, Output::Report(ApiServerHealth::Unresponsive)),
+        (250, Output::Report(ServerHealth::Slow)),
+        (500, Output::Report(ServerHealth::Unresponsive)),
         (2_000, Output::CancelProbe),
     ];
     assert_eq!(server.probe_without_answer(), actions);
@@ -131,7 +131,7 @@ fn a_server_without_an_answer_for_ten_seconds_is_down() {
     while !server
         .probe_without_answer()
         .iter()
-        .any(|(_, output)| *output == Output::Report(ApiServerHealth::Down))
+        .any(|(_, output)| *output == Output::Report(ServerHealth::Down))
     {}
     assert!((10..=13).contains(&server.now.since(since).as_secs()), "{:?}", server.now);
 }
@@ -141,9 +141,9 @@ fn a_slow_server_is_healthy_after_its_next_answer_in_time() {
     let mut server = healthy();
     server.now = server.monitor.next_timeout().unwrap();
     assert_eq!(server.monitor.handle_timeout(server.now), [Output::SendProbe]);
-    assert_eq!(server.advance_probe().collect::<Vec<_>>(), [Output::Report(ApiServerHealth::Slow)]);
+    assert_eq!(server.advance_probe().collect::<Vec<_>>(), [Output::Report(ServerHealth::Slow)]);
     assert_eq!(server.monitor.handle_input(server.now, GOOD), []);
-    assert_eq!(server.probe_each(&[GOOD]), [Some(ApiServerHealth::Healthy)]);
+    assert_eq!(server.probe_each(&[GOOD]), [Some(ServerHealth::Healthy)]);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_server_that_always_answers_too_late_is_unresponsive_and_not_down() {
     }
     assert_eq!(
         reported,
-        [Output::Report(ApiServerHealth::Slow), Output::Report(ApiServerHealth::Unresponsive)]
+        [Output::Report(ServerHealth::Slow), Output::Report(ServerHealth::Unresponsive)]
     );
 }
 
@@ -177,7 +177,7 @@ fn an_unresponsive_server_is_down_after_two_failures() {
         "late, then silent"
     );
     assert_eq!(server.monitor.handle_input(server.now, Input::Failed), []);
-    assert_eq!(server.probe_each(&[Input::Failed]), [Some(ApiServerHealth::Down)]);
+    assert_eq!(server.probe_each(&[Input::Failed]), [Some(ServerHealth::Down)]);
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn an_unhealthy_server_needs_three_good_answers_in_a_row() {
     let mut server = healthy();
     server.probe_each(&[BAD, BAD]);
     assert_eq!(server.probe_each(&[GOOD, GOOD, BAD, GOOD, GOOD]), [None; 5]);
-    assert_eq!(server.probe_each(&[GOOD]), [Some(ApiServerHealth::Healthy)]);
+    assert_eq!(server.probe_each(&[GOOD]), [Some(ServerHealth::Healthy)]);
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn refusals_do_not_make_a_healthy_server_unhealthy() {
     assert!(server.probe_each(&[REFUSED; 100]).iter().all(Option::is_none));
     assert_eq!(
         server.probe_each(&[BAD, REFUSED, BAD, BAD]),
-        [None, None, None, Some(ApiServerHealth::Down)]
+        [None, None, None, Some(ServerHealth::Down)]
     );
 }
 
@@ -223,9 +223,9 @@ fn a_server_is_healthy_right_after_each_recovery() {
     for _ in 0..9 {
         assert_eq!(
             server.probe_each(&[Input::Failed, BAD]).last(),
-            Some(&Some(ApiServerHealth::Down))
+            Some(&Some(ServerHealth::Down))
         );
-        assert_eq!(server.probe_each(&[GOOD; 3]).last(), Some(&Some(ApiServerHealth::Healthy)));
+        assert_eq!(server.probe_each(&[GOOD; 3]).last(), Some(&Some(ServerHealth::Healthy)));
     }
 }
 
@@ -251,7 +251,7 @@ fn a_delayed_monitor_extends_the_timeout_once_by_its_delay() {
     assert_eq!(server.monitor.handle_timeout(server.now), []);
     assert_eq!(server.monitor.next_timeout(), Some(server.now + late));
     server.now = server.now + Duration::from_millis(100);
-    assert_eq!(server.monitor.handle_timeout(server.now), [Output::Report(ApiServerHealth::Slow)]);
+    assert_eq!(server.monitor.handle_timeout(server.now), [Output::Report(ServerHealth::Slow)]);
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn a_hint_is_logged_once_if_the_server_was_not_healthy_for_half_a_minute() {
     }
     assert_eq!(explained, [(30, vec![Output::LogHint])]);
     assert_eq!(server.probe_without_answer(), [(2_000, Output::CancelProbe)]);
-    assert_eq!(server.probe_each(&[GOOD]), [Some(ApiServerHealth::Healthy)]);
+    assert_eq!(server.probe_each(&[GOOD]), [Some(ServerHealth::Healthy)]);
 }
 
 #[test]

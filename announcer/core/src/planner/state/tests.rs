@@ -3,16 +3,17 @@
 pub(crate) mod facts;
 
 use super::*;
-use crate::model::interface::AddressOwner;
+use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::planner::state::tests::facts::{Subject, event, events, subject};
 use crate::planner::tests::{config, service};
 use crate::planner::{Plan, plan};
 use proptest::prelude::*;
 use std::collections::VecDeque;
+use types::kubernetes::{EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, TrafficPolicy};
 
-fn state_after(events: impl IntoIterator<Item = Event>) -> ClusterState {
-    let mut state = ClusterState::default();
-    events.into_iter().for_each(|event| state.apply(event));
+fn state_after(events: impl IntoIterator<Item = Event>) -> PlannerState {
+    let mut state = PlannerState::default();
+    events.into_iter().for_each(|event| drop(state.apply(event)));
     state
 }
 
@@ -24,36 +25,36 @@ fn plan_after(events: impl IntoIterator<Item = Event>) -> Plan {
 fn other_nodes_on_a_link_are_those_in_its_subnets() {
     let eth0 = InterfaceName("eth0".to_owned());
     let address = |ip: &str, prefix_len| {
-        Event::AddressUpdated(HostAddress {
+        Event::Network(NetworkEvent::AddressUpdated(HostAddress {
             interface: eth0.clone(),
             ip: ip.parse().unwrap(),
             prefix_len,
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
-        })
+        }))
     };
     let node = |name: &str, ip: &str| {
-        Event::NodeUpdated(Node {
+        Event::Cluster(ClusterEvent::NodeUpdated(Node {
             name: NodeName(name.to_owned()),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
             addresses: vec![ip.parse().unwrap()],
-        })
+        }))
     };
     let state = state_after([
-        Event::InterfaceUpdated(Interface {
+        Event::Network(NetworkEvent::InterfaceUpdated(Interface {
             name: eth0.clone(),
             index: 2,
             mac: None,
             carrier: true,
-        }),
+        })),
         address("192.0.2.11", 24),
         address("198.51.100.13", 32),
         node("n1", "192.0.2.11"),
         node("n2", "192.0.2.12"),
         node("n3", "198.51.100.13"),
     ]);
-    assert_eq!(state.nodes_on_link(&eth0), ["192.0.2.12".parse().unwrap()].into());
+    assert_eq!(state.common.nodes_on_link(&eth0), ["192.0.2.12".parse().unwrap()].into());
 }
 
 /// Returns `events` in the order of `shuffled`, but keeps the order among events about the same subject.
@@ -98,7 +99,7 @@ proptest! {
 
     #[test]
     fn any_events_in_any_order_are_accepted(events in proptest::collection::vec(event(), 0..100)) {
-        let mut state = ClusterState::default();
+        let mut state = PlannerState::default();
         for event in events {
             state.apply(event);
             drop(plan(&state, &config()));
@@ -109,11 +110,10 @@ proptest! {
     fn a_plan_is_left_out_only_if_it_would_be_the_same(events in events(), next in event()) {
         let mut state = state_after(events);
         let before = plan(&state, &config());
-        let may_change = state.may_change_plan(&next);
-        state.apply(next.clone());
+        let may_change = state.apply(next.clone()) != Affected::Nothing;
         prop_assert!(may_change || plan(&state, &config()) == before, "{:?}", next);
-        prop_assert!(!state.may_change_plan(&next) || matches!(subject(&next), Subject::Final(_)
-            | Subject::Interface(_) | Subject::DefaultInterface | Subject::ApiServer | Subject::HealthCheck
+        prop_assert!(state.apply(next.clone()) == Affected::Nothing || matches!(subject(&next), Subject::Final(_)
+            | Subject::ApiServer | Subject::HealthCheck
             | Subject::Proxy | Subject::ControlPlane | Subject::Peers), "{:?} repeated", next);
     }
 
@@ -147,14 +147,14 @@ proptest! {
         let mut expected = BTreeMap::new();
         for event in events {
             match event {
-                Event::EndpointSliceUpdated(slice) => drop(expected.insert(slice.key.clone(), slice)),
-                Event::EndpointSliceDeleted(key) => drop(expected.remove(&key)),
+                Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)) => drop(expected.insert(slice.key.clone(), slice)),
+                Event::Cluster(ClusterEvent::EndpointSliceDeleted(key)) => drop(expected.remove(&key)),
                 _ => {}
             }
         }
         for name in ["a", "b", "c"] {
             let key = ServiceKey::new("shop", name);
-            let found: Vec<_> = state.endpoint_slices(&key).collect();
+            let found: Vec<_> = state.common.cluster.endpoint_slices(&key).collect();
             let wanted: Vec<_> = expected.values().filter(|slice| slice.service == key).collect();
             prop_assert_eq!(found, wanted);
         }
@@ -163,13 +163,13 @@ proptest! {
 
 fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
     let nodes: Box<[String]> = nodes.iter().map(|node| (*node).to_owned()).collect();
-    Event::EndpointSliceUpdated(EndpointSlice {
+    Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
         key: ObjectKey::new("shop", name),
         service: ServiceKey::new("shop", service),
         endpoint_count: u32::try_from(nodes.len()).unwrap(),
         serving_nodes: nodes.clone(),
         ready_nodes: nodes,
-    })
+    }))
 }
 
 #[test]
@@ -177,13 +177,14 @@ fn endpoints_make_a_plan_only_where_an_address_depends_on_them() {
     let mut local = service("local", "192.0.2.2");
     local.traffic_policy = TrafficPolicy::Local;
     let state = state_after([
-        Event::ServiceUpdated(service("web", "192.0.2.1")),
-        Event::ServiceUpdated(local),
+        Event::Cluster(ClusterEvent::ServiceUpdated(service("web", "192.0.2.1"))),
+        Event::Cluster(ClusterEvent::ServiceUpdated(local)),
         slice("web-1", "web", &["n1", "n2"]),
         slice("local-1", "local", &["n1", "n2"]),
         slice("inner-1", "inner", &["n1"]),
     ]);
-    let deleted = |name| Event::EndpointSliceDeleted(ObjectKey::new("shop", name));
+    let deleted =
+        |name| Event::Cluster(ClusterEvent::EndpointSliceDeleted(ObjectKey::new("shop", name)));
     let without_difference = [
         slice("inner-1", "inner", &[]),
         slice("inner-2", "inner", &["n2"]),
@@ -195,7 +196,7 @@ fn endpoints_make_a_plan_only_where_an_address_depends_on_them() {
         slice("local-2", "local", &["n2"]),
     ];
     for event in without_difference {
-        assert!(!state.may_change_plan(&event), "{event:?}");
+        assert_eq!(state.clone().apply(event.clone()), Affected::Nothing, "{event:?}");
     }
     let with_difference = [
         slice("web-1", "web", &[]),
@@ -206,7 +207,7 @@ fn endpoints_make_a_plan_only_where_an_address_depends_on_them() {
         deleted("local-1"),
     ];
     for event in with_difference {
-        assert!(state.may_change_plan(&event), "{event:?}");
+        assert_ne!(state.clone().apply(event.clone()), Affected::Nothing, "{event:?}");
     }
 }
 
@@ -220,29 +221,31 @@ fn removing_an_interface_removes_only_its_addresses() {
     let here = address("eth0", "192.0.2.1", AddressOwner::ThisProgram);
     let there = address("eth1", "192.0.2.1", AddressOwner::ThisProgram);
     let state = state_after([
-        Event::AddressUpdated(here.clone()),
-        Event::AddressUpdated(there.clone()),
-        Event::InterfaceRemoved(here.interface),
+        Event::Network(NetworkEvent::AddressUpdated(here.clone())),
+        Event::Network(NetworkEvent::AddressUpdated(there.clone())),
+        Event::Network(NetworkEvent::InterfaceRemoved(here.interface)),
     ]);
-    assert_eq!(state.addresses(), &BTreeSet::from([there]));
+    assert_eq!(state.common.network.addresses(), &BTreeSet::from([there]));
 }
 
 #[test]
 fn an_address_has_one_owner_and_is_removed_for_any_owner() {
     let other = address("eth0", "192.0.2.1", AddressOwner::OtherProgram);
     let us = address("eth0", "192.0.2.1", AddressOwner::ThisProgram);
-    let mut state =
-        state_after([Event::AddressUpdated(other.clone()), Event::AddressUpdated(us.clone())]);
-    assert_eq!(state.addresses(), &BTreeSet::from([us]));
-    state.apply(Event::AddressRemoved(other));
-    assert_eq!(state.addresses(), &BTreeSet::new());
+    let mut state = state_after([
+        Event::Network(NetworkEvent::AddressUpdated(other.clone())),
+        Event::Network(NetworkEvent::AddressUpdated(us.clone())),
+    ]);
+    assert_eq!(state.common.network.addresses(), &BTreeSet::from([us]));
+    state.apply(Event::Network(NetworkEvent::AddressRemoved(other)));
+    assert_eq!(state.common.network.addresses(), &BTreeSet::new());
 }
 
 #[test]
 fn shutdown_is_final() {
     let mut state = state_after(facts::start());
-    assert!(!state.shutting_down());
+    assert!(!state.common.shutting_down);
     state.apply(Event::ShutdownRequested);
-    facts::start().into_iter().for_each(|event| state.apply(event));
-    assert!(state.is_synced() && state.shutting_down());
+    facts::start().into_iter().for_each(|event| drop(state.apply(event)));
+    assert!(state.common.is_synced() && state.common.shutting_down);
 }

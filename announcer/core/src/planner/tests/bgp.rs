@@ -1,15 +1,17 @@
 //! Properties of BGP routes, for random events. Single cases are in tests/unit/planner/cases.
 
 use super::*;
+use crate::bgp::peers::router_id_from_name;
 use crate::model::bgp_peer::{
     NextHopMode, NextHops, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
 use crate::model::config::{
     Aggregates, BgpConfig, DnsMode, OwnershipMode, PeerSource, RouterIdSource,
 };
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
+use crate::model::state::ownership::OwnershipEvent;
 use crate::model::vip_groups::Ownership;
-use crate::planner::routes::router_id_from_name;
 use std::net::IpAddr;
 use std::time::Duration;
 use types::bgp::AsNumber;
@@ -42,10 +44,10 @@ fn prefixes(plan: &Plan) -> BTreeSet<ipnet::IpNet> {
 }
 
 /// State of a node with `addresses` on its interface; the flag marks temporary ones.
-fn state_with_addresses(addresses: &[(&str, bool)]) -> ClusterState {
-    let mut state = ClusterState::new(true, DnsMode::First);
+fn state_with_addresses(addresses: &[(&str, bool)]) -> PlannerState {
+    let mut state = PlannerState::default();
     let name = InterfaceName("eth0".to_owned());
-    state.apply(Event::DefaultInterfaceChanged(Some(name.clone())));
+    state.apply(Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(name.clone()))));
     for (ip, is_temporary) in addresses {
         let (interface, ip): (_, IpAddr) = (name.clone(), ip.parse().unwrap());
         let length = if ip.is_ipv4() { 24 } else { 64 };
@@ -56,15 +58,15 @@ fn state_with_addresses(addresses: &[(&str, bool)]) -> ClusterState {
             owner: AddressOwner::OtherProgram,
             is_temporary: *is_temporary,
         };
-        state.apply(Event::AddressUpdated(address));
+        state.apply(Event::Network(NetworkEvent::AddressUpdated(address)));
     }
-    state.apply(Event::InterfacesSynced);
+    state.apply(Event::Network(NetworkEvent::InterfacesSynced));
     state
 }
 
 /// Returns the session with `peer` for the given next hops and source address.
 fn session(
-    state: &ClusterState,
+    state: &PlannerState,
     peer: &str,
     next_hops: NextHopMode,
     source: Option<&str>,
@@ -111,10 +113,10 @@ fn a_temporary_address_is_no_next_hop() {
 fn a_missing_default_route_changes_no_session() {
     let mut state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
     let remote_session =
-        |state: &ClusterState| session(state, "198.51.100.1", NextHopMode::Auto, None);
+        |state: &PlannerState| session(state, "198.51.100.1", NextHopMode::Auto, None);
     let before = remote_session(&state);
     assert!(before.next_hops.v6.is_some());
-    state.apply(Event::DefaultInterfaceChanged(None));
+    state.apply(Event::Network(NetworkEvent::DefaultInterfaceChanged(None)));
     assert_eq!(remote_session(&state), before);
 }
 
@@ -147,7 +149,7 @@ proptest! {
         }
         // Other nodes may have endpoints that these two lack; only requested VIPs are announced.
         let host_routes: BTreeSet<_> = requested_vips.iter().map(|vip| Aggregates::default().prefix_for(*vip)).collect();
-        if state.default_interface().is_some_and(|link| state.interface(link).is_some_and(|it| it.mac.is_some())) {
+        if state.common.network.default_interface().is_some_and(|link| state.common.network.interface(link).is_some_and(|it| it.mac.is_some())) {
             prop_assert_eq!(announced, host_routes);
         }
     }
@@ -181,7 +183,7 @@ proptest! {
         let healthier_nodes = BTreeMap::from([(Role::Services, better)]);
         let here = Ownership { healthier_nodes, ..Ownership::default() };
         let link = InterfaceName("eth0".to_owned());
-        let healthier = Event::OwnershipChanged(BTreeMap::from([(link, here)]));
+        let healthier = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(link, here)])));
         let draining = plan_after(&mut planner, 10, [healthier]);
         prop_assert_eq!(&prefixes(&draining), &before);
         let is_draining = |prefix| draining.routes.get(prefix).is_some_and(|route| **route == route.with_graceful_shutdown());

@@ -1,9 +1,10 @@
 //! The control-plane address with Services, before their lists are complete, and without them.
 
 use super::*;
-use crate::health::api_server::ApiServerHealth;
 use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::state::health::{HealthEvent, ServerHealth};
 use types::address::MacAddress;
 use types::kubernetes::{NodeHealth, ObjectKey, Role};
 
@@ -31,8 +32,12 @@ fn interface_events() -> Vec<Event> {
         mac: Some(MacAddress::new([2, 0, 0, 0, 0, 1])),
         carrier: true,
     };
-    let route = Event::DefaultInterfaceChanged(Some(interface.name.clone()));
-    vec![Event::InterfaceUpdated(interface), route, Event::InterfacesSynced]
+    let route = Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(interface.name.clone())));
+    vec![
+        Event::Network(NetworkEvent::InterfaceUpdated(interface)),
+        route,
+        Event::Network(NetworkEvent::InterfacesSynced),
+    ]
 }
 
 fn addresses_resolved(text: &str) -> Event {
@@ -59,11 +64,11 @@ fn the_address_does_not_wait_for_the_cluster() {
 #[test]
 fn without_services_only_interfaces_are_required() {
     let config = Config { services: false, ..control_plane_config() };
-    let mut state = ClusterState::new(false, DnsMode::First);
+    let mut state = PlannerState::new(&Config { services: false, ..super::config() });
     interface_events()
         .into_iter()
         .chain([addresses_resolved("192.0.2.40")])
-        .for_each(|event| state.apply(event));
+        .for_each(|event| drop(state.apply(event)));
     let plan = plan(&state, &config);
     assert!(!plan.incomplete);
     assert_eq!(groups(&plan).count(), 1);
@@ -102,7 +107,7 @@ fn an_address_of_this_host_is_an_error_and_not_announced() {
             owner: AddressOwner::OtherProgram,
             is_temporary: false,
         };
-        state.apply(Event::AddressUpdated(address));
+        state.apply(Event::Network(NetworkEvent::AddressUpdated(address)));
     }
     let plan = plan(&state, &control_plane_config());
     assert_eq!(addresses(&plan, Role::ControlPlane), BTreeSet::from([vip("192.0.2.40")]));
@@ -127,14 +132,11 @@ fn the_order_of_addresses_does_not_change_the_group_name() {
 #[test]
 fn node_health_follows_the_local_api_server() {
     let mut state = state_after(interface_events());
-    for api_server_health in [
-        ApiServerHealth::Healthy,
-        ApiServerHealth::Slow,
-        ApiServerHealth::Unresponsive,
-        ApiServerHealth::Down,
-    ] {
+    for api_server_health in
+        [ServerHealth::Healthy, ServerHealth::Slow, ServerHealth::Unresponsive, ServerHealth::Down]
+    {
         let node_health = api_server_health.node_health();
-        state.apply(Event::ApiServerHealthChanged(api_server_health));
+        state.apply(Event::Health(HealthEvent::ServerHealthChanged(api_server_health)));
         let health = plan(&state, &control_plane_config()).health;
         assert_eq!((health.control_plane, health.services), (node_health, NodeHealth::HEALTHY));
     }

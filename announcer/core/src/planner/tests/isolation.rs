@@ -4,9 +4,12 @@ use super::bgp::config_for_all_nodes;
 use super::*;
 use crate::dns::ResolvedNames;
 use crate::model::config::OwnershipMode;
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
+use crate::model::state::ownership::OwnershipEvent;
 use crate::model::traffic_rules::OpenPorts;
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
+use crate::planner::features::FeatureEvent;
 use crate::planner::readiness::not_ready_reason;
 use crate::planner::state::tests::facts;
 use proptest::collection::vec;
@@ -17,7 +20,7 @@ use types::kubernetes::Ingress;
 
 /// A node whose elections and kernel do at once what the plan asks for, and the API server.
 struct Node {
-    state: ClusterState,
+    state: PlannerState,
     config: Config,
 }
 
@@ -52,28 +55,32 @@ impl Node {
             interface("down", Some(3), false),
             interface("lo", None, true),
         ];
-        let more = more.map(Event::InterfaceUpdated).into_iter();
-        let events = start()
-            .into_iter()
-            .chain(more)
-            .chain([Event::AddressUpdated(address), Event::ServiceNamesResolved(names)]);
+        let more = more.map(NetworkEvent::InterfaceUpdated).map(Event::Network).into_iter();
+        let events = start().into_iter().chain(more).chain([
+            Event::Network(NetworkEvent::AddressUpdated(address)),
+            Event::Feature(FeatureEvent::ServiceNames(names)),
+        ]);
         Self { state: state_after(events.collect()), config }
     }
 
     /// Creates or edits a Service, as a user can: without a status. `nodes` have its pods.
     fn apply(&mut self, service: Service, nodes: &[&str]) {
-        let known = self.state.service(&service.key);
+        let known = self.state.common.cluster.service(&service.key);
         let ingress = known.map(|it| it.ingress.clone()).unwrap_or_default();
         let conditions = known.and_then(|it| it.conditions.clone());
         let nodes: Box<[String]> = nodes.iter().map(ToString::to_string).collect();
-        self.state.apply(Event::EndpointSliceUpdated(EndpointSlice {
+        self.state.apply(Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
             key: service.key.clone(),
             service: service.key.clone(),
             endpoint_count: u32::try_from(nodes.len()).unwrap(),
             serving_nodes: nodes.clone(),
             ready_nodes: nodes,
-        }));
-        self.state.apply(Event::ServiceUpdated(Service { ingress, conditions, ..service }));
+        })));
+        self.state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(Service {
+            ingress,
+            conditions,
+            ..service
+        })));
     }
 
     /// Follows one plan, and returns it.
@@ -81,7 +88,7 @@ impl Node {
         let plan = plan(&self.state, &self.config);
         let (mut ownership, mut announced) = (BTreeMap::new(), BTreeSet::new());
         for (name, groups) in &plan.vip_groups {
-            let has_carrier = self.state.interface(name).unwrap().carrier;
+            let has_carrier = self.state.common.network.interface(name).unwrap().carrier;
             let eligible = groups
                 .iter()
                 .filter(|(_, it)| has_carrier && it.nodes.health_of(&self.config.node).is_some());
@@ -97,7 +104,7 @@ impl Node {
             let groups: BTreeMap<_, _> = eligible.map(|(id, group)| (*id, owned(group))).collect();
             let vips = groups.values().flat_map(|it| &it.vips);
             announced.extend(
-                vips.filter(|vip| vip.ip().is_ipv4() || self.state.has_ipv6(name))
+                vips.filter(|vip| vip.ip().is_ipv4() || self.state.common.network.has_ipv6(name))
                     .map(|vip| (name.clone(), *vip)),
             );
             ownership.insert(
@@ -105,14 +112,14 @@ impl Node {
                 Ownership { groups, settled: has_carrier, ..Ownership::default() },
             );
         }
-        self.state.apply(Event::OwnershipChanged(ownership));
-        self.state.apply(Event::AnnouncedVipsChanged(announced));
+        self.state.apply(Event::Ownership(OwnershipEvent::OwnershipChanged(ownership)));
+        self.state.apply(Event::Ownership(OwnershipEvent::AnnouncedVipsChanged(announced)));
         let free = plan.probes.keys().map(|vip| (*vip, false));
-        self.state.apply(Event::AddressesProbed(free.collect()));
+        self.state.apply(Event::Ownership(OwnershipEvent::AddressesProbed(free.collect())));
         for (key, update) in &plan.status_updates {
-            let mut service = self.state.service(key).unwrap().clone();
+            let mut service = self.state.common.cluster.service(key).unwrap().clone();
             apply_update(&mut service, update);
-            self.state.apply(Event::ServiceUpdated(service));
+            self.state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
         }
         plan
     }
@@ -130,6 +137,8 @@ impl Node {
             report.services.iter().filter(|it| it.announced).map(|it| &it.service).collect();
         let of_shop = self
             .state
+            .common
+            .cluster
             .services()
             .filter(|it| &*it.key.namespace == "shop" && !it.ingress.is_empty());
         let served = |service: &Service| {
@@ -211,7 +220,7 @@ proptest! {
         }
         let plan = node.settle();
         let before = node.served(&plan);
-        prop_assert_eq!(not_ready_reason(&node.state, &plan), None);
+        prop_assert_eq!(not_ready_reason(&node.state.common, &plan), None);
         for ((service, nodes), settles) in of_tenant {
             node.apply(service, &nodes);
             for _ in 0..if settles { 4 } else { 1 } {
@@ -222,6 +231,6 @@ proptest! {
             }
         }
         let plan = node.settle();
-        prop_assert_eq!(not_ready_reason(&node.state, &plan), None);
+        prop_assert_eq!(not_ready_reason(&node.state.common, &plan), None);
     }
 }

@@ -3,7 +3,9 @@
 use super::bgp::config_for_all_nodes;
 use super::*;
 use crate::model::bgp_peer::RouterId;
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
+use crate::model::state::ownership::OwnershipEvent;
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use types::kubernetes::{EndpointSlice, ObjectKey, Service};
 
@@ -46,10 +48,10 @@ fn owned(web: &Service, epoch: u64) -> [Event; 4] {
         ready_nodes: Box::default(),
     };
     [
-        Event::ServiceUpdated(web.clone()),
-        Event::EndpointSliceUpdated(slice),
-        Event::OwnershipChanged([(interface.clone(), ownership)].into()),
-        Event::AnnouncedVipsChanged([(interface, vip)].into()),
+        Event::Cluster(ClusterEvent::ServiceUpdated(web.clone())),
+        Event::Cluster(ClusterEvent::EndpointSliceUpdated(slice)),
+        Event::Ownership(OwnershipEvent::OwnershipChanged([(interface.clone(), ownership)].into())),
+        Event::Ownership(OwnershipEvent::AnnouncedVipsChanged([(interface, vip)].into())),
     ]
 }
 
@@ -65,11 +67,11 @@ fn the_node_is_written_once_per_epoch_and_the_address_whenever_it_is_wrong() {
     };
     assert_eq!(update(owned(&web, 7).into()), Some((true, Some(7))));
     assert_eq!(update(vec![unrelated()]), Some((true, Some(7))), "until it is written");
-    let written = Event::VipHostWritten(web.key.clone(), Epoch(7));
+    let written = Event::Cluster(ClusterEvent::VipHostWritten(web.key.clone(), Epoch(7)));
     assert_eq!(update(vec![written.clone()]), None, "nothing is planned for it");
     assert_eq!(update(vec![unrelated()]), Some((true, None)));
     assert_eq!(update(owned(&web, 8).into()), Some((true, Some(8))));
-    let again = [Event::ServiceDeleted(web.key.clone()), written];
+    let again = [Event::Cluster(ClusterEvent::ServiceDeleted(web.key.clone())), written];
     assert_eq!(update(again.into_iter().chain(owned(&web, 7)).collect()), Some((true, Some(7))));
 }
 
@@ -83,10 +85,12 @@ fn the_bgp_identifier_stays_when_its_address_goes() {
         owner: AddressOwner::OtherProgram,
         is_temporary: false,
     };
-    let known = start().into_iter().chain([Event::AddressUpdated(address.clone())]);
+    let known =
+        start().into_iter().chain([Event::Network(NetworkEvent::AddressUpdated(address.clone()))]);
     let before = plan_after(&mut planner, 0, known).peers;
     assert_eq!(before[0].router_id, RouterId("192.0.2.11".parse().unwrap()));
-    let after = plan_after(&mut planner, 1, [Event::AddressRemoved(address)]).peers;
+    let after =
+        plan_after(&mut planner, 1, [Event::Network(NetworkEvent::AddressRemoved(address))]).peers;
     assert_eq!(after[0].router_id, before[0].router_id);
 }
 
@@ -94,7 +98,7 @@ fn the_bgp_identifier_stays_when_its_address_goes() {
 fn reports_written_to_services_wait_for_a_common_plan_and_a_change_does_not() {
     let mut planner = Planner::new(config());
     let services = [service("a", "192.0.2.10"), service("b", "192.0.2.11")];
-    let known = services.clone().map(Event::ServiceUpdated);
+    let known = services.clone().map(ClusterEvent::ServiceUpdated).map(Event::Cluster);
     plan_after(&mut planner, 1, start().into_iter().chain(known));
     // Routes of a process before this one are given up by then.
     plan_after(&mut planner, 999, []);
@@ -103,13 +107,19 @@ fn reports_written_to_services_wait_for_a_common_plan_and_a_change_does_not() {
         let ip = "192.0.2.99".parse().unwrap();
         let ingress = vec![Ingress { ip, is_vip: true, ports: Vec::new() }];
         let reported = Service { ingress, ..service.clone() };
-        (Time::at(Duration::from_millis(millis)), Event::ServiceUpdated(reported))
+        (
+            Time::at(Duration::from_millis(millis)),
+            Event::Cluster(ClusterEvent::ServiceUpdated(reported)),
+        )
     };
     for (now, event) in [report(&services[0], 1_000_000), report(&services[1], 1_000_050)] {
         assert_eq!(planner.handle_input(now, event), []);
         assert_eq!(planner.next_timeout(), Some(Time::at(Duration::from_millis(1_000_100))));
     }
     let now = Time::at(Duration::from_millis(1_000_060));
-    planner.handle_input(now, Event::ServiceUpdated(service("b", "192.0.2.12")));
+    planner.handle_input(
+        now,
+        Event::Cluster(ClusterEvent::ServiceUpdated(service("b", "192.0.2.12"))),
+    );
     assert_eq!(planner.next_timeout(), Some(now), "an address that clients wait for");
 }

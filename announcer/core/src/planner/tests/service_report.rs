@@ -28,7 +28,7 @@ fn each_service_that_is_not_announced_has_a_reason() {
     for (_, service) in &services {
         let service = Service { ports: vec![port], ..service.clone() };
         let endpoint = endpoint(&service);
-        planner.handle_input(Time::START, Event::ServiceUpdated(service));
+        planner.handle_input(Time::START, Event::Cluster(ClusterEvent::ServiceUpdated(service)));
         planner.handle_input(Time::START, endpoint);
     }
     let causes = |planner: &Planner| -> Vec<_> {
@@ -49,7 +49,8 @@ fn nothing_is_announced_if_the_only_mode_is_not_supported() {
     };
     let mut planner = Planner::new(config);
     let service = service("a", "192.0.2.1");
-    let events = [Event::ServiceUpdated(service.clone()), endpoint(&service)];
+    let events =
+        [Event::Cluster(ClusterEvent::ServiceUpdated(service.clone())), endpoint(&service)];
     for event in start().into_iter().chain(events) {
         planner.handle_input(Time::START, event);
     }

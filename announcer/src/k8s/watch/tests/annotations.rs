@@ -5,7 +5,7 @@ use types::kubernetes::ObjectKey;
 fn a_missing_or_forbidden_node_is_reported_with_the_reason() {
     let node = NodeName("n1".to_owned());
     let reason = |observed| match bgp_peers_event(observed, &node) {
-        Some(Event::NodePeersUnavailable(reason)) => reason,
+        Some(Event::Feature(FeatureEvent::BgpPeers(Err(reason)))) => reason,
         other => panic!("{other:?}"),
     };
     assert!(reason(WatchUpdate::Deleted(ObjectKey::new("", "n1"))).contains("no Node n1"));

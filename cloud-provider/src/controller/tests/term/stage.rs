@@ -55,7 +55,7 @@ impl TermFixture {
             metrics,
             ready_tx,
         };
-        let term = AbortOnDrop::spawn(async move {
+        let term = AbortOnDrop::spawn("test", async move {
             run_while_leader(&context, &config, leadership_rx, shutdown_rx).await;
         });
         Self {
@@ -69,7 +69,7 @@ impl TermFixture {
             pools,
             watches: BTreeMap::new(),
             version: 1000,
-            _event_writer: AbortOnDrop::spawn(event_writer),
+            _event_writer: AbortOnDrop::spawn("test", event_writer),
         }
     }
 

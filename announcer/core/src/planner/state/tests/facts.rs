@@ -1,13 +1,18 @@
 //! Generators of random events about a few objects, so that they interact: four Services, four slices, two interfaces,
 //! five addresses.
 
+use crate::cloud::planning::CloudState;
 use crate::cloud::{Assignment, Assignments};
 use crate::dns::{LookupError, ResolvedNames};
-use crate::health::api_server::ApiServerHealth;
 use crate::model::hello::{Epoch, GroupId, GroupName};
+use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
+use crate::model::state::cluster::ClusterEvent;
+use crate::model::state::health::{HealthEvent, ServerHealth};
+use crate::model::state::ownership::OwnershipEvent;
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
-use crate::planner::reserved_addresses::NodeAddressKind;
+use crate::planner::features::FeatureEvent;
 use crate::planner::state::Event;
 use crate::port_mapping::record::{Grant, MappingKey, Method, Outcome, Outcomes};
 use proptest::collection::vec;
@@ -75,83 +80,110 @@ pub(crate) enum Subject {
 }
 
 pub(crate) fn subject(event: &Event) -> Subject {
+    let once = || Subject::Final(Box::new(event.clone()));
     match event {
-        Event::ServiceUpdated(service) => Subject::Service(service.key.clone()),
-        Event::ServiceDeleted(key) | Event::VipHostWritten(key, _) => Subject::Service(key.clone()),
-        Event::ServiceNamesResolved(_) => Subject::ServiceNames,
-        Event::EndpointSliceUpdated(slice) => Subject::Slice(slice.key.clone()),
-        Event::EndpointSliceDeleted(key) => Subject::Slice(key.clone()),
-        Event::InterfaceUpdated(interface) => Subject::Interface(interface.name.clone()),
-        Event::InterfaceRemoved(name) => Subject::Interface(name.clone()),
-        Event::AddressUpdated(address) | Event::AddressRemoved(address) => {
-            Subject::Interface(address.interface.clone())
-        }
-        Event::DefaultInterfaceChanged(_) | Event::GatewaysChanged(_) => Subject::DefaultInterface,
-        Event::NodeUpdated(node) => Subject::Node(node.name.clone()),
-        Event::NodeDeleted(name) => Subject::Node(name.clone()),
-        Event::NodeAddressesChanged(_) => Subject::NodeAddresses,
-        Event::AddressesProbed(_) => Subject::Probes,
-        Event::HeardNodesChanged(_) => Subject::HeardNodes,
-        Event::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
-        Event::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
-        Event::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
-        Event::TenantPoolsChanged(_) | Event::TenantPoolsForbidden => Subject::TenantPools,
-        Event::OwnershipChanged(_) | Event::AddressConflictConfirmed(_) => Subject::Ownership,
-        Event::AnnouncedVipsChanged(_) => Subject::AnnouncedVips,
-        Event::ClusterIdentified(_) => Subject::Cluster,
-        Event::ApiServerHealthChanged(_) => Subject::ApiServer,
-        Event::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
-        Event::KubeProxyHealthChanged(_) => Subject::Proxy,
-        Event::DhcpLeasesChanged(_) => Subject::DhcpLeases,
-        Event::PortMappingsChanged(_) => Subject::PortMappings,
-        Event::CloudStateChanged { .. } => Subject::CloudAssignments,
+        Event::Cluster(event) => cluster_subject(event).unwrap_or_else(once),
+        Event::Network(event) => match event {
+            NetworkEvent::InterfaceUpdated(Interface { name, .. })
+            | NetworkEvent::InterfaceRemoved(name)
+            | NetworkEvent::AddressUpdated(HostAddress { interface: name, .. })
+            | NetworkEvent::AddressRemoved(HostAddress { interface: name, .. }) => {
+                Subject::Interface(name.clone())
+            }
+            NetworkEvent::DefaultInterfaceChanged(_) | NetworkEvent::GatewaysChanged(_) => {
+                Subject::DefaultInterface
+            }
+            NetworkEvent::InterfacesSynced | NetworkEvent::Replaced(_) => once(),
+        },
+        Event::Ownership(event) => match event {
+            OwnershipEvent::OwnershipChanged(_) | OwnershipEvent::AddressConflictConfirmed(_) => {
+                Subject::Ownership
+            }
+            OwnershipEvent::AnnouncedVipsChanged(_) => Subject::AnnouncedVips,
+            OwnershipEvent::AddressesProbed(_) => Subject::Probes,
+        },
+        Event::Health(event) => match event {
+            HealthEvent::ServerHealthChanged(_) => Subject::ApiServer,
+            HealthEvent::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
+            HealthEvent::KubeProxyHealthChanged(_) => Subject::Proxy,
+        },
+        Event::Feature(event) => match event {
+            FeatureEvent::ServiceNames(_) => Subject::ServiceNames,
+            FeatureEvent::Dhcp(_) => Subject::DhcpLeases,
+            FeatureEvent::PortMapping(_) => Subject::PortMappings,
+            FeatureEvent::Cloud(_) => Subject::CloudAssignments,
+            FeatureEvent::BgpPeers(_) => Subject::Peers,
+        },
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,
-        Event::NodePeersRead(_) | Event::NodePeersUnavailable(_) => Subject::Peers,
-        Event::ServicesSynced
-        | Event::EndpointSlicesSynced
-        | Event::EndpointSlicesForbidden
-        | Event::NodesSynced
-        | Event::NodesForbidden
-        | Event::InterfacesSynced
-        | Event::ShutdownRequested => Subject::Final(Box::new(event.clone())),
+        Event::ShutdownRequested => once(),
     }
 }
 
-fn api_server_health() -> impl Strategy<Value = ApiServerHealth> {
+fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
+    Some(match event {
+        ClusterEvent::ClusterIdentified(_) => Subject::Cluster,
+        ClusterEvent::ServiceUpdated(Service { key, .. })
+        | ClusterEvent::ServiceDeleted(key)
+        | ClusterEvent::VipHostWritten(key, _) => Subject::Service(key.clone()),
+        ClusterEvent::EndpointSliceUpdated(EndpointSlice { key, .. })
+        | ClusterEvent::EndpointSliceDeleted(key) => Subject::Slice(key.clone()),
+        ClusterEvent::NodeUpdated(Node { name, .. }) | ClusterEvent::NodeDeleted(name) => {
+            Subject::Node(name.clone())
+        }
+        ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
+        ClusterEvent::TenantPoolsChanged(_) | ClusterEvent::TenantPoolsForbidden => {
+            Subject::TenantPools
+        }
+        ClusterEvent::Reserved(event) => match event {
+            ReservedAddressEvent::NodeAddressesChanged(_) => Subject::NodeAddresses,
+            ReservedAddressEvent::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
+            ReservedAddressEvent::ControlPlaneLeaseRead(_) => Subject::ControlPlaneLease,
+            ReservedAddressEvent::ClusterIpsChanged(key, _) => Subject::ClusterIps(key.clone()),
+        },
+        ClusterEvent::ServicesSynced
+        | ClusterEvent::EndpointSlicesSynced
+        | ClusterEvent::EndpointSlicesForbidden
+        | ClusterEvent::NodesSynced
+        | ClusterEvent::NodesForbidden
+        | ClusterEvent::PeersConfigured(_) => return None,
+    })
+}
+
+fn api_server_health() -> impl Strategy<Value = ServerHealth> {
     select(vec![
-        ApiServerHealth::Healthy,
-        ApiServerHealth::Slow,
-        ApiServerHealth::Unresponsive,
-        ApiServerHealth::Down,
+        ServerHealth::Healthy,
+        ServerHealth::Slow,
+        ServerHealth::Unresponsive,
+        ServerHealth::Down,
     ])
 }
 
 /// Generates any event.
 pub(crate) fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
-        8 => service().prop_map(Event::ServiceUpdated),
-        2 => service_key().prop_map(Event::ServiceDeleted),
-        4 => resolved_names().prop_map(Event::ServiceNamesResolved),
-        6 => slice().prop_map(Event::EndpointSliceUpdated),
-        2 => slice_key().prop_map(Event::EndpointSliceDeleted),
-        3 => interface().prop_map(Event::InterfaceUpdated),
-        1 => interface_name().prop_map(Event::InterfaceRemoved),
-        8 => address().prop_map(Event::AddressUpdated),
-        2 => address().prop_map(Event::AddressRemoved),
-        1 => proptest::option::of(interface_name()).prop_map(Event::DefaultInterfaceChanged),
-        2 => node().prop_map(Event::NodeUpdated),
-        1 => node().prop_map(|node| Event::NodeDeleted(node.name)),
-        3 => ownership().prop_map(Event::OwnershipChanged),
-        3 => announced_vips().prop_map(Event::AnnouncedVipsChanged),
-        1 => "[0-9a-f]{8}-[0-9a-f]{4}".prop_map(Event::ClusterIdentified),
-        1 => api_server_health().prop_map(Event::ApiServerHealthChanged),
-        1 => any::<bool>().prop_map(Event::ControlPlaneHealthChecked),
-        1 => any::<bool>().prop_map(Event::KubeProxyHealthChanged),
+        8 => service().prop_map(ClusterEvent::ServiceUpdated).prop_map(Event::Cluster),
+        2 => service_key().prop_map(ClusterEvent::ServiceDeleted).prop_map(Event::Cluster),
+        4 => resolved_names().prop_map(FeatureEvent::ServiceNames).prop_map(Event::Feature),
+        6 => slice().prop_map(ClusterEvent::EndpointSliceUpdated).prop_map(Event::Cluster),
+        2 => slice_key().prop_map(ClusterEvent::EndpointSliceDeleted).prop_map(Event::Cluster),
+        3 => interface().prop_map(NetworkEvent::InterfaceUpdated).prop_map(Event::Network),
+        1 => interface_name().prop_map(NetworkEvent::InterfaceRemoved).prop_map(Event::Network),
+        8 => address().prop_map(NetworkEvent::AddressUpdated).prop_map(Event::Network),
+        2 => address().prop_map(NetworkEvent::AddressRemoved).prop_map(Event::Network),
+        1 => proptest::option::of(interface_name()).prop_map(NetworkEvent::DefaultInterfaceChanged).prop_map(Event::Network),
+        2 => node().prop_map(ClusterEvent::NodeUpdated).prop_map(Event::Cluster),
+        1 => node().prop_map(|node| Event::Cluster(ClusterEvent::NodeDeleted(node.name))),
+        3 => ownership().prop_map(OwnershipEvent::OwnershipChanged).prop_map(Event::Ownership),
+        3 => announced_vips().prop_map(OwnershipEvent::AnnouncedVipsChanged).prop_map(Event::Ownership),
+        1 => "[0-9a-f]{8}-[0-9a-f]{4}".prop_map(ClusterEvent::ClusterIdentified).prop_map(Event::Cluster),
+        1 => api_server_health().prop_map(HealthEvent::ServerHealthChanged).prop_map(Event::Health),
+        1 => any::<bool>().prop_map(HealthEvent::ControlPlaneHealthChecked).prop_map(Event::Health),
+        1 => any::<bool>().prop_map(HealthEvent::KubeProxyHealthChanged).prop_map(Event::Health),
         1 => control_plane().prop_map(Event::ControlPlaneAddressesResolved),
-        1 => "[a-z]{4}".prop_map(Event::NodePeersUnavailable),
-        2 => port_mappings().prop_map(Event::PortMappingsChanged),
-        2 => (cloud_assignments(), any::<bool>()).prop_map(|(assignments, is_api_failing)| Event::CloudStateChanged { assignments, is_api_failing }),
+        1 => "[a-z]{4}".prop_map(|value| Event::Feature(FeatureEvent::BgpPeers(Err(value)))),
+        2 => port_mappings().prop_map(FeatureEvent::PortMapping).prop_map(Event::Feature),
+        2 => (cloud_assignments(), any::<bool>()).prop_map(|(assignments, is_api_failing)| Event::Feature(FeatureEvent::Cloud(CloudState { assignments, is_api_failing }))),
         3 => other_hosts(),
         1 => select(final_events()),
     ]
@@ -168,20 +200,29 @@ fn other_hosts() -> impl Strategy<Value = Event> {
     let kind = select(vec![NodeAddressKind::Primary, NodeAddressKind::Additional]);
     let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
     prop_oneof![
-        heard.prop_map(Event::HeardNodesChanged),
-        (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::AddressesProbed(
-            vips.into_iter().map(|vip| (vip, answers)).collect()
+        heard.prop_map(ClusterEvent::HeardNodesChanged).prop_map(Event::Cluster),
+        (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::Ownership(
+            OwnershipEvent::AddressesProbed(vips.into_iter().map(|vip| (vip, answers)).collect())
         )),
-        ips().prop_map(Event::ApiServerAddressesChanged),
-        ips().prop_map(Event::ControlPlaneLeaseRead),
-        (ips(), kind).prop_map(|(ips, kind)| Event::NodeAddressesChanged(
-            ips.into_iter().map(|ip| (ip, kind)).collect()
-        )),
+        ips().prop_map(|value| Event::Cluster(ClusterEvent::Reserved(
+            ReservedAddressEvent::ApiServerAddressesChanged(value)
+        ))),
+        ips().prop_map(|value| Event::Cluster(ClusterEvent::Reserved(
+            ReservedAddressEvent::ControlPlaneLeaseRead(value)
+        ))),
+        (ips(), kind).prop_map(|(ips, kind)| Event::Cluster(ClusterEvent::Reserved(
+            ReservedAddressEvent::NodeAddressesChanged(
+                ips.into_iter().map(|ip| (ip, kind)).collect()
+            )
+        ))),
         // No two Services have the same cluster IP.
         (select(vec![("a", IPS[0]), ("b", IPS[1])]), any::<bool>()).prop_map(
             |((name, ip), exists)| {
                 let ips = exists.then(|| ip.parse().unwrap());
-                Event::ClusterIpsChanged(ServiceKey::new("shop", name), ips.into_iter().collect())
+                Event::Cluster(ClusterEvent::Reserved(ReservedAddressEvent::ClusterIpsChanged(
+                    ServiceKey::new("shop", name),
+                    ips.into_iter().collect(),
+                )))
             }
         ),
     ]
@@ -213,22 +254,22 @@ pub(crate) fn start() -> Vec<Event> {
         carrier: true,
     };
     vec![
-        Event::DefaultInterfaceChanged(Some(interface.name.clone())),
-        Event::InterfaceUpdated(interface),
-        Event::ServicesSynced,
-        Event::EndpointSlicesSynced,
-        Event::NodesSynced,
-        Event::InterfacesSynced,
+        Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(interface.name.clone()))),
+        Event::Network(NetworkEvent::InterfaceUpdated(interface)),
+        Event::Cluster(ClusterEvent::ServicesSynced),
+        Event::Cluster(ClusterEvent::EndpointSlicesSynced),
+        Event::Cluster(ClusterEvent::NodesSynced),
+        Event::Network(NetworkEvent::InterfacesSynced),
     ]
 }
 
 fn final_events() -> Vec<Event> {
     // Shutdown is final: rare, or little else would be tested.
     let lists = [
-        Event::ServicesSynced,
-        Event::EndpointSlicesSynced,
-        Event::NodesSynced,
-        Event::InterfacesSynced,
+        Event::Cluster(ClusterEvent::ServicesSynced),
+        Event::Cluster(ClusterEvent::EndpointSlicesSynced),
+        Event::Cluster(ClusterEvent::NodesSynced),
+        Event::Network(NetworkEvent::InterfacesSynced),
     ];
     lists.iter().cycle().take(30).cloned().chain([Event::ShutdownRequested]).collect()
 }

@@ -1,11 +1,12 @@
 //! Reports ownership changes and conflicts: batched log lines, and Events on the Services concerned.
 
-use crate::election::OwnershipEvent;
+use crate::context::InterfaceEvent;
 use announcer_core::election::{ElectionEvent, ReleaseReason};
 use announcer_core::model::hello::GroupId;
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::state::State;
 use announcer_core::model::vip_groups::{TakeoverReason, VipGroup};
-use announcer_core::planner::state::ClusterState;
+use announcer_core::planner::state::PlannerState;
 use announcer_core::vip::log_batch::{LogBatcher, LogItem, LogLine};
 use shared::clock::{self, Clock};
 use shared::events::{EventRecorder, EventRequest, Severity, Subject};
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use types::address::MacAddress;
+use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeName, Service, ServiceKey};
 use types::state_machine::StateMachine;
 
@@ -59,8 +60,8 @@ impl OwnershipReporter {
     /// Reports one event of the election. `find_group` returns the VIP group that it is about.
     pub(crate) fn report(
         &mut self,
-        OwnershipEvent { link, event }: &OwnershipEvent,
-        cluster: &ClusterState,
+        InterfaceEvent { link, event }: &InterfaceEvent,
+        state: &PlannerState,
         find_group: impl Fn(&InterfaceName, GroupId) -> Option<Arc<VipGroup>>,
     ) {
         let group = |group_id: &GroupId| find_group(link, *group_id);
@@ -69,7 +70,7 @@ impl OwnershipReporter {
             ElectionEvent::TakenOver { group_id, reason, owner_silence: after } => {
                 let Some(group) = group(group_id) else { return };
                 self.batch_group(LogKind::TakenOver(link, reason.clone()), &group, *after);
-                self.emit_events(&group, reason, cluster);
+                self.emit_events(&group, reason, state);
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };
@@ -80,7 +81,7 @@ impl OwnershipReporter {
                 self.batch_group(LogKind::SplitSegment(link), &group, Duration::ZERO);
             }
             ElectionEvent::AddressConflict { ip, mac, .. } => {
-                self.report_conflict(link, *ip, *mac, cluster)
+                self.report_conflict(link, *ip, *mac, state)
             }
             ElectionEvent::DuplicateNodeName(mac) => {
                 self.batch_item(LogKind::NameConflict(link, *mac), mac)
@@ -130,11 +131,10 @@ impl OwnershipReporter {
         self.log_batcher.handle_input(self.clock.now(), batch_item);
     }
 
-    fn emit_events(&self, group: &VipGroup, reason: &TakeoverReason, cluster: &ClusterState) {
-        for service in group.services.iter().filter_map(|key| cluster.service(key)) {
-            let addresses = cluster.addresses_of(service).unwrap_or_default();
+    fn emit_events(&self, group: &VipGroup, reason: &TakeoverReason, state: &PlannerState) {
+        for service in group.services.iter().filter_map(|key| state.common.cluster.service(key)) {
             let addresses: Vec<String> =
-                addresses.iter().filter_map(|it| it.vip()).map(|vip| vip.to_string()).collect();
+                state.vips_of(service).iter().map(Vip::to_string).collect();
             self.recorder.record(EventRequest {
                 subject: subject(service, "owner"),
                 severity: Severity::Normal,
@@ -154,7 +154,7 @@ impl OwnershipReporter {
         link: InterfaceName,
         ip: IpAddr,
         mac: MacAddress,
-        cluster: &ClusterState,
+        state: &PlannerState,
     ) {
         let now = Instant::now();
         self.conflicts
@@ -163,16 +163,14 @@ impl OwnershipReporter {
             return;
         }
         self.conflicts.insert(ip, now);
-        let control_plane = cluster.control_plane_addresses().into_iter().flatten();
+        let control_plane = state.common.control_plane.iter().flatten();
         let is_control_plane = control_plane.into_iter().any(|vip| vip.ip() == ip);
         let kind =
             if is_control_plane { LogKind::ControlPlaneConflict } else { LogKind::AddressConflict };
         self.batch_item(kind(link, mac), &ip);
-        let has_address = |service: &&Service| {
-            let vips = cluster.addresses_of(service).unwrap_or_default();
-            vips.iter().any(|it| it.vip().is_some_and(|vip| vip.ip() == ip))
-        };
-        for service in cluster.services().filter(has_address) {
+        let has_address =
+            |service: &&Service| state.vips_of(service).iter().any(|vip| vip.ip() == ip);
+        for service in state.common.cluster.services().filter(has_address) {
             self.recorder.record(EventRequest {
                 subject: subject(service, &ip.to_string()),
                 severity: Severity::Warning,

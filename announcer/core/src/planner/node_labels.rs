@@ -1,20 +1,15 @@
-//! Packet filter and conntrack rules of VIPs.
+//! Labels of this Node that list the Services it announces, in the format of kube-vip.
 
 use crate::model::config::Config;
+use crate::model::eligible_service::EligibleService;
 use crate::model::problems::NodeError;
-use crate::model::traffic_rules::{OpenPorts, TrafficRules};
+use crate::model::state::State;
 use crate::planner::groups::PlannedGroups;
-use crate::planner::routes::{is_served_here, should_drain};
-use crate::planner::service_eligibility::EligibleService;
-use crate::planner::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{HAS_IP_LABEL, SERVICE_PROVIDED_LABEL};
-use types::kubernetes::{ServiceKey, ServicePort};
-
-// Labels of this Node that list the Services it announces, in the format of kube-vip.
+use types::kubernetes::ServiceKey;
 
 /// Maximum length of a label value and of the name after the slash.
 const MAX_LABEL_LEN: usize = 63;
@@ -33,11 +28,11 @@ pub(super) struct ServiceLabel {
 /// Returns the labels for those of the `announced` Services that this node announces.
 pub(super) fn service_labels(
     announced: &[EligibleService<'_>],
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> BTreeMap<ServiceKey, ServiceLabel> {
     let served = announced.iter().filter(|eligible| {
-        config.label_node && !state.shutting_down() && is_served_here(eligible, state, config)
+        config.label_node && !state.shutting_down && eligible.is_served_here(state, config)
     });
     let label = |eligible: &EligibleService<'_>| {
         let key = &eligible.service.key;
@@ -50,11 +45,11 @@ pub(super) fn service_labels(
 /// Returns the labels to change so that the Node has `service_labels`; none until the Node is known.
 pub(super) fn label_changes(
     service_labels: &BTreeMap<ServiceKey, ServiceLabel>,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
     node_errors: &mut BTreeSet<NodeError>,
 ) -> LabelChanges {
-    let Some(node) = state.node(&config.node).filter(|_| config.label_node) else {
+    let Some(node) = state.cluster.node(&config.node).filter(|_| config.label_node) else {
         return LabelChanges::new();
     };
     let mut expected = BTreeMap::new();
@@ -67,7 +62,7 @@ pub(super) fn label_changes(
     }
     let mut label_changes = LabelChanges::new();
     // Labels of a previous process may still be right: keep them until ownership is known.
-    if state.ownership_settled() || state.shutting_down() {
+    if state.ownership.is_settled() || state.shutting_down {
         let stale = node.service_labels.keys().filter(|label| !expected.contains_key(*label));
         let stale = stale.filter(|label| *label != HAS_IP_LABEL);
         label_changes.extend(stale.map(|label| (label.clone(), None)));
@@ -83,21 +78,21 @@ pub(super) fn label_changes(
 /// watched, and the label is always in the plan: it is written at the start and when the owner changes.
 pub(super) fn control_plane_label(
     vip_groups: &PlannedGroups,
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> Option<(String, Option<String>)> {
     if !config.label_node || config.control_plane.is_none() {
         return None;
     }
-    let group = vip_groups.control_plane.as_ref().filter(|_| !state.shutting_down());
-    let owned = group.and_then(|(interface, id)| state.owned_group(interface, *id));
+    let group = vip_groups.control_plane.as_ref().filter(|_| !state.shutting_down);
+    let owned = group.and_then(|(interface, id)| state.ownership.owned_group(interface, *id));
     let expected = owned.map(|group| label_value(group.vips.iter().copied()));
     // Until ownership is known, the label of a previous process may still be right.
-    if expected.is_none() && !state.ownership_settled() && !state.shutting_down() {
+    if expected.is_none() && !state.ownership.is_settled() && !state.shutting_down {
         return None;
     }
     let is_right = config.services
-        && state.node(&config.node)?.service_labels.get(HAS_IP_LABEL) == expected.as_ref();
+        && state.cluster.node(&config.node)?.service_labels.get(HAS_IP_LABEL) == expected.as_ref();
     (!is_right).then(|| (HAS_IP_LABEL.to_owned(), expected))
 }
 
@@ -115,46 +110,4 @@ fn label_value(vips: impl Iterator<Item = Vip>) -> String {
         }
     }
     label_value
-}
-
-// Packet filter and conntrack rules requested by Services.
-
-/// Returns the rules of the VIPs of Services that some node announces.
-pub(super) fn traffic_rules(
-    announced: &[EligibleService<'_>],
-    state: &ClusterState,
-    config: &Config,
-) -> TrafficRules {
-    let mut traffic_rules = TrafficRules::default();
-    for eligible in announced {
-        let options = &eligible.service.options;
-        if options.flush_conntrack {
-            traffic_rules.flush_conntrack.extend(eligible.own_vips());
-        }
-        if config.keep_connections && !config.arp {
-            let is_here =
-                is_served_here(eligible, state, config) && !should_drain(eligible, state, config);
-            eligible
-                .own_vips()
-                .for_each(|vip| *traffic_rules.routed.entry(vip).or_default() |= is_here);
-        }
-        for vip in eligible.vips().filter(|_| config.port_filter) {
-            let ports = traffic_rules
-                .open_ports
-                .entry(vip)
-                .or_insert_with(|| OpenPorts::Only(Arc::default()));
-            match ports {
-                _ if options.ignore_service_security
-                    && eligible.own_vips().any(|own| own == vip) =>
-                {
-                    *ports = OpenPorts::All
-                }
-                OpenPorts::All => {}
-                OpenPorts::Only(only) => {
-                    Arc::make_mut(only).extend(eligible.service.ports.iter().copied())
-                }
-            }
-        }
-    }
-    traffic_rules
 }

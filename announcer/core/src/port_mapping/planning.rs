@@ -1,19 +1,20 @@
 //! Port mappings of announced Services, and what the answers of the router mean for their status and Events.
 
+use crate::model::affected::{Affected, changed_keys};
 use crate::model::config::Config;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::problems::ServiceWarning;
+use crate::model::state::State;
 use crate::model::traffic_rules::{OpenPorts, TrafficRules};
-use crate::planner::routes::owned_group;
-use crate::planner::service_eligibility::EligibleService;
-use crate::planner::state::ClusterState;
 use crate::port_mapping::plan::{CLIENT_PORTS, PlannedMapping, PlannedMappings};
 use crate::port_mapping::record::{
-    DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Problem,
-    format_record, is_public, lease_seconds, parse_record,
+    DEFAULT_LEASE_SECONDS, Grant, MAX_MAPPINGS_PER_SERVICE, MappingKey, MappingSpec, Outcomes,
+    Problem, format_record, is_public, lease_seconds, parse_record,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
-use types::annotations::{FORWARD_UPNP, UPNP_LEASE_DURATION};
+use types::annotations::{FORWARD_UPNP, PORT_MAPPINGS, UPNP_LEASE_DURATION};
 use types::kubernetes::{Ingress, Protocol, ServicePort};
 
 /// Returns all ports of a Service that a router could forward. An external port leads to one IPv4 address only.
@@ -40,19 +41,19 @@ fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<Mapping
 }
 
 /// Returns the mappings that the `announced` Services want, and the removal of others that they record.
-pub(super) fn planned(
+pub(crate) fn planned(
     announced: &[EligibleService<'_>],
-    state: &ClusterState,
+    state: &State,
     config: &Config,
 ) -> PlannedMappings {
     let mut planned = PlannedMappings::new();
     for eligible in announced {
         let Some(options) = &eligible.service.options.port_mapping else { continue };
         let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
-        let is_owner = !state.shutting_down() && owned_group(eligible, state, config).is_some();
+        let is_owner = !state.shutting_down && eligible.owned_group(state, config).is_some();
         let mapping = |key: &MappingKey| PlannedMapping {
             spec: MappingSpec {
-                cluster: state.cluster_uid().unwrap_or_default().to_owned(),
+                cluster: state.cluster.uid().unwrap_or_default().to_owned(),
                 service: eligible.service.key.clone(),
                 lease_seconds: lease_seconds(options).unwrap_or(DEFAULT_LEASE_SECONDS),
                 allow_other_port: options.allow_other_port,
@@ -71,7 +72,7 @@ pub(super) fn planned(
 }
 
 /// Replaces the mappings of `vips` by `new`. Keeps the allocation if they are the same.
-pub(super) fn replace(
+pub(crate) fn replace(
     known: &mut Arc<PlannedMappings>,
     vips: &BTreeSet<Vip>,
     new: PlannedMappings,
@@ -88,12 +89,9 @@ pub(super) fn replace(
 }
 
 /// Lets the answers of the router pass the port filter.
-pub(super) fn open_client_ports<'a>(
-    rules: &mut TrafficRules,
-    mappings: impl Iterator<Item = &'a MappingKey>,
-) {
-    for key in mappings {
-        if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&key.vip) {
+pub(crate) fn open_client_ports(rules: &mut TrafficRules, vips: impl IntoIterator<Item = Vip>) {
+    for vip in vips {
+        if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&vip) {
             for protocol in [Protocol::Tcp, Protocol::Udp] {
                 Arc::make_mut(open).extend(CLIENT_PORTS.map(|port| ServicePort { protocol, port }));
             }
@@ -101,16 +99,49 @@ pub(super) fn open_client_ports<'a>(
     }
 }
 
+/// Replaces what routers have answered.
+pub(crate) fn apply(known: &mut Outcomes, outcomes: Outcomes) -> Affected {
+    Affected::by_replacing(known, outcomes, |known, new| {
+        Affected::vips(changed_keys(known, new).map(|key| key.vip))
+    })
+}
+
+/// Returns the public address of a Service, the record of its mappings, and their problems.
+pub(crate) fn contribution(
+    eligible: &EligibleService<'_>,
+    outcomes: &Outcomes,
+    config: &Config,
+) -> Contribution {
+    if eligible.service.options.port_mapping.is_none() {
+        return Contribution::default();
+    }
+    let (public, record) = status(eligible, outcomes, config);
+    let warning = |reason, message| ServiceWarning::OfFeature { reason, message };
+    let ignored = ignored(eligible, config)
+        .map(|detail| warning("PortMappingIgnored", format!("ignoring {detail}")));
+    let failed =
+        failure(eligible, outcomes, config).map(|detail| warning("PortMappingFailed", detail));
+    Contribution {
+        ingress: public.into_iter().collect(),
+        annotations: record
+            .map(|record| (PORT_MAPPINGS, (!record.is_empty()).then_some(record)))
+            .into_iter()
+            .collect(),
+        request_warnings: ignored.into_iter().collect(),
+        local_warnings: failed.into_iter().collect(),
+        ..Contribution::default()
+    }
+}
+
 /// Returns the status entry for the public address, and the new record if it differs. What the Service says stays until
 /// the router has answered this process, so a move or a restart changes neither.
-pub(super) fn status(
+fn status(
     eligible: &EligibleService<'_>,
-    state: &ClusterState,
+    outcomes: &Outcomes,
     config: &Config,
 ) -> (Option<Ingress>, Option<String>) {
     let Some(options) = &eligible.service.options.port_mapping else { return (None, None) };
     let (wanted, mut grants) = (wanted(eligible, config), recorded(eligible, config));
-    let outcomes = state.port_mappings();
     grants.retain(|key, _| outcomes.get(key).is_none_or(|it| it.grant.is_some()));
     grants.extend(wanted.iter().filter_map(|key| Some((*key, outcomes.get(key)?.grant?))));
     let mut address = eligible.service.proxy_ingress.first().map(|entry| entry.ip);
@@ -135,14 +166,10 @@ pub(super) fn status(
 }
 
 /// Describes the first port with a problem. Naming all would make one Event for each answer.
-pub(super) fn failure(
-    eligible: &EligibleService<'_>,
-    state: &ClusterState,
-    config: &Config,
-) -> Option<String> {
+fn failure(eligible: &EligibleService<'_>, outcomes: &Outcomes, config: &Config) -> Option<String> {
     let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
     wanted.iter().chain(recorded.keys()).find_map(|key| {
-        let outcome = state.port_mappings().get(key)?;
+        let outcome = outcomes.get(key)?;
         let problem = outcome.problem?;
         Some(if !wanted.contains(key) {
             format!("cannot remove the port mapping to {key}: {problem}")
@@ -155,7 +182,7 @@ pub(super) fn failure(
 }
 
 /// Describes what is wrong with the request for port mappings.
-pub(super) fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
+fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
     let options = eligible.service.options.port_mapping.as_ref().filter(|it| it.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))

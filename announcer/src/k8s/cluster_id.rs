@@ -3,6 +3,7 @@
 use announcer_core::cluster_id::{ClusterIdentity, Input, LeaseNote, Output};
 use announcer_core::model::config::ElectionConfig;
 use announcer_core::model::heard_members::HeardMembers;
+use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -106,7 +107,9 @@ impl ClusterIdTask {
                     Output::Identified { uid, is_noted } => {
                         self.report(&uid, is_noted);
                         // The receiver is dropped at shutdown, which ends the loop below.
-                        let _ = events_tx.send(Event::ClusterIdentified(uid.clone())).await;
+                        let _ = events_tx
+                            .send(Event::Cluster(ClusterEvent::ClusterIdentified(uid.clone())))
+                            .await;
                         self.state_tx.send_replace(ClusterIdState::Identified(uid));
                     }
                     Output::Denied => self.report_denied(),
@@ -226,7 +229,7 @@ fn set_note(lease: &mut Lease, uid: String) {
 
 /// Notes the identity of the cluster on the Lease for Services when its owner writes it: somebody may have deleted or
 /// edited the note.
-pub(super) fn restore_note(lease: &mut Lease, state: &ClusterIdState) {
+pub(crate) fn restore_note(lease: &mut Lease, state: &ClusterIdState) {
     if let ClusterIdState::Identified(uid) = state {
         set_note(lease, uid.clone());
     }

@@ -13,7 +13,7 @@ use types::state_machine::Time;
 const QUEUE_DELAY: Duration = Duration::from_millis(500);
 
 /// Reports each warning once.
-pub struct WarningReporter {
+pub(super) struct WarningReporter {
     recorder: EventRecorder,
     schedule: WarningSchedule,
     paused_until: Time,
@@ -25,7 +25,7 @@ pub struct WarningReporter {
 impl WarningReporter {
     /// Creates a reporter that has reported nothing yet.
     #[must_use]
-    pub fn new(recorder: EventRecorder) -> Self {
+    pub(super) fn new(recorder: EventRecorder) -> Self {
         Self {
             reported_rejections: EventDeduplicator::new(recorder.clone()),
             recorder,
@@ -36,7 +36,7 @@ impl WarningReporter {
     }
 
     /// Takes over the `warnings` of a plan. `has_update` tells whether it still changes the status of a Service.
-    pub fn update(
+    pub(super) fn update(
         &mut self,
         now: Time,
         warnings: Arc<Warnings>,
@@ -49,7 +49,7 @@ impl WarningReporter {
 
     /// Reports that the API server does not accept the new status of `service`, such as one that breaks an admission
     /// rule. That is one Event, although the update is tried again.
-    pub fn report_rejection(&mut self, service: ServiceKey, uid: String, error: &str) {
+    pub(super) fn report_rejection(&mut self, service: ServiceKey, uid: String, error: &str) {
         let event = EventRequest {
             subject: Subject::Service { key: service.clone(), uid },
             severity: Severity::Warning,
@@ -62,12 +62,12 @@ impl WarningReporter {
 
     /// Returns when to call [`Self::report_due`].
     #[must_use]
-    pub fn next_timeout(&self) -> Option<Time> {
+    pub(super) fn next_timeout(&self) -> Option<Time> {
         self.schedule.next_due().map(|due| due.max(self.paused_until))
     }
 
     /// Reports the warnings that are due. They wait here while the queue of Events is long, where they would be dropped.
-    pub fn report_due(&mut self, now: Time) {
+    pub(super) fn report_due(&mut self, now: Time) {
         while self.next_timeout().is_some_and(|due| due <= now) {
             if !self.recorder.has_room_for_warnings() {
                 self.paused_until = now + QUEUE_DELAY;

@@ -1,0 +1,78 @@
+//! The cloud in the plan: status and warnings of Services, and the health of this node.
+
+use crate::cloud::Assignments;
+use crate::model::affected::{Affected, changed_keys};
+use crate::model::config::Config;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::problems::{NodeError, ServiceWarning};
+use crate::model::state::State;
+use types::address::Vip;
+use types::kubernetes::{NodeHealth, NodeHealthByRole};
+
+/// What the cloud has made of the owned addresses.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CloudState {
+    /// Complete set of the owned addresses with their state.
+    pub assignments: Assignments,
+    /// This node cannot move any address.
+    pub is_api_failing: bool,
+}
+
+impl CloudState {
+    pub(crate) fn apply(&mut self, new: Self) -> Affected {
+        Affected::by_replacing(self, new, |known, new| {
+            Affected::vips(changed_keys(&known.assignments, &new.assignments).copied())
+        })
+    }
+
+    /// Returns `health`, or the worst one if this node cannot move addresses, so that other nodes are preferred.
+    pub(crate) const fn health(
+        &self,
+        health: NodeHealthByRole,
+        config: &Config,
+    ) -> NodeHealthByRole {
+        if !self.is_api_failing {
+            return health;
+        }
+        let control_plane =
+            if config.control_plane.is_some() { NodeHealth::DOWN } else { health.control_plane };
+        NodeHealthByRole { services: NodeHealth::FAILING, control_plane }
+    }
+
+    /// Returns whether the cloud has assigned the VIPs of a Service to this node, and the first problem.
+    pub(crate) fn contribution(
+        &self,
+        eligible: &EligibleService<'_>,
+        config: &Config,
+    ) -> Contribution {
+        let is_needed = config.cloud && config.bgp.is_none() && config.routing_table.is_none();
+        let is_assigned =
+            |vip: &Vip| self.assignments.get(vip).is_some_and(|assignment| assignment.is_assigned);
+        // Once a node has announced the Service, a problem may be one of the API alone, while the address works.
+        let is_new = is_needed && eligible.service.options.vip_host.is_none();
+        let is_refused = |vip: &Vip| is_new && !is_assigned(vip) && self.problem(*vip).is_some();
+        let warning = eligible.vips().find_map(|vip| {
+            let message =
+                format!("cannot assign {vip} to the node that owns it: {}", self.problem(vip)?);
+            Some(ServiceWarning::OfFeature { reason: "CloudAssignmentFailed", message })
+        });
+        Contribution {
+            is_unreachable: is_needed && !eligible.vips.iter().all(is_assigned),
+            unusable_vips: eligible.vips().filter(is_refused).collect(),
+            local_warnings: warning.into_iter().collect(),
+            ..Contribution::default()
+        }
+    }
+
+    /// Returns the problems of control-plane addresses.
+    pub(crate) fn control_plane_errors(&self, state: &State) -> impl Iterator<Item = NodeError> {
+        let vips = state.control_plane.iter().flatten();
+        vips.filter_map(|vip| {
+            Some(NodeError::CloudAssignmentFailed(*vip, self.problem(*vip)?.clone()))
+        })
+    }
+
+    fn problem(&self, vip: Vip) -> Option<&String> {
+        self.assignments.get(&vip)?.problem.as_ref()
+    }
+}

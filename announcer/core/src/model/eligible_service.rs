@@ -1,0 +1,141 @@
+//! A Service that has its addresses: where it is announced, whether by this node, and what features add to it.
+
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::hello::GroupId;
+use crate::model::interface::InterfaceName;
+use crate::model::interface_resolver::InterfaceChoice;
+use crate::model::problems::ServiceWarning;
+use crate::model::state::State;
+use crate::model::vip_groups::{EligibleNodes, OwnedGroup};
+use std::collections::BTreeMap;
+use types::address::Vip;
+use types::kubernetes::{Ingress, ObjectKey, Role, Service};
+
+/// Service that has its addresses.
+pub(crate) struct EligibleService<'a> {
+    /// The Service.
+    pub(crate) service: &'a Service,
+    /// Its addresses, without those that are not leased yet; at least one.
+    pub(crate) vips: Vec<Vip>,
+    /// Nodes that may announce it.
+    pub(crate) eligible_nodes: EligibleNodes,
+    pub(crate) placement: Placement,
+    /// Its VIP group, if there is an election and an interface for it.
+    pub(crate) group: Option<(InterfaceName, GroupId)>,
+    /// What all features add to it.
+    pub(crate) contribution: Contribution,
+}
+
+impl EligibleService<'_> {
+    pub(crate) fn vips(&self) -> impl Iterator<Item = Vip> {
+        self.vips.iter().copied()
+    }
+
+    /// Returns the addresses whose routes and packet filter it has a say in.
+    pub(crate) fn own_vips(&self) -> impl Iterator<Item = Vip> {
+        self.vips().filter(|vip| !self.placement.announced_for_others.contains(vip))
+    }
+
+    /// Returns the VIP group of the Service if this node owns it and announces all VIPs of the Service.
+    pub(crate) fn owned_group<'s>(
+        &self,
+        state: &'s State,
+        config: &Config,
+    ) -> Option<&'s OwnedGroup> {
+        let (interface, id) = self.group.as_ref()?;
+        let owned_group = state.ownership.owned_group(interface, *id)?;
+        let is_announced =
+            |vip| owned_group.vips.contains(&vip) && state.ownership.is_announced(interface, vip);
+        let is_complete = !config.arp || self.vips().all(is_announced);
+        is_complete.then_some(owned_group)
+    }
+
+    /// Returns `true` if traffic to the Service should reach this node.
+    pub(crate) fn is_served_here(&self, state: &State, config: &Config) -> bool {
+        match config.ownership_mode {
+            OwnershipMode::AllNodes => self.eligible_nodes.may_serve(&config.node),
+            OwnershipMode::Single | OwnershipMode::PerService => {
+                self.owned_group(state, config).is_some() || self.is_draining(state)
+            }
+        }
+    }
+
+    /// Returns `true` if routes of the Service to this node should be withdrawn: a healthier node may serve it, or with
+    /// election another node owns it now.
+    pub(crate) fn should_drain(&self, state: &State, config: &Config) -> bool {
+        match config.ownership_mode {
+            OwnershipMode::AllNodes => state
+                .ownership
+                .healthier_nodes(Role::Services)
+                .any(|healthier| self.eligible_nodes.may_serve(healthier)),
+            OwnershipMode::Single | OwnershipMode::PerService => self.is_draining(state),
+        }
+    }
+
+    fn is_draining(&self, state: &State) -> bool {
+        self.group
+            .as_ref()
+            .is_some_and(|(interface, id)| state.ownership.is_draining(interface, *id))
+    }
+}
+
+/// Where a Service is announced.
+pub(crate) struct Placement {
+    pub(crate) group: GroupKey,
+    /// Its pods decide which nodes may own the group. Not if it follows another namespace.
+    pub(crate) restricts_nodes: bool,
+    /// Its addresses that another Service had first.
+    pub(crate) shared: Vec<Vip>,
+    /// Those of them that belong to another namespace, and are announced for it.
+    pub(crate) announced_for_others: Vec<Vip>,
+    /// Its annotation that has no effect there, with the reason.
+    pub(crate) ignored: Option<String>,
+}
+
+/// A group and its interface: one group on two interfaces is two VIP groups.
+pub(crate) type GroupKey = (InterfaceChoice, GroupIdentity);
+
+/// Subject that a VIP group is named after.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum GroupIdentity {
+    /// Services of a group, named by a Lease.
+    Lease(ObjectKey),
+    /// Services named by a DNS name. Nodes may see different addresses of it for a moment, and still must agree on one owner:
+    /// two would overwrite each other's status.
+    DnsName(String),
+    /// Services that share addresses, named by the lowest one.
+    Address(Vip),
+}
+
+/// Values of annotations by name; `None` removes one.
+pub type AnnotationChanges = BTreeMap<&'static str, Option<String>>;
+
+/// What a feature adds to a Service.
+#[derive(Debug, Default)]
+pub(crate) struct Contribution {
+    /// Entries of the status behind those of its VIPs, once these are announced.
+    pub(crate) ingress: Vec<Ingress>,
+    /// Annotations that are written with them.
+    pub(crate) annotations: AnnotationChanges,
+    /// Clients cannot reach it yet, so the status waits.
+    pub(crate) is_unreachable: bool,
+    /// VIPs that cannot be used, and leave the status.
+    pub(crate) unusable_vips: Vec<Vip>,
+    /// What it asks for and does not get. All nodes know that, and the owner of the default group reports it.
+    pub(crate) request_warnings: Vec<ServiceWarning>,
+    /// What only this node knows, and reports.
+    pub(crate) local_warnings: Vec<ServiceWarning>,
+}
+
+impl Contribution {
+    /// Returns the sum of both.
+    pub(crate) fn and(mut self, other: Self) -> Self {
+        self.ingress.extend(other.ingress);
+        self.annotations.extend(other.annotations);
+        self.is_unreachable |= other.is_unreachable;
+        self.unusable_vips.extend(other.unusable_vips);
+        self.request_warnings.extend(other.request_warnings);
+        self.local_warnings.extend(other.local_warnings);
+        self
+    }
+}

@@ -1,0 +1,175 @@
+//! Selects the interface of a Service. The choice follows the configuration and the subnets, not the interface names of
+//! this node where possible, because all nodes on a segment must derive the same VIP groups.
+
+use crate::model::config::Config;
+use crate::model::interface::{Interface, InterfaceName};
+use crate::model::problems::NodeError;
+use crate::model::state::State;
+use ipnet::IpNet;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use types::address::Vip;
+use types::kubernetes::Service;
+
+/// Interface selection of a Service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum InterfaceChoice {
+    /// The interface for Services.
+    Default,
+    /// The interface that the Service requests.
+    Named(InterfaceName),
+    /// The interface that has this subnet.
+    Subnet(IpNet),
+}
+
+/// Suffix of the name of a group that is not on the interface for Services.
+impl fmt::Display for InterfaceChoice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Default => Ok(()),
+            Self::Named(interface) => write!(f, "@{interface}"),
+            Self::Subnet(subnet) => write!(f, "@{subnet}"),
+        }
+    }
+}
+
+/// Finds interfaces of this node that VIPs can be announced on.
+pub(crate) struct InterfaceResolver<'a> {
+    state: &'a State,
+    config: &'a Config,
+    subnets: BTreeMap<IpNet, &'a InterfaceName>,
+}
+
+impl<'a> InterfaceResolver<'a> {
+    pub(crate) fn new(state: &'a State, config: &'a Config) -> Self {
+        let mut subnets = BTreeMap::new();
+        for address in state.network.addresses() {
+            // An owner has thousands of VIPs, which are host prefixes.
+            let has_neighbors = !address.is_host_prefix() && !address.is_link_local();
+            let is_usable = |interface: &Interface| interface.mac.is_some();
+            if has_neighbors
+                && state.network.interface(&address.interface).is_some_and(is_usable)
+                && let Ok(subnet) = IpNet::new(address.ip, address.prefix_len)
+            {
+                subnets.entry(subnet.trunc()).or_insert(&address.interface);
+            }
+        }
+        Self { state, config, subnets }
+    }
+
+    /// Returns the selection for a Service. All its addresses use the subnet of the first that has one, so both address
+    /// families stay together.
+    pub(crate) fn requested_interface(&self, service: &Service, vips: &[Vip]) -> InterfaceChoice {
+        if !self.config.arp {
+            return InterfaceChoice::Default;
+        }
+        let by_subnet = || {
+            let subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
+            subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
+        };
+        match service.interface.as_deref().map(str::trim) {
+            Some("auto") => by_subnet(),
+            None | Some("") if self.config.interface_by_subnet => by_subnet(),
+            None | Some("") => InterfaceChoice::Default,
+            Some(name) => self.choice_for_name(InterfaceName(name.to_owned())),
+        }
+    }
+
+    fn choice_for_name(&self, interface: InterfaceName) -> InterfaceChoice {
+        let is_default = self.config.services_interface.as_ref() == Some(&interface);
+        if is_default { InterfaceChoice::Default } else { InterfaceChoice::Named(interface) }
+    }
+
+    /// Returns `true` if `ip` is in a subnet of this node.
+    pub(crate) fn is_on_link(&self, ip: IpAddr) -> bool {
+        self.subnets.keys().any(|subnet| subnet.contains(&ip))
+    }
+
+    /// Returns the interface on which `vip` is a neighbor.
+    pub(crate) fn interface_of_subnet(&self, vip: Vip) -> Option<&'a Interface> {
+        self.state.network.interface(self.subnets.get(&self.smallest_subnet(vip)?)?)
+    }
+
+    /// Returns the smallest subnet that contains `vip`.
+    fn smallest_subnet(&self, vip: Vip) -> Option<IpNet> {
+        let containing = self.subnets.keys().filter(|subnet| subnet.contains(&vip.ip()));
+        containing.max_by_key(|subnet| subnet.prefix_len()).copied()
+    }
+
+    /// Returns the interface of this node for a selection.
+    ///
+    /// # Errors
+    /// Why nothing can be announced there.
+    pub(crate) fn interface(&self, choice: &InterfaceChoice) -> Result<&'a Interface, NodeError> {
+        let (name, missing): (_, fn(String) -> NodeError) = match choice {
+            InterfaceChoice::Default if !self.config.arp => return self.election_interface(),
+            InterfaceChoice::Default => {
+                let name = self
+                    .config
+                    .services_interface
+                    .as_ref()
+                    .or(self.state.network.default_interface());
+                (name.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
+            }
+            InterfaceChoice::Named(name) => (name, NodeError::RequestedInterfaceMissing),
+            InterfaceChoice::Subnet(subnet) => {
+                let interface = self.subnets.get(subnet).copied();
+                (interface.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
+            }
+        };
+        self.usable_interface(name, missing)
+    }
+
+    /// Returns the interface of a Service that has no address yet, and so no subnet to choose one by.
+    ///
+    /// # Errors
+    /// This node has no such Ethernet interface.
+    pub(crate) fn interface_without_address(
+        &self,
+        requested: Option<&str>,
+    ) -> Result<&'a Interface, NodeError> {
+        match requested.map(str::trim) {
+            None | Some("" | "auto") => self.interface(&InterfaceChoice::Default),
+            Some(name) => self.interface(&InterfaceChoice::Named(InterfaceName(name.to_owned()))),
+        }
+    }
+
+    /// Returns the interface for the election of VIPs that are reached by routes: the one for Services, or that of the
+    /// default route if the former is not an Ethernet interface (such as `lo`).
+    ///
+    /// # Errors
+    /// There is no such interface.
+    pub(crate) fn election_interface(&self) -> Result<&'a Interface, NodeError> {
+        let name = self.config.services_interface.as_ref();
+        let interfaces = name.into_iter().chain(self.state.network.default_interface());
+        let mut interfaces = interfaces.filter_map(|name| self.state.network.interface(name));
+        interfaces.find(|interface| interface.mac.is_some()).ok_or(NodeError::NoElectionInterface)
+    }
+
+    /// Returns the interface for the control-plane address: `named`, or that of the default route.
+    ///
+    /// # Errors
+    /// Why nothing can be announced there.
+    pub(crate) fn control_plane_interface(
+        &self,
+        named: Option<&'a InterfaceName>,
+    ) -> Result<&'a Interface, NodeError> {
+        let name =
+            named.or(self.state.network.default_interface()).ok_or(NodeError::NoDefaultRoute)?;
+        self.usable_interface(name, NodeError::InterfaceMissing)
+    }
+
+    fn usable_interface(
+        &self,
+        name: &InterfaceName,
+        missing: fn(String) -> NodeError,
+    ) -> Result<&'a Interface, NodeError> {
+        let InterfaceName(text) = name;
+        let interface = self.state.network.interface(name).ok_or_else(|| missing(text.clone()))?;
+        if interface.mac.is_none() {
+            return Err(NodeError::InterfaceWithoutMac(text.clone()));
+        }
+        Ok(interface)
+    }
+}

@@ -1,0 +1,118 @@
+//! Addresses that no Service gets, whatever it or the cloud provider writes: kube-proxy would send their traffic to its pods.
+
+use crate::model::affected::{Affected, changed_keys};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use types::address::Vip;
+use types::kubernetes::{Service, ServiceKey};
+
+/// Place of an address in the status of a Node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NodeAddressKind {
+    /// The first `InternalIP` of its family, by which the cluster reaches the node.
+    Primary,
+    /// Any other. Kubelets and cloud controllers list whatever the host has, also the addresses of Services.
+    Additional,
+}
+
+/// Addresses of all Nodes.
+pub type NodeAddresses = BTreeMap<IpAddr, NodeAddressKind>;
+
+/// A change of the addresses of the cluster itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReservedAddressEvent {
+    /// Complete set of the addresses of all Nodes.
+    NodeAddressesChanged(NodeAddresses),
+    /// Complete set of the addresses of the API servers.
+    ApiServerAddressesChanged(BTreeSet<IpAddr>),
+    /// The control-plane addresses that another process has recorded on their Lease.
+    ControlPlaneLeaseRead(BTreeSet<IpAddr>),
+    /// The cluster IPs of a Service of any type; none if it was deleted.
+    ClusterIpsChanged(ServiceKey, Box<[IpAddr]>),
+}
+
+/// Addresses of the cluster itself; the same on all nodes.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClusterAddresses {
+    /// `None` until they are known.
+    nodes: Option<NodeAddresses>,
+    api_servers: BTreeSet<IpAddr>,
+    control_plane: BTreeSet<IpAddr>,
+    cluster_ips: BTreeMap<IpAddr, ServiceKey>,
+    cluster_ips_by_service: BTreeMap<ServiceKey, Box<[IpAddr]>>,
+}
+
+impl ClusterAddresses {
+    /// Applies an event. With `follows_status`, the addresses of Nodes decide which addresses in any status count.
+    pub(crate) fn apply(&mut self, event: ReservedAddressEvent, follows_status: bool) -> Affected {
+        let difference = |known: &BTreeSet<IpAddr>, new: &BTreeSet<IpAddr>| {
+            affected(known.symmetric_difference(new))
+        };
+        match event {
+            ReservedAddressEvent::NodeAddressesChanged(new) => {
+                Affected::by_replacing(&mut self.nodes, Some(new), |known, new| {
+                    let none = NodeAddresses::new();
+                    let [known, new] =
+                        [known, new].map(|addresses| addresses.as_ref().unwrap_or(&none));
+                    if follows_status {
+                        Affected::Everything
+                    } else {
+                        affected(changed_keys(known, new))
+                    }
+                })
+            }
+            ReservedAddressEvent::ApiServerAddressesChanged(new) => {
+                Affected::by_replacing(&mut self.api_servers, new, difference)
+            }
+            ReservedAddressEvent::ControlPlaneLeaseRead(new) => {
+                Affected::by_replacing(&mut self.control_plane, new, difference)
+            }
+            ReservedAddressEvent::ClusterIpsChanged(key, ips) => {
+                let known = self.cluster_ips_by_service.remove(&key).unwrap_or_default();
+                let changed = if known == ips {
+                    Affected::Nothing
+                } else {
+                    affected(known.iter().chain(&ips))
+                };
+                for ip in known {
+                    // After an interrupted watch, the next Service with this address comes before the deletion.
+                    if self.cluster_ips.get(&ip) == Some(&key) {
+                        self.cluster_ips.remove(&ip);
+                    }
+                }
+                self.cluster_ips.extend(ips.iter().map(|ip| (*ip, key.clone())));
+                self.cluster_ips_by_service.extend((!ips.is_empty()).then_some((key, ips)));
+                changed
+            }
+        }
+    }
+
+    pub(crate) const fn nodes(&self) -> Option<&NodeAddresses> {
+        self.nodes.as_ref()
+    }
+
+    /// Returns what `vip` is, if `service` must not have it. What a Service has already is not taken from it by the choice of
+    /// another one, or by a node that lists it.
+    pub(crate) fn purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
+        let (ip, is_new) = (vip.ip(), !service.has_in_status(vip));
+        let is_api_service =
+            |key: &ServiceKey| (&*key.namespace, &*key.name) == ("default", "kubernetes");
+        let node = self.nodes.as_ref().and_then(|nodes| nodes.get(&ip));
+        let cluster_ip = self.cluster_ips.get(&ip).filter(|key| **key != service.key);
+        if self.control_plane.contains(&ip) {
+            Some("the control-plane address")
+        } else if node.is_some_and(|kind| is_new || *kind == NodeAddressKind::Primary) {
+            Some("the address of a node")
+        } else if self.api_servers.contains(&ip) {
+            Some("the address of an API server")
+        } else {
+            cluster_ip
+                .filter(|key| is_new || is_api_service(key))
+                .map(|_| "the cluster IP of a Service")
+        }
+    }
+}
+
+fn affected<'a>(ips: impl Iterator<Item = &'a IpAddr>) -> Affected {
+    Affected::vips(ips.flat_map(|ip| Vip::new(*ip)))
+}

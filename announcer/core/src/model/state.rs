@@ -1,0 +1,67 @@
+//! What the planner and all features know of the cluster and of this host. Each part has its own events; an event replaces
+//! what was known of its subject, and applying it tells what has to be planned again.
+
+pub mod cluster;
+mod endpoint_slices;
+pub mod health;
+pub mod ownership;
+
+use crate::model::host_network::HostNetwork;
+use crate::model::interface::InterfaceName;
+use crate::model::state::cluster::Cluster;
+use crate::model::state::health::HostHealth;
+use crate::model::state::ownership::NodeOwnership;
+use ipnet::IpNet;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+use types::address::Vip;
+
+/// State of the cluster and of this host, without that of features.
+#[derive(Debug, Clone, Default)]
+pub struct State {
+    /// Objects of Kubernetes.
+    pub cluster: Cluster,
+    /// Interfaces, addresses and default routes.
+    pub network: Arc<HostNetwork>,
+    /// What this node owns and announces.
+    pub ownership: NodeOwnership,
+    /// Health of other components on this host.
+    pub health: HostHealth,
+    /// Control-plane addresses as configured, with names resolved; `None` until the first lookup has finished.
+    pub configured_control_plane: Option<BTreeSet<Vip>>,
+    /// Control-plane addresses in use: these, or those that a feature knows better.
+    pub control_plane: Option<BTreeSet<Vip>>,
+    /// This process shuts down.
+    pub shutting_down: bool,
+}
+
+impl State {
+    /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.
+    #[must_use]
+    pub fn nodes_on_link(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
+        let addresses = self.network.addresses();
+        let subnets: Vec<IpNet> = addresses
+            .iter()
+            .filter(|address| address.interface == *interface && !address.is_host_prefix())
+            .filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
+            .collect();
+        let own: BTreeSet<IpAddr> = addresses.iter().map(|address| address.ip).collect();
+        let nodes = self.cluster.nodes().flat_map(|node| node.addresses.iter().copied());
+        nodes
+            .filter(|ip| !own.contains(ip) && subnets.iter().any(|subnet| subnet.contains(ip)))
+            .collect()
+    }
+
+    /// Returns the names of the initial lists that are not complete yet.
+    pub fn pending_lists(&self) -> impl Iterator<Item = &'static str> {
+        let interfaces = (!self.network.is_synced()).then_some("network interfaces");
+        self.cluster.pending_lists().chain(interfaces)
+    }
+
+    /// Returns `true` if all initial lists are complete.
+    #[must_use]
+    pub fn is_synced(&self) -> bool {
+        self.pending_lists().next().is_none()
+    }
+}

@@ -1,0 +1,340 @@
+//! Objects of Kubernetes: Services, their endpoints, Nodes, and what limits the addresses of Services.
+
+use crate::model::affected::Affected;
+use crate::model::config::Config;
+use crate::model::hello::Epoch;
+use crate::model::reserved_addresses::{ClusterAddresses, ReservedAddressEvent};
+use crate::model::state::endpoint_slices::EndpointSliceIndex;
+use crate::model::tenants::TenantRules;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use types::address::Vip;
+use types::kubernetes::{
+    EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy,
+};
+
+/// A change of the cluster. Watchers parse what they receive; nothing else enters the planner.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "most events are about Services")]
+pub enum ClusterEvent {
+    /// UID of the Service `default/kubernetes`, which identifies the cluster. Sent before all objects of the cluster,
+    /// if it can be read.
+    ClusterIdentified(String),
+    /// A Service of type LoadBalancer was added or changed.
+    ServiceUpdated(Service),
+    /// A Service was deleted or changed to another type.
+    ServiceDeleted(ServiceKey),
+    /// This process wrote itself to a Service as the announcing node, in this epoch of its ownership.
+    VipHostWritten(ServiceKey, Epoch),
+    /// The initial list of Services is complete.
+    ServicesSynced,
+    /// An EndpointSlice was added or changed.
+    EndpointSliceUpdated(EndpointSlice),
+    /// An EndpointSlice was deleted; the key is that of the slice.
+    EndpointSliceDeleted(ObjectKey),
+    /// The initial list of EndpointSlices is complete.
+    EndpointSlicesSynced,
+    /// RBAC forbids access to EndpointSlices.
+    EndpointSlicesForbidden,
+    /// A Node was added or changed.
+    NodeUpdated(Node),
+    /// A Node was deleted.
+    NodeDeleted(NodeName),
+    /// The initial list of Nodes is complete.
+    NodesSynced,
+    /// RBAC forbids access to Nodes.
+    NodesForbidden,
+    /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
+    HeardNodesChanged(BTreeSet<NodeName>),
+    /// The `data` of the ConfigMap with the pools, if tenants are isolated; `None`: it does not exist.
+    TenantPoolsChanged(Option<BTreeMap<String, String>>),
+    /// RBAC forbids access to that ConfigMap. What was read before stays in use.
+    TenantPoolsForbidden,
+    /// Outside a cluster: all peers with their addresses. They are asked as witnesses, and a single one waits for none.
+    PeersConfigured(BTreeMap<NodeName, Vec<IpAddr>>),
+    /// Addresses of the cluster itself have changed.
+    Reserved(ReservedAddressEvent),
+}
+
+/// What is known of the cluster.
+#[derive(Debug, Clone)]
+pub struct Cluster {
+    uid: Option<String>,
+    // A B-tree node stores eleven values inline, so large values are boxed.
+    services: BTreeMap<ServiceKey, Box<Service>>,
+    written_hosts: BTreeMap<ServiceKey, Epoch>,
+    endpoint_slices: EndpointSliceIndex,
+    endpoints_forbidden: bool,
+    nodes: BTreeMap<NodeName, Node>,
+    nodes_synced: bool,
+    /// Other nodes whose hellos arrive.
+    heard_nodes: BTreeSet<NodeName>,
+    pub(crate) addresses: ClusterAddresses,
+    pub(crate) tenant_rules: TenantRules,
+    /// Other controllers write the status of Services (`disable_service_updates`).
+    follows_status: bool,
+    pending_lists: BTreeSet<InitialList>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum InitialList {
+    Services,
+    EndpointSlices,
+    Nodes,
+    Pools,
+}
+
+impl Default for Cluster {
+    fn default() -> Self {
+        Self {
+            uid: None,
+            services: BTreeMap::new(),
+            written_hosts: BTreeMap::new(),
+            endpoint_slices: EndpointSliceIndex::default(),
+            endpoints_forbidden: false,
+            nodes: BTreeMap::new(),
+            nodes_synced: false,
+            heard_nodes: BTreeSet::new(),
+            addresses: ClusterAddresses::default(),
+            tenant_rules: TenantRules::Off,
+            follows_status: false,
+            pending_lists: [InitialList::Services, InitialList::EndpointSlices, InitialList::Nodes]
+                .into(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Creates an empty state. It waits for initial lists only if Services are announced.
+    pub(crate) fn new(config: &Config) -> Self {
+        let mut cluster = Self { follows_status: !config.update_status, ..Self::default() };
+        if !config.services {
+            cluster.pending_lists.clear();
+        } else if let Some(key) = &config.tenant_pools {
+            cluster.pending_lists.insert(InitialList::Pools);
+            cluster.tenant_rules = TenantRules::Unreadable(key.clone());
+        }
+        cluster
+    }
+
+    pub(crate) fn apply(&mut self, event: ClusterEvent) -> Affected {
+        match event {
+            ClusterEvent::ClusterIdentified(uid) => {
+                Affected::by_replacing(&mut self.uid, Some(uid), |_, _| Affected::Everything)
+            }
+            ClusterEvent::ServiceUpdated(service)
+                if self.service(&service.key) == Some(&service) =>
+            {
+                Affected::Nothing
+            }
+            ClusterEvent::ServiceUpdated(service) => {
+                let key = service.key.clone();
+                self.services.insert(key.clone(), Box::new(service));
+                Affected::services([key])
+            }
+            ClusterEvent::ServiceDeleted(key) => {
+                self.written_hosts.remove(&key);
+                self.services.remove(&key).map_or(Affected::Nothing, |_| Affected::services([key]))
+            }
+            ClusterEvent::VipHostWritten(key, epoch) => {
+                if self.services.contains_key(&key) {
+                    self.written_hosts.insert(key.clone(), epoch);
+                }
+                Affected::services([key])
+            }
+            ClusterEvent::ServicesSynced => self.complete(InitialList::Services),
+            ClusterEvent::EndpointSliceUpdated(slice) => {
+                let affected = self.affected_by_slice(&slice.key, Some(&slice));
+                self.endpoint_slices.insert(slice);
+                affected
+            }
+            ClusterEvent::EndpointSliceDeleted(key) => {
+                let affected = self.affected_by_slice(&key, None);
+                self.endpoint_slices.remove(&key);
+                affected
+            }
+            ClusterEvent::EndpointSlicesSynced => {
+                self.endpoints_forbidden = false;
+                self.complete(InitialList::EndpointSlices)
+            }
+            // Keep what is known: an API server that starts also rejects requests for a moment.
+            ClusterEvent::EndpointSlicesForbidden => {
+                self.endpoints_forbidden |=
+                    self.pending_lists.contains(&InitialList::EndpointSlices);
+                self.complete(InitialList::EndpointSlices)
+            }
+            ClusterEvent::NodeUpdated(node) => {
+                match self.nodes.insert(node.name.clone(), node.clone()) {
+                    Some(known) if known == node => Affected::Nothing,
+                    Some(known) if known.addresses == node.addresses => Affected::NODE,
+                    _ => Affected::Everything,
+                }
+            }
+            ClusterEvent::NodeDeleted(name) => {
+                self.nodes.remove(&name).map_or(Affected::Nothing, |_| Affected::Everything)
+            }
+            ClusterEvent::NodesSynced => {
+                self.nodes_synced = true;
+                self.complete(InitialList::Nodes)
+            }
+            ClusterEvent::PeersConfigured(peers) => {
+                let node = |(name, addresses): (NodeName, _)| {
+                    (
+                        name.clone(),
+                        Node {
+                            name,
+                            health: NodeHealth::HEALTHY,
+                            service_labels: BTreeMap::new(),
+                            addresses,
+                        },
+                    )
+                };
+                (self.nodes, self.nodes_synced) = (peers.into_iter().map(node).collect(), true);
+                self.complete(InitialList::Nodes)
+            }
+            ClusterEvent::NodesForbidden => self.complete(InitialList::Nodes),
+            ClusterEvent::HeardNodesChanged(nodes) => {
+                let needs_node = |service: &Service| {
+                    service.traffic_policy == TrafficPolicy::Local || service.interface.is_some()
+                };
+                let affected = self.services.iter().filter(|(_, service)| needs_node(service));
+                Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
+                    Affected::services(affected.map(|(key, _)| key.clone()))
+                })
+            }
+            ClusterEvent::TenantPoolsChanged(data) => {
+                self.tenant_rules = TenantRules::parse(data.as_ref());
+                self.complete(InitialList::Pools)
+            }
+            ClusterEvent::TenantPoolsForbidden => self.complete(InitialList::Pools),
+            ClusterEvent::Reserved(event) => self.addresses.apply(event, self.follows_status),
+        }
+    }
+
+    fn complete(&mut self, list: InitialList) -> Affected {
+        self.pending_lists.remove(&list);
+        Affected::Everything
+    }
+
+    /// Returns the Services that other nodes can announce once `slice` has replaced the slice `key`.
+    fn affected_by_slice(&self, key: &ObjectKey, slice: Option<&EndpointSlice>) -> Affected {
+        let owners = self
+            .endpoint_slices
+            .service_of
+            .get(key)
+            .into_iter()
+            .chain(slice.map(|slice| &slice.service));
+        let changed = owners.filter_map(|owner| self.service(owner)).filter(|service| {
+            self.endpoint_slices.changes_announcers(
+                service,
+                key,
+                slice.filter(|slice| slice.service == service.key),
+            )
+        });
+        changed
+            .map(|service| Affected::services([service.key.clone()]))
+            .fold(Affected::Nothing, Affected::and)
+    }
+
+    /// Returns `true` if `service` differs from the known one only in its status, or in an annotation that is not read here.
+    pub(crate) fn shows_only_reports(&self, service: &Service) -> bool {
+        self.service(&service.key).is_some_and(|known| {
+            let (version, ingress) = (service.version.clone(), service.ingress.clone());
+            Service { version, ingress, ..known.clone() } == *service
+        })
+    }
+
+    /// Returns `true` if the addresses that another controller has written into the status of a Service are announced. That
+    /// needs the addresses of Nodes, by which k3s announces Services.
+    pub(crate) const fn follows_status(&self) -> bool {
+        self.follows_status && self.addresses.nodes().is_some()
+    }
+
+    /// Returns the addresses in the status of `service`, without those that are known to belong to a Node.
+    pub(crate) fn reported_vips(&self, service: &Service) -> impl Iterator<Item = Vip> {
+        let nodes = self.addresses.nodes().filter(|_| self.follows_status);
+        let is_node = move |ip| nodes.is_some_and(|all| all.contains_key(&ip));
+        let reported = service.ingress.iter().filter(move |ingress| !is_node(ingress.ip));
+        reported.filter_map(|ingress| Vip::new(ingress.ip).ok())
+    }
+
+    /// Returns the UID of the cluster, if known.
+    #[must_use]
+    pub fn uid(&self) -> Option<&str> {
+        self.uid.as_deref()
+    }
+
+    /// Returns all Services of type LoadBalancer, sorted by key.
+    pub fn services(&self) -> impl Iterator<Item = &Service> {
+        self.services.values().map(Box::as_ref)
+    }
+
+    /// Returns a Service of type LoadBalancer.
+    #[must_use]
+    pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
+        self.services.get(key).map(Box::as_ref)
+    }
+
+    /// Returns the epoch in which this process last wrote the announcing node to `service`.
+    #[must_use]
+    pub fn written_host_epoch(&self, service: &ServiceKey) -> Option<Epoch> {
+        self.written_hosts.get(service).copied()
+    }
+
+    /// Returns the EndpointSlices of `service`.
+    pub fn endpoint_slices(&self, service: &ServiceKey) -> impl Iterator<Item = &EndpointSlice> {
+        self.endpoint_slices.by_service(service)
+    }
+
+    /// Returns `true` if EndpointSlices cannot be read. Endpoints are then ignored, everything else works as usual.
+    #[must_use]
+    pub const fn endpoints_forbidden(&self) -> bool {
+        self.endpoints_forbidden
+    }
+
+    /// Returns the Node `name`.
+    #[must_use]
+    pub fn node(&self, name: &NodeName) -> Option<&Node> {
+        self.nodes.get(name)
+    }
+
+    /// Returns `true` if the cluster has Nodes, but none called `name`.
+    #[must_use]
+    pub fn is_unknown_node(&self, name: &NodeName) -> bool {
+        self.nodes_synced && !self.nodes.is_empty() && !self.nodes.contains_key(name)
+    }
+
+    /// Returns all Nodes, sorted by name.
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.values()
+    }
+
+    /// Returns the Nodes other than `name` that are not healthy.
+    #[must_use]
+    pub fn other_unhealthy_nodes(&self, name: &NodeName) -> BTreeMap<NodeName, NodeHealth> {
+        let known = self.nodes.values();
+        let unhealthy = known.filter(|node| node.name != *name && !node.health.is_healthy());
+        unhealthy.map(|node| (node.name.clone(), node.health)).collect()
+    }
+
+    /// Returns `true` if `name` is known to be the only Node of the cluster.
+    #[must_use]
+    pub fn is_only_node(&self, name: &NodeName) -> bool {
+        self.nodes_synced && self.nodes.keys().eq([name])
+    }
+
+    /// Returns `true` if hellos of the other node `name` arrive.
+    pub(crate) fn is_heard(&self, name: &NodeName) -> bool {
+        self.heard_nodes.contains(name)
+    }
+
+    /// Returns the names of the initial lists that are not complete yet.
+    pub(super) fn pending_lists(&self) -> impl Iterator<Item = &'static str> {
+        self.pending_lists.iter().map(|list| match list {
+            InitialList::Services => "Services",
+            InitialList::EndpointSlices => "EndpointSlices",
+            InitialList::Nodes => "Nodes",
+            InitialList::Pools => "address pools",
+        })
+    }
+}

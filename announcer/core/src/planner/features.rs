@@ -1,0 +1,305 @@
+//! The one place where the planner calls the features, in lists of plain calls whose order is a rule.
+
+use crate::bgp::peers::DiscoveredPeers;
+use crate::bgp::routes::ServiceRoutes;
+use crate::cloud::planning::CloudState;
+use crate::dhcp::plan::LeaseStatuses;
+use crate::dhcp::planning::{Groups, KeptLeases};
+use crate::dhcp::services::DhcpServices;
+use crate::dns::ResolvedNames;
+use crate::dns::service_names::ServiceNames;
+use crate::model::affected::Affected;
+use crate::model::bgp_peer::NodePeers;
+use crate::model::config::Config;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::problems::MissingAddress;
+use crate::model::state::State;
+use crate::model::state::cluster::Cluster;
+use crate::model::traffic_rules::{OpenPorts, TrafficRules};
+use crate::planner::Plan;
+use crate::planner::admission::check_scope;
+use crate::planner::groups::{PlannedGroups, default_group};
+use crate::planner::service_plan::ServicePlan;
+use crate::port_mapping::plan::PlannedMappings;
+use crate::port_mapping::record::Outcomes;
+use crate::port_mapping::removal::MappingRemovals;
+use crate::status::{ServiceReport, ServiceStatus};
+use crate::{bgp, dhcp, port_mapping};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
+use types::kubernetes::{Service, ServiceKey};
+use types::state_machine::Time;
+
+/// What a feature has found out: always its complete set.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FeatureEvent {
+    /// The DNS names of Services that were looked up, with their addresses.
+    ServiceNames(ResolvedNames),
+    /// The DHCP leases of the plan, as the clients know them.
+    Dhcp(LeaseStatuses),
+    /// What routers have answered to the port mappings of this node.
+    PortMapping(Outcomes),
+    /// The assignments of owned addresses, and the state of the cloud API.
+    Cloud(CloudState),
+    /// BGP peers in the annotations of this Node or in the API of its cloud, or why there are no valid ones.
+    BgpPeers(Result<NodePeers, String>),
+}
+
+/// The state of each feature.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Features {
+    pub(super) names: ServiceNames,
+    dhcp: DhcpServices,
+    port_mappings: Outcomes,
+    cloud: CloudState,
+    bgp_peers: DiscoveredPeers,
+}
+
+impl Features {
+    pub(super) fn new(config: &Config, cluster: &Cluster) -> Self {
+        let (names, dhcp) = (ServiceNames::new(config.dns_mode), DhcpServices::new(config));
+        let mut features = Self { names, dhcp, ..Self::default() };
+        features.update_tenant_rules(cluster);
+        features
+    }
+
+    pub(super) fn apply(&mut self, event: FeatureEvent) -> Affected {
+        match event {
+            FeatureEvent::ServiceNames(resolved) => self.names.apply(resolved),
+            FeatureEvent::Dhcp(statuses) => self.dhcp.apply(statuses),
+            FeatureEvent::PortMapping(outcomes) => {
+                port_mapping::planning::apply(&mut self.port_mappings, outcomes)
+            }
+            FeatureEvent::Cloud(state) => self.cloud.apply(state),
+            FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
+        }
+    }
+
+    /// Takes over a Service that was added or changed, or with `None` deleted. Returns which others that affects.
+    pub(super) fn update_service(
+        &mut self,
+        key: &ServiceKey,
+        service: Option<&Service>,
+    ) -> Affected {
+        self.names.update_service(key, service);
+        self.dhcp.update_service(key, service)
+    }
+
+    pub(super) fn update_tenant_rules(&mut self, cluster: &Cluster) {
+        self.dhcp.set_tenant_rules(cluster.tenant_rules.clone(), cluster.services());
+    }
+
+    /// Returns the addresses of `service`: those it requests, with leased ones and those of DNS names, else those that another
+    /// controller has written into its status.
+    ///
+    /// # Errors
+    /// The first invalid element.
+    pub(super) fn addresses_of(
+        &self,
+        service: &Service,
+        cluster: &Cluster,
+    ) -> Result<Vec<AddressRequest>, InvalidVipError> {
+        let sources = self.dhcp.leased_sources(service)?;
+        let requested: Option<Vec<_>> = sources.iter().map(AddressSource::request).collect();
+        let reported = cluster.reported_vips(service);
+        Ok(match requested {
+            Some(requested) if !requested.is_empty() || !cluster.follows_status() => requested,
+            Some(_) => reported.map(AddressRequest::Vip).collect(),
+            None => self.names.addresses(service, &sources, &reported.collect::<Vec<_>>()),
+        })
+    }
+
+    /// Returns why none of the `requests` of `service` is an address, if a feature should give it one.
+    pub(super) fn missing_address(
+        &self,
+        service: &Service,
+        requests: &[AddressRequest],
+    ) -> Option<MissingAddress> {
+        match requests {
+            [] => self.names.missing_address(service),
+            _ => Some(dhcp::planning::missing_address(&self.dhcp, service)),
+        }
+    }
+
+    /// Returns the DNS name that the group of `service` may be named after.
+    pub(super) fn dns_name(&self, service: &ServiceKey) -> Option<&String> {
+        self.names.of_service(service).iter().min()
+    }
+
+    /// Returns whether `service` has a lease, whose addresses can change without an edit.
+    pub(super) fn has_lease(&self, service: &ServiceKey) -> bool {
+        self.dhcp.lease_of(service).is_some()
+    }
+
+    /// Returns whether `service` has `vip` from a lease. It is from no pool then, and was probed.
+    pub(super) fn is_leased(&self, service: &ServiceKey, vip: Vip) -> bool {
+        self.dhcp.address(service, vip.family()) == Some(vip)
+    }
+
+    /// Returns the leased VIPs, with the hardware addresses that every owner uses for them.
+    pub(super) fn leased_vips(&self, state: &State) -> BTreeSet<(Vip, MacAddress)> {
+        dhcp::planning::leased_vips(&self.dhcp, state)
+    }
+
+    /// Returns whether the control plane has no address until the owner of its group has leased one.
+    pub(super) const fn leases_control_plane_address(&self) -> bool {
+        self.dhcp.control_plane().is_some()
+    }
+
+    pub(super) fn control_plane_addresses(&self, configured: &BTreeSet<Vip>) -> BTreeSet<Vip> {
+        self.dhcp.control_plane_addresses(configured)
+    }
+
+    /// Returns what all features add to a Service that has its addresses.
+    pub(super) fn contribution(
+        &self,
+        eligible: &EligibleService<'_>,
+        config: &Config,
+    ) -> Contribution {
+        self.names
+            .contribution(eligible.service)
+            .and(dhcp::planning::contribution(&self.dhcp, eligible.service))
+            .and(port_mapping::planning::contribution(eligible, &self.port_mappings, config))
+            .and(bgp::routes::contribution(eligible.service, config))
+            .and(self.cloud.contribution(eligible, config))
+    }
+
+    /// Returns the DNS names of Services to resolve.
+    pub(super) fn dns_names(&self, state: &State, config: &Config) -> Vec<String> {
+        self.names.plan(&state.cluster, |service| check_scope(service, config).is_ok())
+    }
+
+    /// Adds what depends on this host alone to `plan`.
+    pub(super) fn plan_host(&self, plan: &mut Plan, state: &State, config: &Config) {
+        plan.peers = bgp::peers::peers(&self.bgp_peers, state, config, &mut plan.node_errors);
+    }
+
+    /// Adds what depends on Services and VIP groups to `plan`. `routed` are the control-plane addresses to advertise.
+    pub(super) fn plan(
+        &self,
+        plan: &mut Plan,
+        services: &ServicePlan,
+        routed: &[Vip],
+        state: &State,
+        config: &Config,
+    ) {
+        plan.health = self.cloud.health(plan.health, config);
+        if config.services && state.is_synced() {
+            plan.dns_names = self.dns_names(state, config);
+        }
+        plan.port_mappings = Arc::clone(&services.features.port_mappings);
+        let advertised = services.features.routes.with_control_plane(routed, config);
+        (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
+        if !state.shutting_down {
+            plan.node_errors.extend(self.cloud.control_plane_errors(state));
+        }
+    }
+
+    /// Adds the DHCP leases to `plan`. They are held by the owners of `groups`.
+    pub(super) fn plan_leases(
+        &self,
+        plan: &mut Plan,
+        services: &ServicePlan,
+        groups: &PlannedGroups,
+        state: &State,
+        config: &Config,
+    ) {
+        if !dhcp::planning::is_used(&self.dhcp, config) {
+            return;
+        }
+        let resolver = InterfaceResolver::new(state, config);
+        let groups = Groups {
+            default: default_group(&resolver, state, config),
+            control_plane: groups.control_plane.clone(),
+            of_service: &|key| services.groups.group_of(key, &resolver),
+        };
+        plan.dhcp =
+            Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), &resolver, state));
+        if state.is_synced() && !state.shutting_down {
+            for (service, contribution) in dhcp::planning::holder_contributions(&self.dhcp, state) {
+                plan.add_reports(service, contribution, config);
+            }
+        }
+    }
+
+    /// Adds what features know to the `report` for `kube-vip status`.
+    pub(super) fn report(&self, report: &mut ServiceReport) {
+        report.dhcp_leases = dhcp::planning::report(&self.dhcp);
+    }
+
+    /// Adds what features know of `service`, which has `vips`, to its entry in that report.
+    pub(super) fn report_service(
+        &self,
+        status: &mut ServiceStatus,
+        service: &Service,
+        vips: &[Vip],
+    ) {
+        status.port_mappings = port_mapping::plan::statuses(service, vips, &self.port_mappings);
+    }
+}
+
+/// The parts of features that follow from Services. They are kept between plans.
+#[derive(Debug, Default)]
+pub(super) struct ServiceParts {
+    port_mappings: Arc<PlannedMappings>,
+    routes: ServiceRoutes,
+}
+
+impl ServiceParts {
+    /// Replaces what is planned for `vips` by that for the `announced` Services, whose traffic `rules` it completes.
+    pub(super) fn replace(
+        &mut self,
+        vips: &BTreeSet<Vip>,
+        announced: &[EligibleService<'_>],
+        rules: &mut TrafficRules,
+        state: &State,
+        config: &Config,
+    ) {
+        let mappings = port_mapping::planning::planned(announced, state, config);
+        port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
+        port_mapping::planning::replace(&mut self.port_mappings, vips, mappings);
+        self.routes.replace(vips, announced, state, config);
+    }
+}
+
+/// VIPs that no Service has any more, and that are kept until a feature has released them.
+#[derive(Debug, Default)]
+pub(super) struct KeptVips {
+    mapping_removals: MappingRemovals,
+    leases: KeptLeases,
+}
+
+impl KeptVips {
+    /// Adds them to `plan`, with their leases and open ports.
+    pub(super) fn add_to(
+        &mut self,
+        plan: &mut Plan,
+        features: &Features,
+        state: &State,
+        config: &Config,
+        now: Time,
+    ) {
+        let wanted =
+            self.mapping_removals.update(&plan.port_mappings, &features.port_mappings, state, now);
+        self.mapping_removals.cancel(&self.leases.follow(&features.dhcp, &plan.dhcp, &wanted));
+        let groups = || plan.vip_groups.values().flat_map(|groups| groups.values());
+        let is_in_use = |vip| groups().any(|group| group.vips.contains(&vip));
+        for kept in self.mapping_removals.add_to(&mut plan.port_mappings, is_in_use, state) {
+            if config.port_filter {
+                let rules = Arc::make_mut(&mut plan.traffic_rules);
+                rules.open_ports.entry(kept.vip).or_insert_with(|| OpenPorts::Only(Arc::default()));
+                port_mapping::planning::open_client_ports(rules, [kept.vip]);
+            }
+            if !is_in_use(kept.vip) {
+                self.leases.keep(kept.vip, &mut plan.dhcp);
+                plan.routed_vips.insert(kept);
+            }
+        }
+    }
+
+    pub(super) fn next_timeout(&self) -> Option<Time> {
+        self.mapping_removals.next_timeout()
+    }
+}

@@ -1,0 +1,90 @@
+//! The part of a plan that the election needs, for each interface that carries VIPs.
+
+use crate::model::forwarding_advert::NodeAddresses;
+use crate::model::hello::{CandidateGroups, GroupId};
+use crate::model::interface::{AddressOwner, InterfaceName};
+use crate::model::interface_input::{
+    DesiredState, ForwardingPlan, InterfaceInput, InterfaceInputs, InterfaceState,
+};
+use crate::model::state::State;
+use crate::planner::Plan;
+use crate::planner::state::PlannerState;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use types::kubernetes::Role;
+
+/// Returns the input of the election on each interface.
+#[must_use]
+pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
+    let state = &all.common;
+    let inputs = plan.vip_groups.iter().filter_map(|(name, groups)| {
+        let interface = state.network.interface(name)?;
+        let interface_state = InterfaceState {
+            carrier: interface.carrier && interface.mac.is_some(),
+            mac: interface.mac,
+            gateways: state.network.gateways(name),
+            nodes: state.nodes_on_link(name),
+            leased: all.features.leased_vips(state),
+        };
+        let desired = DesiredState {
+            groups: Arc::clone(groups),
+            incomplete: plan.incomplete,
+            health: plan.health,
+            unhealthy_nodes: plan.unhealthy_nodes.clone(),
+            candidate_groups: candidate_groups(plan),
+            is_single_node: plan.is_only_node,
+            shutting_down: state.shutting_down,
+        };
+        let ip = source_ipv4(state, name);
+        let forwarding = ForwardingPlan {
+            interface_index: interface.index,
+            addresses: NodeAddresses { v4: ip, v6: next_hop_ipv6(state, name) },
+            default_group: desired.candidate_groups.services.filter(|_| !plan.incomplete),
+            groups: Arc::clone(groups),
+            traffic_rules: Arc::clone(&plan.traffic_rules),
+        };
+        Some((
+            name.clone(),
+            InterfaceInput {
+                index: interface.index,
+                ip,
+                state: interface_state,
+                desired,
+                forwarding,
+            },
+        ))
+    });
+    inputs.collect()
+}
+
+/// The groups that this process is a candidate for, as sent in hellos.
+fn candidate_groups(plan: &Plan) -> CandidateGroups {
+    let of = |role| plan.candidate_for.get(&role).map(GroupId::from);
+    CandidateGroups { services: of(Role::Services), control_plane: of(Role::ControlPlane) }
+}
+
+/// An address of this node on `interface`, used as source address of hellos. A host prefix may be a virtual address of another
+/// program, which moves: fabrics that learn addresses from packets would see it on two nodes.
+fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
+    let host_addresses = state
+        .network
+        .addresses()
+        .iter()
+        .filter(|it| it.interface == *interface && it.owner != AddressOwner::ThisProgram);
+    let ipv4 = host_addresses.filter_map(|it| match it.ip {
+        IpAddr::V4(ip) => Some((it.is_host_prefix(), ip)),
+        IpAddr::V6(_) => None,
+    });
+    ipv4.min().map(|(_, ip)| ip)
+}
+
+/// An address by which neighbors on `interface` reach this node. The link-local one is preferred: it needs no common subnet.
+fn next_hop_ipv6(state: &State, interface: &InterfaceName) -> Option<Ipv6Addr> {
+    let stable = state
+        .network
+        .addresses()
+        .iter()
+        .filter(|it| !it.is_host_prefix() && !it.is_temporary && it.interface == *interface);
+    let ipv6 = stable.filter_map(|it| if let IpAddr::V6(ip) = it.ip { Some(ip) } else { None });
+    ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
+}

@@ -1,0 +1,80 @@
+//! The order of a shutdown. Leaving withdraws before it removes, and gives up the Leases last.
+
+use crate::context::Context;
+use crate::controller::Controller;
+use crate::daemon::Daemon;
+use crate::{balancer, bgp, cloud, dhcp, election, leases, raft, routing_table, vip};
+use announcer_core::model::vip_groups::{Ownership, ShutdownProgress};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Timeout of each step: handover of VIPs, removal of routes, end of BGP sessions, removal of addresses.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for the release of the Leases.
+const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Gives up all VIPs, and waits for the notify command. The Leases do not wait for that, so that a successor starts at once.
+pub(super) async fn run(context: &Context, controller: &mut Controller, daemon: &mut Daemon) {
+    release_vips(context, controller, daemon).await;
+    if timeout(STEP_TIMEOUT, daemon.stop(cloud::TASK)).await.is_err() {
+        tracing::warn!("notify command has not ended in time for the shutdown, killing it");
+    }
+}
+
+/// Hands over all VIPs, waits until none of our addresses and routes are left in the kernel, and releases the Leases.
+async fn release_vips(context: &Context, controller: &mut Controller, daemon: &mut Daemon) {
+    // First, while this node may still announce: leased addresses go back to its own hardware address.
+    if !matches!(timeout(STEP_TIMEOUT, daemon.stop(dhcp::TASK)).await, Ok(Ok(()))) {
+        tracing::warn!("failed to delete the interfaces of DHCP leases, the next process does");
+    }
+    controller.plan_shutdown(daemon);
+    let mut ownership_rx = context.ownership.subscribe();
+    let is_finished = |ownership: &Ownership| ownership.shutdown != ShutdownProgress::Unfinished;
+    if timeout(STEP_TIMEOUT, ownership_rx.wait_for(|all| all.values().all(is_finished)))
+        .await
+        .is_err()
+    {
+        tracing::warn!("VIP handover timed out, other nodes take over after missed hellos");
+    }
+    controller.flush_reports();
+    controller.heartbeat.beat();
+    match timeout(STEP_TIMEOUT, daemon.stop(routing_table::TASK)).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(
+            error = format!("{error:#}"),
+            "failed to remove routes, some are left in the routing table"
+        ),
+        Err(_) => tracing::warn!("removing routes timed out, some are left in the routing table"),
+    }
+    if timeout(STEP_TIMEOUT, daemon.stop(bgp::TASK)).await.is_err() {
+        tracing::warn!(
+            "closing BGP sessions timed out, routers drop the routes after the hold time"
+        );
+    }
+    controller.heartbeat.beat();
+    if timeout(STEP_TIMEOUT, daemon.stop(balancer::TASK)).await.is_err() {
+        tracing::warn!("resetting the connections of the load balancer timed out");
+    }
+    if timeout(STEP_TIMEOUT, daemon.stop(vip::TASK)).await.is_err() {
+        tracing::warn!("VIPs still configured, the kernel removes them within 60 s");
+        // A node that relies on the Lease would take over while this one still answers.
+        return;
+    }
+    let _ = timeout(STEP_TIMEOUT, daemon.stop(election::TASK)).await;
+    if ownership_rx
+        .borrow()
+        .values()
+        .any(|ownership| ownership.shutdown == ShutdownProgress::LeftToKernel)
+    {
+        // The Leases go on naming this node: its kernel answers, and the next process renews them.
+        return;
+    }
+    controller.heartbeat.beat();
+    for task in [leases::TASK, raft::TASK, election::by_lease::TASK] {
+        if timeout(LEASE_RELEASE_TIMEOUT, daemon.stop(task)).await.is_err() {
+            tracing::warn!(
+                "releasing the Leases timed out, nodes that rely on them take over when they expire"
+            );
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! In a cluster: the connection to the API server, the watches, and the labels of this Node.
+
+use crate::config::{DaemonConfig, Mode};
+use crate::context::Context;
+use crate::daemon::Daemon;
+use crate::k8s::cluster_id::ClusterIdTask;
+use crate::k8s::node_labels::run_node_labeler;
+use crate::k8s::node_name::correct_node_name;
+use crate::k8s::nodes::NodeScope;
+use crate::k8s::unwatched_addresses::UnwatchedAddresses;
+use crate::k8s::watch::cluster_watches;
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::planner::state::Event;
+use shared::kube_client::metrics::ApiRequestMetrics;
+use shared::kube_client::{self, KubeConnection};
+
+/// Connects to the API server, and corrects the name of this node; `None` outside a cluster. With a control-plane VIP it does
+/// not wait for a server: the VIP is needed before any runs.
+pub(crate) async fn connect(
+    config: &mut DaemonConfig,
+    daemon: &mut Daemon,
+) -> anyhow::Result<Option<KubeConnection>> {
+    let requests = ApiRequestMetrics::register(daemon.registry());
+    let mut connection = match (&config.mode, &config.config.control_plane) {
+        (Mode::Standalone(_), _) => return Ok(None),
+        (Mode::Cluster, Some(_)) => {
+            kube_client::connect_lazily(&config.kubeconfig_search, &requests)
+        }
+        (Mode::Cluster, None) => kube_client::connect(&config.kubeconfig_search, &requests).await?,
+    };
+    if !config.load_balancers.is_empty() {
+        // The load balancer needs their addresses even where the client does not.
+        connection.servers.get_or_insert_default();
+    }
+    correct_node_name(&connection.client, config).await;
+    Ok(Some(connection))
+}
+
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let Some(connection) = &context.cluster else { return };
+    let (client, config) = (&connection.client, &context.config.config);
+    let cluster_id = ClusterIdTask::new(
+        client.clone(),
+        context.config.election.clone(),
+        context.heard.subscribe(),
+        context.cluster_id.clone(),
+    );
+    let unwatched = UnwatchedAddresses::new(client, config, context.installed.subscribe());
+    let nodes = NodeScope::for_config(config);
+    for (name, watch) in cluster_watches(
+        connection,
+        &context.config,
+        nodes,
+        unwatched,
+        cluster_id,
+        &context.events_tx,
+    ) {
+        daemon.spawn(name, watch);
+    }
+    daemon.spawn(
+        "heard nodes",
+        context.report_changes(context.heard.subscribe(), |heard| {
+            Event::Cluster(ClusterEvent::HeardNodesChanged(heard.nodes.clone()))
+        }),
+    );
+    let labels_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.label_changes));
+    daemon.spawn("Node labels", run_node_labeler(client.clone(), config.node.clone(), labels_rx));
+}
