@@ -1,6 +1,8 @@
 //! `seeds FILE`: plays SEEDS (100000) seeds of the simulations, on all processors. A seed that fails does not stop the others: all
 //! failures are listed at the end. FILE has how far it has come; the next run goes on there, and plays the failed seeds first.
 //!
+//! `seeds --hash`: prints one hash over all that the elections on the segment do in SEEDS seeds.
+//!
 //! A program of its own, so that it can be optimised fully without compiling what the other tools need.
 
 #![allow(clippy::print_stdout, reason = "it reports its progress")]
@@ -11,7 +13,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZero;
 use std::panic::catch_unwind;
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
 /// What is played between two notes of the progress.
@@ -33,8 +35,13 @@ const SIMULATIONS: [(&str, Simulation); 6] = [
 type Failures = BTreeSet<(u64, String)>;
 
 fn main() -> Result<()> {
-    let path = std::env::args().nth(1).context("usage: seeds FILE")?;
-    let count = std::env::var("SEEDS").map_or(Ok(100_000), |it| it.parse()).context("SEEDS")?;
+    let path = std::env::args().nth(1).context("usage: seeds FILE | seeds --hash")?;
+    let count = std::env::var("SEEDS").map_or(Ok(100_000), |text| text.parse()).context("SEEDS")?;
+    if path == "--hash" {
+        let hashes = in_parallel(&Vec::from_iter(0..count), segment::output_hash)?;
+        println!("{:016x}", hashes.into_iter().fold(0, u64::wrapping_add));
+        return Ok(());
+    }
     let (mut done, failed_before): (u64, Failures) = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Default::default(),
         read => serde_json::from_str(&read?).with_context(|| format!("cannot read {path}"))?,
@@ -61,15 +68,20 @@ fn main() -> Result<()> {
     Ok(std::fs::remove_file(&path)?)
 }
 
-/// Plays all simulations with each of these seeds, on all processors.
+/// Plays all simulations with each of these seeds.
 fn play_all(seeds: &[u64]) -> Result<Failures> {
+    Ok(in_parallel(seeds, |seed| Vec::from_iter(play(seed)))?.into_iter().flatten().collect())
+}
+
+/// Calls `task` with each seed, on all processors. The results are in no particular order.
+fn in_parallel<T: Send>(seeds: &[u64], task: fn(u64) -> T) -> Result<Vec<T>> {
     let workers = thread::available_parallelism().map_or(1, NonZero::get);
     thread::scope(|scope| {
         let threads: Vec<_> = (0..workers)
             .map(|part| seeds.iter().copied().skip(part).step_by(workers))
-            .map(|seeds| scope.spawn(move || seeds.flat_map(play).collect::<Vec<_>>()))
+            .map(|seeds| scope.spawn(move || seeds.map(task).collect::<Vec<_>>()))
             .collect();
-        let parts: Result<Vec<_>, _> = threads.into_iter().map(|it| it.join()).collect();
+        let parts: Result<Vec<_>, _> = threads.into_iter().map(ScopedJoinHandle::join).collect();
         let parts = parts.map_err(|_| anyhow!("a thread panicked; its message is above"))?;
         Ok(parts.into_iter().flatten().collect())
     })

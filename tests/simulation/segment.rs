@@ -31,6 +31,7 @@ mod faults;
 mod final_invariants;
 mod host;
 mod network;
+mod output_hash;
 mod ownership_checker;
 mod process;
 mod raft;
@@ -39,6 +40,7 @@ mod time_limits;
 mod vips;
 
 pub use bounds_table::bounds_table;
+pub use output_hash::output_hash;
 
 use super::Violation;
 use super::event_queue::Agenda;
@@ -50,6 +52,7 @@ use network::{Frame, Hosts, Network, only};
 use ownership_checker::OwnershipChecker;
 use process::ms_between;
 use scenario::{FaultPlan, Scenario, ms};
+use std::hash::DefaultHasher;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -235,6 +238,8 @@ struct Run {
     /// What has gone wrong first.
     found: Option<Violation>,
     diary: Option<Vec<String>>,
+    /// Set only by [`output_hash`].
+    hasher: Option<DefaultHasher>,
 }
 
 /// Plays the run that `seed` stands for.
@@ -299,6 +304,7 @@ impl Run {
             outcome: Outcome::default(),
             found: None,
             diary,
+            hasher: None,
         }
     }
 

@@ -460,7 +460,7 @@ pub enum Output {
 }
 
 /// Election event for the log, Kubernetes Events and metrics.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ElectionEvent {
     /// This node took over a group.
     TakenOver {
@@ -498,7 +498,7 @@ pub enum ElectionEvent {
 }
 
 /// Reason why this node stopped owning a group.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ReleaseReason {
     /// Handed over to this member.
     HandedOver(Sender),

@@ -242,6 +242,7 @@ impl Run {
 
     fn carry_out(&mut self, who: usize, outputs: Vec<Output>) {
         for output in outputs {
+            self.hash_output(who, &output);
             match output {
                 Output::SendHello { hello, to } => {
                     self.check_hello(who, &hello);
@@ -310,6 +311,7 @@ impl Run {
         let fresh = process.machine.ownership().clone();
         let before = std::mem::replace(&mut process.published, fresh.clone());
         let leaves = process.leaving && fresh.shutdown != ShutdownProgress::Unfinished;
+        self.hash_ownership(who, revision, &fresh);
         for (id, owned) in &fresh.groups {
             let claim = self.claims.iter().position(|claim| claim.id == *id);
             match before.groups.get(id) {
