@@ -145,7 +145,12 @@ impl DaemonConfig {
                 ..ElectionPolicy::default()
             },
         };
-        ElectionPolicy { in_cloud: self.owner_store() != OwnerStore::None, ..policy }
+        let in_cloud = self.owner_store() != OwnerStore::None;
+        ElectionPolicy {
+            record_takes_precedence: in_cloud,
+            failing_node_defers: in_cloud,
+            ..policy
+        }
     }
 
     /// Returns what tells a node in a cloud whether another one owns an address.

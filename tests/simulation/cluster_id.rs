@@ -335,7 +335,7 @@ impl Run {
             Output::ReadService => Input::ServiceRead(self.api.service.clone()),
             Output::WriteNote { uid, version } => {
                 let current = self.api.lease.as_ref().map(|(version, _)| version.to_string());
-                if current == version.map(|it| it.0) {
+                if current == version.map(|version| version.0) {
                     self.write_lease(Some(uid));
                     Input::Noted
                 } else {
@@ -415,7 +415,7 @@ impl Run {
         }
         let owned = &node.election.ownership().groups;
         let installed: BTreeSet<GroupId> =
-            owned.iter().filter(|(_, it)| !it.vips.is_empty()).map(|(id, _)| *id).collect();
+            owned.iter().filter(|(_, group)| !group.vips.is_empty()).map(|(id, _)| *id).collect();
         if installed != node.groups {
             (node.installed, node.groups) = (!installed.is_empty(), installed.clone());
             let groups = InstalledGroups {

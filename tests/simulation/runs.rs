@@ -77,7 +77,7 @@ fn number(name: &str) -> Result<Option<u64>> {
 }
 
 #[test]
-fn at_no_moment_do_two_lead_and_in_peace_somebody_does() -> Result<()> {
+fn at_most_one_leader_and_one_without_faults() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         println!("seed {seed}: {:?}", run(seed)?);
         return Ok(());
@@ -96,7 +96,7 @@ fn at_no_moment_do_two_lead_and_in_peace_somebody_does() -> Result<()> {
 }
 
 #[test]
-fn a_seed_always_plays_the_same_run() -> Result<()> {
+fn lease_election_is_deterministic() -> Result<()> {
     for seed in [0, 1, 4711] {
         assert_eq!(run(seed)?, run(seed)?);
     }
@@ -157,7 +157,7 @@ fn replay_segment(seed: u64, circumstances: segment::Circumstances) -> Result<()
 }
 
 #[test]
-fn a_claim_on_a_segment_has_no_owner_or_two_only_within_the_bounds() -> Result<()> {
+fn gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, segment::Circumstances::USUAL);
     }
@@ -175,7 +175,7 @@ fn a_claim_on_a_segment_has_no_owner_or_two_only_within_the_bounds() -> Result<(
 }
 
 #[test]
-fn the_kernel_of_a_restarting_process_soon_yields_to_a_new_owner() -> Result<()> {
+fn restarting_kernel_soon_yields_to_a_new_owner() -> Result<()> {
     let restarts = segment::Circumstances::RESTARTS;
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, restarts);
@@ -194,7 +194,7 @@ fn the_kernel_of_a_restarting_process_soon_yields_to_a_new_owner() -> Result<()>
 }
 
 #[test]
-fn a_vip_of_raft_peers_has_no_owner_or_two_only_within_the_bounds() -> Result<()> {
+fn raft_gaps_and_overlaps_stay_within_bounds() -> Result<()> {
     let standalone = segment::Circumstances::STANDALONE;
     if let Some(seed) = number("SEED")? {
         return replay_segment(seed, standalone);
@@ -248,7 +248,7 @@ fn a_broken_connection_is_noticed() {
 }
 
 #[test]
-fn an_owner_too_many_or_too_few_is_noticed() {
+fn checker_notices_gaps_and_overlaps() {
     let usual = segment::Circumstances::USUAL;
     for circumstances in [
         segment::Circumstances { fences: false, ..usual },
@@ -261,7 +261,7 @@ fn an_owner_too_many_or_too_few_is_noticed() {
 }
 
 #[test]
-fn the_layer_2_guide_states_the_bounds_of_the_checker() {
+fn layer_2_guide_states_the_checked_bounds() {
     let table = segment::bounds_table();
     let guide = include_str!("../../docs/guides/layer2.md");
     assert!(
@@ -271,7 +271,7 @@ fn the_layer_2_guide_states_the_bounds_of_the_checker() {
 }
 
 #[test]
-fn a_seed_always_plays_the_same_segment() -> Result<()> {
+fn segment_is_deterministic() -> Result<()> {
     for seed in [0, 1, 4711] {
         let usual = segment::Circumstances::USUAL;
         assert_eq!(segment::run(seed, usual)?, segment::run(seed, usual)?);

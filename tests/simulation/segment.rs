@@ -66,7 +66,7 @@ pub struct Circumstances {
     pub fences: bool,
     /// Whether kernels answer the questions of who is about to take a claim.
     pub kernels_answer: bool,
-    /// Whether what a process owns is put onto its link, and taken off.
+    /// Whether what a process owns is put onto its interface, and taken off.
     pub places: bool,
     /// What records the owner.
     pub records: Records,

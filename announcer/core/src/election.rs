@@ -1,45 +1,46 @@
 //! Election of VIP owners on one Ethernet segment, based on the hellos of its members.
 //!
-//! ```text
-//!             no owner, offered to us, or owner silent: probed, our rank's turn, segment alive
-//!   not owner ---------------------------------------------------------------------------------> owner
-//!      ^                                                                                           |
-//!      |   addresses off the interface: "released" is sent                                          |
-//!      +------------------------------------- releasing <-------------------------------------------+
-//!                               handed over, higher epoch heard, not wanted, carrier lost
-//! ```
-//!
 //! An owner sends a hello every interval. The next member in rank takes a VIP group over when its owner has been silent
 //! for three of the owner's own intervals and the owner's kernel does not answer either. Every takeover raises the
 //! epoch of the group, and the higher epoch wins where two owners meet. The Kubernetes API is not needed for any of
-//! this.
+//! this. States, timers and the rules that comments cite by number are in docs/reference/election.md.
 //!
 //! [`StateMachine::handle_input`] only records input; all decisions are made in [`StateMachine::handle_timeout`]. So a delayed process handles
 //! everything that is queued for it before it sends anything or takes over.
 
 pub mod address_ownership;
+mod address_probe;
 pub mod by_lease;
+mod connectivity;
+mod failure_detector;
 pub mod frame;
-pub mod handover;
-pub mod heard;
-pub mod lease_conflicts;
-pub mod members;
+mod handover;
+mod heard;
+mod kernel_probe;
+mod lease_conflicts;
+mod lease_view;
+mod members;
 mod node_macs;
-pub mod probe;
+mod owner;
+mod ranking;
 mod rebalance;
-pub mod receive;
+mod receive;
 pub mod report;
-pub mod restart;
-pub mod takeover;
-pub mod transmit;
+mod restart;
+mod takeover;
+mod timers;
+mod transmit;
 mod unheard;
 mod witnesses;
 
-use crate::election::members::{Members, SegmentConnectivity};
+use crate::election::address_probe::AddressProbes;
+use crate::election::connectivity::SegmentConnectivity;
+use crate::election::kernel_probe::KernelProbe;
+use crate::election::members::{Member, Members};
 use crate::election::node_macs::NodeMacs;
-use crate::election::probe::{AddressProbes, KernelProbe};
 use crate::election::receive::ObservedOwner;
 use crate::election::restart::Restart;
+use crate::election::timers::{Timer, TimerTable};
 use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardProbes;
 use crate::election::witnesses::Witnesses;
@@ -54,13 +55,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
+use types::kubernetes::Role;
 use types::state_machine::{StateMachine, Time};
 
 /// State machine of the election on one interface. Call `handle_timeout` at once and whenever its next timeout has
 /// passed, after handing over all input that has arrived.
 #[derive(Debug, Clone)]
 pub struct HelloElection {
-    settings: ElectionOptions,
+    options: ElectionOptions,
     our_id: SenderId,
     desired: DesiredState,
     interface: InterfaceState,
@@ -80,41 +82,36 @@ pub struct HelloElection {
     ownership: Ownership,
     /// Incremented with every change of `ownership`.
     revision: u64,
-    timers: Timers,
+    /// Hello interval of this node as an owner, after it was raised for the number of senders.
+    raised_interval: Duration,
+    timers: TimerTable,
+    flags: Flags,
+    times: RememberedTimes,
     events: Vec<ElectionEvent>,
 }
 
-/// Timers and flags that decide what the next `handle_timeout` has to do.
+/// Notes of one step for a later one.
 #[derive(Debug, Clone, Default)]
-struct Timers {
+struct Flags {
     /// Input has arrived that may change an owner.
     needs_evaluation: bool,
     /// The addresses of a group may have changed.
     vips_changed: bool,
-    /// Next evaluation of groups without new input.
-    evaluate_at: Option<Time>,
-    /// Next step of a handover.
-    next_handover_at: Option<Time>,
-    /// Last time that the API server of this node became healthy again.
-    api_server_recovered_at: Time,
-    /// Next check of the balance between nodes.
-    rebalance_at: Time,
-    /// End of the pause in which a delayed process only receives.
-    catch_up_until: Time,
-    /// End of the time after a delay in which no member counts as silent.
-    grace_until: Time,
-    /// Time of the last `handle_timeout`.
-    last_timeout_at: Time,
-    /// Next timeout; updated by every method that changes the state, since it takes a look at all members and groups.
-    next_timeout: Option<Time>,
-    /// Next timeout as computed by the last `handle_timeout`.
-    expected_timeout: Option<Time>,
     /// This node has the first rank for a group that another node owns.
     has_first_rank: bool,
-    /// Current hello interval, after it was raised for the number of senders.
-    raised_interval: std::time::Duration,
-    /// Next probe of a segment on which nothing is received.
-    isolation_probe_at: Time,
+}
+
+/// Times that are compared with, and are no timers.
+#[derive(Debug, Clone, Default)]
+struct RememberedTimes {
+    /// Time of the last `handle_timeout`.
+    last_timeout_at: Time,
+    /// Result of `earliest_timer`, which takes a look at all members and groups; updated with every change of state.
+    next_timeout: Option<Time>,
+    /// Time at which `handle_timeout` is called unless this process is delayed.
+    expected_timeout: Option<Time>,
+    /// Last time that the API server of this node became healthy again.
+    api_server_recovered_at: Time,
     /// Time since which this node is an owner that none of the live members receives.
     unheard_since: Option<Time>,
 }
@@ -122,11 +119,11 @@ struct Timers {
 impl HelloElection {
     /// Creates the state machine; nothing has been received yet.
     #[must_use]
-    pub fn new(settings: ElectionOptions) -> Self {
+    pub fn new(options: ElectionOptions) -> Self {
         let mut election = Self {
-            our_id: settings.sender.id(),
-            restart: Restart::new(settings.left_to_kernel.clone()),
-            settings,
+            our_id: options.sender.id(),
+            restart: Restart::new(options.left_to_kernel.clone()),
+            options,
             desired: DesiredState::default(),
             interface: InterfaceState::default(),
             recorded_owners: None,
@@ -143,10 +140,15 @@ impl HelloElection {
             heard_members: Arc::default(),
             ownership: Ownership::default(),
             revision: 0,
-            timers: Timers::default(),
+            raised_interval: Duration::ZERO,
+            timers: TimerTable::default(),
+            flags: Flags::default(),
+            times: RememberedTimes::default(),
             events: Vec::new(),
         };
-        election.timers.next_timeout = election.earliest_timer();
+        election.timers.set(Timer::Rebalance, Time::START);
+        election.timers.set(Timer::IsolationProbe, Time::START);
+        election.times.next_timeout = election.earliest_timer();
         election
     }
 
@@ -166,23 +168,45 @@ impl HelloElection {
     /// or announce anything based on its old state.
     #[must_use]
     pub fn is_catching_up(&self, now: Time) -> bool {
-        now < self.timers.catch_up_until
+        self.timers.is_running(Timer::CatchUp, now)
     }
 
     /// Sends a hello at the next timeout, even if none is due.
     pub fn send_hello(&mut self) {
         self.hello_queue.send_now();
-        self.timers.next_timeout = self.earliest_timer();
+        self.times.next_timeout = self.earliest_timer();
     }
 
     /// Asks all members for a hello at the next timeout.
     pub fn request_hellos(&mut self, now: Time) {
-        self.hello_queue.request_hellos(now, self.settings.interval);
-        self.timers.next_timeout = self.earliest_timer();
+        self.hello_queue.request_hellos(now, self.options.interval);
+        self.times.next_timeout = self.earliest_timer();
     }
 
-    fn group_mut(&mut self, group_mut: GroupId) -> &mut GroupState {
-        self.groups.entry(group_mut).or_default()
+    fn group_mut(&mut self, group_id: GroupId) -> &mut GroupState {
+        self.groups.entry(group_id).or_default()
+    }
+
+    fn held(&self, group_id: GroupId) -> Option<&OwnerState> {
+        self.groups.get(&group_id)?.held()
+    }
+
+    fn held_mut(&mut self, group_id: GroupId) -> Option<&mut OwnerState> {
+        self.groups.get_mut(&group_id)?.held_mut()
+    }
+
+    fn owned_groups(&self) -> BTreeSet<GroupId> {
+        let owned = self.groups.iter().filter(|(_, state)| state.held().is_some());
+        owned.map(|(group_id, _)| *group_id).collect()
+    }
+
+    /// Returns whether this node neither owns nor is releasing a group.
+    fn owns_nothing(&self) -> bool {
+        self.groups.values().all(GroupState::is_idle)
+    }
+
+    fn is_candidate(&self, member: &Member, role: Role) -> bool {
+        member.is_candidate(&self.options.sender, &self.desired, role)
     }
 
     fn is_settled(&self, now: Time) -> bool {
@@ -195,15 +219,14 @@ impl HelloElection {
             && !self.restart.is_waiting()
     }
 
-    /// Detects that this process was delayed: silent members may have sent hellos meanwhile.
+    /// Detects that this process was delayed: silent members may have sent hellos meanwhile (E7).
     fn detect_delay(&mut self, now: Time) {
-        let delay =
-            self.timers.expected_timeout.map_or(std::time::Duration::ZERO, |at| now.since(at));
-        if delay > self.settings.interval {
-            self.timers.grace_until = now + self.settings.interval;
+        let delay = self.times.expected_timeout.map_or(Duration::ZERO, |at| now.since(at));
+        if delay > self.options.interval {
+            self.timers.set(Timer::Grace, now + self.options.interval);
         }
-        if delay > self.settings.fence_time / 2 {
-            self.timers.catch_up_until = now + self.settings.interval;
+        if delay > self.options.fence_time / 2 {
+            self.timers.set(Timer::CatchUp, now + self.options.interval);
         }
     }
 
@@ -220,7 +243,7 @@ impl HelloElection {
         };
         let healthier_nodes = self.healthier_nodes(now);
         let draining = self.draining();
-        let vips_changed = std::mem::take(&mut self.timers.vips_changed);
+        let vips_changed = std::mem::take(&mut self.flags.vips_changed);
         let Self { groups, desired, ownership, .. } = self;
         let published = (ownership.settled, ownership.incomplete, ownership.shutdown);
         let mut has_changed = published != (settled, incomplete, shutdown)
@@ -233,13 +256,14 @@ impl HelloElection {
             Some((*id, state.held()?, state.owner_lost_at, desired.groups.get(id)?))
         });
         // Hardly ever has anything changed, and there may be a thousand groups, or a thousand addresses in one.
-        let published = held.clone().all(|(id, held, owner_lost_at, group)| {
+        let is_published = held.clone().all(|(id, held, owner_lost_at, group)| {
             let owned = ownership.groups.get(&id);
-            owned.is_some_and(|it| {
-                it.owner_lost_at == owner_lost_at && held.is_published(it, group, vips_changed)
+            owned.is_some_and(|owned| {
+                owned.owner_lost_at == owner_lost_at
+                    && held.is_published(owned, group, vips_changed)
             })
         });
-        if !published || held.clone().count() != ownership.groups.len() {
+        if !is_published || held.clone().count() != ownership.groups.len() {
             let updated = held.map(|(id, held, owner_lost_at, group)| {
                 (id, OwnedGroup { owner_lost_at, ..held.to_owned_group(group) })
             });
@@ -251,39 +275,39 @@ impl HelloElection {
 
     /// Returns whether this node owns nothing any more and the goodbye was sent, where there is carrier.
     fn has_released_all(&self) -> bool {
-        let idle = |state: &GroupState| matches!(state.our_role, OurRole::NotOwner);
         let is_notified = self.hello_queue.has_sent_goodbye() || !self.connectivity.has_carrier();
-        self.groups.values().all(idle) && is_notified
+        self.owns_nothing() && is_notified
     }
 
     /// Returns the earliest time at which anything is due.
     fn earliest_timer(&self) -> Option<Time> {
-        let now = self.timers.last_timeout_at;
+        let now = self.times.last_timeout_at;
         if self.is_catching_up(now) {
-            return Some(self.timers.catch_up_until);
+            return self.timers.get(Timer::CatchUp);
         }
-        if self.timers.needs_evaluation {
+        if self.flags.needs_evaluation {
             return Some(now);
         }
-        let kernel_probes =
-            self.kernel_probes.values().filter_map(KernelProbe::next_probe_at).min();
-        let next_silence = self.next_silence(now);
-        let settled = self.is_settled(now).then_some([
-            self.timers.evaluate_at,
-            self.timers.next_handover_at,
-            (self.settings.rebalance && !self.desired.shutting_down)
-                .then_some(self.timers.rebalance_at),
+        let is_settled = self.is_settled(now);
+        let next_timer = self.timers.next(|timer| match timer {
+            Timer::Evaluation | Timer::Handover => is_settled,
+            Timer::Rebalance => is_settled && self.options.rebalance && !self.desired.shutting_down,
+            Timer::IsolationProbe => self.may_be_isolated(now),
+            // The first is handled above, and nothing is due at the end of the second.
+            Timer::CatchUp | Timer::Grace => false,
+        });
+        let settled = is_settled.then_some([
             self.address_probes.next_probe_at(),
             self.unheard.next_round_at(),
-            kernel_probes,
-            next_silence,
+            self.kernel_probes.values().filter_map(KernelProbe::next_probe_at).min(),
+            self.members.next_silence(now),
         ]);
         let next_hello = Some(self.hello_queue.next_hello_at(now)).filter(|_| self.can_send());
         let independent = [
+            next_timer,
             next_hello,
             self.connectivity.next_change(now),
             self.next_release_timeout(),
-            self.next_isolation_probe(now),
             self.restart.next_timeout(),
         ];
         settled.into_iter().flatten().chain(independent).flatten().min()
@@ -295,7 +319,7 @@ impl StateMachine for HelloElection {
     type Output = Output;
 
     fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
-        let on_time = self.timers.expected_timeout.is_none_or(|at| now <= at);
+        let on_time = self.times.expected_timeout.is_none_or(|at| now <= at);
         match input {
             Input::DesiredState(desired) => self.set_desired_state(now, desired),
             Input::InterfaceChanged(interface) => self.on_interface_change(now, interface),
@@ -307,13 +331,13 @@ impl StateMachine for HelloElection {
             Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
             Input::InstalledGroups(installed) => {
                 self.installed = installed;
-                self.timers.needs_evaluation = true;
+                self.flags.needs_evaluation = true;
             }
         }
-        self.timers.next_timeout = self.earliest_timer();
+        self.times.next_timeout = self.earliest_timer();
         if on_time {
             // The input may have postponed the next timeout; waiting for the later one is no delay.
-            self.timers.expected_timeout = self.next_timeout().map(|at| at.max(now));
+            self.times.expected_timeout = self.next_timeout().map(|at| at.max(now));
         }
         Vec::new()
     }
@@ -322,7 +346,7 @@ impl StateMachine for HelloElection {
         let mut outputs = Vec::new();
         self.detect_delay(now);
         self.check_isolation(now, &mut outputs);
-        self.check_one_way_link(now, &mut outputs);
+        self.check_one_way_loss(now, &mut outputs);
         if !self.is_catching_up(now) {
             self.finish_releases(now);
             self.probe_suspects(now, &mut outputs);
@@ -337,18 +361,16 @@ impl StateMachine for HelloElection {
         self.update_ownership(now);
         outputs.extend(self.events.drain(..).map(Output::Report));
         self.count_address_conflicts(&outputs);
-        self.timers.last_timeout_at = now;
-        self.timers.next_timeout = self.earliest_timer();
-        self.timers.expected_timeout = self.next_timeout();
+        self.times.last_timeout_at = now;
+        self.times.next_timeout = self.earliest_timer();
+        self.times.expected_timeout = self.next_timeout();
         outputs
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        self.timers.next_timeout
+        self.times.next_timeout
     }
 }
-
-// Inputs, outputs and options of the hello election.
 
 /// Lifetime of addresses on an interface without a fence: so long the kernel goes on answering for a dead process.
 pub const UNFENCED_LIFETIME: Duration = Duration::from_secs(3);
@@ -368,11 +390,11 @@ pub struct ElectionOptions {
     pub rebalance: bool,
     /// Addresses on this interface that the kernel answers for since the process before this one ended.
     pub left_to_kernel: BTreeSet<Vip>,
-    /// Rules for a process with a load balancer, or outside a cluster.
+    /// Rules for a process with a load balancer, in a cloud, or outside a cluster.
     pub policy: ElectionPolicy,
 }
 
-/// Rules of the election that differ for a process with a load balancer, or outside a cluster.
+/// Rules of the election that differ for a process with a load balancer, in a cloud, or outside a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a rule by itself")]
 pub struct ElectionPolicy {
@@ -387,9 +409,11 @@ pub struct ElectionPolicy {
     /// Hellos of candidates for another control-plane group count as frames of any host. IDs of peers are free text, so other
     /// groups on the segment have the same ones.
     pub ignore_other_groups: bool,
-    /// Hellos may not pass, and a takeover by mistake moves an address away from its owner. So the control-plane address is
-    /// not taken before its record was read or that has timed out, and a failing node leaves groups to other nodes.
-    pub in_cloud: bool,
+    /// Hellos may not pass, and a takeover by mistake moves an address away from its owner. So the control-plane address
+    /// waits for the first view of the records, and an owner that hears no member yields to a newer record.
+    pub record_takes_precedence: bool,
+    /// A failing node leaves groups without owner to other nodes: as an owner it may never hear of a healthier one.
+    pub failing_node_defers: bool,
 }
 
 impl ElectionPolicy {
@@ -401,7 +425,8 @@ impl ElectionPolicy {
             first_claim_delay: if preferred { Duration::ZERO } else { Duration::from_secs(1) },
             respect_unheard_holder: true,
             ignore_other_groups: true,
-            in_cloud: false,
+            record_takes_precedence: false,
+            failing_node_defers: false,
         }
     }
 }
@@ -545,6 +570,11 @@ impl ReleaseReason {
             Self::ShutDown => "left",
         }
     }
+
+    /// Returns whether members are told of the release; there is no way to tell them without a working interface.
+    const fn notifies_members(&self) -> bool {
+        !matches!(self, Self::NoCarrier | Self::Isolated)
+    }
 }
 
 impl fmt::Display for ReleaseReason {
@@ -562,11 +592,9 @@ impl fmt::Display for ReleaseReason {
     }
 }
 
-// Own state of one VIP group, beside the statements of members.
-
-/// State of one VIP group.
+/// Own state of one VIP group, beside the statements of members.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct GroupState {
+struct GroupState {
     /// Highest epoch received for this group.
     highest_epoch: Epoch,
     /// Role of this node for the group.
@@ -587,12 +615,12 @@ pub(crate) struct GroupState {
 
 /// Role of this node for a group.
 #[derive(Debug, Clone, Default)]
-pub(crate) enum OurRole {
+enum OurRole {
     /// Not the owner.
     #[default]
     NotOwner,
     /// Owner.
-    OwnerState(Box<OwnerState>),
+    Owner(Box<OwnerState>),
     /// Owner until now; the addresses are being removed from the interface.
     Releasing {
         /// Epoch of the ended ownership.
@@ -604,7 +632,7 @@ pub(crate) enum OurRole {
 
 /// State of a group that this node owns.
 #[derive(Debug, Clone)]
-pub(crate) struct OwnerState {
+struct OwnerState {
     epoch: Epoch,
     since: Time,
     reason: TakeoverReason,
@@ -627,7 +655,7 @@ pub(crate) struct OwnerState {
 
 /// Running handover of a group.
 #[derive(Debug, Clone)]
-pub(crate) struct Handover {
+struct Handover {
     to: Sender,
     /// Timeout, after which the next candidate is asked.
     until: Time,
@@ -641,7 +669,7 @@ pub(crate) struct Handover {
 
 /// Action when no candidate accepts a handover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OnRefusal {
+enum OnRefusal {
     /// Stay the owner.
     Keep,
     /// Release the group.
@@ -649,16 +677,21 @@ pub(crate) enum OnRefusal {
 }
 
 impl GroupState {
+    /// Returns whether this node neither owns the group nor is releasing it.
+    const fn is_idle(&self) -> bool {
+        matches!(self.our_role, OurRole::NotOwner)
+    }
+
     fn held(&self) -> Option<&OwnerState> {
         match &self.our_role {
-            OurRole::OwnerState(held) => Some(held),
+            OurRole::Owner(held) => Some(held),
             _ => None,
         }
     }
 
     fn held_mut(&mut self) -> Option<&mut OwnerState> {
         match &mut self.our_role {
-            OurRole::OwnerState(held) => Some(held),
+            OurRole::Owner(held) => Some(held),
             _ => None,
         }
     }
@@ -669,13 +702,6 @@ impl GroupState {
         let epoch = self.held()?.epoch;
         self.our_role = OurRole::Releasing { epoch, until };
         Some(epoch)
-    }
-}
-
-impl ReleaseReason {
-    /// Returns whether members are told of the release; there is no way to tell them without a working link.
-    const fn notifies_members(&self) -> bool {
-        !matches!(self, Self::NoCarrier | Self::Isolated)
     }
 }
 

@@ -135,7 +135,7 @@ impl Api {
         if self
             .leases
             .get(&claim)
-            .is_some_and(|it| matches!(it.holder, GroupHolder::LegacyKubeVip(_)))
+            .is_some_and(|record| matches!(record.holder, GroupHolder::LegacyKubeVip(_)))
         {
             self.leases.remove(&claim);
         }
@@ -184,7 +184,7 @@ impl Run {
     pub(super) fn change(&mut self) {
         let claims = self.claims.iter().filter(|claim| claim.exists);
         self.api.candidacies =
-            Arc::new(claims.map(|it| (it.id, Arc::new(it.candidacy()))).collect());
+            Arc::new(claims.map(|claim| (claim.id, Arc::new(claim.candidacy()))).collect());
         self.api.version += 1;
         for who in 0..self.nodes.len() {
             let longest = if self.in_trouble() && self.chance.one_in(8) { 3_000 } else { 100 };
@@ -207,7 +207,9 @@ impl Run {
             }
             return;
         }
-        let Some(process) = node.process.as_mut().filter(|it| it.wanted_version < version) else {
+        let Some(process) =
+            node.process.as_mut().filter(|process| process.wanted_version < version)
+        else {
             return;
         };
         let leaving = process.leaving;

@@ -62,33 +62,53 @@ impl Run {
             4 => self.freeze(who, length),
             5 => self.leave(who),
             6 => self.unplug(who, length),
-            7 => self.net_fault("port lost", (only(who), ALL, EVERYTHING, 1_000), true, length),
-            8 => self.net_fault("deaf", (ALL, only(who), EVERYTHING, 1_000), false, length),
-            9 => self.net_fault("mute", (only(who), ALL, EVERYTHING, 1_000), false, length),
+            7 => self.net_fault(
+                "port lost",
+                Fault::new(only(who), ALL, EVERYTHING, 1_000),
+                true,
+                length,
+            ),
+            8 => {
+                self.net_fault("deaf", Fault::new(ALL, only(who), EVERYTHING, 1_000), false, length)
+            }
+            9 => {
+                self.net_fault("mute", Fault::new(only(who), ALL, EVERYTHING, 1_000), false, length)
+            }
             10 => self.split(true, length),
             11 => self.split(false, length),
             12 => {
                 let loss = self.some_loss();
-                self.net_fault("loss", (ALL, ALL, EVERYTHING, loss), false, length);
+                self.net_fault("loss", Fault::new(ALL, ALL, EVERYTHING, loss), false, length);
             }
             13 => {
                 let loss = self.some_loss();
-                self.net_fault("loss one way", (only(who), ALL, EVERYTHING, loss), false, length);
+                self.net_fault(
+                    "loss one way",
+                    Fault::new(only(who), ALL, EVERYTHING, loss),
+                    false,
+                    length,
+                );
             }
             14 => {
                 let burst = ms_between(&mut self.chance, 20, 400);
-                self.net_fault("burst", (ALL, ALL, EVERYTHING, 1_000), false, burst);
+                self.net_fault("burst", Fault::new(ALL, ALL, EVERYTHING, 1_000), false, burst);
             }
-            15 => self.net_fault("no multicast", (ALL, ALL, HELLO_ALL, 1_000), false, length),
+            15 => self.net_fault(
+                "no multicast",
+                Fault::new(ALL, ALL, HELLO_ALL, 1_000),
+                false,
+                length,
+            ),
             16 => {
-                let (lost, both) = ((only(who), ALL, HELLO_ALL, 1_000), self.chance_of_two());
+                let (lost, both) =
+                    (Fault::new(only(who), ALL, HELLO_ALL, 1_000), self.chance_of_two());
                 self.net_fault("no multicast of one", lost, both, length);
             }
             17 => {
-                let lost = (only(who), ALL, HELLO_ALL | HELLO_ONE, 1_000);
+                let lost = Fault::new(only(who), ALL, HELLO_ALL | HELLO_ONE, 1_000);
                 self.net_fault("hellos lost, ARP kept", lost, false, length);
             }
-            18 => self.net_fault("ARP lost", (ALL, ALL, ARP_ALL, 1_000), false, length),
+            18 => self.net_fault("ARP lost", Fault::new(ALL, ALL, ARP_ALL, 1_000), false, length),
             19 => self.suppress(length),
             _ => self.fault_above(kind, who, length),
         }
@@ -235,30 +255,25 @@ impl Run {
         if let Some(node) = self.nodes.get_mut(who) {
             node.carrier = carrier;
         }
-        let link = self.link_of(who);
+        let interface = self.interface_of(who);
         let life = self.life_of(who);
         if let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) {
-            process.tell(Input::InterfaceChanged(link));
+            process.tell(Input::InterfaceChanged(interface));
         }
         let delay = Duration::from_micros(100) + self.chance.time(ms(5));
         self.plan(delay, SimEvent::Looks(who, life));
     }
 
     /// Frames are lost, and perhaps those of the other direction too.
-    fn net_fault(
-        &mut self,
-        name: &str,
-        (from, to, kinds, loss): (Hosts, Hosts, u8, u64),
-        both: bool,
-        length: Duration,
-    ) {
+    fn net_fault(&mut self, name: &str, fault: Fault, both: bool, length: Duration) {
+        let Fault { from, to, loss, .. } = fault;
         self.note(|| {
             format!("FAULT {name} ({from:x} to {to:x}, {loss}, both {both}) for {length:?}")
         });
-        let number = self.network.begin(Fault { from, to, kinds, loss });
+        let number = self.network.begin(fault);
         self.plan(length, SimEvent::Mends(number));
         if both {
-            let number = self.network.begin(Fault { from: to, to: from, kinds, loss });
+            let number = self.network.begin(Fault { from: to, to: from, ..fault });
             self.plan(length, SimEvent::Mends(number));
         }
     }
@@ -266,7 +281,7 @@ impl Run {
     /// Some hosts on this side, some on that.
     fn split(&mut self, both: bool, length: Duration) {
         let side = self.chance.next();
-        self.net_fault("split", (side, !side, EVERYTHING, 1_000), both, length);
+        self.net_fault("split", Fault::new(side, !side, EVERYTHING, 1_000), both, length);
     }
 
     fn suppress(&mut self, length: Duration) {

@@ -182,7 +182,7 @@ impl Run {
             let name = self.nodes.get(owner).map(|node| node.name.0.as_str());
             let recorded = self.api.recorded(number);
             let since = self.judge.owner_since(number);
-            if recorded.map(|it| it.0) != name && self.now > since + ms(2_500) {
+            if recorded.map(|holder| holder.0) != name && self.now > since + ms(2_500) {
                 let sentence = format!("n{owner} owns c{number} and {recorded:?} is recorded");
                 return Err(self.violation(sentence));
             }
@@ -214,7 +214,9 @@ impl Run {
         }
         let nodes: Vec<_> = (0..self.scene.nodes).collect();
         let owns = |who: &usize| {
-            (0..self.claims.len()).filter(|it| self.judge.owners(*it) & only(*who) != 0).count()
+            (0..self.claims.len())
+                .filter(|claim| self.judge.owners(*claim) & only(*who) != 0)
+                .count()
         };
         let most = nodes.iter().map(owns).max().unwrap_or_default();
         if most * 10 * nodes.len() > self.claims.len() * 13 {
@@ -229,7 +231,8 @@ impl Run {
         let Some(who) = each(self.judge.owners(0)).next() else {
             return self.wrong("nobody owns c0 before the cut".to_owned());
         };
-        let claims = (0..self.claims.len()).filter(|it| self.judge.owners(*it) & only(who) != 0);
+        let claims =
+            (0..self.claims.len()).filter(|claim| self.judge.owners(*claim) & only(who) != 0);
         let claims: Vec<_> = claims.collect();
         let kind = [0, 1, 2, 3, 4, 5, 6, 7].get(self.chance.between(0, 7)).copied().unwrap_or(1);
         // Any host that answers ARP shows the other node that its own cable is not the one that was pulled.
@@ -259,7 +262,7 @@ impl Run {
     fn cut_rack(&mut self, who: usize, claims: Vec<usize>) {
         self.judge.cut = Some(Cut::new(who, claims, true, self.gap_after_rack()));
         let until_peace = self.scene.trouble.1.saturating_sub(self.now);
-        let mut others: Vec<usize> = (0..self.scene.nodes).filter(|it| *it != who).collect();
+        let mut others: Vec<usize> = (0..self.scene.nodes).filter(|other| *other != who).collect();
         for _ in 0..3 {
             let one = self.chance.between(0, others.len().saturating_sub(1));
             self.fault_of(2, others.swap_remove(one), until_peace);

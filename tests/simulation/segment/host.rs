@@ -9,7 +9,7 @@ use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeName};
 
-/// How long an address stays on a link without being renewed.
+/// How long an address stays on an interface without being renewed.
 pub(super) const LIFETIME: Duration = Duration::from_secs(60);
 
 /// A node.
@@ -84,7 +84,7 @@ pub(super) struct Kernel {
     pub(super) left_open: bool,
 }
 
-/// An address on the link.
+/// An address on the interface.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Address {
     /// Which claim it belongs to.

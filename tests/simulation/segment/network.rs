@@ -57,6 +57,12 @@ pub(super) struct Fault {
     pub(super) loss: u64,
 }
 
+impl Fault {
+    pub(super) const fn new(from: Hosts, to: Hosts, kinds: u8, loss: u64) -> Self {
+        Self { from, to, kinds, loss }
+    }
+}
+
 /// A frame.
 #[derive(Debug, Clone)]
 pub(super) struct Frame {
@@ -127,7 +133,7 @@ impl Network {
     }
 
     pub(super) fn end(&mut self, number: u64) {
-        self.faults.retain(|(it, _)| *it != number);
+        self.faults.retain(|(begun, _)| *begun != number);
     }
 
     /// Whether no fault lasts.

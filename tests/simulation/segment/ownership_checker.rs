@@ -98,7 +98,9 @@ impl OwnershipChecker {
 
     /// The last address of a claim has left a node. It may be back before the next look, and that is another overlap.
     pub(super) fn has_no_more(&mut self, who: usize, claim: usize) {
-        self.overlaps.retain(|(it, one, other), _| *it != claim || ![*one, *other].contains(&who));
+        self.overlaps.retain(|(of_claim, one, other), _| {
+            *of_claim != claim || ![*one, *other].contains(&who)
+        });
     }
 
     pub(super) fn owns_any(&self, who: usize) -> bool {
@@ -183,21 +185,22 @@ impl Run {
     fn look_for_overlap(&mut self, claim: usize) {
         let answering = self.judge.answering(claim);
         if answering.count_ones() < 2 {
-            self.judge.overlaps.retain(|(it, _, _), _| *it != claim);
+            self.judge.overlaps.retain(|(of_claim, _, _), _| *of_claim != claim);
             return;
         }
         let pairs: Vec<_> = each(answering)
             .flat_map(|one| {
-                each(answering).filter(move |other| one < *other).map(move |it| (one, it))
+                each(answering).filter(move |other| one < *other).map(move |other| (one, other))
             })
             .collect();
-        self.judge
-            .overlaps
-            .retain(|(it, one, other), _| *it != claim || pairs.contains(&(*one, *other)));
+        self.judge.overlaps.retain(|(of_claim, one, other), _| {
+            *of_claim != claim || pairs.contains(&(*one, *other))
+        });
         for (one, other) in pairs {
             // A kernel without a process can only hear of addresses that it has: with none in common, each has one answer.
-            let is_duplicate =
-                |it: &Hearing| *it != Hearing::Restarting || self.share_address(one, other);
+            let is_duplicate = |hearing: &Hearing| {
+                *hearing != Hearing::Restarting || self.share_address(one, other)
+            };
             let Some(hearing) = self.hearing(one, other).filter(is_duplicate) else {
                 self.judge.overlaps.remove(&(claim, one, other));
                 continue;
@@ -343,7 +346,7 @@ impl Run {
         let Some(claim) = self.claims.get(claim) else { return false };
         let Some(process) = &node.process else { return false };
         let wanted = process.wanted.as_ref().and_then(|wanted| wanted.groups.get(&claim.id));
-        let may = wanted.is_some_and(|it| it.nodes.health_of(&node.name).is_some());
+        let may = wanted.is_some_and(|group| group.nodes.health_of(&node.name).is_some());
         may && !process.leaving && node.is_up() && node.runs(self.now)
     }
 
@@ -364,7 +367,8 @@ impl Run {
 
     fn hears_member(&self, who: usize) -> bool {
         (0..self.scene.nodes).any(|other| {
-            let runs = self.nodes.get(other).is_some_and(|it| it.is_up() && it.runs(self.now));
+            let runs =
+                self.nodes.get(other).is_some_and(|peer| peer.is_up() && peer.runs(self.now));
             other != who && runs && self.network.is_clear(who, other)
         })
     }

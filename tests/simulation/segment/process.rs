@@ -106,7 +106,7 @@ impl Run {
     /// A new process on this node.
     pub(super) fn start(&mut self, who: usize) {
         let now = self.now;
-        let (boot, links) = (BootId(self.chance.next()), self.link_of(who));
+        let (boot, interface) = (BootId(self.chance.next()), self.interface_of(who));
         let spread = self.scene.spread;
         for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
             process.heard &= !only(who);
@@ -146,7 +146,7 @@ impl Run {
             heard: 0,
             leaving: false,
         };
-        process.tell(Input::InterfaceChanged(links));
+        process.tell(Input::InterfaceChanged(interface));
         // Nothing is known before the API server was asked.
         let unknown = DesiredState { incomplete: true, ..DesiredState::default() };
         process.tell(Input::DesiredState(unknown));
@@ -170,8 +170,8 @@ impl Run {
         self.judge.gone(who);
     }
 
-    /// How the process sees its link.
-    pub(super) fn link_of(&self, who: usize) -> InterfaceState {
+    /// How the process sees its interface.
+    pub(super) fn interface_of(&self, who: usize) -> InterfaceState {
         let node = self.nodes.get(who);
         InterfaceState {
             carrier: node.is_some_and(|node| node.carrier),
@@ -274,7 +274,8 @@ impl Run {
             process.spoken = hello.interval;
         }
         if self.diary.is_some() && !(hello.statements.is_empty() && hello.owned_count == 0) {
-            let said: Vec<_> = hello.statements.iter().take(6).map(|it| self.said(it)).collect();
+            let said: Vec<_> =
+                hello.statements.iter().take(6).map(|statement| self.said(statement)).collect();
             let (sequence, owned, wish) = (hello.sequence, hello.owned_count, hello.kind);
             self.note(|| {
                 format!("n{who} hello {sequence} owns {owned} {wish:?} {}", said.join(", "))
@@ -293,7 +294,7 @@ impl Run {
             }
             says => format!("{says:?}"),
         };
-        format!("c{} {says} in {}", claim.map_or(99, |it| it), statement.epoch)
+        format!("c{} {says} in {}", claim.unwrap_or(99), statement.epoch)
     }
 
     /// Tells everybody on this node what it owns, if that has changed.
@@ -316,7 +317,7 @@ impl Run {
             let claim = self.claims.iter().position(|claim| claim.id == *id);
             match before.groups.get(id) {
                 None => self.taken(who, claim.unwrap_or(usize::MAX), owned.epoch, &owned.reason),
-                Some(it) if it.epoch != owned.epoch => {
+                Some(known) if known.epoch != owned.epoch => {
                     self.note(|| format!("n{who} has c{claim:?} in {}", owned.epoch));
                 }
                 Some(_) => {}

@@ -56,7 +56,7 @@ impl Scenario {
 impl Run {
     fn reaches_majority(&self, who: usize) -> bool {
         let works = |peer: usize| {
-            self.nodes.get(peer).is_some_and(|it| it.is_up() && it.api && it.runs(self.now))
+            self.nodes.get(peer).is_some_and(|node| node.is_up() && node.api && node.runs(self.now))
         };
         let is_reached = |peer: &usize| {
             let both_ways = self.network.is_clear(who, *peer) && self.network.is_clear(*peer, who);

@@ -130,7 +130,8 @@ impl Scenario {
         self.direct_trouble(chance);
         self.loss = if chance.one_in(3) { 0 } else { 150 + chance.next() % 151 };
         for (kind, liking) in self.likings.iter_mut().enumerate() {
-            *liking = RESTART_LIKINGS.iter().find(|it| it.0 == kind).map_or(0, |it| it.1);
+            *liking =
+                RESTART_LIKINGS.iter().find(|entry| entry.0 == kind).map_or(0, |entry| entry.1);
         }
         self
     }

@@ -50,7 +50,7 @@ impl Run {
         }
     }
 
-    /// What is to be on the link of a node, and for which claim.
+    /// What is to be on the interface of a node, and for which claim.
     fn wanted_addresses(&self, who: usize) -> BTreeMap<IpAddr, usize> {
         let process = self.nodes.get(who).and_then(|node| node.process.as_ref());
         let Some(process) = process else { return BTreeMap::new() };
@@ -58,10 +58,12 @@ impl Run {
             self.claims.iter().enumerate().filter_map(|(number, claim)| {
                 Some((number, process.published.groups.get(&claim.id)?))
             });
-        owned.flat_map(|(number, it)| it.vips.iter().map(move |vip| (vip.ip(), number))).collect()
+        owned
+            .flat_map(|(number, group)| group.vips.iter().map(move |vip| (vip.ip(), number)))
+            .collect()
     }
 
-    /// The thread does one thing: takes an address away, or places one. On a link that is not settled it leaves alone
+    /// The thread does one thing: takes an address away, or places one. On an interface that is not settled it leaves alone
     /// what an earlier life has placed, and places nothing.
     pub(super) fn place(&mut self, who: usize, life: u64) {
         let now = self.now;
@@ -74,7 +76,9 @@ impl Run {
         }
         let Some(node) = self.nodes.get_mut(who).filter(|node| node.runs(now)) else { return };
         let clock = node.clock(now);
-        let Some(process) = node.process.as_mut().filter(|it| it.life == life) else { return };
+        let Some(process) = node.process.as_mut().filter(|process| process.life == life) else {
+            return;
+        };
         let settled = process.published.settled;
         let surplus = node
             .kernel
@@ -83,7 +87,7 @@ impl Run {
         let missing = wanted.iter().find(|(ip, _)| settled && !node.kernel.has(**ip));
         if let Some((ip, address)) = surplus {
             node.kernel.remove(ip);
-            if node.kernel.addresses().all(|(_, it)| it.claim != address.claim) {
+            if node.kernel.addresses().all(|(_, other)| other.claim != address.claim) {
                 self.judge.has_no_more(who, address.claim);
             }
             self.note(|| format!("n{who} has {ip} of c{} no more", address.claim));
@@ -139,15 +143,16 @@ impl Run {
         }
     }
 
-    /// Tells the machine what is on the link.
+    /// Tells the machine what is on the interface.
     pub(super) fn report_placed(&mut self, who: usize) {
         let Some(node) = self.nodes.get_mut(who) else { return };
         let Some(process) = &mut node.process else { return };
         let life = process.life;
-        let ours = node.kernel.addresses().filter(|(_, it)| it.life == life);
-        let any = ours.filter_map(|(_, it)| Some(self.claims.get(it.claim)?.id));
-        let owned = process.published.groups.iter().filter(|(_, it)| !it.vips.is_empty());
-        let whole = owned.filter(|(_, it)| it.vips.iter().all(|vip| node.kernel.has(vip.ip())));
+        let ours = node.kernel.addresses().filter(|(_, address)| address.life == life);
+        let any = ours.filter_map(|(_, address)| Some(self.claims.get(address.claim)?.id));
+        let owned = process.published.groups.iter().filter(|(_, group)| !group.vips.is_empty());
+        let whole =
+            owned.filter(|(_, group)| group.vips.iter().all(|vip| node.kernel.has(vip.ip())));
         let placed = InstalledGroups {
             complete: whole.map(|(id, _)| *id).collect(),
             present: any.collect(),

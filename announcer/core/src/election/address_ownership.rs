@@ -54,7 +54,8 @@ impl AddressOwnership {
                 services: services_by_vip.get(&vip).cloned().unwrap_or_default(),
             };
             for (id, group) in input.desired.groups.iter() {
-                let owned_group = ownership.get(interface).and_then(|it| it.groups.get(id));
+                let owned_group =
+                    ownership.get(interface).and_then(|ownership| ownership.groups.get(id));
                 if let Some(owned_group) = owned_group {
                     // Another host answers for the others, or they are still being probed.
                     let is_ours = |vip: &Vip| group.routed || owned_group.vips.contains(vip);
@@ -62,7 +63,7 @@ impl AddressOwnership {
                         group.vips.iter().copied().partition(|vip| is_ours(vip));
                     owned.extend(ours.into_iter().map(|vip| (wanted(vip), owned_group.since)));
                     unowned.extend(others.into_iter().map(wanted));
-                } else if unowned_groups.get(interface).is_some_and(|it| it.contains(id)) {
+                } else if unowned_groups.get(interface).is_some_and(|groups| groups.contains(id)) {
                     unowned.extend(group.vips.iter().copied().map(wanted));
                 }
             }
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_another_host_answers_for_has_no_owner() {
+    fn address_in_conflict_is_unowned() {
         let (id, group) = group("ours", &["192.0.2.1", "192.0.2.2"]);
         let owned = OwnedGroup {
             name: group.name.clone(),
@@ -148,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_outage_lists_the_same_few_addresses_everywhere() {
+    fn large_outage_lists_the_first_addresses() {
         let groups = (0..=u8::MAX)
             .map(|number| group(&format!("g{number}"), &[&format!("192.0.2.{number}")]));
         let interfaces = interfaces(groups);
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_of_another_node_is_neither_owned_nor_unowned() {
+    fn group_of_another_node_is_neither_owned_nor_unowned() {
         let interfaces = interfaces([group("theirs", &["192.0.2.1"])]);
         let none = UnownedGroups::new();
         let found = AddressOwnership::new(&interfaces, &BTreeMap::new(), &none, &BTreeMap::new());

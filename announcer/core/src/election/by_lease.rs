@@ -18,17 +18,17 @@ pub struct LeadershipTerm {
     pub since: Time,
 }
 
-/// Returns what `node` owns of these groups: as the leader everything it is eligible for, otherwise nothing. `leaving`
-/// is set when the process is shutting down.
+/// Returns what `node` owns of these groups: as the leader everything it is eligible for, otherwise nothing. A process
+/// that is `shutting_down` owns nothing (E47).
 #[must_use]
 pub fn ownership_of_leader(
     node: &NodeName,
     groups: &VipGroups,
     term: Option<LeadershipTerm>,
-    leaving: bool,
+    shutting_down: bool,
 ) -> Ownership {
     let owned_groups = |term: LeadershipTerm| {
-        let eligible = groups.iter().filter(|(_, it)| it.nodes.health_of(node).is_some());
+        let eligible = groups.iter().filter(|(_, group)| group.nodes.health_of(node).is_some());
         eligible.map(move |(id, group)| {
             let owned_group = OwnedGroup {
                 name: group.name.clone(),
@@ -42,27 +42,29 @@ pub fn ownership_of_leader(
             (*id, owned_group)
         })
     };
-    let claims = term.filter(|_| !leaving).into_iter().flat_map(owned_groups).collect();
-    let shutdown = if leaving { ShutdownProgress::Released } else { ShutdownProgress::Unfinished };
-    Ownership { groups: claims, settled: true, shutdown, ..Ownership::default() }
+    let groups = term.filter(|_| !shutting_down).into_iter().flat_map(owned_groups).collect();
+    let shutdown =
+        if shutting_down { ShutdownProgress::Released } else { ShutdownProgress::Unfinished };
+    Ownership { groups, settled: true, shutdown, ..Ownership::default() }
 }
 
-/// Returns the events between the ownership `before` and `now`; `reason` is the reason for all releases.
+/// Returns the events between the ownership `before` and `after`; `reason` is the reason for all releases.
 #[must_use]
 pub fn ownership_events(
     before: &Ownership,
-    now: &Ownership,
+    after: &Ownership,
     reason: &ReleaseReason,
 ) -> Vec<ElectionEvent> {
     let is_new = |(id, owned): &(&GroupId, &OwnedGroup)| {
         before.groups.get(id).is_none_or(|known| known.epoch != owned.epoch)
     };
-    let taken_over = now.groups.iter().filter(is_new).map(|(id, owned)| ElectionEvent::TakenOver {
-        group_id: *id,
-        reason: owned.reason.clone(),
-        owner_silence: Duration::ZERO,
-    });
-    let released = before.groups.keys().filter(|id| !now.groups.contains_key(id));
+    let taken_over =
+        after.groups.iter().filter(is_new).map(|(id, owned)| ElectionEvent::TakenOver {
+            group_id: *id,
+            reason: owned.reason.clone(),
+            owner_silence: Duration::ZERO,
+        });
+    let released = before.groups.keys().filter(|id| !after.groups.contains_key(id));
     let released =
         released.map(|id| ElectionEvent::Released { group_id: *id, reason: reason.clone() });
     taken_over.chain(released).collect()

@@ -75,7 +75,7 @@ pub const MAGIC: [u8; 8] = *b"kube-vip";
 /// Offset of the boot ID in the UDP payload of a hello.
 pub const BOOT_ID_OFFSET: u8 = 12;
 
-/// Maximum length of a hello in bytes; with its headers it fits the MTU of every Ethernet link, also through a tunnel.
+/// Maximum length of a hello in bytes; with its headers it fits the MTU of every Ethernet interface, also through a tunnel.
 pub const MAX_HELLO_LENGTH: usize = 1_200;
 
 /// Maximum number of hardware addresses in a hello.
@@ -338,7 +338,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     octets.extend(hello.owned_count.to_be_bytes());
     let candidate_groups = [hello.candidate_groups.services, hello.candidate_groups.control_plane];
     octets.extend(
-        candidate_groups.into_iter().flat_map(|group| group.map_or(0, |it| it.0).to_be_bytes()),
+        candidate_groups.into_iter().flat_map(|group| group.map_or(0, |id| id.0).to_be_bytes()),
     );
     let lengths = [node.len(), instance.len(), macs.len(), recent_senders.len(), statements.len()];
     // All lengths are bounded above.
@@ -471,7 +471,7 @@ impl HelloKey {
         mac.finalize().into_bytes().into()
     }
 
-    /// Verifies the signature `tag` of `octets` in constant time.
+    /// Verifies the `signature` of `octets` in constant time.
     fn verify(&self, octets: &[u8], signature: &[u8; SIGNATURE_LENGTH]) -> bool {
         let mut mac = self.0.clone();
         mac.update(octets);

@@ -5,8 +5,8 @@
 //!   B                         "takes", addresses, "owns"                              announces again
 //! ```
 
-use crate::election::members::Member;
-use crate::election::takeover::RankKey;
+use crate::election::ranking::RankKey;
+use crate::election::timers::Timer;
 use crate::election::{Handover, HelloElection, OnRefusal, OwnerState, ReleaseReason};
 use crate::model::hello::{GroupId, Sender, SenderId};
 use crate::model::vip_groups::VipGroup;
@@ -33,37 +33,32 @@ impl HelloElection {
             return;
         }
         let groups = Arc::clone(&self.desired.groups);
-        let mut next: Option<Time> = None;
-        let held: Vec<GroupId> = self
-            .groups
-            .iter()
-            .filter(|(_, state)| state.held().is_some())
-            .map(|(group_id, _)| *group_id)
-            .collect();
-        for group_id in held {
+        self.timers.stop(Timer::Handover);
+        for group_id in self.owned_groups() {
             let Some(group) = groups.get(&group_id) else { continue };
             self.consider_handover(now, group_id, group);
-            let held = self.groups.get(&group_id).and_then(|state| state.held());
-            let until = held.and_then(|held| match &held.handover {
+            let Some(held) = self.held(group_id) else { continue };
+            let until = match &held.handover {
                 Some(handover) => Some(handover.until),
                 None => Some(held.next_handover_at).filter(|at| *at > now),
-            });
-            let settled_at = held.filter(|_| group.role == Role::ControlPlane);
-            let settled_at =
-                settled_at.map(|held| self.api_server_settled_at(held)).filter(|at| *at > now);
-            next = [next, until, settled_at].into_iter().flatten().min();
+            };
+            let settled_at = Some(self.api_server_settled_at(held))
+                .filter(|at| group.role == Role::ControlPlane && *at > now);
+            for at in until.into_iter().chain(settled_at) {
+                self.timers.set_no_later(Timer::Handover, at);
+            }
         }
-        self.timers.next_handover_at = next;
         self.rebalance(now);
     }
 
+    /// Offers an owned group to the next successor, if this node should not keep it (E28).
     fn consider_handover(&mut self, now: Time, group_id: GroupId, group: &VipGroup) {
-        let rank_key = self.our_rank_key(group_id, group);
+        let rank_key = self.ranking(now, group_id, group).our_key();
         let must_release = self.desired.shutting_down || rank_key.is_none();
         if self.stays_installed(now, group_id) {
             return;
         }
-        let Some(held) = self.groups.get(&group_id).and_then(|state| state.held()) else { return };
+        let Some(held) = self.held(group_id) else { return };
         let already_asked = match &held.handover {
             Some(handover) if now < handover.until => return,
             Some(handover) if handover.accepted => {
@@ -98,9 +93,9 @@ impl HelloElection {
         }
     }
 
-    /// Returns the time from which on an unresponsive API server is a reason for a handover.
+    /// Returns the time from which on an unresponsive API server is a reason for a handover (E43).
     fn api_server_settled_at(&self, held: &OwnerState) -> Time {
-        held.since.max(self.timers.api_server_recovered_at) + API_SERVER_SETTLE_TIME
+        held.since.max(self.times.api_server_recovered_at) + API_SERVER_SETTLE_TIME
     }
 
     /// Returns the highest-ranking member that was not asked yet; with `limit`, only if an owner with that rank key
@@ -121,15 +116,14 @@ impl HelloElection {
         let is_better = |rank_key: RankKey| {
             limit.is_none_or(|limit| role.should_hand_over(limit.health, rank_key.health))
         };
-        let candidates = self.candidates(now, group_id, group);
-        let not_asked = candidates
-            .filter(|(id, _, rank_key)| !already_asked.contains(id) && is_better(*rank_key));
-        let first: Option<(SenderId, &Member, RankKey)> =
-            not_asked.min_by_key(|(_, _, rank_key)| *rank_key);
-        first.map(|(_, member, _)| member.sender.clone())
+        let candidates = self.ranking(now, group_id, group).candidates();
+        let not_asked = candidates.filter(|(member, rank_key)| {
+            !already_asked.contains(&member.id) && is_better(*rank_key)
+        });
+        not_asked.min_by_key(|(_, rank_key)| *rank_key).map(|(member, _)| member.sender.clone())
     }
 
-    /// Offers the group to `to`.
+    /// Offers the group to `to` (E29).
     pub(super) fn offer(
         &mut self,
         now: Time,
@@ -138,10 +132,8 @@ impl HelloElection {
         already_asked: BTreeSet<SenderId>,
         on_refusal: OnRefusal,
     ) {
-        let until = now + ACCEPT_TIMEOUT.max(self.settings.interval);
-        let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut()) else {
-            return;
-        };
+        let until = now + ACCEPT_TIMEOUT.max(self.options.interval);
+        let Some(held) = self.held_mut(group_id) else { return };
         held.handover = Some(Handover { to, until, accepted: false, already_asked, on_refusal });
         self.hello_queue.queue_statement(group_id);
     }
@@ -151,9 +143,7 @@ impl HelloElection {
             self.release(now, group_id, ReleaseReason::ShutDown);
             return;
         }
-        let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut()) else {
-            return;
-        };
+        let Some(held) = self.held_mut(group_id) else { return };
         if held.handover.take().is_some() {
             held.next_handover_at = now + HANDOVER_RETRY_DELAY;
             self.hello_queue.queue_statement(group_id);

@@ -21,18 +21,18 @@ impl HelloElection {
 
     /// Updates [`Self::heard_members`]. Members that join, leave or fall silent cause an evaluation, and so this.
     pub(super) fn update_heard_members(&mut self, now: Time) {
-        let is_owner_heard = |group_id: &GroupId| {
-            self.members.claimant(*group_id, now).is_some_and(|(_, owner, _)| !owner.is_silent(now))
-        };
+        let is_owner_heard =
+            |group_id: &GroupId| self.members.live_claimant(*group_id, now).is_some();
         let named = self.desired.groups.iter().filter(|(_, group)| is_named_by_lease(&group.name));
-        let members = || self.members.all().map(|(_, member)| member);
         let announcers =
-            members().filter(|it| !it.is_silent(now) && self.is_candidate(it, Role::Services));
+            self.members.live(now).filter(|member| self.is_candidate(member, Role::Services));
+        let service_candidates =
+            self.members.all().filter_map(|member| member.candidate_groups.services);
         let heard = HeardMembers {
-            nodes: announcers.map(|it| it.sender.node.clone()).collect(),
+            nodes: announcers.map(|member| member.sender.node.clone()).collect(),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
-            service_candidates: members().filter_map(|it| it.candidate_groups.services).collect(),
-            has_witnesses: members().filter(|it| !it.is_silent(now)).count() >= MIN_WITNESSES,
+            service_candidates: service_candidates.collect(),
+            has_witnesses: self.members.live(now).count() >= MIN_WITNESSES,
             address_conflicts: self.heard_members.address_conflicts,
         };
         if heard != *self.heard_members {
@@ -42,8 +42,9 @@ impl HelloElection {
 
     /// Counts the address conflicts among the outputs.
     pub(super) fn count_address_conflicts(&mut self, outputs: &[Output]) {
-        let is_conflict =
-            |it: &&Output| matches!(it, Output::Report(ElectionEvent::AddressConflict { .. }));
+        let is_conflict = |output: &&Output| {
+            matches!(output, Output::Report(ElectionEvent::AddressConflict { .. }))
+        };
         let count = outputs.iter().filter(is_conflict).count();
         if count > 0 {
             let heard = Arc::make_mut(&mut self.heard_members);

@@ -1,19 +1,22 @@
 //! Members of the segment, known by their hellos only.
 
+use crate::election::failure_detector::{FailureDetector, TIMEOUT_INTERVALS};
 use crate::model::hello::{
-    BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, Sender, SenderId,
+    BootId, CandidateGroups, Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO,
+    Sender, SenderId,
 };
+use crate::model::interface_input::DesiredState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::MacAddress;
-use types::kubernetes::NodeHealthByRole;
+use types::kubernetes::{NodeHealthByRole, NodeName, Role};
 use types::state_machine::Time;
 
 /// Limit of members; more are a misconfiguration or an attack.
 const MAX_MEMBERS: usize = 1_024;
 /// Limit of stored claims of one member.
 const MAX_CLAIMS_PER_MEMBER: usize = 16_384;
-/// Number of members listed in a hello from which on others may be missing in the list.
+/// A list of heard members of this length may be truncated.
 const FULL_HEARD_LIST: usize = 48;
 /// Time without a hello after which a member and its claims are forgotten.
 const MEMBER_TTL: Duration = Duration::from_secs(60);
@@ -28,6 +31,7 @@ pub(super) struct Member {
     pub(super) sender: Sender,
     process_start: BootId,
     sequence: u64,
+    /// Number of its last multicast hello.
     round: u64,
     /// Hello interval, as announced by the member.
     pub(super) interval: Duration,
@@ -56,7 +60,7 @@ pub(super) struct Member {
 
 /// Latest statement of a member about a group that it claims.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct MemberClaim {
+pub(super) struct MemberClaim {
     pub(super) epoch: Epoch,
     pub(super) reported_state: ReportedState,
     stated_at: Time,
@@ -64,7 +68,7 @@ pub(crate) struct MemberClaim {
 
 /// Effect of a received hello.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct HelloEffect {
+pub(super) struct HelloEffect {
     /// Ranks or owners may have changed.
     pub(super) changed: bool,
     /// The member is new, or its process was restarted.
@@ -153,23 +157,30 @@ impl Member {
         now >= self.silent_at()
     }
 
+    /// Returns whether it is a candidate for the same groups in `role` as the process `us`, which wants `desired` (E10). One
+    /// process may manage the control-plane address only, another Services as well: for that address the instance does not
+    /// matter.
+    pub(super) fn is_candidate(&self, us: &Sender, desired: &DesiredState, role: Role) -> bool {
+        let same_instance = self.sender.instance_name() == us.instance_name();
+        let same_groups =
+            self.candidate_groups.for_role(role) == desired.candidate_groups.for_role(role);
+        same_groups && (same_instance || role == Role::ControlPlane)
+    }
+
     /// Returns the groups that the member claims, with the epoch of each.
     pub(super) fn claims(&self) -> impl Iterator<Item = (GroupId, MemberClaim)> {
         self.claims_by_group
             .iter()
-            .filter(|(_, claims_by_group)| claims_by_group.reported_state.is_owner())
-            .map(|(claim_for, claims_by_group)| (*claim_for, *claims_by_group))
+            .filter(|(_, claim)| claim.reported_state.is_owner())
+            .map(|(group_id, claim)| (*group_id, *claim))
     }
 
     pub(super) fn has_claims(&self) -> bool {
         !self.claims_by_group.is_empty()
     }
 
-    pub(super) fn claim_for(&self, claim_for: GroupId) -> Option<MemberClaim> {
-        self.claims_by_group
-            .get(&claim_for)
-            .copied()
-            .filter(|claims_by_group| claims_by_group.reported_state.is_owner())
+    pub(super) fn claim_for(&self, group_id: GroupId) -> Option<MemberClaim> {
+        self.claims_by_group.get(&group_id).copied().filter(|claim| claim.reported_state.is_owner())
     }
 
     /// Returns whether all groups that the member owns have been received.
@@ -215,8 +226,8 @@ impl Member {
                 || self.claims_by_group.contains_key(&statement.group)
             {
                 let before = self.claims_by_group.insert(statement.group, claim);
-                changed |= before.is_none_or(|it| {
-                    (it.epoch, it.reported_state) != (claim.epoch, claim.reported_state)
+                changed |= before.is_none_or(|before| {
+                    (before.epoch, before.reported_state) != (claim.epoch, claim.reported_state)
                 });
             }
         }
@@ -224,29 +235,28 @@ impl Member {
     }
 
     /// Removes claims that were not repeated within some rotations; a hello with all claims of its sender is a complete
-    /// rotation by itself.
+    /// rotation by itself (E2).
     fn expire_claims(&mut self, hello: &Hello, now: Time) -> bool {
         let known = u32::try_from(self.claims_by_group.len()).unwrap_or(u32::MAX);
         if known <= hello.owned_count {
             return false;
         }
-        let stated_count = hello.statements.iter().filter(|it| it.state.is_owner()).count();
+        let stated_count =
+            hello.statements.iter().filter(|statement| statement.state.is_owner()).count();
         let is_complete_rotation =
             stated_count >= usize::try_from(hello.owned_count).unwrap_or(usize::MAX);
-        let statements_per_hello =
-            u32::try_from(crate::model::hello::STATEMENTS_PER_HELLO).unwrap_or(1).max(1);
+        let statements_per_hello = u32::try_from(STATEMENTS_PER_HELLO).unwrap_or(1).max(1);
         let hellos = known
             .div_ceil(statements_per_hello)
             .saturating_add(1)
             .saturating_mul(CLAIM_TTL_ROTATIONS);
-        let round = if is_complete_rotation {
+        let max_age = if is_complete_rotation {
             Duration::ZERO
         } else {
             hello.interval.saturating_mul(hellos)
         };
         let before = self.claims_by_group.len();
-        self.claims_by_group
-            .retain(|_, claims_by_group| now.since(claims_by_group.stated_at) <= round);
+        self.claims_by_group.retain(|_, claim| now.since(claim.stated_at) <= max_age);
         self.claims_by_group.len() < before
     }
 }
@@ -271,8 +281,9 @@ impl Members {
         us: SenderId,
     ) -> HelloEffect {
         let known = self.get(id);
-        if known.is_some_and(|it| {
-            it.process_start == hello.process_start && it.sequence >= hello.sequence
+        // E4
+        if known.is_some_and(|member| {
+            member.process_start == hello.process_start && member.sequence >= hello.sequence
         }) {
             return HelloEffect { is_stale: true, ..HelloEffect::default() };
         }
@@ -325,8 +336,12 @@ impl Members {
         for claimants in self.claimants.values_mut() {
             claimants.remove(&id);
         }
-        let claims: Vec<_> =
-            self.get(id).into_iter().flat_map(Member::claims).map(|(it, _)| it).collect();
+        let claims: Vec<_> = self
+            .get(id)
+            .into_iter()
+            .flat_map(Member::claims)
+            .map(|(group_id, _)| group_id)
+            .collect();
         for group_id in claims {
             self.claimants.entry(group_id).or_default().insert(id);
         }
@@ -340,12 +355,12 @@ impl Members {
         }
     }
 
-    /// Removes members that have not sent a hello for long. Returns whether there were any.
+    /// Removes members that have not sent a hello for long. Returns whether there were any (E5).
     pub(super) fn expire_members(&mut self, now: Time) -> bool {
         let expired: Vec<_> = self
             .all()
-            .filter(|(_, member)| now.since(member.last_hello_at) > MEMBER_TTL)
-            .map(|(id, _)| id)
+            .filter(|member| now.since(member.last_hello_at) > MEMBER_TTL)
+            .map(|member| member.id)
             .collect();
         expired.iter().for_each(|id| self.remove(*id));
         if !expired.is_empty() {
@@ -354,7 +369,7 @@ impl Members {
         !expired.is_empty()
     }
 
-    /// Restarts the timeout of every member at `now`: while the interface was down, silence meant nothing.
+    /// Restarts the timeout of every member at `now`: while the interface was down, silence meant nothing (E6).
     pub(super) fn restart_timeouts(&mut self, now: Time) {
         self.sorted
             .iter_mut()
@@ -362,7 +377,7 @@ impl Members {
     }
 
     /// Extends the deadlines of members that seemed to fall silent between `since` and `now`, when no frame of any host
-    /// was received: this node may have been the one that received nothing.
+    /// was received: this node may have been the one that received nothing (E6).
     pub(super) fn extend_deadlines(&mut self, since: Time, now: Time) {
         let silence = now.since(since);
         for member in &mut self.sorted {
@@ -390,25 +405,55 @@ impl Members {
         }
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = (SenderId, &Member)> {
-        self.sorted.iter().map(|member| (member.id, member))
+    pub(super) fn all(&self) -> impl Iterator<Item = &Member> {
+        self.sorted.iter()
+    }
+
+    /// Returns the members that are not silent.
+    pub(super) fn live(&self, now: Time) -> impl Iterator<Item = &Member> {
+        self.all().filter(move |member| !member.is_silent(now))
+    }
+
+    pub(super) fn has_live(&self, now: Time) -> bool {
+        self.live(now).next().is_some()
+    }
+
+    /// Returns whether `node` is another node than that of `us`, and no member of the same instance is known on it.
+    pub(super) fn is_on_other_segment(&self, us: &Sender, node: &NodeName) -> bool {
+        *node != us.node
+            && !self.all().any(|member| {
+                member.sender.node == *node && member.sender.instance_name() == us.instance_name()
+            })
+    }
+
+    /// Returns the next time at which a member becomes silent, or the silence of an owner suspicious.
+    pub(super) fn next_silence(&self, now: Time) -> Option<Time> {
+        let timeouts = self.all().map(|member| {
+            let suspect_at = member.has_claims().then(|| member.suspect_at());
+            suspect_at.filter(|at| *at > now).unwrap_or(member.silent_at())
+        });
+        timeouts.filter(|at| *at > now).min()
     }
 
     /// Returns the member that claims the group with the highest epoch, of the live ones if there are any, otherwise of
     /// the silent ones.
-    pub(super) fn claimant(
+    pub(super) fn claimant(&self, group_id: GroupId, now: Time) -> Option<(&Member, MemberClaim)> {
+        let claims = self.claimants.get(&group_id)?.iter().filter_map(|id| {
+            let member = self.get(*id)?;
+            Some((member, member.claim_for(group_id)?))
+        });
+        claims.max_by_key(|(member, claim)| {
+            (!member.is_silent(now), claim.epoch, &member.sender.node, member.process_start)
+        })
+    }
+
+    /// The same, if that member is not silent.
+    pub(super) fn live_claimant(
         &self,
         group_id: GroupId,
         now: Time,
-    ) -> Option<(SenderId, &Member, MemberClaim)> {
-        let claimants = self.claimants.get(&group_id)?;
-        let all = claimants.iter().filter_map(|id| {
-            let member = self.get(*id)?;
-            Some((*id, member, member.claim_for(group_id)?))
-        });
-        all.max_by_key(|(_, member, member_claim)| {
-            (!member.is_silent(now), member_claim.epoch, &member.sender.node, member.process_start)
-        })
+    ) -> Option<(&Member, MemberClaim)> {
+        self.claimant(group_id, now).filter(|(member, _)| !member.is_silent(now))
     }
 
     /// Returns the highest epoch that any member claims the group with.
@@ -417,280 +462,4 @@ impl Members {
         let epochs = claimants.filter_map(|id| Some(self.get(*id)?.claim_for(group_id)?.epoch));
         epochs.max().unwrap_or_default()
     }
-}
-
-// Adaptive timeout of a member: longer where hellos are lost, and after it was wrongly considered lost.
-
-/// Timeout in hello intervals on a reliable segment.
-const TIMEOUT_INTERVALS: u32 = 3;
-/// Loss in thousandths that adds one interval to the timeout.
-const LOSS_PER_INTERVAL: u32 = 50;
-/// Limit of intervals added because of loss.
-const MAX_LOSS_INTERVALS: u32 = 6;
-/// Added to the timeout where single hellos are lost. With short intervals, the time that is left after such a loss is less than a
-/// slow answer to a probe takes.
-const LOSS_MARGIN: Duration = Duration::from_millis(10);
-/// Number of hellos for which a single lost one is remembered.
-const LOSS_MARGIN_HELLOS: u8 = 150;
-/// Time for which a false positive is remembered.
-const FALSE_POSITIVE_TTL: Duration = Duration::from_secs(60);
-/// False positives within this time count as one.
-const FALSE_POSITIVE_WINDOW: Duration = Duration::from_secs(1);
-/// Limit of the timeout when it grows by false positives.
-const MAX_TIMEOUT: Duration = Duration::from_secs(2);
-/// Limit of remembered false positives; more have no effect.
-const MAX_FALSE_POSITIVES: usize = 8;
-
-/// Loss and false positives of one member, for its timeout.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct FailureDetector {
-    /// Lost hellos in thousandths, as a moving average.
-    loss: u32,
-    /// Number of hellos until the last single loss is forgotten.
-    margin_hellos: u8,
-    /// Times at which the member turned out to be alive after it was considered lost.
-    false_positives: Vec<Time>,
-}
-
-impl FailureDetector {
-    /// Records a received hello, after `lost_hellos` lost ones.
-    fn record_hello(&mut self, lost_hellos: u64) {
-        for _ in 0..lost_hellos.min(8) {
-            self.loss = (self.loss * 15 + 1_000) / 16;
-        }
-        self.loss = self.loss * 31 / 32;
-        // More in a row are an outage, which says nothing about the time after it.
-        let is_single_loss = (1..u64::from(TIMEOUT_INTERVALS)).contains(&lost_hellos);
-        self.margin_hellos =
-            if is_single_loss { LOSS_MARGIN_HELLOS } else { self.margin_hellos.saturating_sub(1) };
-    }
-
-    /// Records that the member was considered lost although it is alive; repeated signs of it within a second are
-    /// ignored.
-    fn record_false_positive(&mut self, now: Time) {
-        self.false_positives.retain(|at| now.since(*at) < FALSE_POSITIVE_TTL);
-        let known =
-            self.false_positives.last().is_some_and(|at| now.since(*at) < FALSE_POSITIVE_WINDOW);
-        if !known && self.false_positives.len() < MAX_FALSE_POSITIVES {
-            self.false_positives.push(now);
-        }
-    }
-
-    /// Returns the time without a hello after which a member with this hello `interval` counts as silent.
-    fn timeout(&self, interval: Duration) -> Duration {
-        let intervals = TIMEOUT_INTERVALS + (self.loss / LOSS_PER_INTERVAL).min(MAX_LOSS_INTERVALS);
-        let margin = if self.margin_hellos > 0 { LOSS_MARGIN } else { Duration::ZERO };
-        let timeout = interval.saturating_mul(intervals).saturating_add(margin);
-        // The first false positive may have any cause; a second one within a minute is caused by the network.
-        let doublings =
-            u32::try_from(self.false_positives.len().saturating_sub(1)).unwrap_or_default();
-        let extended = timeout.saturating_mul(2_u32.saturating_pow(doublings));
-        extended.min(MAX_TIMEOUT).max(timeout)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const INTERVAL: Duration = Duration::from_millis(50);
-
-    #[test]
-    fn three_intervals_where_nothing_is_lost() {
-        let mut detector = FailureDetector::default();
-        (0..100).for_each(|_| detector.record_hello(0));
-        assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3);
-    }
-
-    #[test]
-    fn loss_adds_intervals_and_is_forgotten() {
-        let mut detector = FailureDetector::default();
-        (0..200).for_each(|round| detector.record_hello(u64::from(round % 5 == 0)));
-        assert!(detector.timeout(INTERVAL) >= INTERVAL * 5, "{detector:?}");
-        (0..200).for_each(|_| detector.record_hello(0));
-        assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3);
-    }
-
-    #[test]
-    fn a_single_loss_leaves_a_margin_for_long_and_an_outage_none() {
-        for (lost_hellos, margin) in [(1, LOSS_MARGIN), (20, Duration::ZERO)] {
-            let mut detector = FailureDetector::default();
-            detector.record_hello(lost_hellos);
-            (0..100).for_each(|_| detector.record_hello(0));
-            assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3 + margin);
-        }
-    }
-
-    #[test]
-    fn the_second_false_positive_within_a_minute_doubles_the_timeout_up_to_two_seconds() {
-        let mut detector = FailureDetector::default();
-        let at = |millis| Time::at(Duration::from_millis(millis));
-        detector.record_false_positive(at(1_000));
-        detector.record_false_positive(at(1_500));
-        assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3);
-        detector.record_false_positive(at(3_000));
-        assert_eq!(detector.timeout(INTERVAL), INTERVAL * 6);
-        (4..12).for_each(|second| detector.record_false_positive(at(second * 1_000)));
-        assert_eq!(detector.timeout(INTERVAL), MAX_TIMEOUT);
-        detector.record_false_positive(at(90_000));
-        assert_eq!(detector.timeout(INTERVAL), INTERVAL * 3);
-    }
-}
-
-// Connection of this node to the segment: carrier, and received frames of other hosts.
-
-/// Time to listen before the first takeover: three hellos at the default interval.
-const LISTEN_TIME: Duration = Duration::from_millis(150);
-/// Wait for the first frame of any other host, before the segment is considered empty.
-const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for answers to our first hello, where this node does not wait for a first frame.
-const FIRST_ANSWER_TIME: Duration = Duration::from_millis(30);
-/// Time without any received frame after which probes are sent.
-const ISOLATION_PROBE_AFTER: Duration = Duration::from_secs(1);
-/// Time without any received frame after which this node is isolated.
-const ISOLATED_AFTER: Duration = Duration::from_millis(1_500);
-/// Pause without ownership after another host used the name of this node.
-const NAME_CONFLICT_PAUSE: Duration = Duration::from_secs(3);
-
-/// Connection of this node to the segment.
-#[derive(Debug, Clone, Default)]
-pub(super) struct SegmentConnectivity {
-    /// Time since which there is carrier.
-    carrier_since: Option<Time>,
-    /// End of the listening time; `None` before the first frame of another host.
-    listen_until: Option<Time>,
-    /// Time of the last frame of another host.
-    last_frame_at: Option<Time>,
-    /// Time of the last frame of a member or the gateway.
-    last_neighbor_frame_at: Option<Time>,
-    name_conflict_until: Time,
-    has_received: bool,
-    isolated: bool,
-    /// Do not wait for a first frame: the control-plane address is wanted, and other hosts may be waiting for it before
-    /// they send anything.
-    urgent: bool,
-}
-
-impl SegmentConnectivity {
-    /// Records that the interface has carrier from `now` on.
-    pub(super) fn on_carrier_up(&mut self, now: Time) {
-        self.carrier_since = Some(now);
-        self.listen_until = None;
-        self.last_neighbor_frame_at = None;
-        self.isolated = false;
-        self.last_frame_at = None;
-    }
-
-    pub(super) const fn set_urgent(&mut self, urgent: bool) {
-        self.urgent = urgent;
-    }
-
-    pub(super) fn on_carrier_down(&mut self) {
-        self.carrier_since = None;
-        self.listen_until = None;
-    }
-
-    pub(super) const fn has_carrier(&self) -> bool {
-        self.carrier_since.is_some()
-    }
-
-    /// Records a frame of another host. Returns whether it is the first one after a silence.
-    pub(super) fn on_frame(&mut self, now: Time) -> bool {
-        self.has_received = true;
-        self.last_frame_at = Some(now);
-        let is_first = self.has_carrier() && (self.listen_until.is_none() || self.isolated);
-        if is_first {
-            let until = match self.carrier_since {
-                Some(on_carrier_up) if self.urgent && !self.isolated => {
-                    (on_carrier_up + LISTEN_TIME).max(now + FIRST_ANSWER_TIME)
-                }
-                _ => now + LISTEN_TIME,
-            };
-            self.isolated = false;
-            self.listen_until = Some(until);
-        }
-        is_first
-    }
-
-    /// Time of the last frame of another host.
-    pub(super) const fn last_frame_at(&self) -> Option<Time> {
-        self.last_frame_at
-    }
-
-    /// Records a frame of a member or the gateway.
-    pub(super) fn on_neighbor_frame(&mut self, now: Time) {
-        self.last_neighbor_frame_at = Some(now);
-    }
-
-    pub(super) fn on_name_conflict(&mut self, now: Time) -> bool {
-        let is_first = now >= self.name_conflict_until;
-        self.name_conflict_until = now + NAME_CONFLICT_PAUSE;
-        is_first
-    }
-
-    /// Returns whether a frame of a member or the gateway was received at or after `since`.
-    pub(super) fn has_neighbor_frame_since(&self, since: Time) -> bool {
-        self.last_neighbor_frame_at.is_some_and(|at| at >= since)
-    }
-
-    /// Returns whether enough was received to own anything.
-    pub(super) fn is_settled(&self, now: Time) -> bool {
-        self.settled_at().is_some_and(|at| now >= at) && now >= self.name_conflict_until
-    }
-
-    /// Returns the time at which the listening time ends or has ended.
-    pub(super) fn settled_at(&self) -> Option<Time> {
-        let on_carrier_up = self.carrier_since?;
-        if self.isolated {
-            return None;
-        }
-        let listen_time = if self.urgent { LISTEN_TIME } else { FIRST_FRAME_TIMEOUT };
-        Some(self.listen_until.unwrap_or(on_carrier_up + listen_time))
-    }
-
-    /// Returns the time at which the listening time began.
-    pub(super) fn listening_since(&self) -> Time {
-        self.carrier_since.unwrap_or_default()
-    }
-
-    /// Returns whether other hosts have to be probed because nothing was received for long.
-    pub(super) fn needs_probe(&self, now: Time) -> bool {
-        self.has_received
-            && self.last_frame_at.is_some_and(|at| now.since(at) >= ISOLATION_PROBE_AFTER)
-    }
-
-    /// Returns whether this node is isolated: nothing is received in spite of probes.
-    pub(super) fn is_timed_out(&self, now: Time) -> bool {
-        self.has_received && self.last_frame_at.is_some_and(|at| now.since(at) >= ISOLATED_AFTER)
-    }
-
-    /// Returns whether hosts have to be asked because none has shown for long that it receives this node, and whether the
-    /// time for their answers is over.
-    pub(super) fn lacks_witness(&self, now: Time, since: Time) -> (bool, bool) {
-        let time = now.since(self.last_neighbor_frame_at.unwrap_or_default().max(since));
-        (time >= ISOLATION_PROBE_AFTER, time >= ISOLATED_AFTER)
-    }
-
-    /// Lets the next takeover wait for a new sign that this node is received.
-    pub(super) const fn forget_witnesses(&mut self) {
-        self.last_neighbor_frame_at = None;
-    }
-
-    /// Blocks takeovers until the next frame arrives.
-    pub(super) fn set_isolated(&mut self) {
-        self.isolated = true;
-    }
-
-    /// Returns the next time at which any of this changes without input.
-    pub(super) fn next_change(&self, now: Time) -> Option<Time> {
-        let settled = self.settled_at().map(|at| at.max(self.name_conflict_until));
-        let needs_probe = self.last_frame_at.map(|at| at + ISOLATION_PROBE_AFTER);
-        let isolated_at = self.last_frame_at.map(|at| at + ISOLATED_AFTER);
-        [settled, needs_probe, isolated_at].into_iter().flatten().filter(|at| *at > now).min()
-    }
-}
-
-/// Returns whether `mac` is a unicast address.
-pub(super) fn is_unicast(mac: MacAddress) -> bool {
-    mac.octets().first().is_some_and(|octet| octet & 1 == 0)
 }

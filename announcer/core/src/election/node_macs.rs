@@ -36,7 +36,7 @@ impl NodeMacs {
     }
 
     pub(super) fn contains(&self, mac: MacAddress) -> bool {
-        self.by_ip.values().any(|it| *it == mac)
+        self.by_ip.values().any(|known| *known == mac)
     }
 
     /// Keeps the addresses of `nodes`.

@@ -1,5 +1,6 @@
 //! Rebalances groups some time after nodes have joined or left: slowly, and with as few handovers as possible.
 
+use crate::election::timers::Timer;
 use crate::election::{HelloElection, OnRefusal};
 use crate::model::hello::{GroupId, Sender};
 use crate::model::vip_groups::VipGroup;
@@ -16,21 +17,23 @@ const REBALANCE_INTERVAL: Duration = Duration::from_millis(50);
 const BALANCE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl HelloElection {
-    /// Hands one group over to the node with the fewest, if this node has the most and the difference is large enough.
+    /// Hands one group over to the node with the fewest, if this node has the most and the difference is large enough (E30).
     pub(super) fn rebalance(&mut self, now: Time) {
-        if !self.settings.rebalance || self.desired.shutting_down || now < self.timers.rebalance_at
+        if !self.options.rebalance
+            || self.desired.shutting_down
+            || self.timers.is_running(Timer::Rebalance, now)
         {
             return;
         }
         let settled_at = self.members.changed_at + REBALANCE_SETTLE_TIME;
         if now < settled_at {
-            self.timers.rebalance_at = settled_at;
+            self.timers.set(Timer::Rebalance, settled_at);
             return;
         }
-        self.timers.rebalance_at = now + BALANCE_CHECK_INTERVAL;
+        self.timers.set(Timer::Rebalance, now + BALANCE_CHECK_INTERVAL);
         if let Some((group_id, to)) = self.next_rebalance(now) {
             self.offer(now, group_id, to, BTreeSet::new(), OnRefusal::Keep);
-            self.timers.rebalance_at = now + REBALANCE_INTERVAL;
+            self.timers.set(Timer::Rebalance, now + REBALANCE_INTERVAL);
         }
     }
 
@@ -42,26 +45,25 @@ impl HelloElection {
         }
         let mut others: Vec<_> = self
             .members
-            .all()
-            .filter(|(_, it)| !it.is_silent(now) && !it.shutting_down)
-            .filter(|(_, it)| self.is_candidate(it, Role::Services))
-            .filter(|(_, it)| it.health.services == NodeHealth::HEALTHY)
+            .live(now)
+            .filter(|member| !member.shutting_down)
+            .filter(|member| self.is_candidate(member, Role::Services))
+            .filter(|member| member.health.services == NodeHealth::HEALTHY)
             .collect();
-        let fullest = others.iter().map(|(id, it)| (it.owned_count, *id)).max()?;
+        let fullest = others.iter().map(|member| (member.owned_count, member.id)).max()?;
         let total =
-            others.iter().fold(our_count, |sum, (_, it)| sum.saturating_add(it.owned_count));
+            others.iter().fold(our_count, |sum, member| sum.saturating_add(member.owned_count));
         let nodes = u32::try_from(others.len()).unwrap_or(u32::MAX).saturating_add(1);
         if (our_count, self.our_id) <= fullest {
             return None;
         }
         // Fewest groups first; that node may not be eligible for any of ours.
-        others.sort_by_key(|(id, it)| (it.owned_count, *id));
-        let emptier = others
+        others.sort_by_key(|member| (member.owned_count, member.id));
+        let mut emptier = others
             .iter()
-            .take_while(|(_, it)| is_unbalanced(our_count, it.owned_count, total, nodes));
+            .take_while(|member| is_unbalanced(our_count, member.owned_count, total, nodes));
         emptier
-            .filter_map(|(_, it)| Some((self.movable_group(&it.sender)?, it.sender.clone())))
-            .next()
+            .find_map(|member| Some((self.movable_group(&member.sender)?, member.sender.clone())))
     }
 
     /// Returns the first owned group of Services that `to` is eligible for, and that is not being handed over.
@@ -99,6 +101,6 @@ mod tests {
         assert!(is_unbalanced(130, 90, 1_000, 10), "somebody has too much");
         assert!(is_unbalanced(111, 0, 1_000, 10), "somebody has nothing");
         assert!(!is_unbalanced(2, 1, 3, 2), "one more is as even as it gets");
-        assert!(!is_unbalanced(1, 0, 1, 2), "one claim has one owner");
+        assert!(!is_unbalanced(1, 0, 1, 2), "one group has one owner");
     }
 }

@@ -1,8 +1,8 @@
 //! Handles input: hellos, ARP and NDP answers, other frames, and changes of the interface.
 
-use crate::election::members::is_unicast;
-use crate::election::probe::Responder;
-use crate::election::{ElectionEvent, GroupState, HelloElection, OurRole, ReleaseReason};
+use crate::election::address_probe::Responder;
+use crate::election::handover::INSTALL_TIMEOUT;
+use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
 use crate::model::hello::{Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement};
 use crate::model::interface_input::{DesiredState, InterfaceState};
 use crate::model::vip_groups::TakeoverReason;
@@ -16,9 +16,9 @@ use types::state_machine::Time;
 const REMOTE_OWNER_HOLD: Duration = Duration::from_secs(2);
 /// Time for which a group is left to the member it was offered to.
 const HANDOVER_HOLD: Duration = Duration::from_millis(500);
-/// Shortest time between two defenses against announcements of an unknown host; longer for a group with many addresses,
-/// by the next constant for each.
+/// Shortest time between two defenses against announcements of an unknown host.
 const DEFENSE_INTERVAL: Duration = Duration::from_secs(1);
+/// The same for each address of the group, if that is longer.
 const DEFENSE_INTERVAL_PER_VIP: Duration = Duration::from_millis(10);
 
 impl HelloElection {
@@ -26,7 +26,7 @@ impl HelloElection {
         let is_unresponsive =
             |health: NodeHealthByRole| health.control_plane >= NodeHealth::UNRESPONSIVE;
         if is_unresponsive(self.desired.health) && !is_unresponsive(desired.health) {
-            self.timers.api_server_recovered_at = now;
+            self.times.api_server_recovered_at = now;
         }
         if desired.health != self.desired.health
             || desired.shutting_down != self.desired.shutting_down
@@ -35,17 +35,17 @@ impl HelloElection {
         }
         self.desired = desired;
         let desired = &self.desired.groups;
-        self.connectivity.set_urgent(desired.values().any(|it| it.role == Role::ControlPlane));
-        let idle = |state: &GroupState| matches!(state.our_role, OurRole::NotOwner);
-        self.groups.retain(|group_id, state| desired.contains_key(group_id) || !idle(state));
-        self.timers.vips_changed = true;
-        self.timers.needs_evaluation = true;
+        self.connectivity
+            .set_urgent(desired.values().any(|group| group.role == Role::ControlPlane));
+        self.groups.retain(|group_id, state| desired.contains_key(group_id) || !state.is_idle());
+        self.flags.vips_changed = true;
+        self.flags.needs_evaluation = true;
     }
 
     pub(super) fn on_interface_change(&mut self, now: Time, interface: InterfaceState) {
         let was_up = std::mem::replace(&mut self.interface, interface).carrier;
         self.node_macs.retain(&self.interface.nodes);
-        self.timers.needs_evaluation = true;
+        self.flags.needs_evaluation = true;
         if self.interface.carrier == was_up {
             return;
         }
@@ -55,18 +55,20 @@ impl HelloElection {
             self.hello_queue.request_hellos(now, Duration::ZERO);
         } else {
             self.connectivity.on_carrier_down();
+            // E32
             self.release_all(now, &ReleaseReason::NoCarrier);
         }
     }
 
     pub(super) fn on_hello(&mut self, now: Time, mut hello: Hello, mac: MacAddress) {
         let groups =
-            [hello.candidate_groups, self.desired.candidate_groups].map(|it| it.control_plane);
-        let is_of_other_group = self.settings.policy.ignore_other_groups
+            [hello.candidate_groups.control_plane, self.desired.candidate_groups.control_plane];
+        let is_of_other_group = self.options.policy.ignore_other_groups
             && match groups {
                 [Some(theirs), Some(ours)] => theirs != ours,
-                _ => hello.sender == self.settings.sender,
+                _ => hello.sender == self.options.sender,
             };
+        // E44
         if is_of_other_group {
             // Another process on this node proves nothing about the segment.
             if Some(mac) != self.interface.mac {
@@ -74,12 +76,12 @@ impl HelloElection {
             }
             return;
         }
-        if hello.sender == self.settings.sender {
+        if hello.sender == self.options.sender {
             self.on_name_conflict(now, &hello, mac);
             return;
         }
         // Another process on this node proves nothing about the segment.
-        if hello.sender.node == self.settings.sender.node {
+        if hello.sender.node == self.options.sender.node {
             return;
         }
         self.on_frame(now, mac);
@@ -94,20 +96,21 @@ impl HelloElection {
             self.address_probes.mark_as_member(&member.macs, now);
             // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
             if member.receives_us {
-                self.connectivity.on_neighbor_frame(now);
+                self.connectivity.on_witness(now);
             }
         }
         if effect.lost_hellos > 0 && !effect.is_new {
             self.events.push(ElectionEvent::HellosLost(effect.lost_hellos));
         }
+        // E3
         if hello.kind == HelloKind::Solicit {
             self.hello_queue.queue_answer(mac, None);
         }
-        self.timers.needs_evaluation |= effect.changed;
+        self.flags.needs_evaluation |= effect.changed;
         if effect.is_stale {
             return;
         }
-        let same_instance = hello.sender.instance_name() == self.settings.sender.instance_name();
+        let same_instance = hello.sender.instance_name() == self.options.sender.instance_name();
         for statement in &hello.statements {
             if same_instance || self.is_control_plane_group(statement.group) {
                 self.on_statement(now, id, hello, mac, statement);
@@ -125,8 +128,8 @@ impl HelloElection {
         member.claims().any(|(group_id, claim)| {
             let Some(state) = self.groups.get(&group_id) else { return false };
             let ours = state.held().map(|held| (held.epoch, held.since));
-            let theirs = state.observed_owner.as_ref().filter(|it| it.owner != id);
-            let successor = ours.or(theirs.map(|it| (it.epoch, it.since)));
+            let theirs = state.observed_owner.as_ref().filter(|observed| observed.owner != id);
+            let successor = ours.or(theirs.map(|observed| (observed.epoch, observed.since)));
             !matches!(claim.reported_state, ReportedState::HandingOver(_))
                 && successor
                     .is_some_and(|(epoch, since)| epoch > claim.epoch && since <= sent_until)
@@ -135,11 +138,11 @@ impl HelloElection {
 
     /// Returns whether the group is the control plane's. A process that manages only that address and one that manages
     /// Services as well compete for the same group.
-    pub(super) fn is_control_plane_group(&self, group_id: GroupId) -> bool {
-        self.desired.groups.get(&group_id).is_some_and(|it| it.role == Role::ControlPlane)
+    fn is_control_plane_group(&self, group_id: GroupId) -> bool {
+        self.desired.groups.get(&group_id).is_some_and(|group| group.role == Role::ControlPlane)
     }
 
-    /// Removes statements in implausibly high epochs.
+    /// Removes statements in implausibly high epochs (E4).
     fn remove_implausible_epochs(&self, hello: &mut Hello) {
         hello.statements.retain(|statement| {
             let known = self.groups.get(&statement.group).map(|state| state.highest_epoch);
@@ -148,14 +151,15 @@ impl HelloElection {
     }
 
     fn on_name_conflict(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
-        if hello.process_start == self.settings.process_start || Some(mac) == self.interface.mac {
+        if hello.process_start == self.options.process_start || Some(mac) == self.interface.mac {
             return;
         }
+        // E9
         if self.connectivity.on_name_conflict(now) {
             self.events.push(ElectionEvent::DuplicateNodeName(mac));
             self.release_all(now, &ReleaseReason::DuplicateNodeName);
         }
-        self.timers.needs_evaluation = true;
+        self.flags.needs_evaluation = true;
     }
 
     fn on_statement(
@@ -173,6 +177,7 @@ impl HelloElection {
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
         state.highest_epoch = state.highest_epoch.max(statement.epoch);
         if matches!(statement.state, ReportedState::HandingOver(to) if to != self.our_id) {
+            // E19
             state.reserved_until = now + HANDOVER_HOLD;
         }
         match statement.state {
@@ -193,13 +198,13 @@ impl HelloElection {
                     state.unowned_since =
                         Some((since, TakeoverReason::Released(hello.sender.node.clone())));
                 }
-                self.timers.needs_evaluation = true;
+                self.flags.needs_evaluation = true;
             }
             ReportedState::NotOwned => self.on_reported_owner(now, hello, statement),
         }
     }
 
-    /// Handles a claim. If this node owns the same group, the higher epoch decides which of the two gives up.
+    /// Handles a claim. If this node owns the same group, the higher epoch decides which of the two gives up (E21).
     fn on_claim(
         &mut self,
         now: Time,
@@ -209,7 +214,7 @@ impl HelloElection {
         statement: &Statement,
     ) {
         let their_claim = (statement.epoch, &hello.sender.node, hello.process_start);
-        let options = &self.settings;
+        let options = &self.options;
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
         let Some(held) = state.held_mut() else {
             self.correct_lower_claim(now, id, hello, mac, statement);
@@ -226,19 +231,14 @@ impl HelloElection {
 
     /// Releases a group that another member claims with a higher epoch; the target of a handover is expected to do so.
     fn on_higher_claim(&mut self, now: Time, hello: &Hello, statement: &Statement) {
-        let Some(held) = self.groups.get_mut(&statement.group).and_then(|it| it.held_mut()) else {
-            return;
-        };
-        let handover =
-            held.handover.as_mut().filter(|running_handover| running_handover.to == hello.sender);
+        let Some(held) = self.held_mut(statement.group) else { return };
+        let handover = held.handover.as_mut().filter(|handover| handover.to == hello.sender);
         match handover {
-            Some(running_handover)
-                if statement.state == ReportedState::Acquiring && !running_handover.accepted =>
-            {
+            Some(handover) if statement.state == ReportedState::Acquiring && !handover.accepted => {
                 // The new owner is installing the addresses; until it has finished, ours still serve.
-                running_handover.accepted = true;
-                running_handover.until = now + crate::election::handover::INSTALL_TIMEOUT;
-                self.timers.needs_evaluation = true;
+                handover.accepted = true;
+                handover.until = now + INSTALL_TIMEOUT;
+                self.flags.needs_evaluation = true;
             }
             Some(_) if statement.state == ReportedState::Acquiring => {}
             Some(_) => {
@@ -251,19 +251,19 @@ impl HelloElection {
     }
 
     /// Releases a group whose owner another member hears and this node does not, if that owner has the higher epoch and
-    /// this node is not just handing the group over.
+    /// this node is not just handing the group over (E22).
     fn on_reported_owner(&mut self, now: Time, hello: &Hello, statement: &Statement) {
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
-        let on_higher_claim = state
+        let has_higher_epoch = state
             .held()
             .is_some_and(|held| held.epoch < statement.epoch && held.handover.is_none());
-        if on_higher_claim {
+        if has_higher_epoch {
             state.unowned_since = Some((now + REMOTE_OWNER_HOLD, TakeoverReason::Unowned));
             self.release(now, statement.group, ReleaseReason::HigherEpoch(hello.sender.clone()));
         }
     }
 
-    /// Answers a claim with a lower epoch than that of a live owner.
+    /// Answers a claim with a lower epoch than that of a live owner (E22).
     fn correct_lower_claim(
         &mut self,
         now: Time,
@@ -272,14 +272,11 @@ impl HelloElection {
         mac: MacAddress,
         statement: &Statement,
     ) {
-        let Some((id, claimant, member_claim)) = self.members.claimant(statement.group, now) else {
-            return;
-        };
+        let Some((owner, claim)) = self.members.live_claimant(statement.group, now) else { return };
         // Two processes on one node count their epochs apart.
-        let is_lower = id != sender_id
-            && claimant.sender.node != hello.sender.node
-            && member_claim.epoch > statement.epoch
-            && !claimant.is_silent(now);
+        let is_lower = owner.id != sender_id
+            && owner.sender.node != hello.sender.node
+            && claim.epoch > statement.epoch;
         if is_lower {
             self.hello_queue.queue_answer(mac, Some(statement.group));
             self.on_live_claimant(now, hello, statement);
@@ -298,7 +295,7 @@ impl HelloElection {
             if let Some(since) = self.connectivity.last_frame_at() {
                 self.members.extend_deadlines(since, now);
             }
-            self.timers.needs_evaluation |= self.connectivity.on_frame(now);
+            self.flags.needs_evaluation |= self.connectivity.on_frame(now);
         }
     }
 
@@ -310,11 +307,11 @@ impl HelloElection {
         for kernel_probe in self.kernel_probes.values_mut() {
             kernel_probe.on_answer(ip, mac);
         }
-        let is_member = self.members.all().any(|(_, member)| member.macs.contains(&mac));
+        let is_member = self.members.all().any(|member| member.macs.contains(&mac));
         // For a VIP a switch may answer in the name of an owner that is gone (RFC 9161).
         if !is_member || !self.is_wanted_vip(ip) {
             self.witnesses.on_neighbor(now, ip, mac);
-            self.connectivity.on_neighbor_frame(now);
+            self.connectivity.on_witness(now);
         }
         if self.interface.nodes.contains(&ip) {
             self.node_macs.insert(ip, mac);
@@ -338,15 +335,15 @@ impl HelloElection {
         } else if is_node {
             self.on_unheard_answer(now, vip, mac);
         } else if let Some(group_id) = self.address_probes.on_late_answer(now, vip, mac)
-            && let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut())
+            && let Some(held) = self.held_mut(group_id)
         {
             held.free_vips.remove(&vip);
-            self.timers.vips_changed = true;
-            self.timers.needs_evaluation = true;
+            self.flags.vips_changed = true;
+            self.flags.needs_evaluation = true;
         }
     }
 
-    /// Defends an owned address. The announcement alone does not change the owner.
+    /// Defends an owned address. The announcement alone does not change the owner (E26).
     fn on_announcement(&mut self, now: Time, vip: Vip, mac: MacAddress, is_member: bool) {
         let Some(group_id) = self.group_of_vip(vip) else { return };
         self.on_contested(now, group_id);
@@ -354,16 +351,14 @@ impl HelloElection {
             self.hello_queue.queue_answer(mac, Some(group_id));
             return;
         }
-        let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut()) else {
-            return;
-        };
+        let Some(held) = self.held_mut(group_id) else { return };
         if held.free_vips.contains(&vip) && now >= held.next_defense_at {
             // All addresses of a group are announced together.
             let count = u32::try_from(held.free_vips.len()).unwrap_or(u32::MAX);
             held.next_defense_at =
                 now + DEFENSE_INTERVAL.max(DEFENSE_INTERVAL_PER_VIP.saturating_mul(count));
             held.announce_generation = held.announce_generation.saturating_add(1);
-            self.timers.needs_evaluation = true;
+            self.flags.needs_evaluation = true;
             self.events.push(ElectionEvent::AddressConflict {
                 ip: vip.ip(),
                 mac,
@@ -374,8 +369,8 @@ impl HelloElection {
     }
 
     fn is_wanted_vip(&self, ip: IpAddr) -> bool {
-        let groups = self.desired.groups.values();
-        Vip::new(ip).is_ok_and(|vip| groups.into_iter().any(|group| group.l2_vips().contains(&vip)))
+        let mut groups = self.desired.groups.values();
+        Vip::new(ip).is_ok_and(|vip| groups.any(|group| group.l2_vips().contains(&vip)))
     }
 
     pub(super) fn group_of_vip(&self, vip: Vip) -> Option<GroupId> {
@@ -383,20 +378,14 @@ impl HelloElection {
         let mut desired = held.filter_map(|(id, _)| Some((*id, self.desired.groups.get(id)?)));
         desired.find(|(_, group)| group.l2_vips().contains(&vip)).map(|(id, _)| id)
     }
-
-    /// Returns the next time at which a member becomes silent, or the silence of an owner suspicious.
-    pub(super) fn next_silence(&self, now: Time) -> Option<Time> {
-        let timeouts = self.members.all().filter_map(|(_, it)| {
-            let suspect_at = it.has_claims().then(|| it.suspect_at());
-            suspect_at.filter(|at| *at > now).or(Some(it.silent_at()))
-        });
-        timeouts.filter(|at| *at > now).min()
-    }
 }
 
-// Observed ownership of other members: since when, and why. The reason is for status output only.
+/// Returns whether `mac` is a unicast address.
+fn is_unicast(mac: MacAddress) -> bool {
+    mac.octets().first().is_some_and(|octet| octet & 1 == 0)
+}
 
-/// Another member that owns a group.
+/// Another member that owns a group: since when, and why. The reason is for status output only.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ObservedOwner {
     pub(super) owner: SenderId,
@@ -412,9 +401,12 @@ impl HelloElection {
     fn observe_owner(&mut self, now: Time, owner: SenderId, hello: &Hello, statement: &Statement) {
         let Some(state) = self.groups.get(&statement.group) else { return };
         let known = state.observed_owner.as_ref();
-        if known.is_some_and(|it| (it.owner, it.epoch) == (owner, statement.epoch))
+        if known.is_some_and(|known| (known.owner, known.epoch) == (owner, statement.epoch))
             || state.held().is_some_and(|held| held.epoch >= statement.epoch)
-            || self.members.claimant(statement.group, now).is_none_or(|(id, ..)| id != owner)
+            || self
+                .members
+                .claimant(statement.group, now)
+                .is_none_or(|(member, _)| member.id != owner)
         {
             return;
         }
@@ -434,8 +426,9 @@ impl HelloElection {
     ) -> Option<TakeoverReason> {
         let state = self.groups.get(&statement.group)?;
         if let Some(held) = state.held() {
-            let our_name = self.settings.sender.node.clone();
-            let was_handed_over = held.handover.as_ref().is_some_and(|it| it.to == hello.sender);
+            let our_name = self.options.sender.node.clone();
+            let was_handed_over =
+                held.handover.as_ref().is_some_and(|handover| handover.to == hello.sender);
             return Some(if was_handed_over {
                 TakeoverReason::HandedOver(our_name)
             } else {
@@ -453,8 +446,7 @@ impl HelloElection {
         }
         let member = self.members.get(previous.owner)?;
         let node = member.sender.node.clone();
-        let reported_state =
-            member.claim_for(statement.group).map(|member_claim| member_claim.reported_state);
+        let reported_state = member.claim_for(statement.group).map(|claim| claim.reported_state);
         match reported_state {
             Some(ReportedState::HandingOver(to)) if to == hello.sender.id() => {
                 Some(TakeoverReason::HandedOver(node))

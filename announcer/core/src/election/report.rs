@@ -1,8 +1,8 @@
 //! State of the election for `kube-vip status`: owner of each group, since when, why, and the next in rank.
 
-use crate::election::HelloElection;
 use crate::election::members::Member;
-use crate::election::takeover::RankKey;
+use crate::election::ranking::RankKey;
+use crate::election::{GroupState, HelloElection};
 use crate::model::forwarding_advert::ForwardingReport;
 use crate::model::hello::{Epoch, GroupId, GroupName, Sender};
 use crate::model::interface_input::DesiredState;
@@ -154,7 +154,7 @@ impl HelloElection {
     /// Returns the state at `now`.
     #[must_use]
     pub fn report(&self, now: Time) -> ElectionReport {
-        let members = self.members.all().map(|(_, member)| MemberReport {
+        let members = self.members.all().map(|member| MemberReport {
             sender: member.sender.clone(),
             last_hello_at: member.last_hello_at,
             interval: member.interval,
@@ -178,14 +178,14 @@ impl HelloElection {
     #[must_use]
     pub fn unowned_groups(&self, now: Time) -> BTreeSet<GroupId> {
         let unowned = self.desired.groups.iter().filter(|(id, group)| {
-            let ours = self.groups.get(*id).is_some_and(|state| state.held().is_some());
+            let ours = self.held(**id).is_some();
             let is_owned = || {
                 let claimant = self.members.claimant(**id, now);
-                claimant.is_some_and(|(_, member, _)| {
-                    !member.is_silent(now) || member.is_restarting(now)
-                }) || self.blocked_by_lease_until(now, **id).is_some()
+                claimant
+                    .is_some_and(|(member, _)| !member.is_silent(now) || member.is_restarting(now))
+                    || self.lease(now, **id).blocked_until().is_some()
             };
-            !ours && group.nodes.health_of(&self.settings.sender.node).is_some() && !is_owned()
+            !ours && group.nodes.health_of(&self.options.sender.node).is_some() && !is_owned()
         });
         unowned.map(|(id, _)| *id).collect()
     }
@@ -193,8 +193,8 @@ impl HelloElection {
     fn group_report(&self, now: Time, id: GroupId, group: &VipGroup) -> GroupReport {
         let report = GroupReport::unowned(group);
         let state = self.groups.get(&id);
-        let us = &self.settings.sender;
-        let report = match (state.and_then(|it| it.held()), self.members.claimant(id, now)) {
+        let us = &self.options.sender;
+        let report = match (state.and_then(GroupState::held), self.members.claimant(id, now)) {
             (Some(held), _) => GroupReport {
                 owner: Some(us.clone()),
                 ours: true,
@@ -203,14 +203,14 @@ impl HelloElection {
                 reason: Some(held.reason.clone()),
                 ..report
             },
-            (None, Some((owner, member, member_claim))) => {
-                let observed_owner = state.and_then(|it| it.observed_owner.as_ref());
-                let observed_owner = observed_owner.filter(|it| it.owner == owner);
+            (None, Some((member, claim))) => {
+                let observed_owner = state.and_then(|state| state.observed_owner.as_ref());
+                let observed_owner = observed_owner.filter(|observed| observed.owner == member.id);
                 GroupReport {
                     owner: Some(member.sender.clone()),
-                    epoch: member_claim.epoch,
-                    since: observed_owner.map(|it| it.since),
-                    reason: observed_owner.and_then(|it| it.reason.clone()),
+                    epoch: claim.epoch,
+                    since: observed_owner.map(|observed| observed.since),
+                    reason: observed_owner.and_then(|observed| observed.reason.clone()),
                     ..report
                 }
             }
@@ -233,23 +233,22 @@ impl HelloElection {
         group: &'a VipGroup,
         owner: Option<&Sender>,
     ) -> Option<(RankKey, &'a Sender)> {
-        let us = self.our_rank_key(id, group).filter(|_| !self.desired.shutting_down);
-        let us = us.map(|rank_key| (rank_key, &self.settings.sender));
-        let others = self.candidates(now, id, group);
-        let others = others.map(|(_, member, rank_key)| (rank_key, &member.sender));
+        let ranking = self.ranking(now, id, group);
+        let us = ranking.our_key().filter(|_| !self.desired.shutting_down);
+        let us = us.map(|rank_key| (rank_key, &self.options.sender));
+        let others = ranking.candidates().map(|(member, rank_key)| (rank_key, &member.sender));
         let all = others.chain(us).filter(|(_, sender)| Some(*sender) != owner);
         all.min_by_key(|(rank_key, _)| *rank_key)
     }
 
     /// Returns why no other node than the owner could take `group` over.
     fn no_successor(&self, now: Time, group: &VipGroup) -> NoSuccessorReason {
-        let mut live = self.members.all().filter(|(_, member)| !member.is_silent(now)).peekable();
-        if live.peek().is_none() {
+        if !self.members.has_live(now) {
             return NoSuccessorReason::NoMember;
         }
         let is_candidate =
             |member: &Member| self.is_candidate(member, group.role) && !member.shutting_down;
-        if live.any(|(_, member)| is_candidate(member)) {
+        if self.members.live(now).any(is_candidate) {
             NoSuccessorReason::NoEndpoint
         } else {
             NoSuccessorReason::NoCandidate

@@ -12,7 +12,7 @@
 //! hellos of the old one promised. A node that has taken an address all the same sees to it that the kernel hears of that:
 //! see `unheard.rs`.
 
-use crate::election::{HelloElection, OurRole};
+use crate::election::{GroupState, HelloElection};
 use crate::model::hello::GroupId;
 use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ use types::kubernetes::Role;
 use types::state_machine::Time;
 
 /// Longest wait of a new process for the API server, before it takes back what it knows of.
-const MAX_WAIT: Duration = Duration::from_secs(10);
+const TAKE_BACK_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of hellos that announce the restart, in case some are lost.
 const RESTART_HELLOS: u8 = 3;
 
@@ -48,7 +48,7 @@ impl Restart {
 
     /// Returns when a new process stops waiting for the API server.
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        self.is_waiting().then_some(Time::START + MAX_WAIT)
+        self.is_waiting().then_some(Time::START + TAKE_BACK_TIMEOUT)
     }
 
     /// Returns the addresses among `vips` that the kernel still answers for.
@@ -66,29 +66,29 @@ impl HelloElection {
             && owned.all(|(group_id, _)| self.stays_installed(now, *group_id))
     }
 
-    /// Returns whether the addresses of an owned group stay on the interface when this process ends.
+    /// Returns whether the addresses of an owned group stay on the interface when this process ends (E34).
     ///
     /// A node that should not have the group hands it over, and so does one whose kernel would not fall silent by itself. With
     /// a node of version 0.1.0 on the segment all of them do: that takes over after 1.5 s even if the kernel answers.
     pub(super) fn stays_installed(&self, now: Time, group_id: GroupId) -> bool {
         // Without addresses there is nothing to leave, and the process cleans up behind itself.
-        let group = self.desired.groups.get(&group_id).filter(|it| !it.l2_vips().is_empty());
+        let group = self.desired.groups.get(&group_id).filter(|group| !group.l2_vips().is_empty());
         let Some(group) = group else { return false };
-        let is_serving = self
-            .groups
-            .get(&group_id)
-            .and_then(|state| state.held())
-            .is_some_and(|held| held.all_installed && held.handover.is_none());
+        let is_serving =
+            self.held(group_id).is_some_and(|held| held.all_installed && held.handover.is_none());
         let ends_with_process =
-            self.settings.policy.hand_over_at_shutdown && group.role == Role::ControlPlane;
+            self.options.policy.hand_over_at_shutdown && group.role == Role::ControlPlane;
         self.desired.shutting_down
             && is_serving
             && !ends_with_process
             && !self.installed.unfenced
             && !self.installed.must_hand_over
             && self.is_settled(now)
-            && self.our_rank_key(group_id, group).is_some_and(|it| it.health.is_healthy())
-            && self.members.all().all(|(_, member)| member.answer_time.is_some())
+            && self
+                .ranking(now, group_id, group)
+                .our_key()
+                .is_some_and(|rank_key| rank_key.health.is_healthy())
+            && self.members.all().all(|member| member.answer_time.is_some())
     }
 
     /// Records that a hello has announced the restart.
@@ -102,7 +102,7 @@ impl HelloElection {
     }
 
     /// Takes back the groups whose addresses the kernel still has. Returns whether it is too early to decide about
-    /// groups.
+    /// groups (E35).
     pub(super) fn take_back_groups(&mut self, now: Time) -> bool {
         if !self.restart.is_waiting() {
             return false;
@@ -110,43 +110,34 @@ impl HelloElection {
         let is_known = self.is_settled(now)
             && !self.desired.incomplete
             && (self.recorded_owners.is_some() || !self.has_services());
-        if !is_known && now < Time::START + MAX_WAIT {
-            self.timers.needs_evaluation = false;
+        if !is_known && now < Time::START + TAKE_BACK_TIMEOUT {
+            self.flags.needs_evaluation = false;
             return true;
         }
         let groups = Arc::clone(&self.desired.groups);
         for (group_id, group) in groups.iter() {
             if self.may_take_back(now, *group_id, group) {
-                let reason = TakeoverReason::Restarted;
-                self.take_over(now, *group_id, group, reason, Duration::ZERO);
+                self.take_over(now, *group_id, group, TakeoverReason::Restarted.into());
             }
         }
         self.restart.left_to_kernel.clear();
         self.hello_queue.send_now();
-        self.timers.needs_evaluation = true;
+        self.flags.needs_evaluation = true;
         false
     }
 
     fn has_services(&self) -> bool {
-        self.desired.groups.values().any(|it| it.role == Role::Services)
+        self.desired.groups.values().any(|group| group.role == Role::Services)
     }
 
     /// Returns whether the kernel still answers for the group, and nobody else does.
     fn may_take_back(&self, now: Time, group_id: GroupId, group: &VipGroup) -> bool {
-        let is_not_owner = self
-            .groups
-            .get(&group_id)
-            .is_none_or(|state| matches!(state.our_role, OurRole::NotOwner));
-        let has_live_owner = self
-            .members
-            .claimant(group_id, now)
-            .is_some_and(|(_, claimant, _)| !claimant.is_silent(now));
-        is_not_owner
-            && !has_live_owner
+        self.groups.get(&group_id).is_none_or(GroupState::is_idle)
+            && self.members.live_claimant(group_id, now).is_none()
             && !self.desired.shutting_down
             && self.interface.carrier
             && !self.restart.left_to_kernel(group.l2_vips()).is_empty()
-            && self.our_rank_key(group_id, group).is_some()
-            && self.blocked_by_lease_until(now, group_id).is_none()
+            && self.ranking(now, group_id, group).our_key().is_some()
+            && self.lease(now, group_id).blocked_until().is_none()
     }
 }

@@ -1,18 +1,18 @@
 //! Rules of the election, one by one, on a perfect network.
 
-mod apart;
-mod cable;
 mod control_plane;
+mod lost_hellos;
+mod network;
 mod process_pairs;
-mod rare;
-mod reported;
+mod report;
 mod restart;
+mod routed_groups;
 mod split;
 
 use super::{ElectionEvent, Input, InstalledGroups, InterfaceState, ReleaseReason};
 use crate::election::Output;
-use crate::election::takeover::rendezvous_hash;
-use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
+use crate::election::ranking::rendezvous_hash;
+use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::hello::Epoch;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use crate::model::vip_groups::{ShutdownProgress, TakeoverReason};
@@ -44,7 +44,7 @@ fn millis_until_takeover(network: &mut SimulatedNetwork, old_owner: usize) -> u3
 }
 
 #[test]
-fn one_node_takes_over_a_group_without_owner() {
+fn unowned_group_gets_one_owner() {
     let (network, owner) = three_nodes_with_owner();
     let owned = &network.nodes[owner].election.ownership().groups[&default_group_id()];
     assert_eq!(owned.reason, TakeoverReason::Unowned);
@@ -52,15 +52,15 @@ fn one_node_takes_over_a_group_without_owner() {
 }
 
 #[test]
-fn a_single_node_takes_over_at_once() {
+fn single_node_takes_over_at_once() {
     let mut network = SimulatedNetwork::with_nodes(1);
-    network.set_desired(0, |wanted| wanted.is_single_node = true);
+    network.set_desired(0, |desired| desired.is_single_node = true);
     network.run(SECOND * 2);
     assert_eq!(network.owners(), [0]);
 }
 
 #[test]
-fn nobody_moves_while_nothing_happens() {
+fn owner_stays_without_faults() {
     let (mut network, owner) = three_nodes_with_owner();
     let epoch = network.nodes[owner].election.ownership().groups[&default_group_id()].epoch;
     network.run(SECOND * 30);
@@ -69,7 +69,7 @@ fn nobody_moves_while_nothing_happens() {
 }
 
 #[test]
-fn an_idle_process_is_not_considered_delayed() {
+fn idle_process_is_not_considered_delayed() {
     let mut network = SimulatedNetwork::with_nodes(3);
     for _ in 0..5_000 {
         network.run(MS);
@@ -78,7 +78,7 @@ fn an_idle_process_is_not_considered_delayed() {
 }
 
 #[test]
-fn a_delayed_process_catches_up_before_it_acts() {
+fn delayed_process_catches_up_before_it_acts() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_running = false;
     network.run(SECOND);
@@ -91,13 +91,13 @@ fn a_delayed_process_catches_up_before_it_acts() {
 }
 
 #[test]
-fn a_pulled_cable_causes_a_takeover_within_three_intervals_and_a_rank_delay() {
+fn pulled_cable_moves_group_within_three_intervals_and_a_turn() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_plugged = false;
     let elapsed_millis = millis_until_takeover(&mut network, owner);
     assert!((90..=172).contains(&elapsed_millis), "{elapsed_millis} ms");
     assert!(network.nodes.iter().any(|node| {
-        node.events.iter().any(|news| matches!(news, ElectionEvent::TakenOver { owner_silence: after, .. } if !after.is_zero()))
+        node.events.iter().any(|event| matches!(event, ElectionEvent::TakenOver { owner_silence: after, .. } if !after.is_zero()))
     }));
     let owned = network
         .nodes
@@ -110,7 +110,7 @@ fn a_pulled_cable_causes_a_takeover_within_three_intervals_and_a_rank_delay() {
 }
 
 #[test]
-fn a_node_without_kube_vip_is_witness_enough_for_two() {
+fn plain_host_is_witness_for_two_nodes() {
     let mut network = SimulatedNetwork::with_nodes(3);
     network.make_plain_host(2, &["192.0.2.12"]);
     network.run(SECOND * 2);
@@ -121,12 +121,13 @@ fn a_node_without_kube_vip_is_witness_enough_for_two() {
 }
 
 #[test]
-fn the_owner_and_the_next_three_in_rank_may_be_lost_at_once() {
+fn fourth_rank_takes_over_if_lower_ranks_are_lost_too() {
     for nodes in [5, 8, 12] {
         let mut network = SimulatedNetwork::with_nodes(nodes);
         network.run(SECOND * 2);
         let owner = network.owner();
-        let mut others: Vec<usize> = (0..network.nodes.len()).filter(|it| *it != owner).collect();
+        let mut others: Vec<usize> =
+            (0..network.nodes.len()).filter(|node| *node != owner).collect();
         let hash = |node: &usize| {
             rendezvous_hash(default_group_id(), network.nodes[*node].election.our_id)
         };
@@ -156,7 +157,7 @@ fn the_owner_and_the_next_three_in_rank_may_be_lost_at_once() {
 }
 
 #[test]
-fn a_takeover_from_a_live_owner_is_counted_by_members_that_would_have_waited() {
+fn false_takeover_raises_timeout_of_other_members() {
     let (mut network, owner) = three_nodes_with_owner();
     let (id, patient) = (network.nodes[owner].election.our_id, (owner + 1) % 3);
     let timeout = |network: &SimulatedNetwork| {
@@ -174,8 +175,8 @@ fn a_takeover_from_a_live_owner_is_counted_by_members_that_would_have_waited() {
     network.nodes[owner].is_plugged = true;
     network.run(MS * 60);
     // As an owner again, and after the lost hellos are forgotten.
-    for other in (0..3).filter(|it| *it != owner) {
-        network.set_desired(other, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    for other in (0..3).filter(|node| *node != owner) {
+        network.set_desired(other, |desired| desired.health.services = NodeHealth::EXCLUDED);
     }
     network.run(SECOND * 10);
     assert_eq!(network.owner(), owner);
@@ -183,7 +184,7 @@ fn a_takeover_from_a_live_owner_is_counted_by_members_that_would_have_waited() {
 }
 
 #[test]
-fn an_owner_that_returns_releases_at_once_and_nothing_moves_again() {
+fn returning_owner_releases_for_good() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND / 2);
@@ -196,7 +197,7 @@ fn an_owner_that_returns_releases_at_once_and_nothing_moves_again() {
 }
 
 #[test]
-fn no_takeover_while_the_kernel_of_a_stopped_process_answers() {
+fn answering_kernel_prevents_takeover() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_running = false;
     network.nodes[owner].kernel_answers = true;
@@ -208,7 +209,7 @@ fn no_takeover_while_the_kernel_of_a_stopped_process_answers() {
 }
 
 #[test]
-fn without_a_fence_no_takeover_until_the_addresses_of_a_dead_process_expire() {
+fn unfenced_owner_is_replaced_after_its_addresses_expire() {
     for nodes in [3, 8] {
         let mut network = SimulatedNetwork::with_nodes(nodes);
         network.is_unfenced = true;
@@ -224,7 +225,7 @@ fn without_a_fence_no_takeover_until_the_addresses_of_a_dead_process_expire() {
 }
 
 #[test]
-fn the_second_in_rank_waits_for_the_first_whenever_the_kernel_stops_answering() {
+fn second_rank_waits_for_the_first() {
     for served in (60..640).step_by(7) {
         let (mut network, owner) = three_nodes_with_owner();
         network.nodes[owner].is_running = false;
@@ -258,7 +259,7 @@ fn between_takeovers(start: Duration, length: Duration, starved: &[usize]) -> Du
     let mut first_takeover = None;
     loop {
         network.run(MS);
-        let taken = network.owners().iter().filter(|it| **it != owner).count();
+        let taken = network.owners().iter().filter(|node| **node != owner).count();
         if taken > 0 {
             let first = *first_takeover.get_or_insert(network.now);
             if taken == 2 || network.now >= first + SECOND {
@@ -269,11 +270,11 @@ fn between_takeovers(start: Duration, length: Duration, starved: &[usize]) -> Du
 }
 
 #[test]
-fn a_node_that_is_late_for_its_turn_does_not_act_in_the_turn_of_the_next() {
+fn late_node_stays_out_of_the_next_turn() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_plugged = false;
     let elapsed_millis = millis_until_takeover(&mut network, owner);
-    let first = network.owners().into_iter().find(|it| *it != owner).unwrap();
+    let first = network.owners().into_iter().find(|node| *node != owner).unwrap();
     let second = 3 - owner - first;
     let start = MS * (elapsed_millis - 2);
     for late_millis in 1..100 {
@@ -285,7 +286,7 @@ fn a_node_that_is_late_for_its_turn_does_not_act_in_the_turn_of_the_next() {
 }
 
 #[test]
-fn no_takeover_in_a_larger_cluster_while_the_kernel_answers() {
+fn answering_kernel_prevents_takeover_by_high_ranks() {
     let mut network = SimulatedNetwork::with_nodes(8);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -307,11 +308,11 @@ fn answers_long_after_the_fence_are_ignored() {
 }
 
 #[test]
-fn shutdown_hands_groups_over_if_a_member_would_not_wait_for_the_restart() {
+fn shutdown_hands_over_beside_an_old_version() {
     let (mut network, owner) = three_nodes_with_owner();
     network.old_version = Some((owner + 1) % 3);
     network.run(SECOND * 2);
-    network.set_desired(owner, |wanted| wanted.shutting_down = true);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
     let mut without = 0;
     for _ in 0..300 {
         network.run(MS);
@@ -320,37 +321,35 @@ fn shutdown_hands_groups_over_if_a_member_would_not_wait_for_the_restart() {
     assert_eq!(without, 0, "there was always an owner");
     let next = network.owner();
     assert_ne!(next, owner);
-    let cause = &network.nodes[next].election.ownership().groups[&default_group_id()].reason;
+    let reason = &network.nodes[next].election.ownership().groups[&default_group_id()].reason;
     assert_eq!(
-        *cause,
-        TakeoverReason::HandedOver(network.nodes[owner].election.settings.sender.node.clone())
+        *reason,
+        TakeoverReason::HandedOver(network.nodes[owner].election.options.sender.node.clone())
     );
     assert_eq!(network.nodes[owner].election.ownership().shutdown, ShutdownProgress::Released);
 }
 
 #[test]
-fn the_last_node_releases_its_groups_at_shutdown() {
+fn last_node_releases_its_groups_at_shutdown() {
     let mut network = SimulatedNetwork::with_nodes(1);
-    network.set_desired(0, |wanted| wanted.is_single_node = true);
+    network.set_desired(0, |desired| desired.is_single_node = true);
     network.run(SECOND * 2);
-    network.set_desired(0, |wanted| {
-        (wanted.shutting_down, wanted.health.services) = (true, NodeHealth::EXCLUDED);
+    network.set_desired(0, |desired| {
+        (desired.shutting_down, desired.health.services) = (true, NodeHealth::EXCLUDED);
     });
     network.run(MS * 200);
     assert!(network.owners().is_empty());
     assert_eq!(network.nodes[0].election.ownership().shutdown, ShutdownProgress::Released);
-    assert!(
-        network.nodes[0].events.iter().any(|it| matches!(
-            it,
-            ElectionEvent::Released { reason: ReleaseReason::ShutDown, .. }
-        ))
-    );
+    assert!(network.nodes[0].events.iter().any(|event| matches!(
+        event,
+        ElectionEvent::Released { reason: ReleaseReason::ShutDown, .. }
+    )));
 }
 
 #[test]
-fn an_excluded_node_hands_its_groups_over_and_gets_none_while_there_is_another() {
+fn excluded_node_hands_over_its_groups() {
     let (mut network, owner) = three_nodes_with_owner();
-    network.set_desired(owner, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
     network.run(SECOND);
     assert_ne!(network.owner(), owner);
 }
@@ -362,29 +361,28 @@ fn shutdown_without_carrier_does_not_wait() {
     network.nodes[owner]
         .election
         .handle_input(now, Input::InterfaceChanged(InterfaceState::default()));
-    network.set_desired(owner, |wanted| wanted.shutting_down = true);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
     network.run(MS * 10);
     assert_eq!(network.nodes[owner].election.ownership().shutdown, ShutdownProgress::Released);
 }
 
 #[test]
-fn if_all_nodes_are_excluded_the_address_stays() {
-    let (mut network, owner) = three_nodes_with_owner();
+fn group_stays_if_all_nodes_are_excluded() {
+    let (mut network, _) = three_nodes_with_owner();
     for number in 0..3 {
-        network.set_desired(number, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+        network.set_desired(number, |desired| desired.health.services = NodeHealth::EXCLUDED);
     }
     network.run(SECOND * 10);
     // The first node may have handed it over once, before the others were excluded.
     let settled = network.owner();
     network.run(SECOND * 30);
     assert_eq!(network.owner(), settled);
-    let _ = owner;
 }
 
 #[test]
-fn a_restarted_owner_takes_its_group_back_if_no_other_node_did() {
+fn restarted_single_node_takes_its_group_back() {
     let mut network = SimulatedNetwork::with_nodes(1);
-    network.set_desired(0, |wanted| wanted.is_single_node = true);
+    network.set_desired(0, |desired| desired.is_single_node = true);
     network.run(SECOND * 2);
     network.nodes[0].is_running = false;
     network.run(MS * 300);
@@ -394,7 +392,7 @@ fn a_restarted_owner_takes_its_group_back_if_no_other_node_did() {
 }
 
 #[test]
-fn an_address_used_by_an_unknown_host_is_reported_and_not_installed() {
+fn address_in_use_is_reported_and_not_installed() {
     let mut network = SimulatedNetwork::with_nodes(3);
     // A host without kube-vip that has the address.
     network.nodes[2].is_running = false;
@@ -407,7 +405,7 @@ fn an_address_used_by_an_unknown_host_is_reported_and_not_installed() {
         network.nodes[owner]
             .events
             .iter()
-            .any(|it| matches!(it, ElectionEvent::AddressConflict { .. }))
+            .any(|event| matches!(event, ElectionEvent::AddressConflict { .. }))
     );
     network.nodes[2].kernel_answers = false;
     network.run(SECOND * 6);
@@ -415,7 +413,7 @@ fn an_address_used_by_an_unknown_host_is_reported_and_not_installed() {
 }
 
 #[test]
-fn the_hardware_address_of_a_lease_is_no_conflict_and_one_announcement_no_confirmed_one() {
+fn announcement_is_an_unconfirmed_conflict_unless_from_a_dhcp_mac() {
     let mut network = SimulatedNetwork::with_nodes(2);
     network.run(SECOND * 3);
     let (owner, now, vip) = (network.owner(), network.now, "192.0.2.7".parse::<Vip>().unwrap());
@@ -430,7 +428,7 @@ fn the_hardware_address_of_a_lease_is_no_conflict_and_one_announcement_no_confir
         );
         outputs.extend(election.handle_timeout(now));
     }
-    outputs.retain(|it| matches!(it, Output::Report(_)));
+    outputs.retain(|output| matches!(output, Output::Report(_)));
     assert_eq!(
         outputs,
         [Output::Report(ElectionEvent::AddressConflict {
@@ -442,7 +440,7 @@ fn the_hardware_address_of_a_lease_is_no_conflict_and_one_announcement_no_confir
 }
 
 #[test]
-fn an_address_is_installed_although_a_node_without_kube_vip_answers_for_it() {
+fn answer_of_a_plain_node_is_no_conflict() {
     let mut network = SimulatedNetwork::with_nodes(3);
     // kube-proxy in mode ipvs without strictARP: the address of the Service is on every node.
     network.make_plain_host(2, &["192.0.2.12", "192.0.2.7"]);
@@ -450,12 +448,12 @@ fn an_address_is_installed_although_a_node_without_kube_vip_answers_for_it() {
     let owner = &network.nodes[network.owner()];
     assert_eq!(owner.election.ownership().groups[&default_group_id()].vips.len(), 1);
     let has_conflict =
-        owner.events.iter().any(|it| matches!(it, ElectionEvent::AddressConflict { .. }));
+        owner.events.iter().any(|event| matches!(event, ElectionEvent::AddressConflict { .. }));
     assert!(!has_conflict, "{:?}", owner.events);
 }
 
 #[test]
-fn an_unknown_host_that_turns_out_to_be_a_member_is_probed_again_soon() {
+fn host_that_becomes_a_member_is_probed_again_soon() {
     let mut network = SimulatedNetwork::with_nodes(3);
     network.nodes[2].is_running = false;
     network.nodes[2].kernel_answers = true;
@@ -469,7 +467,7 @@ fn an_unknown_host_that_turns_out_to_be_a_member_is_probed_again_soon() {
 }
 
 #[test]
-fn an_isolated_node_takes_nothing_over_when_it_is_connected_again() {
+fn reconnected_node_takes_nothing_over() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
     let now = network.now;
@@ -485,6 +483,9 @@ fn an_isolated_node_takes_nothing_over_when_it_is_connected_again() {
     network.run(SECOND);
     assert_eq!(network.owner(), owner);
     assert!(
-        network.nodes[other].events.iter().all(|it| !matches!(it, ElectionEvent::TakenOver { .. }))
+        network.nodes[other]
+            .events
+            .iter()
+            .all(|event| !matches!(event, ElectionEvent::TakenOver { .. }))
     );
 }

@@ -1,6 +1,9 @@
 //! Builds and sends hellos: by multicast when one is due or there is news, by unicast as an answer.
 
-use crate::election::{ElectionEvent, HelloElection, OurRole, Output, UNFENCED_LIFETIME};
+use crate::election::connectivity::WitnessStatus;
+use crate::election::members::Member;
+use crate::election::timers::Timer;
+use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason, UNFENCED_LIFETIME};
 use crate::model::hello::{
     Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
 };
@@ -18,6 +21,18 @@ const MAX_TAKEOVER_UNICASTS: usize = 8;
 const MIN_INTERVAL_PER_SENDER: Duration = Duration::from_millis(1);
 /// Interval of probes while nothing is received on the segment.
 const ISOLATION_PROBE_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of times that a change is sent, in case a hello is lost.
+const CHANGE_REPEATS: u8 = 3;
+/// Limit of hellos sent at a time.
+const MAX_HELLOS_AT_ONCE: usize = 64;
+/// Hello interval of a node that owns nothing and has no first rank.
+const IDLE_HELLO_INTERVAL: Duration = Duration::from_secs(1);
+/// Hello interval of a node that owns nothing and has the first rank for a group. With two nodes, the owner then never
+/// waits a second for a hello, which would make it suspect its own interface. When it matters whether another node is alive,
+/// a hello request finds out.
+const FIRST_RANK_HELLO_INTERVAL: Duration = Duration::from_millis(400);
+/// Limit of groups stated to one member at a time.
+const MAX_GROUPS_PER_ANSWER: usize = 256;
 
 impl HelloElection {
     /// Sends all hellos that are due.
@@ -32,16 +47,16 @@ impl HelloElection {
         for _ in 0..self.hello_queue.due_hellos(now, hello_interval) {
             let owned = self.owned_groups();
             let is_last = self.hello_queue.take_goodbye();
-            let mut new_hello =
+            let mut hello =
                 self.new_hello(now, if is_last { Duration::ZERO } else { hello_interval });
-            new_hello.sequence = self.hello_queue.next_multicast_sequence();
+            hello.sequence = self.hello_queue.next_multicast_sequence();
             let page = self.hello_queue.next_groups(&owned);
-            new_hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
-            new_hello.kind = self.hello_kind(is_last);
-            for mac in self.unicast_targets(now, &new_hello) {
-                outputs.push(Output::SendHello { hello: new_hello.clone(), to: Some(mac) });
+            hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
+            hello.kind = self.hello_kind(is_last);
+            for mac in self.unicast_targets(now, &hello) {
+                outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
             }
-            outputs.push(Output::SendHello { hello: new_hello, to: None });
+            outputs.push(Output::SendHello { hello, to: None });
             if self.is_restarting(now) {
                 self.count_restart_hello();
             }
@@ -64,22 +79,22 @@ impl HelloElection {
         mac: MacAddress,
         groups: &BTreeSet<GroupId>,
     ) -> Vec<Output> {
-        let mut new_hello = self.new_hello(now, hello_interval);
-        let max_statements = STATEMENTS_PER_HELLO;
+        let mut hello = self.new_hello(now, hello_interval);
+
         let page: Vec<GroupId> = if groups.is_empty() {
-            self.owned_groups().into_iter().take(max_statements).collect()
+            self.owned_groups().into_iter().take(STATEMENTS_PER_HELLO).collect()
         } else {
             groups.iter().copied().collect()
         };
         let mut outputs = Vec::new();
-        for part in page.chunks(max_statements) {
-            new_hello.sequence = self.hello_queue.next_unicast_sequence();
-            new_hello.statements = statements(part, |group_id| self.statement_for(now, group_id));
-            outputs.push(Output::SendHello { hello: new_hello.clone(), to: Some(mac) });
+        for part in page.chunks(STATEMENTS_PER_HELLO) {
+            hello.sequence = self.hello_queue.next_unicast_sequence();
+            hello.statements = statements(part, |group_id| self.statement_for(now, group_id));
+            outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
         }
         if outputs.is_empty() {
-            new_hello.sequence = self.hello_queue.next_unicast_sequence();
-            outputs.push(Output::SendHello { hello: new_hello, to: Some(mac) });
+            hello.sequence = self.hello_queue.next_unicast_sequence();
+            outputs.push(Output::SendHello { hello, to: Some(mac) });
         }
         outputs
     }
@@ -95,12 +110,12 @@ impl HelloElection {
     }
 
     /// Returns a hello without statements.
-    fn new_hello(&mut self, now: Time, hello_interval: Duration) -> Hello {
-        let heard = self.members.all().filter(|(_, member)| member.is_received(now));
-        let heard: Vec<SenderId> = heard.map(|(id, _)| id).take(MAX_HEARD_LIST).collect();
+    fn new_hello(&self, now: Time, hello_interval: Duration) -> Hello {
+        let heard = self.members.all().filter(|member| member.is_received(now));
+        let heard: Vec<SenderId> = heard.map(|member| member.id).take(MAX_HEARD_LIST).collect();
         Hello {
-            sender: self.settings.sender.clone(),
-            process_start: self.settings.process_start,
+            sender: self.options.sender.clone(),
+            process_start: self.options.process_start,
             sequence: 0,
             interval: hello_interval,
             health: self.desired.health,
@@ -116,184 +131,136 @@ impl HelloElection {
             } else if self.installed.unfenced {
                 UNFENCED_LIFETIME
             } else {
-                self.settings.fence_time
+                self.options.fence_time
             }),
         }
     }
 
     /// Returns the current statement about a group, if there is any.
     fn statement_for(&self, now: Time, group_id: GroupId) -> Option<Statement> {
-        let state = self.groups.get(&group_id);
-        if let Some(owned_groups) = state.and_then(|state| state.held()) {
-            let reported_state = match &owned_groups.handover {
+        if let Some(held) = self.held(group_id) {
+            let reported_state = match &held.handover {
                 Some(handover) => ReportedState::HandingOver(handover.to.id()),
-                None if owned_groups.all_installed => ReportedState::Owned,
+                None if held.all_installed => ReportedState::Owned,
                 None => ReportedState::Acquiring,
             };
-            return Some(Statement {
-                group: group_id,
-                epoch: owned_groups.epoch,
-                state: reported_state,
-            });
+            return Some(Statement { group: group_id, epoch: held.epoch, state: reported_state });
         }
         if let Some(epoch) = self.hello_queue.released(group_id) {
             return Some(Statement { group: group_id, epoch, state: ReportedState::Released });
         }
-        let (_, claimant, member_claim) = self.members.claimant(group_id, now)?;
-        let heard_of = Statement {
-            group: group_id,
-            epoch: member_claim.epoch,
-            state: ReportedState::NotOwned,
-        };
-        (!claimant.is_silent(now)).then_some(heard_of)
-    }
-
-    fn owned_groups(&self) -> BTreeSet<GroupId> {
-        let owned_groups = self.groups.iter().filter(|(_, state)| state.held().is_some());
-        owned_groups.map(|(group_id, _)| *group_id).collect()
-    }
-
-    fn owns_nothing(&self) -> bool {
-        self.groups.values().all(|state| matches!(state.our_role, OurRole::NotOwner))
+        let (_, claim) = self.members.live_claimant(group_id, now)?;
+        Some(Statement { group: group_id, epoch: claim.epoch, state: ReportedState::NotOwned })
     }
 
     /// Returns the hello interval of a node that owns nothing; `None` for an owner.
     fn idle_interval(&self) -> Option<Duration> {
-        let idle_interval = if self.timers.has_first_rank {
-            FIRST_RANK_HELLO_INTERVAL
-        } else {
-            IDLE_HELLO_INTERVAL
-        };
+        let idle_interval =
+            if self.flags.has_first_rank { FIRST_RANK_HELLO_INTERVAL } else { IDLE_HELLO_INTERVAL };
         self.owns_nothing().then_some(idle_interval)
     }
 
     /// Returns the current hello interval, for status output.
     pub(super) fn current_interval(&self) -> Duration {
-        self.settings.interval.max(self.idle_interval().unwrap_or(self.timers.raised_interval))
+        self.options.interval.max(self.idle_interval().unwrap_or(self.raised_interval))
     }
 
-    /// Returns the hello interval: the configured one for an owner, longer where many members send.
+    /// Returns the hello interval: the configured one for an owner, longer where many members send (E1).
     fn hello_interval(&mut self, now: Time) -> Duration {
-        let hello_interval = self.settings.interval;
+        let hello_interval = self.options.interval;
         if let Some(idle_interval) = self.idle_interval() {
             return hello_interval.max(idle_interval);
         }
-        let has_short_interval = |it: &crate::election::members::Member| {
-            it.interval < FIRST_RANK_HELLO_INTERVAL && !it.is_silent(now)
-        };
-        let senders =
-            self.members.all().filter(|(_, member)| has_short_interval(member)).count() + 1;
+        let has_short_interval = |member: &&Member| member.interval < FIRST_RANK_HELLO_INTERVAL;
+        let senders = self.members.live(now).filter(has_short_interval).count() + 1;
         let shortest =
             MIN_INTERVAL_PER_SENDER.saturating_mul(u32::try_from(senders).unwrap_or(u32::MAX));
         let raised_interval = shortest.max(hello_interval);
-        if self.timers.raised_interval != raised_interval && raised_interval > hello_interval {
+        if self.raised_interval != raised_interval && raised_interval > hello_interval {
             self.events.push(ElectionEvent::HelloIntervalRaised(raised_interval));
         }
-        self.timers.raised_interval = raised_interval;
+        self.raised_interval = raised_interval;
         raised_interval
     }
 
     /// Returns the members that get the hello by unicast as well: live ones that do not receive ours, and, with a hello
     /// request, those whose silence is being investigated. Only multicast may be lost; then other nodes would take the
-    /// same group without owner, so some of them are told of such a takeover, too.
+    /// same group without owner, so some of them are told of such a takeover, too (E3).
     fn unicast_targets(&self, now: Time, hello: &Hello) -> BTreeSet<MacAddress> {
-        let not_receiving =
-            self.members.all().filter(|(_, it)| !it.receives_us && !it.is_silent(now));
+        let not_receiving = self.members.live(now).filter(|member| !member.receives_us);
         let probed = self.kernel_probes.keys().filter(|_| hello.kind == HelloKind::Solicit);
-        let suspects = probed.filter_map(|id| Some((*id, self.members.get(*id)?)));
-        let acquired = hello.statements.iter().filter(|it| it.state == ReportedState::Acquiring);
-        let mut acquired = acquired.filter_map(|it| self.groups.get(&it.group)?.held());
+        let suspects = probed.filter_map(|id| self.members.get(*id));
+        let acquired =
+            hello.statements.iter().filter(|statement| statement.state == ReportedState::Acquiring);
+        let mut acquired = acquired.filter_map(|statement| self.held(statement.group));
         let takes_unowned = acquired.any(|held| {
             matches!(held.reason, TakeoverReason::Unowned | TakeoverReason::OwnerSilent(_))
-                && now.since(held.since) < self.settings.interval
+                && now.since(held.since) < self.options.interval
         });
         let others = self.members.all().take(if takes_unowned { MAX_TAKEOVER_UNICASTS } else { 0 });
-        not_receiving.chain(suspects).chain(others).map(|(_, member)| member.mac).collect()
+        not_receiving.chain(suspects).chain(others).map(|member| member.mac).collect()
     }
 
-    /// Probes a silent segment, and releases everything when this node is isolated.
+    /// Probes a silent segment, and releases everything when this node is isolated (E32).
     pub(super) fn check_isolation(&mut self, now: Time, outputs: &mut Vec<Output>) {
         if self.members.expire_members(now) {
-            self.timers.needs_evaluation = true;
+            self.flags.needs_evaluation = true;
         }
-        if self.owns_nothing() || self.desired.is_single_node || !self.connectivity.needs_probe(now)
-        {
+        if !self.may_be_isolated(now) {
             return;
         }
-        if now >= self.timers.isolation_probe_at {
-            self.timers.isolation_probe_at = now + ISOLATION_PROBE_INTERVAL;
+        if self.timers.is_expired(Timer::IsolationProbe, now) {
+            self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
             outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
             self.hello_queue.request_hellos(now, ISOLATION_PROBE_INTERVAL);
         }
         if !self.connectivity.is_timed_out(now) {
             return;
         }
-        let owned_groups = self.owned_groups();
-        let released: Vec<GroupId> = owned_groups
-            .into_iter()
-            .filter(|group_id| !self.lease_confirms_ownership(now, *group_id))
-            .collect();
+        let mut released = self.owned_groups();
+        released.retain(|group_id| !self.lease(now, *group_id).confirms_ownership());
         for group_id in released {
             self.connectivity.set_isolated();
-            self.release(now, group_id, super::ReleaseReason::Isolated);
+            self.release(now, group_id, ReleaseReason::Isolated);
         }
     }
 
     /// Releases everything if this node receives members, but neither they nor the gateway receive it. It would hold the
-    /// Lease, and a member that hears no other one leaves the addresses to the holder.
-    pub(super) fn check_one_way_link(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        let live = || self.members.all().filter(|(_, member)| member.is_received(now));
-        let is_unheard = live().next().is_some() && live().all(|(_, member)| !member.receives_us);
-        let was_delayed = now < self.timers.grace_until;
+    /// Lease, and a member that hears no other one leaves the addresses to the holder (E33).
+    pub(super) fn check_one_way_loss(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        let live = || self.members.all().filter(|member| member.is_received(now));
+        let is_unheard = live().next().is_some() && live().all(|member| !member.receives_us);
+        let was_delayed = self.timers.is_running(Timer::Grace, now);
         if !is_unheard
             || was_delayed
             || self.desired.is_single_node
             || self.interface.gateways.is_empty()
             || self.owns_nothing()
         {
-            self.timers.unheard_since = None;
+            self.times.unheard_since = None;
             return;
         }
-        let since = *self.timers.unheard_since.get_or_insert(now);
-        let (needs_probe, _) = self.connectivity.lacks_witness(now, since);
+        let since = *self.times.unheard_since.get_or_insert(now);
+        let needs_probe = self.connectivity.witness_status(now, since) != WitnessStatus::Confirmed;
         // As of the timeout before this one, so that hosts were asked even where hellos are seconds apart.
-        let (_, is_timed_out) = self.connectivity.lacks_witness(self.timers.last_timeout_at, since);
-        if is_timed_out {
-            self.timers.unheard_since = None;
+        let status = self.connectivity.witness_status(self.times.last_timeout_at, since);
+        if status == WitnessStatus::TimedOut {
+            self.times.unheard_since = None;
             self.connectivity.forget_witnesses();
-            self.release_all(now, &super::ReleaseReason::Isolated);
-        } else if needs_probe && now >= self.timers.isolation_probe_at {
-            self.timers.isolation_probe_at = now + ISOLATION_PROBE_INTERVAL;
+            self.release_all(now, &ReleaseReason::Isolated);
+        } else if needs_probe && self.timers.is_expired(Timer::IsolationProbe, now) {
+            self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
             outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
         }
     }
 
-    /// Returns the time of the next probe of a silent segment.
-    pub(super) fn next_isolation_probe(&self, now: Time) -> Option<Time> {
-        let needs_probe = !self.owns_nothing()
-            && !self.desired.is_single_node
-            && self.connectivity.needs_probe(now);
-        needs_probe.then_some(self.timers.isolation_probe_at)
+    /// Returns whether this node is an owner that has received nothing for long.
+    pub(super) fn may_be_isolated(&self, now: Time) -> bool {
+        !self.owns_nothing() && !self.desired.is_single_node && self.connectivity.needs_probe(now)
     }
 }
 
-// Schedule and contents of hellos: changes are sent at once and repeated three times, all owned groups are sent in
-// rotation.
-
-/// Number of times that a change is sent, in case a hello is lost.
-const CHANGE_REPEATS: u8 = 3;
-/// Limit of hellos sent at a time.
-const MAX_HELLOS_AT_ONCE: usize = 64;
-/// Hello interval of a node that owns nothing and has no first rank.
-const IDLE_HELLO_INTERVAL: Duration = Duration::from_secs(1);
-/// Hello interval of a node that owns nothing and has the first rank for a group. With two nodes, the owner then never
-/// waits a second for a hello, which would make it suspect its own link. When it matters whether another node is alive,
-/// a hello request finds out.
-const FIRST_RANK_HELLO_INTERVAL: Duration = Duration::from_millis(400);
-/// Limit of groups stated to one member at a time.
-const MAX_GROUPS_PER_ANSWER: usize = 256;
-
-/// State of the hello sender.
+/// Schedule and contents of hellos: changes are sent at once and three times, all owned groups in rotation (E2).
 #[derive(Debug, Clone, Default)]
 pub(super) struct HelloQueue {
     sequence: u64,
@@ -367,13 +334,12 @@ impl HelloQueue {
 
     /// Returns whether the next hello has to request hellos; true once for each request.
     fn take_hello_request(&mut self) -> bool {
-        let Some((_, hello_request)) = &mut self.hello_request else { return false };
-        std::mem::replace(hello_request, HelloRequestState::Sent) == HelloRequestState::Pending
+        let Some((_, state)) = &mut self.hello_request else { return false };
+        std::mem::replace(state, HelloRequestState::Sent) == HelloRequestState::Pending
     }
 
     fn is_hello_request_pending(&self) -> bool {
-        self.hello_request
-            .is_some_and(|(_, hello_request)| hello_request == HelloRequestState::Pending)
+        self.hello_request.is_some_and(|(_, state)| state == HelloRequestState::Pending)
     }
 
     /// Makes the next hello the last one.
@@ -447,10 +413,10 @@ impl HelloQueue {
     fn next_groups(&mut self, owned: &BTreeSet<GroupId>) -> Vec<GroupId> {
         let mut unsent: Vec<_> =
             self.changed.iter().map(|(group_id, remaining)| (*remaining, *group_id)).collect();
-        unsent.sort_by(|a, b| b.cmp(a));
-        let mut next_groups: Vec<GroupId> =
+        unsent.sort_by(|left, right| right.cmp(left));
+        let mut page: Vec<GroupId> =
             unsent.into_iter().take(STATEMENTS_PER_HELLO).map(|(_, group_id)| group_id).collect();
-        for group_id in &next_groups {
+        for group_id in &page {
             let remaining = self.changed.get_mut(group_id).map(|remaining| {
                 *remaining = remaining.saturating_sub(1);
                 *remaining
@@ -459,12 +425,10 @@ impl HelloQueue {
                 self.changed.remove(group_id);
             }
         }
-        let stated: BTreeSet<_> = next_groups.iter().copied().collect();
-        let after = self
-            .last_in_rotation
-            .map(|last_in_rotation| GroupId(last_in_rotation.0.saturating_add(1)));
+        let stated: BTreeSet<_> = page.iter().copied().collect();
+        let after = self.last_in_rotation.map(|last| GroupId(last.0.saturating_add(1)));
         let following = owned.range(after.unwrap_or(GroupId(0))..).chain(owned.iter());
-        let free_slots = STATEMENTS_PER_HELLO.saturating_sub(next_groups.len()).min(owned.len());
+        let free_slots = STATEMENTS_PER_HELLO.saturating_sub(page.len()).min(owned.len());
         let rotation: Vec<GroupId> = following
             .copied()
             .filter(|group_id| !stated.contains(group_id))
@@ -472,11 +436,11 @@ impl HelloQueue {
             .collect();
         self.last_in_rotation = rotation.last().copied().or(self.last_in_rotation);
         for group_id in rotation {
-            if !next_groups.contains(&group_id) {
-                next_groups.push(group_id);
+            if !page.contains(&group_id) {
+                page.push(group_id);
             }
         }
-        next_groups
+        page
     }
 
     /// Forgets releases that were sent often enough.

@@ -12,6 +12,7 @@
 //!
 //! Where multicast is lost, this is also how two owners find each other again: a member answers the announcement with a hello.
 
+use crate::election::connectivity::WitnessStatus;
 use crate::election::members::Member;
 use crate::election::{GroupState, HelloElection, Output};
 use crate::model::vip_groups::RESTART_TIME;
@@ -62,7 +63,7 @@ impl UnheardProbes {
     }
 
     /// Returns whether a group of so many addresses may be announced now, and counts that.
-    fn try_announce(&mut self, now: Time, vips: usize) -> bool {
+    fn try_announce(&mut self, now: Time, vip_count: usize) -> bool {
         if now < self.next_announcement_at {
             return false;
         }
@@ -76,15 +77,15 @@ impl UnheardProbes {
         } else {
             SLOW_ANNOUNCE_INTERVAL
         };
-        let vips = u32::try_from(vips).unwrap_or(u32::MAX);
+        let vip_count = u32::try_from(vip_count).unwrap_or(u32::MAX);
         self.next_announcement_at =
-            now + shortest.max(ANNOUNCE_INTERVAL_PER_VIP.saturating_mul(vips));
+            now + shortest.max(ANNOUNCE_INTERVAL_PER_VIP.saturating_mul(vip_count));
         true
     }
 }
 
 impl HelloElection {
-    /// Asks unheard nodes for the addresses of owned groups, if a round is due.
+    /// Asks unheard nodes for the addresses of owned groups, if a round is due (E27).
     pub(super) fn probe_unheard_nodes(&mut self, now: Time, outputs: &mut Vec<Output>) {
         if self.unheard.next_round_at.is_some_and(|at| now < at) {
             return;
@@ -92,7 +93,7 @@ impl HelloElection {
         self.unheard.next_round_at = None;
         self.unheard.macs.clear();
         let has_unknown_nodes = self.has_unknown_nodes(now);
-        self.unheard.is_split_off = self.unheard.is_split_off && !self.has_live_members(now);
+        self.unheard.is_split_off = self.unheard.is_split_off && !self.members.has_live(now);
         let misses_members =
             self.unheard.is_split_off || self.overdue_members(now).next().is_some();
         if !self.is_settled(now) || !(has_unknown_nodes || misses_members) {
@@ -102,8 +103,9 @@ impl HelloElection {
         if samples.is_empty() {
             return;
         }
-        let (lacks_witness, _) = self.connectivity.lacks_witness(now, Time::START);
-        if misses_members && lacks_witness && !self.has_live_members(now) {
+        let lacks_witness =
+            self.connectivity.witness_status(now, Time::START) != WitnessStatus::Confirmed;
+        if misses_members && lacks_witness && !self.members.has_live(now) {
             // If the Lease comes to name another node, a witness decides whether this one keeps its groups.
             outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
         }
@@ -134,7 +136,7 @@ impl HelloElection {
         };
         if held.free_vips.contains(&vip) && self.unheard.try_announce(now, held.free_vips.len()) {
             held.announce_generation = held.announce_generation.saturating_add(1);
-            self.timers.needs_evaluation = true;
+            self.flags.needs_evaluation = true;
         }
     }
 
@@ -152,9 +154,9 @@ impl HelloElection {
 
     /// Returns the candidates whose next hello should have come. Their timeout is no measure: that of an idle one is seconds.
     fn overdue_members(&self, now: Time) -> impl Iterator<Item = &Member> {
-        let members = self.members.all().map(|(_, member)| member);
-        members
-            .filter(move |it| now > it.next_hello_at() + UNHEARD_PROBE_INTERVAL && self.is_peer(it))
+        self.members.all().filter(move |member| {
+            now > member.next_hello_at() + UNHEARD_PROBE_INTERVAL && self.is_peer(member)
+        })
     }
 
     /// Returns whether `member` is a candidate for any of the same groups.
@@ -170,7 +172,7 @@ impl HelloElection {
         }
         let ipv4_nodes = self.interface.nodes.iter().filter(|ip| ip.is_ipv4()).count();
         let nodes = ipv4_nodes.max(self.interface.nodes.len().saturating_sub(ipv4_nodes));
-        nodes > self.members.all().filter(|(_, member)| self.is_peer(member)).count()
+        nodes > self.members.all().filter(|member| self.is_peer(member)).count()
     }
 
     /// Returns the hardware addresses of nodes that are no members, and asks for some of those that are not known.
@@ -180,8 +182,8 @@ impl HelloElection {
             nodes.clone().filter(|ip| self.node_macs.get(*ip).is_none()).collect();
         let asked = self.unheard.in_turn(unresolved.len()).filter_map(|turn| unresolved.get(turn));
         outputs.extend(asked.map(|ip| Output::SendProbe { ip: *ip, to: None }));
-        let peers = self.members.all().filter(|(_, member)| self.is_peer(member));
-        let known: BTreeSet<_> = peers.flat_map(|(_, member)| &member.macs).collect();
+        let peers = self.members.all().filter(|member| self.is_peer(member));
+        let known: BTreeSet<_> = peers.flat_map(|member| &member.macs).collect();
         nodes.filter_map(|ip| self.node_macs.get(ip)).filter(|mac| !known.contains(mac)).collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Witnesses: hosts that answer ARP or NDP, and so show that the link of this node works.
+//! Witnesses: hosts that answer ARP or NDP, and so show that the interface of this node works.
 //!
 //! Only then does the silence of an owner mean that the owner is lost, and not this node. Any host that stands on the
 //! segment will do: a router, a node without kube-vip, the API server, a client.
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_are_asked_in_turns_and_never_many_at_a_time() {
+    fn nodes_are_asked_a_few_at_a_time() {
         let mut witnesses = Witnesses::default();
         let nodes: BTreeSet<IpAddr> = (1..=50).map(ip).collect();
         let mut all = BTreeSet::new();
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_that_were_heard_last_are_asked_at_the_address_they_had() {
+    fn recent_hosts_are_asked_by_unicast() {
         let mut witnesses = Witnesses::default();
         let mac = MacAddress::new([2, 0, 0, 0, 0, 9]);
         for last in 1..=20 {
@@ -98,6 +98,8 @@ mod tests {
         }
         let outputs = witnesses.ask(&BTreeSet::new(), &BTreeSet::new());
         assert_eq!(asked(&outputs), (17..=20).map(ip).collect());
-        assert!(outputs.iter().all(|it| matches!(it, Output::SendProbe { to: Some(_), .. })));
+        assert!(
+            outputs.iter().all(|output| matches!(output, Output::SendProbe { to: Some(_), .. }))
+        );
     }
 }

@@ -1,7 +1,7 @@
 //! The control-plane address, which must not wait for the API server behind it.
 
 use super::SECOND;
-use crate::election::tests::cable::{MS, SimulatedNetwork};
+use crate::election::tests::network::{MS, SimulatedNetwork};
 use crate::election::{ElectionEvent, Input};
 use crate::model::hello::Epoch;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
@@ -20,7 +20,7 @@ fn set_api_server_down(network: &mut SimulatedNetwork, number: usize, is_down: b
 }
 
 fn set_health(network: &mut SimulatedNetwork, number: usize, health: NodeHealth) {
-    network.set_desired(number, |wanted| wanted.health.control_plane = health);
+    network.set_desired(number, |desired| desired.health.control_plane = health);
 }
 
 /// Returns whether the address is installed on this node.
@@ -29,7 +29,7 @@ fn has_vip(network: &SimulatedNetwork, number: usize) -> bool {
 }
 
 #[test]
-fn the_first_of_a_cluster_answers_before_there_is_an_api_though_it_is_not_healthy() {
+fn first_node_answers_without_api_server() {
     let mut network = SimulatedNetwork::with_role(1, Role::ControlPlane, false);
     set_api_server_down(&mut network, 0, true);
     network.run(MAX_TAKEOVER_TIME);
@@ -41,14 +41,14 @@ fn the_first_of_a_cluster_answers_before_there_is_an_api_though_it_is_not_health
 }
 
 #[test]
-fn addresses_of_services_wait_for_their_records() {
+fn service_addresses_wait_for_leases() {
     let mut network = SimulatedNetwork::with_role(1, Role::Services, false);
     network.run(SECOND * 4);
     assert!(network.owners().is_empty());
 }
 
 #[test]
-fn three_that_start_together_without_an_api_agree_on_one() {
+fn nodes_without_api_server_agree_on_one_owner() {
     let mut network = SimulatedNetwork::with_role(3, Role::ControlPlane, false);
     (0..3).for_each(|number| set_api_server_down(&mut network, number, true));
     network.run(MAX_TAKEOVER_TIME * 2);
@@ -57,12 +57,12 @@ fn three_that_start_together_without_an_api_agree_on_one() {
     assert_eq!(network.owner(), owner);
     let takeovers = |news: &&ElectionEvent| matches!(news, ElectionEvent::TakenOver { .. });
     let takeovers: usize =
-        network.nodes.iter().map(|it| it.events.iter().filter(takeovers).count()).sum();
+        network.nodes.iter().map(|node| node.events.iter().filter(takeovers).count()).sum();
     assert_eq!(takeovers, 1);
 }
 
 #[test]
-fn an_owner_without_api_server_hands_over_to_a_healthy_node_and_does_not_take_the_address_back() {
+fn down_api_server_loses_the_address_for_good() {
     let mut network = SimulatedNetwork::with_role(3, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let first = network.owner();
@@ -76,7 +76,7 @@ fn an_owner_without_api_server_hands_over_to_a_healthy_node_and_does_not_take_th
 }
 
 #[test]
-fn an_owner_with_an_unresponsive_api_server_hands_over_only_to_a_healthy_one() {
+fn unresponsive_api_server_yields_only_to_a_healthy_one() {
     let mut network = SimulatedNetwork::with_role(3, Role::ControlPlane, true);
     network.run(SECOND * 32);
     let owner = network.owner();
@@ -94,7 +94,7 @@ fn an_owner_with_an_unresponsive_api_server_hands_over_only_to_a_healthy_one() {
 }
 
 #[test]
-fn a_new_owner_with_an_unresponsive_api_server_hands_over_only_after_half_a_minute() {
+fn unresponsive_api_server_keeps_a_new_address_for_30_seconds() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -106,7 +106,7 @@ fn a_new_owner_with_an_unresponsive_api_server_hands_over_only_after_half_a_minu
 }
 
 #[test]
-fn a_repeatedly_unresponsive_api_server_causes_no_handover() {
+fn repeatedly_unresponsive_api_server_causes_no_handover() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 32);
     let owner = network.owner();
@@ -125,7 +125,7 @@ fn a_repeatedly_unresponsive_api_server_causes_no_handover() {
 }
 
 #[test]
-fn a_process_with_services_hands_over_to_one_without() {
+fn process_with_services_hands_over_to_one_without() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -141,9 +141,9 @@ fn nodes_of_another_cluster_have_no_rank() {
     let mut network = SimulatedNetwork::with_role(6, Role::ControlPlane, true);
     let another = Some(crate::model::hello::GroupId(7));
     for number in 2..6 {
-        network.set_desired(number, |wanted| {
-            wanted.candidate_groups.control_plane = another;
-            wanted.groups = Arc::default();
+        network.set_desired(number, |desired| {
+            desired.candidate_groups.control_plane = another;
+            desired.groups = Arc::default();
         });
     }
     network.run(SECOND * 32);
@@ -155,7 +155,7 @@ fn nodes_of_another_cluster_have_no_rank() {
 }
 
 #[test]
-fn an_owner_whose_api_server_is_down_hands_over_to_a_slow_one() {
+fn down_api_server_yields_to_a_slow_one() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -166,7 +166,7 @@ fn an_owner_whose_api_server_is_down_hands_over_to_a_slow_one() {
 }
 
 #[test]
-fn the_health_of_the_api_server_moves_no_service() {
+fn api_server_health_moves_no_service() {
     let mut network = SimulatedNetwork::with_role(3, Role::Services, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -176,7 +176,7 @@ fn the_health_of_the_api_server_moves_no_service() {
 }
 
 #[test]
-fn if_all_api_servers_are_down_the_address_stays_until_the_first_recovers() {
+fn address_stays_until_an_api_server_recovers() {
     let mut network = SimulatedNetwork::with_role(3, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -193,7 +193,7 @@ fn if_all_api_servers_are_down_the_address_stays_until_the_first_recovers() {
 }
 
 #[test]
-fn an_unhealthy_node_takes_the_address_if_there_is_no_other() {
+fn unhealthy_node_takes_the_address_if_there_is_no_other() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -214,12 +214,12 @@ fn an_unhealthy_node_takes_the_address_if_there_is_no_other() {
 }
 
 #[test]
-fn a_valid_lease_is_respected_where_no_member_is_heard() {
+fn valid_lease_is_respected_where_no_member_is_heard() {
     let mut network = SimulatedNetwork::with_role(1, Role::ControlPlane, false);
     let holder = GroupHolder::HelloNode { node: NodeName("n9".to_owned()), epoch: Epoch(4) };
     let record = RecordedOwner { holder, expires_at: network.now + SECOND * 5 };
     let recorded_owners = Arc::new(RecordedOwners::from([(
-        crate::election::tests::cable::default_group_id(),
+        crate::election::tests::network::default_group_id(),
         record,
     )]));
     network.nodes[0].election.handle_input(network.now, Input::LeasesChanged(recorded_owners));
@@ -230,19 +230,19 @@ fn a_valid_lease_is_respected_where_no_member_is_heard() {
 }
 
 #[test]
-fn known_addresses_are_announced_while_the_cluster_state_is_incomplete() {
+fn known_addresses_are_announced_despite_incomplete_state() {
     let mut network = SimulatedNetwork::with_role(1, Role::ControlPlane, false);
-    network.set_desired(0, |wanted| wanted.incomplete = true);
+    network.set_desired(0, |desired| desired.incomplete = true);
     network.run(MAX_TAKEOVER_TIME);
     assert!(has_vip(&network, 0));
     assert!(network.nodes[0].election.ownership().incomplete);
-    network.set_desired(0, |wanted| wanted.incomplete = false);
+    network.set_desired(0, |desired| desired.incomplete = false);
     network.run(MS * 10);
     assert!(!network.nodes[0].election.ownership().incomplete);
 }
 
 #[test]
-fn a_segment_that_falls_silent_takes_nothing_away() {
+fn owner_keeps_the_address_on_a_silent_segment() {
     let mut network = SimulatedNetwork::with_role(1, Role::ControlPlane, false);
     network.run(SECOND);
     let mac = types::address::MacAddress::new([2, 0, 0, 0, 1, 7]);
@@ -257,7 +257,7 @@ fn a_segment_that_falls_silent_takes_nothing_away() {
 }
 
 #[test]
-fn an_isolated_owner_releases_to_the_lease_holder() {
+fn isolated_owner_releases_to_the_lease_holder() {
     let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, true);
     network.run(SECOND * 2);
     let owner = network.owner();
@@ -267,7 +267,7 @@ fn an_isolated_owner_releases_to_the_lease_holder() {
         GroupHolder::HelloNode { node: NodeName(format!("n{}", 1 - owner)), epoch: Epoch(9) };
     let record = RecordedOwner { holder, expires_at: network.now + SECOND * 60 };
     let recorded_owners = Arc::new(RecordedOwners::from([(
-        crate::election::tests::cable::default_group_id(),
+        crate::election::tests::network::default_group_id(),
         record,
     )]));
     network.nodes[owner].election.handle_input(network.now, Input::LeasesChanged(recorded_owners));

@@ -1,13 +1,13 @@
 //! Two processes on each node, with one instance name and one Lease, for different Services.
 
 use super::{MS, SECOND};
-use crate::election::tests::cable::SimulatedNetwork;
+use crate::election::tests::network::SimulatedNetwork;
 
 /// Returns the only owner among the processes that want the same address, for both addresses.
 fn owners(network: &SimulatedNetwork) -> [usize; 2] {
     let owners = network.owners();
     [0, 1].map(|process| {
-        let owners: Vec<_> = owners.iter().copied().filter(|it| it % 2 == process).collect();
+        let owners: Vec<_> = owners.iter().copied().filter(|node| node % 2 == process).collect();
         assert_eq!(owners.len(), 1, "owners at {:?}: {owners:?}", network.now);
         owners[0]
     })
@@ -27,7 +27,7 @@ fn each_address_has_one_owner_and_nothing_moves() {
 }
 
 #[test]
-fn both_addresses_move_when_their_node_is_lost_and_once() {
+fn lost_node_moves_both_addresses_once() {
     let mut network = SimulatedNetwork::with_process_pairs(3);
     network.run(SECOND * 3);
     for _ in 0..4 {
@@ -36,8 +36,8 @@ fn both_addresses_move_when_their_node_is_lost_and_once() {
         of_node.into_iter().for_each(|process| network.nodes[process].is_plugged = false);
         network.run(MS * 400);
         for process in 0..2 {
-            let others = network.owners().into_iter().filter(|it| !of_node.contains(it));
-            assert_eq!(others.filter(|it| it % 2 == process).count(), 1, "address {process}");
+            let others = network.owners().into_iter().filter(|node| !of_node.contains(node));
+            assert_eq!(others.filter(|node| node % 2 == process).count(), 1, "address {process}");
         }
         of_node.into_iter().for_each(|process| network.nodes[process].is_plugged = true);
         network.run(SECOND);

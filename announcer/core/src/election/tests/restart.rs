@@ -2,7 +2,7 @@
 
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::Input;
-use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
+use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
 use types::kubernetes::NodeHealth;
 use types::state_machine::StateMachine;
@@ -10,7 +10,7 @@ use types::state_machine::StateMachine;
 /// Returns three nodes whose owner was asked to shut down and has ended.
 fn network_during_restart() -> (SimulatedNetwork, usize) {
     let (mut network, owner) = three_nodes_with_owner();
-    network.set_desired(owner, |wanted| wanted.shutting_down = true);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
     network.run(MS * 150);
     assert_eq!(network.owner(), owner);
     network.end_process(owner);
@@ -18,7 +18,7 @@ fn network_during_restart() -> (SimulatedNetwork, usize) {
 }
 
 #[test]
-fn the_next_process_takes_the_groups_back() {
+fn next_process_takes_the_groups_back() {
     let (mut network, owner) = network_during_restart();
     network.run(SECOND * 5);
     assert!(network.owners().is_empty(), "the others wait");
@@ -27,28 +27,28 @@ fn the_next_process_takes_the_groups_back() {
     assert_eq!(network.owner(), owner);
     let groups = &network.nodes[owner].election.ownership().groups;
     assert_eq!(groups[&default_group_id()].reason, TakeoverReason::Restarted);
-    for other in (0..3).filter(|it| *it != owner) {
+    for other in (0..3).filter(|node| *node != owner) {
         let events = &network.nodes[other].events;
         assert!(events.is_empty(), "n{other}: {events:?}");
     }
 }
 
 #[test]
-fn the_new_process_says_nothing_before_it_knows_its_groups() {
+fn new_process_is_silent_until_it_knows_its_groups() {
     let (mut network, owner) = network_during_restart();
     network.run(SECOND);
     network.start_after(owner);
-    network.set_desired(owner, |wanted| wanted.incomplete = true);
+    network.set_desired(owner, |desired| desired.incomplete = true);
     network.run(SECOND * 3);
     assert!(network.owners().is_empty());
     assert!(!network.nodes[owner].election.ownership().settled, "its addresses would be removed");
-    network.set_desired(owner, |wanted| wanted.incomplete = false);
+    network.set_desired(owner, |desired| desired.incomplete = false);
     network.run(MS);
     assert_eq!(network.owner(), owner);
 }
 
 #[test]
-fn who_does_not_come_back_loses_its_groups() {
+fn process_that_does_not_return_loses_its_groups() {
     let (mut network, owner) = network_during_restart();
     network.run(RESTART_TIME - SECOND);
     assert!(network.owners().is_empty(), "the others wait");
@@ -57,7 +57,7 @@ fn who_does_not_come_back_loses_its_groups() {
 }
 
 #[test]
-fn a_node_that_is_lost_while_its_process_restarts_is_replaced_at_once() {
+fn node_lost_during_restart_is_replaced_at_once() {
     let (mut network, owner) = network_during_restart();
     network.run(SECOND * 5);
     network.nodes[owner].kernel_answers = false;
@@ -66,7 +66,7 @@ fn a_node_that_is_lost_while_its_process_restarts_is_replaced_at_once() {
 }
 
 #[test]
-fn a_group_that_another_node_has_taken_is_left_to_it() {
+fn group_taken_meanwhile_is_not_taken_back() {
     let (mut network, owner) = network_during_restart();
     network.nodes[owner].kernel_answers = false;
     network.run(SECOND);
@@ -83,7 +83,7 @@ fn announcements(network: &SimulatedNetwork, node: usize) -> u32 {
 }
 
 #[test]
-fn a_new_owner_announces_when_the_kernel_of_a_restarting_node_answers_again() {
+fn answer_of_a_restarting_kernel_causes_an_announcement() {
     let (mut network, owner) = network_during_restart();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND * 5);
@@ -100,7 +100,7 @@ fn a_new_owner_announces_when_the_kernel_of_a_restarting_node_answers_again() {
 }
 
 #[test]
-fn a_kernel_that_never_falls_silent_causes_few_announcements() {
+fn kernel_that_never_falls_silent_causes_few_announcements() {
     let (mut network, owner) = network_during_restart();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND);
@@ -112,20 +112,20 @@ fn a_kernel_that_never_falls_silent_causes_few_announcements() {
 
 /// Asserts that the owner hands its group over when it is asked to shut down now.
 fn assert_hands_over(mut network: SimulatedNetwork, owner: usize) {
-    network.set_desired(owner, |wanted| wanted.shutting_down = true);
+    network.set_desired(owner, |desired| desired.shutting_down = true);
     network.run(MS * 200);
     assert_ne!(network.owner(), owner);
 }
 
 #[test]
-fn an_excluded_node_hands_over() {
+fn excluded_node_hands_over() {
     let (mut network, owner) = three_nodes_with_owner();
-    network.set_desired(owner, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
     assert_hands_over(network, owner);
 }
 
 #[test]
-fn a_node_without_a_fence_hands_over() {
+fn node_without_a_fence_hands_over() {
     let (mut network, owner) = three_nodes_with_owner();
     network.is_unfenced = true;
     let installed = network.nodes[owner].election.installed.clone();

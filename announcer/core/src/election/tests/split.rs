@@ -2,7 +2,7 @@
 
 use super::SECOND;
 use crate::election::Input;
-use crate::election::tests::cable::{SimulatedNetwork, default_group_id};
+use crate::election::tests::network::{SimulatedNetwork, default_group_id};
 use crate::model::hello::Epoch;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ fn renew_lease(network: &mut SimulatedNetwork, reader: usize, holder: usize) {
 }
 
 #[test]
-fn an_owner_beside_a_witness_keeps_its_group_for_as_long_as_the_split_lasts() {
+fn owner_with_a_witness_keeps_group_during_a_split() {
     let (mut network, owner, other) = split_network();
     for _ in 0..90 {
         renew_lease(&mut network, owner, other);
@@ -42,7 +42,7 @@ fn an_owner_beside_a_witness_keeps_its_group_for_as_long_as_the_split_lasts() {
 }
 
 #[test]
-fn an_owner_yields_when_the_holder_is_heard_with_the_address() {
+fn owner_yields_when_the_holder_is_heard_with_the_address() {
     let (mut network, owner, other) = split_network();
     renew_lease(&mut network, owner, other);
     let (ip, mac) = ("192.0.2.7".parse().unwrap(), network.nodes[other].mac);
@@ -53,7 +53,7 @@ fn an_owner_yields_when_the_holder_is_heard_with_the_address() {
 }
 
 #[test]
-fn an_owner_yields_when_no_witness_answers_any_more() {
+fn owner_yields_when_no_witness_answers_any_more() {
     let (mut network, owner, other) = split_network();
     renew_lease(&mut network, owner, other);
     network.nodes[WITNESS].is_plugged = false;

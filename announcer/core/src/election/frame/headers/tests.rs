@@ -41,13 +41,13 @@ fn decode(frame: &[u8]) -> Result<(HelloFrame, &[u8]), DecodeHelloFrameError> {
 }
 
 #[test]
-fn a_hello_of_an_owner_goes_to_the_group_from_port_to_port() {
+fn owner_hello_is_multicast_from_the_hello_port() {
     assert_eq!(hello_frame().encode(&PAYLOAD), FRAME);
     assert_eq!(decode(&FRAME), Ok((hello_frame(), &PAYLOAD[..])));
 }
 
 #[test]
-fn a_hello_of_a_node_without_vip_groups_has_another_source_port() {
+fn idle_hello_has_another_source_port() {
     for (port, source_port) in [(PORT, PORT + 1), (u16::MAX, u16::MAX - 1), (1, 2)] {
         let idle = HelloFrame { is_owner: false, port, ..hello_frame() };
         let frame = idle.encode(&PAYLOAD);
@@ -57,7 +57,7 @@ fn a_hello_of_a_node_without_vip_groups_has_another_source_port() {
 }
 
 #[test]
-fn a_hello_to_one_member_has_the_group_inside() {
+fn unicast_hello_has_the_multicast_ip_address() {
     let to = MacAddress::new([2, 0, 0, 0, 0, 0x0b]);
     let frame = HelloFrame { destination_mac: to, ..hello_frame() }.encode(&PAYLOAD);
     assert_eq!((&frame[..6], &frame[6..]), (&to.octets()[..], &FRAME[6..]));
@@ -65,7 +65,7 @@ fn a_hello_to_one_member_has_the_group_inside() {
 }
 
 #[test]
-fn padding_after_the_packet_is_passed_over() {
+fn padding_is_ignored() {
     let padded = [&FRAME[..], &[0; 13]].concat();
     assert_eq!(decode(&padded), Ok((hello_frame(), &PAYLOAD[..])));
 }
@@ -108,7 +108,7 @@ fn fields_with_one_valid_value_are_checked() {
 }
 
 #[test]
-fn an_unknown_source_port_is_refused() {
+fn unknown_source_port_is_refused() {
     let other_port = HelloFrame { port: 53, ..hello_frame() }.encode(&PAYLOAD);
     let mut frame = other_port.clone();
     frame[36..38].copy_from_slice(&PORT.to_be_bytes());

@@ -76,20 +76,20 @@ fn with(offset: usize, octet: u8) -> Vec<u8> {
 }
 
 #[test]
-fn a_hello_stands_on_the_wire_as_the_figure_says() {
+fn encoding_matches_the_figure() {
     assert_eq!(encode(&hello(), None).unwrap(), GOLDEN);
     assert_eq!(decode(&GOLDEN, None), Ok(hello()));
 }
 
 #[test]
-fn a_signed_hello_ends_in_the_hmac_of_all_before_it() {
+fn signed_hello_ends_in_its_hmac() {
     let signed = encode(&hello(), Some(&key("0123456789abcdef"))).unwrap();
     assert_eq!(signed, [&with(FLAGS_OFFSET, SIGNED_FLAG)[..], &TAG].concat());
     assert_eq!(decode(&signed, Some(&key("0123456789abcdef"))), Ok(hello()));
 }
 
 #[test]
-fn with_a_key_only_hellos_signed_with_the_same_key_are_accepted() {
+fn key_admits_only_hellos_signed_with_it() {
     let (ours, other) = (key("0123456789abcdef"), key("0123456789abcdeg"));
     assert_eq!(decode(&GOLDEN, Some(&ours)), Err(DecodeHelloError::Unsigned));
     let foreign = encode(&hello(), Some(&other)).unwrap();
@@ -120,7 +120,7 @@ fn every_truncation_is_refused_at_its_end() {
 }
 
 #[test]
-fn a_signed_hello_shorter_than_a_signature_is_refused() {
+fn signed_hello_shorter_than_a_signature_is_refused() {
     let mut short = with(FLAGS_OFFSET, SIGNED_FLAG);
     short.truncate(20);
     let refused = decode(&short, Some(&key("0123456789abcdef")));
@@ -182,7 +182,7 @@ fn data_of_later_versions_is_ignored() {
 }
 
 #[test]
-fn the_answer_time_follows_the_last_statement() {
+fn answer_time_follows_the_last_statement() {
     let hello = Hello { answer_time: Some(Duration::from_secs(3)), ..hello() };
     let octets = encode(&hello, None).unwrap();
     assert_eq!(octets, [&GOLDEN[..], &[0, 0, 0x0b, 0xb8]].concat());
@@ -190,7 +190,7 @@ fn the_answer_time_follows_the_last_statement() {
 }
 
 #[test]
-fn the_forwarding_field_follows_the_answer_time_and_is_ignored_if_truncated() {
+fn forwarding_field_is_last_and_ignored_if_truncated() {
     use crate::model::forwarding_advert::{ForwardingAdvert, NodeAddresses, VipBuckets};
     let advert = ForwardingAdvert {
         addresses: NodeAddresses { v4: Some([192, 0, 2, 1].into()), v6: None },
@@ -223,7 +223,7 @@ fn statements_and_kinds_of_later_versions_are_ignored() {
 }
 
 #[test]
-fn an_interval_that_is_not_zero_never_becomes_zero() {
+fn nonzero_interval_stays_nonzero() {
     let decoded_interval = |interval| {
         decode(&encode(&Hello { interval, ..hello() }, None).unwrap(), None).unwrap().interval
     };
@@ -251,7 +251,7 @@ fn encode_and_decode_full_hello(node: usize, instance: usize, macs: usize) -> (u
 }
 
 #[test]
-fn the_maximum_number_of_statements_fits_beside_the_longest_names_and_lists() {
+fn all_statements_fit_beside_the_longest_names_and_lists() {
     for (node, instance, macs, heard) in [(2, 3, 1, 61), (63, 3, 1, 54), (253, 63, 16, 11)] {
         let (length, read) = encode_and_decode_full_hello(node, instance, macs);
         assert!(length <= MAX_HELLO_LENGTH, "{length} octets");
@@ -266,7 +266,7 @@ fn the_maximum_number_of_statements_fits_beside_the_longest_names_and_lists() {
 }
 
 #[test]
-fn the_boot_id_is_at_its_offset() {
+fn boot_id_is_at_its_offset() {
     let at = usize::from(BOOT_ID_OFFSET);
     assert_eq!(GOLDEN[at..at + 8], hello().process_start.0.to_be_bytes());
 }

@@ -1,7 +1,7 @@
 use crate::election::frame::*;
 
 #[test]
-fn a_key_is_long_enough_and_the_end_of_its_line_is_no_part_of_it() {
+fn key_has_a_minimum_length_and_no_line_end() {
     assert_eq!(HelloKey::new(b"0123456789abcde\n").unwrap_err(), ShortKeyError { length: 15 });
     assert_eq!(HelloKey::new(b"").unwrap_err(), ShortKeyError { length: 0 });
     let (alone, line) =
@@ -10,6 +10,6 @@ fn a_key_is_long_enough_and_the_end_of_its_line_is_no_part_of_it() {
 }
 
 #[test]
-fn nothing_shows_a_key() {
+fn key_is_never_printed() {
     assert_eq!(format!("{:?}", HelloKey::new(b"0123456789abcdef").unwrap()), "Key(..)");
 }

@@ -73,8 +73,8 @@ impl SimulatedNetwork {
 
     /// Creates nodes that want one group with this `role`, with or without an API server.
     pub(super) fn with_role(count: u8, role: Role, has_api: bool) -> Self {
-        let claims = vip_groups(role, &["192.0.2.7"]);
-        let nodes = (0..count).map(|number| Node::new(number, &claims)).collect();
+        let groups = vip_groups(role, &["192.0.2.7"]);
+        let nodes = (0..count).map(|number| Node::new(number, &groups)).collect();
         let mut network = Self {
             nodes,
             now: Time::START,
@@ -99,7 +99,7 @@ impl SimulatedNetwork {
 
     fn restart_as(&mut self, number: u8, sender: Sender) {
         let index = usize::from(number);
-        self.nodes[index].election = HelloElection::new(settings(number, sender));
+        self.nodes[index].election = HelloElection::new(options(number, sender));
         self.start(index);
     }
 
@@ -175,12 +175,12 @@ impl SimulatedNetwork {
     /// Starts a process that takes back what the one before it left to the kernel.
     pub(super) fn start_after(&mut self, number: usize) {
         let node = &mut self.nodes[number];
-        let sender = node.election.settings.sender.clone();
-        let options = settings(0, sender);
+        let sender = node.election.options.sender.clone();
+        let defaults = options(0, sender);
         node.election = HelloElection::new(ElectionOptions {
             process_start: BootId(1_000),
             left_to_kernel: node.installed_vips.clone(),
-            ..options
+            ..defaults
         });
         node.installed_groups = InstalledGroups::default();
         node.desired.shutting_down = false;
@@ -199,8 +199,8 @@ impl SimulatedNetwork {
     /// Makes the group one that is reached by routes, for this node.
     pub(super) fn set_routed(&mut self, number: usize) {
         self.set_desired(number, |desired| {
-            let claims = Arc::make_mut(&mut desired.groups);
-            claims.values_mut().for_each(|group| Arc::make_mut(group).routed = true);
+            let groups = Arc::make_mut(&mut desired.groups);
+            groups.values_mut().for_each(|group| Arc::make_mut(group).routed = true);
         });
     }
 
@@ -227,12 +227,12 @@ impl SimulatedNetwork {
         let ownership = node.election.ownership();
         if ownership.settled {
             node.installed_vips =
-                ownership.groups.values().flat_map(|it| it.vips.iter().copied()).collect();
+                ownership.groups.values().flat_map(|owned| owned.vips.iter().copied()).collect();
         }
         let installed_groups: BTreeSet<GroupId> = ownership
             .groups
             .iter()
-            .filter(|(_, it)| !it.vips.is_empty())
+            .filter(|(_, owned)| !owned.vips.is_empty())
             .map(|(id, _)| *id)
             .collect();
         let installed_groups = InstalledGroups {
@@ -253,7 +253,7 @@ impl SimulatedNetwork {
     fn deliver(&mut self, from: usize, output: Output) {
         let (now, mac) = (self.now, self.nodes[from].mac);
         match output {
-            Output::Report(events) => self.nodes[from].events.push(events),
+            Output::Report(event) => self.nodes[from].events.push(event),
             Output::SendHello { mut hello, to } => {
                 if self.old_version == Some(from) {
                     hello.answer_time = None;
@@ -314,7 +314,7 @@ impl SimulatedNetwork {
     }
 }
 
-fn settings(number: u8, sender: Sender) -> ElectionOptions {
+fn options(number: u8, sender: Sender) -> ElectionOptions {
     ElectionOptions {
         sender,
         process_start: BootId(u64::from(number)),
@@ -327,9 +327,9 @@ fn settings(number: u8, sender: Sender) -> ElectionOptions {
 }
 
 impl Node {
-    fn new(number: u8, claims: &VipGroups) -> Self {
+    fn new(number: u8, groups: &VipGroups) -> Self {
         let sender = Sender { node: NodeName(format!("n{number}")), instance: "svc".to_owned() };
-        let election = HelloElection::new(settings(number, sender));
+        let election = HelloElection::new(options(number, sender));
         Self {
             election,
             mac: MacAddress::new([2, 0, 0, 0, 0, number]),
@@ -341,7 +341,7 @@ impl Node {
             installed_groups: InstalledGroups::default(),
             events: Vec::new(),
             desired: DesiredState {
-                groups: Arc::new(claims.clone()),
+                groups: Arc::new(groups.clone()),
                 candidate_groups: crate::model::hello::CandidateGroups {
                     services: Some(default_group_id()),
                     control_plane: None,

@@ -1,7 +1,7 @@
-//! Rare situations that were found by the simulation.
+//! Members that hear only some of each other's hellos, and Leases that contradict them.
 
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
-use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
+use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::election::{Input, Output};
 use crate::model::hello::{
     BootId, CandidateGroups, Epoch, Hello, HelloKind, ReportedState, Sender, Statement,
@@ -10,6 +10,7 @@ use crate::model::interface_input::InterfaceState;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use crate::model::vip_groups::TakeoverReason;
 use std::sync::Arc;
+use std::time::Duration;
 use types::address::MacAddress;
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
 use types::state_machine::StateMachine;
@@ -22,33 +23,34 @@ fn send_statement(
     from: usize,
     to: usize,
     epoch: u64,
-    says: ReportedState,
+    state: ReportedState,
 ) {
-    let hello = forged_hello(network, (from, to), epoch, says);
+    let hello = forged_hello(network, from, to, epoch, state);
     let (now, mac) = (network.now, network.nodes[from].mac);
     network.nodes[to].election.handle_input(now, Input::HelloReceived { hello, mac });
 }
 
 fn forged_hello(
     network: &mut SimulatedNetwork,
-    (from, to): (usize, usize),
+    from: usize,
+    to: usize,
     epoch: u64,
-    says: ReportedState,
+    state: ReportedState,
 ) -> Hello {
     network.forged_hellos += 1;
     let mac = network.nodes[from].mac;
-    let statement = Statement { group: default_group_id(), epoch: Epoch(epoch), state: says };
+    let statement = Statement { group: default_group_id(), epoch: Epoch(epoch), state };
     Hello {
         sender: sender(from),
         process_start: BootId(u64::try_from(from).unwrap()),
         sequence: network.forged_hellos << 40,
-        interval: if says.is_owner() { MS * 50 } else { SECOND },
+        interval: if state.is_owner() { MS * 50 } else { SECOND },
         health: NodeHealthByRole::default(),
         candidate_groups: CandidateGroups::default(),
         kind: HelloKind::Regular,
         macs: vec![mac],
         recent_senders: vec![sender(to).id()],
-        owned_count: u32::from(says.is_owner()),
+        owned_count: u32::from(state.is_owner()),
         statements: vec![statement],
         forwarding: None,
         answer_time: None,
@@ -64,7 +66,7 @@ fn set_recorded_owner(
     reader: usize,
     holder: usize,
     epoch: u64,
-    valid_for: std::time::Duration,
+    valid_for: Duration,
 ) {
     let now = network.now;
     let holder = GroupHolder::HelloNode { node: sender(holder).node, epoch: Epoch(epoch) };
@@ -74,13 +76,13 @@ fn set_recorded_owner(
 }
 
 #[test]
-fn a_member_that_stops_claiming_a_group_is_replaced_at_once() {
+fn member_that_stops_claiming_is_replaced_at_once() {
     let (mut network, owner) = three_nodes_with_owner();
     let third = (owner + 2) % 3;
     for node in 0..3 {
         network.nodes[node].is_running = node == third;
     }
-    // It lost its link for a moment, and could not send "released".
+    // It lost its carrier for a moment, and could not send "released".
     for _ in 0..6 {
         send_statement(&mut network, owner, third, 1, ReportedState::NotOwned);
         network.run(MS * 40);
@@ -89,7 +91,7 @@ fn a_member_that_stops_claiming_a_group_is_replaced_at_once() {
 }
 
 #[test]
-fn without_multicast_unicast_hellos_keep_the_owner() {
+fn unicast_hellos_keep_the_owner_without_multicast() {
     let (mut network, owner) = three_nodes_with_owner();
     network.multicast = false;
     for _ in 0..5_000 {
@@ -99,7 +101,7 @@ fn without_multicast_unicast_hellos_keep_the_owner() {
 }
 
 #[test]
-fn a_takeover_by_expired_lease_lasts_though_no_member_is_heard() {
+fn takeover_by_lease_lasts_without_members() {
     let mut network = SimulatedNetwork::with_nodes(2);
     network.run(SECOND);
     let owner = network.owner();
@@ -119,7 +121,7 @@ fn a_takeover_by_expired_lease_lasts_though_no_member_is_heard() {
 }
 
 #[test]
-fn a_group_is_left_to_an_owner_that_only_others_hear() {
+fn group_is_left_to_an_owner_that_only_others_hear() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
     for node in 0..3 {
@@ -135,9 +137,9 @@ fn a_group_is_left_to_an_owner_that_only_others_hear() {
 }
 
 #[test]
-fn a_report_of_the_new_owner_does_not_end_a_handover() {
+fn report_of_the_new_owner_does_not_end_a_handover() {
     let (mut network, owner) = three_nodes_with_owner();
-    network.set_desired(owner, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
     let now = network.now;
     network.nodes[owner].election.handle_timeout(now);
     send_statement(&mut network, (owner + 1) % 3, owner, 2, ReportedState::NotOwned);
@@ -147,7 +149,7 @@ fn a_report_of_the_new_owner_does_not_end_a_handover() {
 }
 
 #[test]
-fn a_released_group_is_left_to_the_target_of_the_handover() {
+fn released_group_is_left_to_the_target_of_the_handover() {
     let (mut network, owner) = three_nodes_with_owner();
     let (other, third) = ((owner + 1) % 3, (owner + 2) % 3);
     for node in 0..3 {
@@ -160,7 +162,7 @@ fn a_released_group_is_left_to_the_target_of_the_handover() {
 }
 
 #[test]
-fn a_lease_whose_holder_does_not_claim_the_group_is_corrected() {
+fn lease_of_a_holder_without_claim_is_corrected() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;
     for _ in 0..6 {
@@ -175,7 +177,7 @@ fn a_lease_whose_holder_does_not_claim_the_group_is_corrected() {
 }
 
 #[test]
-fn a_group_released_because_of_a_lease_is_not_taken_back_while_it_is_valid() {
+fn yielded_group_is_left_alone_while_the_lease_is_valid() {
     let (mut network, owner) = three_nodes_with_owner();
     for node in 0..3 {
         network.nodes[node].is_running = node == owner;
@@ -208,7 +210,7 @@ fn a_group_released_because_of_a_lease_is_not_taken_back_while_it_is_valid() {
 }
 
 #[test]
-fn an_owner_that_no_member_receives_keeps_its_group_only_while_the_gateway_answers() {
+fn unheard_owner_keeps_group_only_while_the_gateway_answers() {
     let (mut network, owner) = three_nodes_with_owner();
     (0..3).for_each(|node| network.nodes[node].is_running = node == owner);
     let (other, gateway) = ((owner + 1) % 3, "192.0.2.1".parse().unwrap());
@@ -216,7 +218,7 @@ fn an_owner_that_no_member_receives_keeps_its_group_only_while_the_gateway_answe
     let interface = InterfaceState { gateways: [gateway].into(), ..election.interface.clone() };
     election.handle_input(network.now, Input::InterfaceChanged(interface));
     for second in 0..15 {
-        let mut hello = forged_hello(&mut network, (other, owner), 1, ReportedState::NotOwned);
+        let mut hello = forged_hello(&mut network, other, owner, 1, ReportedState::NotOwned);
         hello.recent_senders.clear();
         let (now, mac) = (network.now, network.nodes[other].mac);
         let election = &mut network.nodes[owner].election;
@@ -250,7 +252,7 @@ fn unicast_hellos_are_no_gaps_for_other_members() {
 }
 
 #[test]
-fn without_multicast_a_new_node_finds_the_owner_by_probing_the_address() {
+fn new_node_finds_the_owner_by_probes_without_multicast() {
     let (mut network, owner) = three_nodes_with_owner();
     network.multicast = false;
     let other = (owner + 1) % 3;
@@ -273,7 +275,7 @@ fn two_owners_find_each_other_by_an_announcement() {
     network.nodes[owner].election.handle_input(now, answer);
     let outputs = network.nodes[owner].election.handle_timeout(now);
     let said = outputs.iter().any(
-        |it| matches!(it, Output::SendHello { hello, to: Some(to) } if *to == mac && hello.owned_count == 1),
+        |output| matches!(output, Output::SendHello { hello, to: Some(to) } if *to == mac && hello.owned_count == 1),
     );
     assert!(said, "{outputs:?}");
 }

@@ -1,9 +1,18 @@
-//! Sends ARP and NDP probes: to find out whether the kernel of a silent owner still answers, and whether an address is
-//! free.
+//! Duplicate address detection before an address is installed for the first time (RFC 5227 section 2.1). An address
+//! that another host answers for is not installed, and an `AddressConflict` is reported.
+//!
+//! An answer counts only if that host gives it again when it is asked itself: switches may answer questions to all hosts,
+//! from what they remember of an owner that is gone (RFC 9161 section 3).
+//!
+//! Addresses of Services are installed although members keep answering for them: in its ipvs mode kube-proxy has all of
+//! them on every node, and a kernel with `arp_ignore=0` answers for them. The exception is the address of a node itself, which a
+//! Service may ask for by mistake. Nothing does that with the control-plane address, so a member that answers for it keeps
+//! it, whether it owns it or another manifest configured it.
+//!
+//! Addresses of a previous owner are installed at once, and probed then: the owner may have left one to another host.
 
-use crate::election::members::Member;
 use crate::election::{ElectionEvent, HelloElection, Output};
-use crate::model::hello::{GroupId, SenderId};
+use crate::model::hello::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -11,257 +20,7 @@ use types::address::{MacAddress, Vip};
 use types::kubernetes::Role;
 use types::state_machine::Time;
 
-/// Number of ranks that probe a silent owner. The others wait for as long as any kernel can answer.
-pub(super) const PROBING_RANKS: u32 = 3;
-
-impl HelloElection {
-    /// Probes silent members that own groups this node might take over.
-    pub(super) fn probe_suspects(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        self.kernel_probes
-            .retain(|id, _| self.members.get(*id).is_some_and(|member| now >= member.suspect_at()));
-        let suspects: Vec<SenderId> = self
-            .members
-            .all()
-            .filter(|(id, it)| now >= it.suspect_at() && !self.kernel_probes.contains_key(id))
-            .map(|(id, _)| id)
-            .collect();
-        let mut has_new_probe = false;
-        for id in suspects {
-            if let Some(probe) = self.new_kernel_probe(now, id) {
-                self.kernel_probes.insert(id, probe);
-                self.timers.needs_evaluation = true;
-                has_new_probe = true;
-            } else if self.is_backup_for_new_suspect(now, id) {
-                // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
-                // node's own link, and extend the owner's deadline.
-                outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
-            }
-        }
-        let before = outputs.len();
-        for probe in self.kernel_probes.values_mut() {
-            probe.poll(now, outputs);
-        }
-        if has_new_probe || outputs.len() > before {
-            let mut probed = self.kernel_probes.keys().filter_map(|id| self.members.get(*id));
-            // The kernel of a process that restarts answers for long; its process does not.
-            let interval = if probed.all(|member| member.is_restarting(now)) {
-                RESTART_REQUEST_INTERVAL
-            } else {
-                self.settings.interval
-            };
-            self.hello_queue.request_hellos(now, interval);
-        }
-    }
-
-    /// Returns whether the silence of the member `id` has just become suspicious or too long, and this node is among those
-    /// that take the place of the first ranks for any of its groups.
-    fn is_backup_for_new_suspect(&self, now: Time, id: SenderId) -> bool {
-        let is_new = |at: Time| at > self.timers.last_timeout_at && at <= now;
-        let member =
-            self.members.get(id).filter(|it| is_new(it.suspect_at()) || is_new(it.silent_at()));
-        let mut ranks = member.into_iter().flat_map(Member::claims).filter_map(|(group_id, _)| {
-            let group = self.desired.groups.get(&group_id)?;
-            Some(self.rank(now, group_id, group, self.our_rank_key(group_id, group)?, Some(id)))
-        });
-        ranks.any(|rank| rank < PROBING_RANKS * 2)
-    }
-
-    /// Returns a probe of the member `id`, if this node is among the first ranks for any of its groups.
-    fn new_kernel_probe(&self, now: Time, id: SenderId) -> Option<KernelProbe> {
-        let member = self.members.get(id)?;
-        let mut may_take_over = false;
-        let mut samples: Vec<IpAddr> = Vec::new();
-        for (group_id, _) in member.claims() {
-            let Some(group) = self.desired.groups.get(&group_id) else { continue };
-            let Some(rank_key) = self.our_rank_key(group_id, group) else { continue };
-            may_take_over |=
-                self.rank_after(now, (group_id, group), rank_key, member) < PROBING_RANKS;
-            samples.extend(group.l2_vips().iter().take(1).map(|vip| vip.ip()));
-            if may_take_over && samples.len() >= MAX_SAMPLES {
-                break;
-            }
-        }
-        may_take_over.then(|| KernelProbe::start(member, samples, self.answer_time_of(member), now))
-    }
-
-    /// Probes new addresses, and adds the free ones to their groups.
-    pub(super) fn probe_new_addresses(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        outputs.extend(self.node_macs.questions(&self.interface.nodes));
-        let (fence_time, nodes) = (self.settings.fence_time, &self.interface.nodes);
-        for (group_id, vip) in self.address_probes.poll(now, fence_time, nodes, outputs) {
-            if let Some(held) = self.groups.get_mut(&group_id).and_then(|it| it.held_mut()) {
-                held.free_vips.insert(vip);
-                self.timers.vips_changed = true;
-            }
-        }
-    }
-}
-
-// Probe of a silent owner: does its kernel still answer for the addresses?
-//
-// ```text
-//   last hello      half the timeout                     timeout
-//       |-------------------|-- probe - probe - probe --|---> take over, if nothing has answered
-//                                                        `--> probe again an interval later otherwise
-// ```
-//
-// A process may be stopped or dead while its kernel still serves. Then the fence ends that, and only afterwards
-// another node may take over.
-//
-// Only the owner itself is asked, by unicast: questions to all hosts may be answered by switches, from what they remember
-// of an owner that is gone (RFC 9161 section 3).
-//
-// The rounds of all nodes are aligned to the last hello, which they have received at the same time. So one round
-// begins just after the fence has closed on every node, and the node with the first rank gets its result no later than
-// the others, which wait for their rank from then on.
-
-/// Probes in one round; three, so that a lost frame does not make a live owner look dead.
-const KERNEL_PROBES_PER_ROUND: u8 = 3;
-/// Time between two requests for hellos while the process of the owner restarts: every member answers them.
-const RESTART_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest time between two probes.
-const KERNEL_PROBE_SPACING: Duration = Duration::from_millis(10);
-/// Delay after which the fence has certainly closed: kernel timers are not exact.
-const FENCE_SLACK: Duration = Duration::from_millis(10);
-/// Time after the fence from which on answers are ignored: they do not come from the owner's kernel.
-pub(super) const ANSWER_CUTOFF: Duration = Duration::from_secs(1);
-/// Limit of probed addresses. A few show whether the kernel is alive.
-const MAX_SAMPLES: usize = 4;
-
-/// Result of the probes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum KernelStatus {
-    /// Not enough probes were sent yet.
-    Probing,
-    /// The kernel answers.
-    Alive,
-    /// The kernel has not answered since this time.
-    Unresponsive(Time),
-}
-
-/// Probe of one silent member.
-#[derive(Debug, Clone)]
-pub(super) struct KernelProbe {
-    samples: Vec<IpAddr>,
-    macs: BTreeSet<MacAddress>,
-    sent: u8,
-    answered: bool,
-    status: KernelStatus,
-    next_probe_at: Time,
-    spacing: Duration,
-    /// Beginning of the first round without an answer.
-    pub(super) unanswered_since: Time,
-    /// When the current round was due. It may have begun later, if this process had no processor time.
-    round_due_at: Time,
-    /// Time from the beginning of one round to the next.
-    period: Duration,
-    /// Beginning of one round; the others are whole periods before and after it.
-    round_start: Time,
-    /// Time from which on answers are ignored.
-    answer_cutoff: Time,
-}
-
-impl KernelProbe {
-    /// Begins to probe `samples`, addresses that `member` answered for.
-    fn start(member: &Member, samples: Vec<IpAddr>, fence_time: Duration, now: Time) -> Self {
-        let spacing = KERNEL_PROBE_SPACING.min(member.interval / 5);
-        let status = if samples.is_empty() {
-            KernelStatus::Unresponsive(now)
-        } else {
-            KernelStatus::Probing
-        };
-        Self {
-            status,
-            samples,
-            macs: member.macs.clone(),
-            sent: 0,
-            answered: false,
-            next_probe_at: now,
-            spacing,
-            unanswered_since: member.suspect_at(),
-            round_due_at: member.suspect_at(),
-            period: spacing * u32::from(KERNEL_PROBES_PER_ROUND) + member.interval.max(spacing),
-            round_start: member.last_hello_at + fence_time + FENCE_SLACK,
-            answer_cutoff: member.last_hello_at + fence_time + ANSWER_CUTOFF,
-        }
-    }
-
-    /// Handles an ARP or NDP answer for `ip`. Returns whether it came from the probed member.
-    pub(super) fn on_answer(&mut self, ip: IpAddr, mac: MacAddress) -> bool {
-        let is_answer = self.macs.contains(&mac) && self.samples.contains(&ip);
-        if is_answer {
-            self.answered = true;
-            self.status = KernelStatus::Alive;
-        }
-        is_answer
-    }
-
-    pub(super) fn status(&self, now: Time) -> KernelStatus {
-        match self.status {
-            KernelStatus::Probing | KernelStatus::Alive if now >= self.answer_cutoff => {
-                KernelStatus::Unresponsive(self.answer_cutoff)
-            }
-            status => status,
-        }
-    }
-
-    pub(super) fn next_probe_at(&self) -> Option<Time> {
-        (!self.samples.is_empty()).then_some(self.next_probe_at)
-    }
-
-    /// Sends the probes that are due at `now`.
-    fn poll(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        if self.samples.is_empty() || now < self.next_probe_at {
-            return;
-        }
-        if self.sent == KERNEL_PROBES_PER_ROUND {
-            self.status = match self.status {
-                _ if self.answered => KernelStatus::Alive,
-                KernelStatus::Unresponsive(since) => KernelStatus::Unresponsive(since),
-                _ => KernelStatus::Unresponsive(
-                    self.round_due_at + self.spacing * u32::from(KERNEL_PROBES_PER_ROUND),
-                ),
-            };
-            self.sent = 0;
-            self.next_probe_at = self.next_round_at(now);
-            if std::mem::take(&mut self.answered) {
-                self.unanswered_since = self.next_probe_at;
-            }
-            self.round_due_at = self.next_probe_at;
-            return;
-        }
-        for ip in &self.samples {
-            outputs
-                .extend(self.macs.iter().map(|mac| Output::SendProbe { ip: *ip, to: Some(*mac) }));
-        }
-        self.sent += 1;
-        self.next_probe_at = (self.next_probe_at + self.spacing).max(now + self.spacing / 2);
-    }
-
-    /// Returns the beginning of the first round after `now`.
-    fn next_round_at(&self, now: Time) -> Time {
-        let nanos = |time: Time| time.since_start().as_nanos();
-        let period = self.period.as_nanos().max(1);
-        // Time since the beginning of the current round, whichever round that is.
-        let elapsed = (nanos(now) + period - nanos(self.round_start) % period) % period;
-        now + Duration::from_nanos(u64::try_from(period - elapsed).unwrap_or(u64::MAX))
-    }
-}
-
-// Duplicate address detection before an address is installed for the first time (RFC 5227 section 2.1). An address
-// that another host answers for is not installed, and an `AddressConflict` is reported.
-//
-// An answer counts only if that host gives it again when it is asked itself: switches may answer questions to all hosts,
-// from what they remember of an owner that is gone (RFC 9161 section 3).
-//
-// Addresses of Services are installed although members keep answering for them: in its ipvs mode kube-proxy has all of
-// them on every node, and a kernel with `arp_ignore=0` answers for them. The exception is the address of a node itself, which a
-// Service may ask for by mistake. Nothing does that with the control-plane address, so a member that answers for it keeps
-// it, whether it owns it or another manifest configured it.
-//
-// Addresses of a previous owner are installed at once, and probed then: the owner may have left one to another host.
-
-/// Probes for one address.
+/// Number of probes for one address.
 const ADDRESS_PROBE_COUNT: u8 = 3;
 /// Time between two probes for one address.
 const ADDRESS_PROBE_SPACING: Duration = Duration::from_millis(10);
@@ -281,6 +40,20 @@ const SLOW_HOST_PROBE_SPACING: Duration = Duration::from_millis(500);
 const LATE_ANSWER_TIME: Duration = Duration::from_secs(1);
 /// Time for which the kernel of a member may keep answering after its release, in addition to the fence.
 const MEMBER_RELEASE_GRACE: Duration = Duration::from_secs(1);
+
+impl HelloElection {
+    /// Probes new addresses, and adds the free ones to their groups (E23).
+    pub(super) fn probe_new_addresses(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        outputs.extend(self.node_macs.questions(&self.interface.nodes));
+        let (fence_time, nodes) = (self.options.fence_time, &self.interface.nodes);
+        for (group_id, vip) in self.address_probes.poll(now, fence_time, nodes, outputs) {
+            if let Some(held) = self.held_mut(group_id) {
+                held.free_vips.insert(vip);
+                self.flags.vips_changed = true;
+            }
+        }
+    }
+}
 
 /// Probes for one address.
 #[derive(Debug, Clone)]
@@ -332,7 +105,7 @@ pub(super) struct AddressProbes {
 
 impl AddressProbes {
     /// Begins to probe `vip`, if that has not begun.
-    pub(super) fn start(&mut self, vip: Vip, (group_id, role): (GroupId, Role), now: Time) {
+    pub(super) fn start(&mut self, vip: Vip, group_id: GroupId, role: Role, now: Time) {
         self.probes.entry(vip).or_insert(AddressProbe {
             group_id,
             role,
@@ -352,13 +125,14 @@ impl AddressProbes {
     pub(super) fn probe_installed(
         &mut self,
         vips: impl IntoIterator<Item = Vip>,
-        group: (GroupId, Role),
+        group_id: GroupId,
+        role: Role,
     ) {
-        self.unprobed.extend(vips.into_iter().map(|vip| (vip, group)));
+        self.unprobed.extend(vips.into_iter().map(|vip| (vip, (group_id, role))));
     }
 
     /// Handles an answer of an unknown host for an address that is installed. If it is a late answer to the probes, the
-    /// address is probed again, slowly. Returns its group then: the address must not stay installed.
+    /// address is probed again, slowly. Returns its group then: the address must not stay installed (E25).
     pub(super) fn on_late_answer(
         &mut self,
         now: Time,
@@ -367,7 +141,7 @@ impl AddressProbes {
     ) -> Option<GroupId> {
         self.free.retain(|_, (.., at)| now.since(*at) < LATE_ANSWER_TIME);
         let (group_id, role, _) = self.free.remove(&vip)?;
-        self.start(vip, (group_id, role), now);
+        self.start(vip, group_id, role, now);
         let probe = self.probes.get_mut(&vip)?;
         probe.spacing = SLOW_HOST_PROBE_SPACING;
         // As if this host had answered all probes.
@@ -384,8 +158,9 @@ impl AddressProbes {
     /// Handles an answer for `ip`. Returns whether it is a new one.
     pub(super) fn on_answer(&mut self, ip: IpAddr, responder: Responder) -> bool {
         let probe = Vip::new(ip).ok().and_then(|vip| self.probes.get_mut(&vip));
-        let probe =
-            probe.filter(|it| it.confirming.is_some() || !it.refuted.contains(&responder.mac()));
+        let probe = probe.filter(|probe| {
+            probe.confirming.is_some() || !probe.refuted.contains(&responder.mac())
+        });
         probe.is_some_and(|probe| probe.answered.replace(responder) != Some(responder))
     }
 
@@ -451,6 +226,7 @@ impl AddressProbes {
             let outlives_any_fence =
                 now.since(probe.started_at) > fence_time + MEMBER_RELEASE_GRACE;
             let confirming = probe.confirming.take();
+            // E24
             match probe.answered.take() {
                 Some(responder) if confirming.is_none() => {
                     probe.confirming = Some(responder.mac());
@@ -504,7 +280,8 @@ impl AddressProbes {
     /// Probes the other addresses of hosts that no longer answer for one as often as at first. Such a host may be the kernel of a
     /// process that restarts, which gives up all its addresses when that one is announced.
     fn probe_as_new_hosts(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
-        let is_theirs = |it: &&mut AddressProbe| it.left_to.is_some_and(|mac| macs.contains(&mac));
+        let is_theirs =
+            |probe: &&mut AddressProbe| probe.left_to.is_some_and(|mac| macs.contains(&mac));
         for probe in self.probes.values_mut().filter(is_theirs) {
             probe.started_at = now;
             if probe.sent == 0 {
@@ -515,9 +292,9 @@ impl AddressProbes {
 }
 
 impl AddressProbe {
-    fn retry_at(&mut self, until: Time) {
+    fn retry_at(&mut self, at: Time) {
         self.sent = 0;
-        self.next_probe_at = until;
+        self.next_probe_at = at;
     }
 
     /// Returns the report of a conflict; once for each address.
@@ -559,7 +336,7 @@ mod tests {
     ) -> (Duration, usize) {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs, mut reports) = (AddressProbes::default(), Vec::new(), 0);
-        probes.start(vip, (GroupId(1), role), Time::START);
+        probes.start(vip, GroupId(1), role, Time::START);
         if let Some(responder) = earlier_answer {
             assert!(probes.on_answer(vip.ip(), responder));
         }
@@ -581,16 +358,16 @@ mod tests {
     }
 
     #[test]
-    fn a_free_address_is_probed_three_times() {
+    fn free_address_is_probed_three_times() {
         assert_eq!(time_until_free(Duration::ZERO, None), (ADDRESS_PROBE_SPACING * 3, 0));
     }
 
     #[test]
-    fn an_answer_that_the_host_itself_does_not_confirm_is_ignored() {
+    fn unconfirmed_answer_is_ignored() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         for role in [Role::Services, Role::ControlPlane] {
             let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-            probes.start(vip, (GroupId(1), role), Time::START);
+            probes.start(vip, GroupId(1), role, Time::START);
             let free_at = loop {
                 let now = probes.next_probe_at().unwrap();
                 if !probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
@@ -606,52 +383,52 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_before_the_probes_is_ignored() {
+    fn answer_from_before_the_probes_is_ignored() {
         let earlier_answer = Some(Responder::UnknownHost(MAC));
         assert_eq!(time_until_free(Duration::ZERO, earlier_answer), (ADDRESS_PROBE_SPACING * 3, 0));
     }
 
     #[test]
-    fn answers_from_the_kernel_of_a_dead_process_cause_a_quick_retry_and_no_report() {
-        let (passed, is_reported) = time_until_free(FENCE, None);
+    fn answers_within_the_fence_time_cause_a_retry_and_no_report() {
+        let (passed, reports) = time_until_free(FENCE, None);
         assert!(passed < FENCE + NEW_HOST_RETRY_DELAY + ADDRESS_PROBE_SPACING * 10, "{passed:?}");
-        assert_eq!(is_reported, 0);
+        assert_eq!(reports, 0);
     }
 
     #[test]
-    fn a_member_that_keeps_answering_keeps_the_control_plane_address_but_no_service_address() {
+    fn answering_member_keeps_only_the_control_plane_address() {
         let long = Duration::from_secs(20);
         let asked = |role| time_until_free_with(role, Responder::Member(MAC), long, None);
-        let (passed, is_reported) = asked(Role::Services);
+        let (passed, reports) = asked(Role::Services);
         assert!(
             passed < FENCE + MEMBER_RELEASE_GRACE + MEMBER_RETRY_DELAY + ADDRESS_PROBE_SPACING * 10,
             "{passed:?}"
         );
-        assert_eq!(is_reported, 0);
-        let (passed, is_reported) = asked(Role::ControlPlane);
+        assert_eq!(reports, 0);
+        let (passed, reports) = asked(Role::ControlPlane);
         assert!((long..long + Duration::from_secs(1)).contains(&passed), "{passed:?}");
-        assert_eq!(is_reported, 1);
+        assert_eq!(reports, 1);
     }
 
     #[test]
-    fn a_node_keeps_its_own_address() {
+    fn node_keeps_its_own_address() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-        probes.start(vip, (GroupId(1), Role::Services), Time::START);
+        probes.start(vip, GroupId(1), Role::Services, Time::START);
         let mut now = Time::START;
         while now < Time::START + Duration::from_secs(20) {
             assert_eq!(probes.poll(now, FENCE, &[vip.ip()].into(), &mut outputs), []);
             probes.on_answer(vip.ip(), Responder::Member(MAC));
             now = probes.next_probe_at().unwrap();
         }
-        assert_eq!(outputs.iter().filter(|it| matches!(it, Output::Report(_))).count(), 1);
+        assert_eq!(outputs.iter().filter(|output| matches!(output, Output::Report(_))).count(), 1);
     }
 
     #[test]
-    fn an_installed_address_is_left_to_a_host_that_answers_for_it() {
+    fn installed_address_is_left_to_a_host_that_answers_for_it() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-        probes.probe_installed([vip], (GroupId(1), Role::Services));
+        probes.probe_installed([vip], GroupId(1), Role::Services);
         assert_eq!(probes.poll(Time::START, FENCE, &BTreeSet::new(), &mut outputs), []);
         assert_eq!(outputs, [Output::SendProbe { ip: vip.ip(), to: None }]);
         let soon = Time::START + Duration::from_millis(1);
@@ -659,11 +436,11 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_leaves_the_address_to_that_host() {
+    fn late_answer_leaves_the_address_to_that_host() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
         let group_id = GroupId(1);
-        probes.start(vip, (group_id, Role::Services), Time::START);
+        probes.start(vip, group_id, Role::Services, Time::START);
         let mut now = Time::START;
         while probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
             now = probes.next_probe_at().unwrap();
@@ -675,7 +452,7 @@ mod tests {
         while now < end {
             outputs.clear();
             assert_eq!(probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs), []);
-            if outputs.iter().any(|it| matches!(it, Output::SendProbe { .. })) {
+            if outputs.iter().any(|output| matches!(output, Output::SendProbe { .. })) {
                 let answered_at = now + Duration::from_millis(250);
                 assert!(probes.next_probe_at().unwrap() > answered_at, "it would not be awaited");
                 probes.on_answer(vip.ip(), Responder::UnknownHost(MAC));
@@ -686,11 +463,11 @@ mod tests {
     }
 
     #[test]
-    fn a_late_answer_of_a_host_that_turns_out_to_be_a_member_does_not_slow_the_probes() {
+    fn late_answer_of_a_member_does_not_slow_the_probes() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
         let mut now = Time::START;
-        probes.probe_installed([vip], (GroupId(1), Role::Services));
+        probes.probe_installed([vip], GroupId(1), Role::Services);
         probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
         assert_eq!(probes.on_late_answer(now, vip, MAC), Some(GroupId(1)));
         probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
@@ -702,10 +479,10 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_has_given_up_one_address_is_soon_asked_for_its_others() {
-        let vips: [Vip; 2] = ["192.0.2.7", "192.0.2.8"].map(|it| it.parse().unwrap());
+    fn freed_address_speeds_up_probes_of_the_same_host() {
+        let vips: [Vip; 2] = ["192.0.2.7", "192.0.2.8"].map(|text| text.parse().unwrap());
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-        vips.iter().for_each(|it| probes.start(*it, (GroupId(1), Role::Services), Time::START));
+        vips.iter().for_each(|vip| probes.start(*vip, GroupId(1), Role::Services, Time::START));
         let mut freed_at = Vec::new();
         while let Some(now) = probes.next_probe_at() {
             let free = probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
@@ -722,9 +499,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_host_is_reported_once_and_probed_again_later() {
-        let (passed, is_reported) = time_until_free(Duration::from_secs(20), None);
+    fn unknown_host_is_reported_once_and_probed_again_later() {
+        let (passed, reports) = time_until_free(Duration::from_secs(20), None);
         assert!(passed < Duration::from_secs(26), "{passed:?}");
-        assert_eq!(is_reported, 1);
+        assert_eq!(reports, 1);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::report::{ElectionReport, GroupReport};
-use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
+use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::vip_groups::TakeoverReason;
 use types::kubernetes::{NodeHealth, NodeName};
 
@@ -23,7 +23,7 @@ fn owner_of(report: &GroupReport) -> Option<NodeName> {
 }
 
 #[test]
-fn all_nodes_name_the_same_owner_and_the_same_next_one_and_why() {
+fn reports_agree_on_owner_successor_and_reason() {
     let (network, owner) = three_nodes_with_owner();
     let reports: Vec<_> = (0..3).map(|node| group_report(&network, node)).collect();
     for (node, report) in reports.iter().enumerate() {
@@ -38,11 +38,11 @@ fn all_nodes_name_the_same_owner_and_the_same_next_one_and_why() {
         let mut members_of_others = others.flat_map(|other| report(&network, other).members);
         assert!(
             members_of_others
-                .all(|it| it.sender.node != node_name(node) || it.interval == interval),
+                .all(|member| member.sender.node != node_name(node) || member.interval == interval),
             "{interval:?}"
         );
     }
-    let next = reports[0].next_owner.clone().map(|it| it.node);
+    let next = reports[0].next_owner.clone().map(|sender| sender.node);
     assert!(next.is_some() && next != Some(node_name(owner)), "{next:?}");
     let owned = &network.nodes[owner].election.ownership().groups[&default_group_id()];
     let since = reports[owner].since.unwrap();
@@ -53,7 +53,7 @@ fn all_nodes_name_the_same_owner_and_the_same_next_one_and_why() {
 }
 
 #[test]
-fn the_reported_next_owner_takes_over_and_a_third_node_knows_the_reason() {
+fn reported_successor_takes_over_with_a_known_reason() {
     let (mut network, owner) = three_nodes_with_owner();
     let next = group_report(&network, owner).next_owner.unwrap().node;
     network.nodes[owner].is_plugged = false;
@@ -71,16 +71,17 @@ fn the_reported_next_owner_takes_over_and_a_third_node_knows_the_reason() {
         );
     }
     let members = report(&network, third).members;
-    let silent: Vec<_> = members.iter().filter(|it| it.silent).map(|it| &it.sender.node).collect();
+    let silent: Vec<_> =
+        members.iter().filter(|member| member.silent).map(|member| &member.sender.node).collect();
     assert_eq!(silent, [&node_name(owner)]);
 }
 
 #[test]
-fn nodes_that_hear_no_owner_and_may_not_take_over_report_a_group_without_owner() {
+fn isolated_nodes_report_the_group_as_unowned() {
     let (mut network, _) = three_nodes_with_owner();
     let unaware = |network: &SimulatedNetwork| {
         let elections = network.nodes.iter().map(|node| &node.election);
-        elections.filter(|it| it.unowned_groups(network.now).is_empty()).count()
+        elections.filter(|election| election.unowned_groups(network.now).is_empty()).count()
     };
     assert_eq!(unaware(&network), 3);
     network.nodes.iter_mut().for_each(|node| node.is_plugged = false);
@@ -92,10 +93,10 @@ fn nodes_that_hear_no_owner_and_may_not_take_over_report_a_group_without_owner()
 }
 
 #[test]
-fn all_nodes_report_a_handover_as_one() {
+fn handover_is_reported_by_all_nodes() {
     let (mut network, owner) = three_nodes_with_owner();
-    network.set_desired(owner, |wanted| {
-        (wanted.shutting_down, wanted.health.services) = (true, NodeHealth::EXCLUDED);
+    network.set_desired(owner, |desired| {
+        (desired.shutting_down, desired.health.services) = (true, NodeHealth::EXCLUDED);
     });
     network.run(SECOND / 2);
     let taker = network.owner();
@@ -108,7 +109,7 @@ fn all_nodes_report_a_handover_as_one() {
             "as seen by n{node}"
         );
         assert_ne!(
-            report.next_owner.map(|it| it.node),
+            report.next_owner.map(|sender| sender.node),
             Some(node_name(owner)),
             "it is on its way out"
         );
@@ -116,11 +117,11 @@ fn all_nodes_report_a_handover_as_one() {
 }
 
 #[test]
-fn a_later_node_knows_the_owner_but_not_the_reason() {
+fn later_node_knows_the_owner_but_not_the_reason() {
     let (mut network, owner) = three_nodes_with_owner();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND);
-    let taker = network.owners().into_iter().find(|it| *it != owner).unwrap();
+    let taker = network.owners().into_iter().find(|node| *node != owner).unwrap();
     let third = 3 - owner - taker;
     network.restart(u8::try_from(third).unwrap());
     network.run(SECOND);
@@ -129,7 +130,7 @@ fn a_later_node_knows_the_owner_but_not_the_reason() {
 }
 
 #[test]
-fn during_discovery_there_is_no_owner_and_the_election_is_not_settled() {
+fn listening_node_reports_no_owner_and_is_not_settled() {
     let mut network = SimulatedNetwork::with_nodes(3);
     network.run(MS * 20);
     let report = report(&network, 0);

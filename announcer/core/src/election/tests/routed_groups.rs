@@ -2,7 +2,7 @@
 
 use super::{SECOND, three_nodes_with_owner};
 use crate::election::Input;
-use crate::election::tests::cable::{MS, SimulatedNetwork, default_group_id};
+use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::hello::Epoch;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,7 @@ fn nodes_beside_holder(holder: &str, epoch: u64, seconds: u32) -> SimulatedNetwo
 }
 
 #[test]
-fn the_holder_on_another_segment_has_it_until_its_record_lapses() {
+fn remote_holder_keeps_group_until_its_lease_expires() {
     let mut network = nodes_beside_holder("far", 1, 5);
     network.run(SECOND * 5 - MS);
     assert_eq!(network.owners(), [0; 0]);
@@ -38,7 +38,7 @@ fn the_holder_on_another_segment_has_it_until_its_record_lapses() {
 }
 
 #[test]
-fn the_first_lease_write_wins_after_a_simultaneous_takeover() {
+fn first_lease_write_wins_a_tie() {
     let (mut network, owner) = three_nodes_with_owner();
     (0..3).for_each(|number| network.set_routed(number));
     let holder = GroupHolder::HelloNode { node: NodeName("far".to_owned()), epoch: Epoch(1) };
@@ -54,7 +54,7 @@ fn the_first_lease_write_wins_after_a_simultaneous_takeover() {
 }
 
 #[test]
-fn an_owner_that_fails_on_this_segment_is_replaced_at_once_whatever_the_lease_says() {
+fn local_owner_is_replaced_despite_a_valid_lease() {
     let (mut network, owner) = three_nodes_with_owner();
     (0..3).for_each(|number| network.set_routed(number));
     let holder = GroupHolder::HelloNode { node: NodeName(format!("n{owner}")), epoch: Epoch(1) };
@@ -71,30 +71,30 @@ fn an_owner_that_fails_on_this_segment_is_replaced_at_once_whatever_the_lease_sa
 }
 
 #[test]
-fn a_node_reports_healthier_members() {
+fn node_reports_healthier_members() {
     let (mut network, _) = three_nodes_with_owner();
     let healthier_nodes =
         |network: &SimulatedNetwork| network.nodes[0].election.ownership().healthier_nodes.clone();
     assert_eq!(healthier_nodes(&network), BTreeMap::new());
-    network.set_desired(0, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    network.set_desired(0, |desired| desired.health.services = NodeHealth::EXCLUDED);
     network.run(SECOND);
     let others = ["n1", "n2"].map(|name| NodeName(name.to_owned())).into();
     assert_eq!(healthier_nodes(&network), BTreeMap::from([(Role::Services, others)]));
     for other in [1, 2] {
-        network.set_desired(other, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+        network.set_desired(other, |desired| desired.health.services = NodeHealth::EXCLUDED);
     }
     network.run(SECOND);
     assert_eq!(healthier_nodes(&network), BTreeMap::new(), "nobody stands better");
 }
 
 #[test]
-fn a_group_of_a_less_healthy_node_on_another_segment_is_taken_over() {
+fn unhealthy_remote_holder_is_replaced() {
     let mut network = nodes_beside_holder("far", 1, 60);
     network.run(SECOND * 5);
     assert_eq!(network.owners(), [0; 0]);
     let unhealthy_nodes = BTreeMap::from([(NodeName("far".to_owned()), NodeHealth::EXCLUDED)]);
     for number in 0..3 {
-        network.set_desired(number, |wanted| wanted.unhealthy_nodes = unhealthy_nodes.clone());
+        network.set_desired(number, |desired| desired.unhealthy_nodes = unhealthy_nodes.clone());
     }
     network.run(SECOND);
     assert_eq!(network.owners(), [0; 0], "it may give it to somebody who hears it");
@@ -104,32 +104,32 @@ fn a_group_of_a_less_healthy_node_on_another_segment_is_taken_over() {
 }
 
 #[test]
-fn a_node_reports_healthier_nodes_on_other_segments_while_their_leases_are_valid() {
+fn remote_nodes_count_as_healthier_while_their_leases_last() {
     let mut network = nodes_beside_holder("far", 1, 5);
     let remote_node = NodeName("far".to_owned());
     let healthier_nodes =
         |network: &SimulatedNetwork| network.nodes[0].election.ownership().healthier_nodes.clone();
     for number in 0..3 {
-        network.set_desired(number, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+        network.set_desired(number, |desired| desired.health.services = NodeHealth::EXCLUDED);
     }
     network.run(SECOND);
     let expected = BTreeMap::from([(Role::Services, [remote_node.clone()].into())]);
     assert_eq!(healthier_nodes(&network), expected);
-    network.set_desired(0, |wanted| {
-        wanted.unhealthy_nodes = [(remote_node.clone(), NodeHealth::EXCLUDED)].into()
+    network.set_desired(0, |desired| {
+        desired.unhealthy_nodes = [(remote_node.clone(), NodeHealth::EXCLUDED)].into()
     });
     network.run(SECOND);
     assert_eq!(healthier_nodes(&network), BTreeMap::new(), "it stands no better");
-    network.set_desired(0, |wanted| wanted.unhealthy_nodes = BTreeMap::new());
+    network.set_desired(0, |desired| desired.unhealthy_nodes = BTreeMap::new());
     network.run(SECOND * 4);
     assert_eq!(healthier_nodes(&network), BTreeMap::new(), "nobody knows that it lives");
 }
 
 #[test]
-fn routes_of_a_released_group_are_drained_for_two_seconds() {
+fn released_routes_drain_for_two_seconds() {
     let (mut network, owner) = three_nodes_with_owner();
     (0..3).for_each(|number| network.set_routed(number));
-    network.set_desired(owner, |wanted| wanted.health.services = NodeHealth::EXCLUDED);
+    network.set_desired(owner, |desired| desired.health.services = NodeHealth::EXCLUDED);
     let draining =
         |network: &SimulatedNetwork| network.nodes[owner].election.ownership().draining.clone();
     network.run(SECOND);

@@ -1,0 +1,241 @@
+//! Probe of a silent owner: does its kernel still answer for the addresses?
+//!
+//! ```text
+//!   last hello      half the timeout                     timeout
+//!       |-------------------|-- probe - probe - probe --|---> take over, if nothing has answered
+//!                                                        `--> probe again an interval later otherwise
+//! ```
+//!
+//! A process may be stopped or dead while its kernel still serves. Then the fence ends that, and only afterwards
+//! another node may take over.
+//!
+//! Only the owner itself is asked, by unicast: questions to all hosts may be answered by switches, from what they remember
+//! of an owner that is gone (RFC 9161 section 3).
+//!
+//! The rounds of all nodes are aligned to the last hello, which they have received at the same time. So one round
+//! begins just after the fence has closed on every node, and the node with the first rank gets its result no later than
+//! the others, which wait for their rank from then on.
+
+use crate::election::members::Member;
+use crate::election::ranking::PROBING_RANKS;
+use crate::election::{HelloElection, Output};
+use crate::model::hello::SenderId;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+use types::address::MacAddress;
+use types::state_machine::Time;
+
+/// Probes in one round; three, so that a lost frame does not make a live owner look dead.
+const KERNEL_PROBES_PER_ROUND: u8 = 3;
+/// Time between two requests for hellos while the process of the owner restarts: every member answers them.
+const RESTART_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest time between two probes.
+const KERNEL_PROBE_SPACING: Duration = Duration::from_millis(10);
+/// Delay after which the fence has certainly closed: kernel timers are not exact.
+const FENCE_SLACK: Duration = Duration::from_millis(10);
+/// Time after the fence from which on answers are ignored: they do not come from the owner's kernel.
+pub(super) const ANSWER_CUTOFF: Duration = Duration::from_secs(1);
+/// Limit of the time for which the kernel of a silent member is believed to answer.
+const MAX_ANSWER_TIME: Duration = Duration::from_secs(60);
+/// Limit of probed addresses. A few show whether the kernel is alive.
+const MAX_SAMPLES: usize = 4;
+
+impl HelloElection {
+    /// Probes silent members that own groups this node might take over (E14).
+    pub(super) fn probe_suspects(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        self.kernel_probes
+            .retain(|id, _| self.members.get(*id).is_some_and(|member| now >= member.suspect_at()));
+        let suspects: Vec<SenderId> = self
+            .members
+            .all()
+            .filter(|member| {
+                now >= member.suspect_at() && !self.kernel_probes.contains_key(&member.id)
+            })
+            .map(|member| member.id)
+            .collect();
+        let mut has_new_probe = false;
+        for id in suspects {
+            if let Some(probe) = self.new_kernel_probe(now, id) {
+                self.kernel_probes.insert(id, probe);
+                self.flags.needs_evaluation = true;
+                has_new_probe = true;
+            } else if self.is_backup_for_new_suspect(now, id) {
+                // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
+                // node's own interface, and extend the owner's deadline.
+                outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+            }
+        }
+        let before = outputs.len();
+        for probe in self.kernel_probes.values_mut() {
+            probe.poll(now, outputs);
+        }
+        if has_new_probe || outputs.len() > before {
+            let mut probed = self.kernel_probes.keys().filter_map(|id| self.members.get(*id));
+            // The kernel of a process that restarts answers for long; its process does not.
+            let interval = if probed.all(|member| member.is_restarting(now)) {
+                RESTART_REQUEST_INTERVAL
+            } else {
+                self.options.interval
+            };
+            self.hello_queue.request_hellos(now, interval);
+        }
+    }
+
+    /// Returns whether the silence of the member `id` has just become suspicious or too long, and this node is among those
+    /// that take the place of the first ranks for any of its groups.
+    fn is_backup_for_new_suspect(&self, now: Time, id: SenderId) -> bool {
+        let is_new = |at: Time| at > self.times.last_timeout_at && at <= now;
+        let member = self
+            .members
+            .get(id)
+            .filter(|member| is_new(member.suspect_at()) || is_new(member.silent_at()));
+        let mut ranks = member.into_iter().flat_map(Member::claims).filter_map(|(group_id, _)| {
+            let group = self.desired.groups.get(&group_id)?;
+            let ranking = self.ranking(now, group_id, group);
+            Some(ranking.rank(ranking.our_key()?, Some(id)))
+        });
+        ranks.any(|rank| rank < PROBING_RANKS * 2)
+    }
+
+    /// Returns a probe of the member `id`, if this node is among the first ranks for any of its groups.
+    fn new_kernel_probe(&self, now: Time, id: SenderId) -> Option<KernelProbe> {
+        let member = self.members.get(id)?;
+        let mut may_take_over = false;
+        let mut samples: Vec<IpAddr> = Vec::new();
+        for (group_id, _) in member.claims() {
+            let Some(group) = self.desired.groups.get(&group_id) else { continue };
+            let ranking = self.ranking(now, group_id, group);
+            let Some(our_key) = ranking.our_key() else { continue };
+            may_take_over |= ranking.rank_after(our_key, member) < PROBING_RANKS;
+            samples.extend(group.l2_vips().iter().take(1).map(|vip| vip.ip()));
+            if may_take_over && samples.len() >= MAX_SAMPLES {
+                break;
+            }
+        }
+        may_take_over.then(|| KernelProbe::start(member, samples, self.answer_time_of(member), now))
+    }
+
+    /// Returns how long the kernel of `member` may answer after its last hello (E15).
+    pub(super) fn answer_time_of(&self, member: &Member) -> Duration {
+        member.answer_time.unwrap_or(self.options.fence_time).min(MAX_ANSWER_TIME)
+    }
+}
+
+/// Result of the probes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum KernelStatus {
+    /// Not enough probes were sent yet.
+    Probing,
+    /// The kernel answers.
+    Alive,
+    /// The kernel has not answered since this time.
+    Unresponsive(Time),
+}
+
+/// Probe of one silent member.
+#[derive(Debug, Clone)]
+pub(super) struct KernelProbe {
+    samples: Vec<IpAddr>,
+    macs: BTreeSet<MacAddress>,
+    sent: u8,
+    answered: bool,
+    status: KernelStatus,
+    next_probe_at: Time,
+    spacing: Duration,
+    /// Beginning of the first round without an answer.
+    pub(super) unanswered_since: Time,
+    /// When the current round was due. It may have begun later, if this process had no processor time.
+    round_due_at: Time,
+    /// Time from the beginning of one round to the next.
+    period: Duration,
+    /// Beginning of one round; the others are whole periods before and after it.
+    round_start: Time,
+    /// Time from which on answers are ignored.
+    answer_cutoff: Time,
+}
+
+impl KernelProbe {
+    /// Begins to probe `samples`, addresses that `member` answered for.
+    fn start(member: &Member, samples: Vec<IpAddr>, answer_time: Duration, now: Time) -> Self {
+        let spacing = KERNEL_PROBE_SPACING.min(member.interval / 5);
+        let status = if samples.is_empty() {
+            KernelStatus::Unresponsive(now)
+        } else {
+            KernelStatus::Probing
+        };
+        Self {
+            status,
+            samples,
+            macs: member.macs.clone(),
+            sent: 0,
+            answered: false,
+            next_probe_at: now,
+            spacing,
+            unanswered_since: member.suspect_at(),
+            round_due_at: member.suspect_at(),
+            period: spacing * u32::from(KERNEL_PROBES_PER_ROUND) + member.interval.max(spacing),
+            round_start: member.last_hello_at + answer_time + FENCE_SLACK,
+            answer_cutoff: member.last_hello_at + answer_time + ANSWER_CUTOFF,
+        }
+    }
+
+    /// Handles an ARP or NDP answer for `ip`.
+    pub(super) fn on_answer(&mut self, ip: IpAddr, mac: MacAddress) {
+        if self.macs.contains(&mac) && self.samples.contains(&ip) {
+            self.answered = true;
+            self.status = KernelStatus::Alive;
+        }
+    }
+
+    pub(super) fn status(&self, now: Time) -> KernelStatus {
+        match self.status {
+            KernelStatus::Probing | KernelStatus::Alive if now >= self.answer_cutoff => {
+                KernelStatus::Unresponsive(self.answer_cutoff)
+            }
+            status => status,
+        }
+    }
+
+    pub(super) fn next_probe_at(&self) -> Option<Time> {
+        (!self.samples.is_empty()).then_some(self.next_probe_at)
+    }
+
+    /// Sends the probes that are due at `now`.
+    fn poll(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        if self.samples.is_empty() || now < self.next_probe_at {
+            return;
+        }
+        if self.sent == KERNEL_PROBES_PER_ROUND {
+            self.status = match self.status {
+                _ if self.answered => KernelStatus::Alive,
+                KernelStatus::Unresponsive(since) => KernelStatus::Unresponsive(since),
+                _ => KernelStatus::Unresponsive(
+                    self.round_due_at + self.spacing * u32::from(KERNEL_PROBES_PER_ROUND),
+                ),
+            };
+            self.sent = 0;
+            self.next_probe_at = self.next_round_at(now);
+            if std::mem::take(&mut self.answered) {
+                self.unanswered_since = self.next_probe_at;
+            }
+            self.round_due_at = self.next_probe_at;
+            return;
+        }
+        for ip in &self.samples {
+            outputs
+                .extend(self.macs.iter().map(|mac| Output::SendProbe { ip: *ip, to: Some(*mac) }));
+        }
+        self.sent += 1;
+        self.next_probe_at = (self.next_probe_at + self.spacing).max(now + self.spacing / 2);
+    }
+
+    /// Returns the beginning of the first round after `now`.
+    fn next_round_at(&self, now: Time) -> Time {
+        let nanos = |time: Time| time.since_start().as_nanos();
+        let period = self.period.as_nanos().max(1);
+        // Time since the beginning of the current round, whichever round that is.
+        let elapsed = (nanos(now) + period - nanos(self.round_start) % period) % period;
+        now + Duration::from_nanos(u64::try_from(period - elapsed).unwrap_or(u64::MAX))
+    }
+}

@@ -1,0 +1,212 @@
+//! Begin and end of an ownership. A takeover raises the epoch and probes new addresses; a release is sent after the
+//! addresses have left the interface.
+
+use crate::election::takeover::Takeover;
+use crate::election::{
+    ElectionEvent, GroupState, HelloElection, OurRole, OwnerState, ReleaseReason,
+};
+use crate::model::hello::{Epoch, GroupId};
+use crate::model::vip_groups::{OwnedGroup, TakeoverReason, VipGroup};
+use std::collections::BTreeSet;
+use std::time::Duration;
+use types::address::Vip;
+use types::kubernetes::Role;
+use types::state_machine::Time;
+
+/// Longest time for addresses to leave the interface, and for routers to choose another path.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl HelloElection {
+    /// Makes this node the owner, in a new epoch (E20).
+    pub(super) fn take_over(
+        &mut self,
+        now: Time,
+        group_id: GroupId,
+        group: &VipGroup,
+        takeover: Takeover,
+    ) {
+        let Takeover { reason, owner_silence } = takeover;
+        let claimed_epoch = self.members.highest_epoch(group_id);
+        let state = self.groups.entry(group_id).or_default();
+        let epoch = state.highest_epoch.max(claimed_epoch).next();
+        state.highest_epoch = epoch;
+        state.unowned_since = None;
+        state.yielded_to_lease = false;
+        state.lease_mismatch_since = None;
+        // Addresses that the previous owner served are hardly in use by other hosts; new ones have to be probed first (E23, E25).
+        let inherited = matches!(
+            reason,
+            TakeoverReason::OwnerSilent(_)
+                | TakeoverReason::HandedOver(_)
+                | TakeoverReason::Released(_)
+        );
+        let mut free_vips = if inherited {
+            group.l2_vips().clone()
+        } else {
+            self.restart.left_to_kernel(group.l2_vips())
+        };
+        if group.role == Role::Services {
+            free_vips.retain(|vip| !self.interface.nodes.contains(&vip.ip()));
+            // This node had the addresses until now, so no other host uses them. A node that was just taking them over, or
+            // handing them over, when its process was killed may still answer for half a second.
+            if reason != TakeoverReason::Restarted {
+                let vips = free_vips.iter().copied();
+                self.address_probes.probe_installed(vips, group_id, group.role);
+            }
+        }
+        self.events.push(ElectionEvent::TakenOver {
+            group_id,
+            reason: reason.clone(),
+            owner_silence,
+        });
+        let was_silent =
+            matches!(reason, TakeoverReason::OwnerSilent(_)) && !owner_silence.is_zero();
+        state.owner_lost_at =
+            was_silent.then(|| Time::at(now.since_start().saturating_sub(owner_silence)));
+        state.our_role = OurRole::Owner(Box::new(OwnerState::new(epoch, now, reason, free_vips)));
+        self.hello_queue.cancel_release(group_id);
+        self.hello_queue.queue_statement(group_id);
+        // The next `handle_timeout`, which is due now, probes new addresses.
+        self.flags.needs_evaluation = true;
+    }
+
+    /// Probes wanted addresses of owned groups that are not known to be free, and drops those that are not wanted any
+    /// more.
+    pub(super) fn probe_missing_addresses(&mut self, now: Time) {
+        let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
+        for (group_id, state) in groups.iter_mut() {
+            let OurRole::Owner(held) = &mut state.our_role else { continue };
+            let Some(group) = desired.groups.get(group_id) else { continue };
+            held.free_vips.retain(|vip| group.l2_vips().contains(vip));
+            for vip in group.l2_vips().difference(&held.free_vips) {
+                address_probes.start(*vip, *group_id, group.role, now);
+            }
+            let all_installed = installed.complete.contains(group_id) || group.l2_vips().is_empty();
+            if all_installed != std::mem::replace(&mut held.all_installed, all_installed) {
+                hello_queue.queue_statement(*group_id);
+            }
+        }
+        address_probes.retain(|vip, group_id| {
+            let held = groups.get(&group_id).and_then(GroupState::held);
+            held.is_some_and(|held| !held.free_vips.contains(&vip))
+                && desired.groups.get(&group_id).is_some_and(|group| group.l2_vips().contains(&vip))
+        });
+    }
+
+    pub(super) fn release_unwanted(&mut self, now: Time) {
+        let is_unwanted = |(group_id, state): &(&GroupId, &GroupState)| {
+            state.held().is_some() && !self.desired.groups.contains_key(group_id)
+        };
+        let unwanted: Vec<_> = self.groups.iter().filter(is_unwanted).map(|(id, _)| *id).collect();
+        for group_id in unwanted {
+            self.release(now, group_id, ReleaseReason::NotNeeded);
+        }
+    }
+
+    /// Ends the ownership of a group; "released" is sent when its addresses are off the interface (E31).
+    pub(super) fn release(&mut self, now: Time, group_id: GroupId, reason: ReleaseReason) {
+        let Some(state) = self.groups.get_mut(&group_id) else { return };
+        let Some(epoch) = state.end_ownership(now + RELEASE_TIMEOUT) else { return };
+        if !reason.notifies_members() {
+            state.our_role = OurRole::NotOwner;
+        } else if matches!(
+            reason,
+            ReleaseReason::NotNeeded | ReleaseReason::ShutDown | ReleaseReason::LeaseHeldElsewhere
+        ) {
+            state.highest_epoch = state.highest_epoch.max(epoch);
+        }
+        self.events.push(ElectionEvent::Released { group_id, reason });
+        self.flags.needs_evaluation = true;
+    }
+
+    pub(super) fn release_all(&mut self, now: Time, reason: &ReleaseReason) {
+        for group_id in self.owned_groups() {
+            self.release(now, group_id, reason.clone());
+        }
+    }
+
+    /// Sends "released" for groups whose addresses have left the interface.
+    pub(super) fn finish_releases(&mut self, now: Time) {
+        let draining = self.draining();
+        let Self { groups, installed, hello_queue, .. } = self;
+        for (group_id, state) in groups.iter_mut() {
+            if let OurRole::Releasing { epoch, until } = state.our_role
+                && (!installed.present.contains(group_id) && !draining.contains(group_id)
+                    || now >= until)
+            {
+                state.our_role = OurRole::NotOwner;
+                hello_queue.queue_release(*group_id, epoch);
+            }
+        }
+    }
+
+    /// Returns released groups that routers may still send to this node for: routes are drained before they are
+    /// withdrawn.
+    pub(super) fn draining(&self) -> BTreeSet<GroupId> {
+        let releasing = self
+            .groups
+            .iter()
+            .filter(|(_, state)| matches!(state.our_role, OurRole::Releasing { .. }));
+        let draining = releasing.map(|(group_id, _)| *group_id).filter(|group_id| {
+            let group = self.desired.groups.get(group_id).filter(|group| group.routed);
+            group.is_some_and(|group| {
+                group.role == Role::Services
+                    && group.nodes.health_of(&self.options.sender.node).is_some()
+            })
+        });
+        draining.filter(|_| !self.desired.shutting_down).collect()
+    }
+
+    pub(super) fn next_release_timeout(&self) -> Option<Time> {
+        let timeouts = self.groups.values().filter_map(|state| match state.our_role {
+            OurRole::Releasing { until, .. } => Some(until),
+            _ => None,
+        });
+        timeouts.min()
+    }
+}
+
+impl OwnerState {
+    fn new(epoch: Epoch, since: Time, reason: TakeoverReason, free_vips: BTreeSet<Vip>) -> Self {
+        Self {
+            epoch,
+            since,
+            reason,
+            free_vips,
+            all_installed: false,
+            announce_generation: 0,
+            last_release_epoch: Epoch::default(),
+            handover: None,
+            next_handover_at: Time::START,
+            next_defense_at: Time::START,
+            contested_at: None,
+        }
+    }
+
+    /// Returns the published state of this group.
+    pub(super) fn to_owned_group(&self, group: &VipGroup) -> OwnedGroup {
+        OwnedGroup {
+            name: group.name.clone(),
+            epoch: self.epoch,
+            since: self.since,
+            owner_lost_at: None,
+            reason: self.reason.clone(),
+            vips: self.free_vips.intersection(group.l2_vips()).copied().collect(),
+            announce_generation: self.announce_generation,
+        }
+    }
+
+    /// Returns whether `owned` is up to date. Addresses are compared only if `vips_changed`, because they rarely change.
+    pub(super) fn is_published(
+        &self,
+        owned: &OwnedGroup,
+        group: &VipGroup,
+        vips_changed: bool,
+    ) -> bool {
+        self.epoch == owned.epoch
+            && self.since == owned.since
+            && self.reason == owned.reason
+            && self.announce_generation == owned.announce_generation
+            && (!vips_changed || self.free_vips.intersection(group.l2_vips()).eq(&owned.vips))
+    }
+}
