@@ -5,6 +5,7 @@ mod charts;
 mod docs_annotations;
 mod docs_commands;
 mod docs_links;
+mod election_rules;
 
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
