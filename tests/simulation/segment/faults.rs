@@ -2,8 +2,8 @@
 
 use super::host::Power;
 use super::network::{
-    ALL, ARP_ALL, EVERYTHING, Fault, GATEWAY, HELLO_ALL, HELLO_ONE, Hosts, STRANGER, Said,
-    client_ip, mac_of, only,
+    ALL, ARP_ALL, EVERYTHING, Fault, GATEWAY, HELLO_ALL, HELLO_ONE, STRANGER, Said, client_ip,
+    mac_of, only,
 };
 use super::process::ms_between;
 use super::scenario::{FAULTS, ms};
