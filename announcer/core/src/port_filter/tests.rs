@@ -28,7 +28,7 @@ fn addresses_with_ports(addresses: u16, of_each: u16) -> AllowedPorts {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn the_table_is_made_with_the_octets_that_nft_sends() {
+fn install_batch_equals_nft_recording() {
     let guarded = AllowedPorts::from([
         ("192.0.2.7".parse().unwrap(), ports(&[(Protocol::Tcp, 80)])),
         ("fd00::7".parse().unwrap(), ports(&[(Protocol::Udp, 53)])),
@@ -45,14 +45,14 @@ fn the_table_is_made_with_the_octets_that_nft_sends() {
 }
 
 #[test]
-fn without_an_address_the_table_is_there_and_empty() {
+fn table_without_addresses_is_installed_empty() {
     let all = batches(&AllowedPorts::new());
     // 3 for the table, 4 sets, a chain, 10 rules.
-    assert_eq!(all.iter().map(|it| it.last_sequence(0)).collect::<Vec<_>>(), [18]);
+    assert_eq!(all.iter().map(|batch| batch.last_sequence(0)).collect::<Vec<_>>(), [18]);
 }
 
 #[test]
-fn an_address_that_has_the_port_of_dhcp_as_its_own_has_it_once() {
+fn dhcp_port_of_a_service_is_added_once() {
     let own = ports(&[(Protocol::Udp, 68)]);
     let ip = "192.0.2.7".parse().unwrap();
     let with = batches(&AllowedPorts::from([(ip, own)]));
@@ -60,7 +60,7 @@ fn an_address_that_has_the_port_of_dhcp_as_its_own_has_it_once() {
 }
 
 #[test]
-fn a_thousand_addresses_of_each_family_with_two_ports_are_one_transaction() {
+fn two_thousand_addresses_fit_one_batch() {
     let mut guarded = addresses_with_ports(1_000, 2);
     let four =
         |number: u16| IpAddr::from([10, 0, number.to_be_bytes()[0], number.to_be_bytes()[1]]);
@@ -69,7 +69,7 @@ fn a_thousand_addresses_of_each_family_with_two_ports_are_one_transaction() {
 }
 
 #[test]
-fn every_batch_fits_into_the_socket_buffer_and_no_address_is_in_two_batches() {
+fn batches_fit_socket_buffer_and_share_no_address() {
     let mut guarded = addresses_with_ports(1_000, 20);
     guarded.extend(addresses_with_ports(1, 7_998));
     let all = batches(&guarded);

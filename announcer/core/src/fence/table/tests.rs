@@ -18,7 +18,7 @@ fn both() -> [IpAddr; 2] {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn the_table_is_made_with_the_octets_that_nft_sends() {
+fn install_batch_equals_nft_recording() {
     let batch =
         install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &both(), LIFETIME);
     let nft = parse_recording(include_str!(concat!(
@@ -30,7 +30,7 @@ fn the_table_is_made_with_the_octets_that_nft_sends() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn addresses_are_protected_with_the_octets_that_nft_sends() {
+fn add_addresses_batch_equals_nft_recording() {
     let nft = parse_recording(include_str!(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/testdata/nft_fence_add_addresses.hex"
@@ -42,7 +42,7 @@ fn addresses_are_protected_with_the_octets_that_nft_sends() {
 }
 
 #[test]
-fn an_address_that_is_named_twice_stands_in_a_batch_once() {
+fn duplicate_address_is_sent_once() {
     let [four, six] = both();
     let once = add_addresses(&name(), &Layout::default(), &[four, six], LIFETIME);
     assert_eq!(add_addresses(&name(), &Layout::default(), &[six, four, six, four], LIFETIME), once);
@@ -53,13 +53,13 @@ fn an_address_that_is_named_twice_stands_in_a_batch_once() {
 }
 
 #[test]
-fn without_addresses_the_batch_is_empty() {
+fn batch_without_addresses_is_empty() {
     assert!(add_addresses(&name(), &Layout::default(), &[], LIFETIME).is_empty());
     assert!(remove_addresses(&name(), &Layout::default(), &[]).is_empty());
 }
 
 #[test]
-fn only_the_last_request_of_a_batch_asks_for_an_acknowledgement() {
+fn only_last_request_asks_for_ack() {
     let batch =
         install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &[], LIFETIME);
     let octets = batch.encode(u32::MAX);
@@ -78,7 +78,7 @@ fn only_the_last_request_of_a_batch_asks_for_an_acknowledgement() {
 }
 
 #[test]
-fn many_addresses_fit_into_the_buffer_of_a_socket() {
+fn largest_batch_fits_socket_buffer() {
     let sixes: Vec<IpAddr> = (0..MAX_ADDRESSES)
         .map(|number| IpAddr::from(u128::try_from(number).unwrap().to_be_bytes()))
         .collect();
@@ -88,7 +88,7 @@ fn many_addresses_fit_into_the_buffer_of_a_socket() {
 
 proptest! {
     #[test]
-    fn a_batch_is_a_sequence_of_complete_messages(
+    fn batch_has_complete_messages_in_sequence(
         addresses in prop::collection::vec(any::<IpAddr>(), 0..64), first in any::<u32>(),
     ) {
         let batch = add_addresses(&name(), &Layout::default(), &addresses, LIFETIME);

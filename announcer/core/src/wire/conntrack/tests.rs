@@ -18,7 +18,7 @@ fn entry() -> ConntrackEntry {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn a_list_of_the_kernel_is_read_to_its_end() {
+fn recorded_dump_is_decoded() {
     let octets = recorded_dump();
     let reports: Vec<_> = ConntrackMessages::new(&octets).collect();
     let addresses = ["192.0.2.9", "192.0.2.7", "10.0.0.5", "192.0.2.9"];
@@ -31,7 +31,7 @@ fn a_list_of_the_kernel_is_read_to_its_end() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn a_delete_request_has_the_same_tuple_as_that_of_conntrack_and_the_id() {
+fn delete_request_has_recorded_tuple_and_id() {
     let ours = delete_requests(&[entry()], 7);
     let theirs = parse_recording(include_str!(concat!(
         env!("CARGO_MANIFEST_DIR"),
@@ -47,7 +47,7 @@ fn a_delete_request_has_the_same_tuple_as_that_of_conntrack_and_the_id() {
 }
 
 #[test]
-fn only_the_last_of_many_delete_requests_asks_for_an_acknowledgement() {
+fn only_last_delete_request_asks_for_ack() {
     let octets = delete_requests(&[entry(), entry(), entry()], u32::MAX);
     let one = octets.len() / 3;
     let flags = |place: usize| u16::from_ne_bytes([octets[place + 6], octets[place + 7]]);
@@ -70,7 +70,7 @@ fn errors_and_acknowledgements_are_distinguished() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn an_entry_that_is_cut_anywhere_is_an_error_and_the_end() {
+fn truncated_entry_is_rejected_and_ends_decoding() {
     let octets = recorded_dump();
     for length in 1..240 {
         let reports: Vec<_> = ConntrackMessages::new(&octets[..length]).collect();
@@ -80,13 +80,13 @@ fn an_entry_that_is_cut_anywhere_is_an_error_and_the_end() {
 
 proptest! {
     #[test]
-    fn whatever_comes_is_read_or_refused(octets in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn random_bytes_cause_no_panic(octets in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = ConntrackMessages::new(&octets).count();
     }
 
     #[test]
     #[cfg(target_endian = "little")]
-    fn an_entry_with_one_octet_changed_is_read_or_refused(place in 0..240_usize, value in any::<u8>()) {
+    fn corrupt_entry_causes_no_panic(place in 0..240_usize, value in any::<u8>()) {
         let mut octets = recorded_dump();
         octets[place] = value;
         let _ = ConntrackMessages::new(&octets).count();

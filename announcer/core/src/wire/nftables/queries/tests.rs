@@ -53,7 +53,7 @@ fn refusal() -> NftResponse {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn what_the_kernel_answers_is_read() {
+fn recorded_responses_are_decoded() {
     let table = ResponseBody::Table { name: "kube-vip-svc/eth0".to_owned(), handle: 7 };
     assert_eq!(read(&TABLE), [Ok(NftResponse { sequence: 7, body: table })]);
     assert_eq!(
@@ -66,7 +66,7 @@ fn what_the_kernel_answers_is_read() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn an_acknowledgement_is_an_error_with_the_number_zero() {
+fn error_zero_is_an_ack() {
     let mut taken = REFUSAL;
     taken[16..20].fill(0);
     assert_eq!(read(&taken), [Ok(NftResponse { sequence: 9, body: ResponseBody::Ack })]);
@@ -74,15 +74,16 @@ fn an_acknowledgement_is_an_error_with_the_number_zero() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn several_messages_of_one_datagram_are_read_one_after_the_other() {
+fn messages_of_a_datagram_are_decoded_in_order() {
     let datagram = [&REFUSAL[..], &CHAIN, &LIST_END].concat();
-    let sequences: Vec<_> = read(&datagram).into_iter().map(|it| it.unwrap().sequence).collect();
+    let sequences: Vec<_> =
+        read(&datagram).into_iter().map(|response| response.unwrap().sequence).collect();
     assert_eq!(sequences, [9, 8, 10]);
 }
 
 #[test]
 #[cfg(target_endian = "little")]
-fn a_refusal_that_was_cut_inside_its_copy_of_the_request_is_whole() {
+fn error_with_truncated_request_is_decoded() {
     for length in 20..REFUSAL.len() {
         assert_eq!(read(&REFUSAL[..length]), [Ok(refusal())]);
     }
@@ -93,7 +94,7 @@ fn a_refusal_that_was_cut_inside_its_copy_of_the_request_is_whole() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn every_other_message_that_was_cut_is_refused_with_its_place() {
+fn truncated_message_is_rejected_with_its_offset() {
     for length in 1..CHAIN.len() {
         let datagram = [&TABLE[..], &CHAIN[..length]].concat();
         let read = read(&datagram);
@@ -104,7 +105,7 @@ fn every_other_message_that_was_cut_is_refused_with_its_place() {
 
 #[test]
 #[cfg(target_endian = "little")]
-fn a_table_without_name_or_number_and_bad_attributes_are_refused() {
+fn missing_or_invalid_attributes_are_rejected() {
     let lacks = |what| [Err(DecodeNftError::MissingAttribute { offset: 0, what })];
     let mut table = TABLE;
     table[22] = 0x3f;
@@ -120,7 +121,7 @@ fn a_table_without_name_or_number_and_bad_attributes_are_refused() {
 }
 
 #[test]
-fn a_message_shorter_than_its_own_header_ends_the_datagram() {
+fn message_shorter_than_its_header_ends_decoding() {
     let mut endless = LIST_END;
     endless[..4].copy_from_slice(&0_u32.to_ne_bytes());
     assert_eq!(read(&endless), [Err(DecodeNftError::Length { offset: 0 })]);
@@ -128,12 +129,12 @@ fn a_message_shorter_than_its_own_header_ends_the_datagram() {
 
 proptest! {
     #[test]
-    fn any_octets_are_read_to_an_end(octets in prop::collection::vec(any::<u8>(), 0..512)) {
+    fn decoding_of_random_bytes_ends(octets in prop::collection::vec(any::<u8>(), 0..512)) {
         prop_assert!(read(&octets).len() <= octets.len() / NLMSGHDR_LENGTH + 1);
     }
 
     #[test]
-    fn an_answer_with_wrong_octets_in_it_is_read_to_an_end(
+    fn decoding_of_corrupt_responses_ends(
         place in 0..CHAIN.len(), octet in any::<u8>(), end in 0..CHAIN.len(),
     ) {
         let mut datagram = [&TABLE[..], &CHAIN, &REFUSAL].concat();
