@@ -17,12 +17,10 @@
 
 pub mod manager;
 
-use crate::net::nftables::{
-    NetfilterError, NftablesTable, TableCondition, TableContents, address_from_key,
-    interface_exists, is_not_found, netfilter_io_error, read_tables, remove_stale_tables,
-};
+use crate::net::netfilter::NetfilterError;
+use crate::net::nftables::{InstanceTables, NftablesTable, TableCondition, interface_exists};
 use announcer_core::fence::table::{
-    self, ADDRESS_SETS, FAMILIES, HelloMatch, Layout, MAX_ADDRESSES, OPEN_SET,
+    self, ADDRESS_SETS, HelloMatch, Layout, MAX_ADDRESSES, OPEN_SET,
 };
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
@@ -75,14 +73,14 @@ impl Fence {
         if *begins_open {
             batch = batch.and(table::hold_open(&name, *timeout));
         }
-        Self::create(name, layout, &batch, more, lifetime)
+        Self::create(name, layout, batch, more, lifetime)
     }
 
     /// Creates the table with `batch`, and adds `more` addresses.
     fn create(
         name: TableName,
         layout: Layout,
-        batch: &Batch,
+        batch: Batch,
         more: &[IpAddr],
         lifetime: Duration,
     ) -> Result<Self, InstallFenceError> {
@@ -90,16 +88,12 @@ impl Fence {
         if !interface_exists(name.interface()) {
             return Err(InstallFenceError::NoInterface { name });
         }
-        let into_error = |error: NetfilterError| {
-            InstallFenceError::from_io(name.clone(), netfilter_io_error(error))
-        };
-        let mut table =
-            NftablesTable::create(TableFamily::Netdev, name.clone(), batch).map_err(into_error)?;
-        for chunk in more.chunks(MAX_ADDRESSES) {
-            table
-                .change(&table::add_addresses(&name, &layout, chunk, lifetime))
-                .map_err(into_error)?;
-        }
+        let more = more
+            .chunks(MAX_ADDRESSES)
+            .map(|chunk| table::add_addresses(&name, &layout, chunk, lifetime));
+        let batches = std::iter::once(batch).chain(more);
+        let table = NftablesTable::create(TableFamily::Netdev, name.clone(), batches)
+            .map_err(|error| InstallFenceError::from_io(name, error.into()))?;
         Ok(Self { table, layout })
     }
 
@@ -113,13 +107,8 @@ impl Fence {
         lifetime: Duration,
     ) -> Result<(), ChangeFenceError> {
         for chunk in addresses.chunks(MAX_ADDRESSES) {
-            let result = self.table.change(&table::add_addresses(
-                self.name(),
-                &self.layout,
-                chunk,
-                lifetime,
-            ));
-            result.map_err(|error| self.error("add addresses to", error))?;
+            let batch = table::add_addresses(self.table.name(), &self.layout, chunk, lifetime);
+            self.table.change(&batch).map_err(|error| self.error("add addresses to", error))?;
         }
         Ok(())
     }
@@ -130,74 +119,52 @@ impl Fence {
     /// [`ChangeFenceError`]; some of them may have been removed.
     pub fn remove_addresses(&mut self, addresses: &[IpAddr]) -> Result<(), ChangeFenceError> {
         for chunk in addresses.chunks(MAX_ADDRESSES) {
-            let result =
-                self.table.change(&table::remove_addresses(self.name(), &self.layout, chunk));
-            result.map_err(|error| self.error("remove addresses from", error))?;
+            let batch = table::remove_addresses(self.table.name(), &self.layout, chunk);
+            self.table
+                .change(&batch)
+                .map_err(|error| self.error("remove addresses from", error))?;
         }
         Ok(())
     }
 
-    /// Checks that the table is as it was installed. Should be called every few seconds.
+    /// Checks that the table is as it was installed.
     ///
     /// # Errors
-    /// [`ChangeFenceError::Refused`] if the kernel does not answer.
-    pub fn check(&mut self) -> Result<TableCondition, ChangeFenceError> {
-        let result = self.table.check();
-        result.map_err(|error| self.error("check", error))
+    /// The error of the kernel.
+    pub fn check(&self) -> io::Result<TableCondition> {
+        Ok(self.table.check()?)
     }
 
     /// Returns whether hellos of this process have opened the fence and keep it open.
     ///
     /// # Errors
-    /// [`ChangeFenceError`] if the kernel does not answer, or the table is gone.
-    pub fn is_open(&mut self) -> Result<bool, ChangeFenceError> {
-        self.table.has_elements(OPEN_SET).map_err(|error| self.error("check", error))
+    /// The error of the kernel, also if the table is gone.
+    pub fn is_open(&self) -> io::Result<bool> {
+        Ok(self.table.has_elements(OPEN_SET)?)
     }
 
     /// Removes the table, unless another process has replaced it.
     ///
     /// # Errors
     /// [`ChangeFenceError::Refused`]; it may still be installed.
-    pub fn uninstall(mut self) -> Result<(), ChangeFenceError> {
-        let senders = table::remove_sender_tables(self.name(), &self.layout);
+    pub fn uninstall(self) -> Result<(), ChangeFenceError> {
+        let senders = table::remove_sender_tables(self.table.name(), &self.layout);
         self.table.remove(senders).map_err(|error| self.error("remove", error))
     }
 
-    /// Returns the name of the table.
-    #[must_use]
-    pub const fn name(&self) -> &TableName {
-        self.table.name()
-    }
-
     fn error(&self, what: &'static str, error: NetfilterError) -> ChangeFenceError {
-        let name = self.name().clone();
+        let name = self.table.name().clone();
         match error {
             // The first request of a batch adds elements, which fails with ENOENT only if the table is missing.
-            NetfilterError::Rejected { place: 1, source } if is_not_found(&source) => {
+            NetfilterError::Rejected { place: 1, source }
+                if source.kind() == io::ErrorKind::NotFound =>
+            {
                 ChangeFenceError::Gone { name }
             }
-            error => ChangeFenceError::Refused { what, name, source: netfilter_io_error(error) },
+            error => ChangeFenceError::Refused { what, name, source: error.into() },
         }
     }
 }
-
-/// Removes the fences that a previous process of `instance` left on interfaces, except those in `except`. Fences of other
-/// instances stay. Returns the removed ones.
-///
-/// # Errors
-/// [`UninstallStaleFencesError`]; some may have been removed.
-pub fn uninstall_stale_fences(
-    instance: &str,
-    except: &[TableName],
-) -> Result<Vec<TableName>, UninstallStaleFencesError> {
-    let mut removed = BTreeSet::new();
-    for family in FAMILIES {
-        removed.extend(remove_stale_tables(family, TableKind::Fence, instance, except)?);
-    }
-    Ok(removed.into_iter().collect())
-}
-
-// Errors of fences, derived from errno values.
 
 /// Error when a fence is installed. Addresses then need short lifetimes, so that a dead process loses them soon.
 #[derive(Debug, thiserror::Error)]
@@ -225,7 +192,7 @@ pub enum InstallFenceError {
     },
 }
 
-/// Error when an installed fence is changed, checked or removed.
+/// Error when an installed fence is changed or removed.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeFenceError {
     /// Somebody has removed the table, mostly together with all others (`nft flush ruleset`).
@@ -246,11 +213,6 @@ pub enum ChangeFenceError {
         source: io::Error,
     },
 }
-
-/// Error when fences of a previous process are removed; some may still be installed.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot remove nftables fences of a previous process; retrying")]
-pub struct UninstallStaleFencesError(#[from] io::Error);
 
 impl InstallFenceError {
     /// Maps the kernel's error `source` for the fence `name`.
@@ -279,23 +241,28 @@ impl PreviousFences {
     /// Reads the fences of `instance`.
     #[must_use]
     pub fn read(instance: &str) -> Self {
-        let [vips4, vips6] = ADDRESS_SETS;
-        let tables = read_tables(TableKind::Fence, instance, &[OPEN_SET, vips4, vips6]);
-        let tables = tables.inspect_err(|error| {
+        Self::try_read(instance).unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot read the nftables fences of a previous process");
-        });
+            Self::default()
+        })
+    }
+
+    fn try_read(instance: &str) -> Result<Self, NetfilterError> {
+        let mut fences = InstanceTables::new(TableKind::Fence, instance.to_owned());
         let mut found = Self::default();
-        for TableContents { name, sets } in tables.unwrap_or_default() {
-            let Some((open, addresses)) = sets.split_first() else { continue };
-            let interface = InterfaceName(name.interface().to_owned());
-            let addresses = addresses.iter().flatten().filter_map(|key| address_from_key(key));
-            let vips: BTreeSet<Vip> = addresses.filter_map(|ip| Vip::new(ip).ok()).collect();
+        for table in fences.find(TableFamily::Netdev)? {
+            let interface = InterfaceName(table.name().interface().to_owned());
+            let is_open = table.has_elements(OPEN_SET)?;
+            let mut vips = BTreeSet::new();
+            for set in ADDRESS_SETS {
+                vips.extend(table.addresses(set)?.into_iter().flat_map(Vip::new));
+            }
             found.addresses.extend(vips.iter().map(|vip| (interface.clone(), vip.ip())));
-            if !open.is_empty() && !vips.is_empty() {
+            if is_open && !vips.is_empty() {
                 found.left_to_kernel.insert(interface, vips);
             }
         }
-        found
+        Ok(found)
     }
 }
 
@@ -315,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_the_kernel_are_distinguished() {
+    fn kernel_errors_are_distinguished() {
         assert!(matches!(error_for(libc::EPERM), InstallFenceError::Permission { .. }));
         for errno in [libc::ENOENT, libc::ENOMEM, libc::EBUSY, libc::ENOBUFS] {
             assert!(matches!(error_for(errno), InstallFenceError::Refused { .. }), "{errno}");

@@ -10,14 +10,15 @@
 mod connections;
 pub(crate) mod ipvs;
 
-use crate::net::nftables::{NetfilterError, NetfilterSocket, address_from_key, netfilter_io_error};
+use crate::net::netfilter::NetfilterError;
+use crate::net::nftables::{InstanceTables, NftablesTable};
 use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::{
     self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER, next_hop_name,
 };
 use announcer_core::forwarding::{MAX_SILENCE, TableState};
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::wire::nftables::{TableKind, TableName};
+use announcer_core::wire::nftables::TableKind;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -84,7 +85,7 @@ impl ForwardingMetrics {
 /// A table in the kernel.
 #[derive(Debug)]
 struct Table {
-    name: TableName,
+    kernel: NftablesTable,
     family: Family,
     /// Counters as they were read last.
     counters: BTreeMap<String, u64>,
@@ -105,11 +106,10 @@ struct InterfaceTables {
 /// Owner of all forwarding tables of this instance.
 #[derive(Debug)]
 pub struct ForwardingTables {
-    instance: String,
+    /// One for each of [`TABLE_KINDS`].
+    kinds: [InstanceTables; 2],
     clock: Clock,
     metrics: ForwardingMetrics,
-    /// Stays open: closing it would wait until the kernel has freed removed tables.
-    socket: NetfilterSocket,
     interfaces: BTreeMap<InterfaceName, InterfaceTables>,
     count_at: Time,
     rules_rx: watch::Receiver<RulesByInterface>,
@@ -126,12 +126,9 @@ impl ForwardingTables {
         clock: Clock,
         metrics: ForwardingMetrics,
     ) -> Option<(Self, ForwarderChannels)> {
-        let opened = NetfilterSocket::open().and_then(|mut socket| {
-            let found = find_tables(&mut socket, instance).map_err(netfilter_io_error)?;
-            Ok((socket, found))
-        });
-        let (mut socket, found) = match opened {
-            Ok(opened) => opened,
+        let mut kinds = TABLE_KINDS.map(|kind| InstanceTables::new(kind, instance.to_owned()));
+        let found = match find_tables(&mut kinds) {
+            Ok(found) => found,
             Err(error) if is_enabled => {
                 tracing::warn!(%error, "cannot use nftables, connections end when their VIP moves");
                 return None;
@@ -139,16 +136,14 @@ impl ForwardingTables {
             Err(_) => return None,
         };
         if !is_enabled {
-            found.iter().for_each(|table| table.remove(&mut socket));
+            found.iter().for_each(Table::remove);
             return None;
         }
         let (mut inherited, mut interfaces) = (BTreeMap::new(), BTreeMap::new());
         for table in found {
-            let interface = InterfaceName(table.name.interface().to_owned());
-            if let Err(error) =
-                table.read_rules(&mut socket, inherited.entry(interface.clone()).or_default())
-            {
-                tracing::warn!(table = %table.name, %error, "cannot read the nftables table of the previous process, its connections may end");
+            let interface = InterfaceName(table.kernel.name().interface().to_owned());
+            if let Err(error) = table.read_rules(inherited.entry(interface.clone()).or_default()) {
+                tracing::warn!(table = %table.kernel.name(), %error, "cannot read the nftables table of the previous process, its connections may end");
             }
             let on_interface: &mut InterfaceTables = interfaces.entry(interface).or_default();
             on_interface.renew_at = clock.now() + TABLE_LIFETIME;
@@ -164,10 +159,9 @@ impl ForwardingTables {
             metrics.connections.clone(),
         );
         let tables = Self {
-            instance: instance.to_owned(),
+            kinds,
             clock,
             metrics,
-            socket,
             interfaces,
             count_at: Time::START,
             rules_rx,
@@ -185,7 +179,7 @@ impl ForwardingTables {
     /// Keeps the tables up to date; never ends, and may be cancelled.
     pub(crate) async fn run(&mut self) {
         loop {
-            let has_tables = self.interfaces.values().any(|it| !it.tables.is_empty());
+            let has_tables = self.interfaces.values().any(|interface| !interface.tables.is_empty());
             tokio::select! {
                 Ok(()) = self.rules_rx.changed() => {}
                 () = sleep_until(has_tables.then(|| self.clock.instant(self.count_at))) => self.read_counters(),
@@ -207,10 +201,10 @@ impl ForwardingTables {
             if !is_due && rules == interface.rules.as_ref() {
                 continue;
             }
-            self.metrics.packets.inc_by(interface.read_counters(&mut self.socket, self.clock));
+            self.metrics.packets.inc_by(interface.read_counters(self.clock));
             interface.rules = rules.cloned();
             interface.renew_at = now + RENEW_INTERVAL;
-            let installed = interface.replace(&mut self.socket, &self.instance, name);
+            let installed = interface.replace(&mut self.kinds, name);
             interface.state.error = installed.err().map(|error| error.to_string());
             interface.state.installed_at = self.clock.now();
         }
@@ -220,14 +214,16 @@ impl ForwardingTables {
     fn read_counters(&mut self) {
         self.count_at = self.clock.now() + COUNTER_INTERVAL;
         for interface in self.interfaces.values_mut() {
-            self.metrics.packets.inc_by(interface.read_counters(&mut self.socket, self.clock));
+            self.metrics.packets.inc_by(interface.read_counters(self.clock));
         }
     }
 
     fn publish(&self) {
         self.tables_tx.send_if_modified(|published| {
             let mut has_changed = false;
-            for (name, interface) in self.interfaces.iter().filter(|(_, it)| it.rules.is_some()) {
+            for (name, interface) in
+                self.interfaces.iter().filter(|(_, tables)| tables.rules.is_some())
+            {
                 let known = published.entry(name.clone()).or_default();
                 known.counted_at = interface.state.counted_at;
                 has_changed |= *known != interface.state;
@@ -243,30 +239,33 @@ impl InterfaceTables {
     /// rules, and the old one after it has lost them.
     fn replace(
         &mut self,
-        socket: &mut NetfilterSocket,
-        instance: &str,
+        kinds: &mut [InstanceTables; 2],
         interface: &InterfaceName,
     ) -> io::Result<()> {
         let rules = self.rules.clone().unwrap_or_default();
         for family in FAMILIES {
             let mut current = None;
             if rules.has_family(family) {
-                let [a, b] = TABLE_KINDS.map(|kind| {
-                    TableName::new(kind, instance, &interface.0).map_err(io::Error::other)
-                });
+                let [a, b] = kinds.each_mut().map(|kind| kind.table(family.into(), &interface.0));
                 let (a, b) = (a?, b?);
-                let newest = self.tables.iter().rfind(|it| it.family == family);
-                let name = if newest.is_some_and(|it| it.name == a) { b } else { a };
-                self.tables.retain(|it| (it.family, &it.name) != (family, &name));
-                self.tables.push(Table { name: name.clone(), family, counters: BTreeMap::new() });
+                let newest = self.tables.iter().rfind(|table| table.family == family);
+                let mut kernel =
+                    if newest.is_some_and(|table| table.kernel.name() == a.name()) { b } else { a };
+                let name = kernel.name().clone();
                 let batches = table::install(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
-                let mut install = || batches.iter().try_for_each(|batch| socket.commit(batch));
                 // Another program may flush the ruleset between two batches, and an error ends all kept connections.
-                install().or_else(|_| install()).map_err(netfilter_io_error)?;
+                let installed =
+                    kernel.install(batches.clone()).or_else(|_| kernel.install(batches));
+                // After an error a part of it may be there.
+                self.tables.retain(|table| table.family != family || *table.kernel.name() != name);
+                self.tables.push(Table { kernel, family, counters: BTreeMap::new() });
+                installed?;
                 current = Some(name);
             }
-            let is_old = |it: &mut Table| it.family == family && Some(&it.name) != current.as_ref();
-            self.tables.extract_if(.., is_old).for_each(|table| table.remove(socket));
+            let is_old = |table: &mut Table| {
+                table.family == family && Some(table.kernel.name()) != current.as_ref()
+            };
+            self.tables.extract_if(.., is_old).for_each(|table| table.remove());
         }
         self.state.buckets = rules.buckets;
         self.state.sent.retain(|ip, _| rules.next_hops.contains_key(ip));
@@ -274,22 +273,22 @@ impl InterfaceTables {
     }
 
     /// Updates the state from the counters. Returns the number of packets that were forwarded since the last time.
-    fn read_counters(&mut self, socket: &mut NetfilterSocket, clock: Clock) -> u64 {
+    fn read_counters(&mut self, clock: Clock) -> u64 {
         let Some(rules) = self.rules.as_ref().filter(|_| self.state.error.is_none()) else {
             return 0;
         };
         let started_at = clock.now();
         let mut forwarded = 0_u64;
         for table in &mut self.tables {
-            let counters = socket.counters(table.family.into(), &table.name).unwrap_or_default();
+            let counters = table.kernel.counters().unwrap_or_default();
             if counters.is_empty() {
-                tracing::debug!(table = %table.name, "nftables table is gone, reinstalling it");
+                tracing::debug!(table = %table.kernel.name(), "nftables table is gone, reinstalling it");
                 self.renew_at = Time::START;
                 return forwarded;
             }
             let increase = |name: &str| {
-                let [now, before] =
-                    [&counters, &table.counters].map(|it| it.get(name).copied().unwrap_or(0));
+                let [now, before] = [&counters, &table.counters]
+                    .map(|counts| counts.get(name).copied().unwrap_or(0));
                 now.saturating_sub(before)
             };
             if increase(RECEIVED_COUNTER) > 0 {
@@ -309,32 +308,19 @@ impl InterfaceTables {
 }
 
 impl Table {
-    fn remove(&self, socket: &mut NetfilterSocket) {
-        if let Err(error) = socket.commit(&table::remove(&self.name, self.family)) {
-            let error = netfilter_io_error(error);
-            tracing::warn!(table = %self.name, %error, "failed to remove nftables table, its entries expire by themselves");
+    fn remove(&self) {
+        if let Err(error) = self.kernel.remove_by_name().map_err(io::Error::from) {
+            tracing::warn!(table = %self.kernel.name(), %error, "failed to remove nftables table, its entries expire by themselves");
         }
     }
 
     /// Adds the next hops and the former VIPs in this table to `rules`.
-    fn read_rules(
-        &self,
-        socket: &mut NetfilterSocket,
-        rules: &mut ForwardingRules,
-    ) -> Result<(), NetfilterError> {
-        let mut addresses = |set: &str| -> Result<Vec<IpAddr>, NetfilterError> {
-            let keys = socket.elements(self.family.into(), &self.name, set)?;
-            Ok(keys.iter().filter_map(|key| address_from_key(key)).collect())
-        };
-        let vips =
-            |addresses: Vec<IpAddr>| addresses.into_iter().filter_map(|ip| Vip::new(ip).ok());
-        rules.former.extend(vips(addresses(FORMER_SET)?).map(|vip| (vip, Time::START)));
-        for next_hop in addresses(NEXT_HOPS_SET)? {
-            rules
-                .next_hops
-                .entry(next_hop)
-                .or_default()
-                .extend(vips(addresses(&next_hop_name(next_hop))?));
+    fn read_rules(&self, rules: &mut ForwardingRules) -> Result<(), NetfilterError> {
+        let vips = |addresses: Vec<IpAddr>| addresses.into_iter().flat_map(Vip::new);
+        rules.former.extend(vips(self.kernel.addresses(FORMER_SET)?).map(|vip| (vip, Time::START)));
+        for next_hop in self.kernel.addresses(NEXT_HOPS_SET)? {
+            let forwarded = rules.next_hops.entry(next_hop).or_default();
+            forwarded.extend(vips(self.kernel.addresses(&next_hop_name(next_hop))?));
         }
         Ok(())
     }
@@ -343,19 +329,15 @@ impl Table {
 /// Returns whether conntrack picks up connections whose beginning it has not seen, as it does by default.
 fn is_tcp_loose() -> bool {
     !std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_tcp_loose")
-        .is_ok_and(|it| it.trim() == "0")
+        .is_ok_and(|value| value.trim() == "0")
 }
 
-fn find_tables(socket: &mut NetfilterSocket, instance: &str) -> Result<Vec<Table>, NetfilterError> {
+fn find_tables(kinds: &mut [InstanceTables; 2]) -> io::Result<Vec<Table>> {
     let mut found = Vec::new();
     for family in FAMILIES {
-        for kind in TABLE_KINDS {
-            let names = socket.tables(family.into(), kind, instance)?;
-            found.extend(names.into_iter().map(|name| Table {
-                name,
-                family,
-                counters: BTreeMap::new(),
-            }));
+        for kind in &mut *kinds {
+            let tables = kind.find(family.into())?.into_iter();
+            found.extend(tables.map(|kernel| Table { kernel, family, counters: BTreeMap::new() }));
         }
     }
     Ok(found)

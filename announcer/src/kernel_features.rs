@@ -1,7 +1,7 @@
 //! Asks the kernel which features of nftables it has: each once, when it is first needed. Versions say nothing, because
 //! distributions backport features and leave modules out.
 
-use crate::net::nftables::{NetfilterSocket, netfilter_io_error};
+use crate::net::nftables::check_batch;
 use announcer_core::kernel_features::{Consequence, KernelFeature, checks};
 use announcer_core::wire::nftables::{Batch, Hook};
 use std::collections::BTreeMap;
@@ -22,9 +22,7 @@ pub(crate) fn has(feature: KernelFeature) -> bool {
     if let Some(answer) = known {
         return answer;
     }
-    let checked = NetfilterSocket::open()
-        .and_then(|mut socket| socket.check(&check(feature)).map_err(netfilter_io_error));
-    let answer = match checked.map_err(|error| error.raw_os_error()) {
+    let answer = match check_batch(&check(feature)).map_err(|error| error.raw_os_error()) {
         Ok(()) => true,
         Err(Some(
             libc::ENOENT

@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod conntrack;
 pub mod link_monitor;
+pub(crate) mod netfilter;
 pub mod nftables;
 pub mod packet_socket;
 pub mod rtnetlink;

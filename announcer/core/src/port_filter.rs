@@ -27,14 +27,20 @@
 //! replies to connections that this node opens from a VIP are dropped, too.
 
 use crate::wire::ethernet::EtherType;
+use crate::wire::nftables::rule::{
+    FRAG_FRAG_OFF, IP_FRAG_OFF, META_L4PROTO, Rule, TH_DPORT, daddr,
+};
+use crate::wire::nftables::uapi::{
+    IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP,
+};
 use crate::wire::nftables::{
-    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableName, payload,
+    Batch, Element, ElementLifetime, Hook, KeyType, Set, TableFamily, TableName,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use types::address::Family;
 use types::kubernetes::{Protocol, ServicePort};
 
 /// Filtered addresses, each with its allowed ports.
@@ -53,9 +59,9 @@ const ALLOWED4_SET: Set =
 const ALLOWED6_SET: Set =
     Set { name: "allowed6", id: 4, key: KeyType::Ipv6Port, lifetime: ElementLifetime::Permanent };
 
-/// The filtered addresses of a process that restarts: they expire if no other process replaces the table.
-const EXPIRING4_SET: Set = Set { lifetime: ElementLifetime::TimeoutPerElement, ..GUARDED4_SET };
-const EXPIRING6_SET: Set = Set { lifetime: ElementLifetime::TimeoutPerElement, ..GUARDED6_SET };
+/// Each family with its sets of filtered addresses and of allowed ports.
+const FAMILIES: [(Family, Set, Set); 2] =
+    [(Family::V4, GUARDED4_SET, ALLOWED4_SET), (Family::V6, GUARDED6_SET, ALLOWED6_SET)];
 
 const INGRESS: &str = "ingress";
 
@@ -70,32 +76,48 @@ pub fn install(
     allowed_ports: &AllowedPorts,
     lifetime: Option<Duration>,
 ) -> impl Iterator<Item = Batch> {
-    let table = name.table();
     let mut chunks = split_chunks(allowed_ports).into_iter();
-    let empty_table = empty_table(name, lifetime);
-    let first = add_chunk(empty_table, table, &chunks.next().unwrap_or_default(), lifetime);
-    let further = chunks.map(move |chunk| add_chunk(Batch::default(), table, &chunk, lifetime));
-    std::iter::once(first).chain(further)
+    let first =
+        add_chunk(empty_table(name, lifetime), &chunks.next().unwrap_or_default(), lifetime);
+    let empty = Batch::new(TableFamily::Netdev, name.table());
+    std::iter::once(first)
+        .chain(chunks.map(move |chunk| add_chunk(empty.clone(), &chunk, lifetime)))
 }
 
 /// Returns the batch that creates the table with empty sets.
 fn empty_table(name: &TableName, lifetime: Option<Duration>) -> Batch {
-    let table = name.table();
-    let with_table = Batch::default().delete_table_if_present(table).add_table(table);
-    let [guarded4, guarded6] = match lifetime {
-        Some(_) => [&EXPIRING4_SET, &EXPIRING6_SET],
-        None => [&GUARDED4_SET, &GUARDED6_SET],
+    // The filtered addresses of a process that restarts expire if no other process replaces the table.
+    let lifetime =
+        lifetime.map_or(ElementLifetime::Permanent, |_| ElementLifetime::TimeoutPerElement);
+    Batch::new(TableFamily::Netdev, name.table())
+        .replace_table()
+        .add_set(&Set { lifetime, ..GUARDED4_SET }, None)
+        .add_set(&Set { lifetime, ..GUARDED6_SET }, None)
+        .add_set(&ALLOWED4_SET, None)
+        .add_set(&ALLOWED6_SET, None)
+        .add_device_chain(INGRESS, Hook::Ingress, name.interface())
+        .add_rules(INGRESS, rules(Family::V4, &GUARDED4_SET, &ALLOWED4_SET))
+        .add_rules(INGRESS, rules(Family::V6, &GUARDED6_SET, &ALLOWED6_SET))
+}
+
+fn rules(family: Family, guarded: &Set, allowed: &Set) -> [Rule; 5] {
+    let (protocol, fragment_offset, icmp) = match family {
+        Family::V4 => (EtherType::IPV4, IP_FRAG_OFF.and(&[0x1f, 0xff]), IPPROTO_ICMP),
+        Family::V6 => (EtherType::IPV6, FRAG_FRAG_OFF, IPPROTO_ICMPV6),
     };
-    let sets = [guarded4, guarded6, &ALLOWED4_SET, &ALLOWED6_SET];
-    let with_sets = sets.into_iter().fold(with_table, |batch, set| batch.add_set(table, set, None));
-    let with_chain = with_sets.add_chain(table, INGRESS, Hook::Ingress, name.interface());
-    let rules = FAMILIES.iter().flat_map(rules);
-    rules.fold(with_chain, |batch, rule| batch.add_rule(table, INGRESS, &rule))
+    let ip = || Rule::new().protocol(protocol);
+    [
+        ip().not_in_set(daddr(family), guarded).accept(),
+        ip().ne(fragment_offset, [0, 0]).accept(),
+        ip().l4proto(icmp).accept(),
+        ip().concat_in_set(&[daddr(family), META_L4PROTO, TH_DPORT], allowed).accept(),
+        ip().in_set(daddr(family), guarded).drop(),
+    ]
 }
 
 type Chunk<'a> = Vec<(&'a IpAddr, &'a Arc<BTreeSet<ServicePort>>)>;
 
-/// Splits `guarded` into parts that fit into one transaction each; all ports of an address are in the same part.
+/// Splits `allowed_ports` into parts that fit into one transaction each; all ports of an address are in the same part.
 fn split_chunks(allowed_ports: &AllowedPorts) -> Vec<Chunk<'_>> {
     let mut chunks: Vec<Chunk<'_>> = Vec::new();
     let mut remaining = 0_usize;
@@ -116,97 +138,29 @@ fn split_chunks(allowed_ports: &AllowedPorts) -> Vec<Chunk<'_>> {
     chunks
 }
 
-fn add_chunk(batch: Batch, table: &str, chunk: &Chunk<'_>, lifetime: Option<Duration>) -> Batch {
-    FAMILIES.iter().fold(batch, |batch, family| {
-        let in_family = chunk.iter().filter(|(ip, _)| ip.is_ipv4() == family.is_ipv4());
-        let (mut addresses, mut allowed) = (Vec::new(), Vec::new());
-        for (ip, ports) in in_family {
-            addresses.push(Element::from_address(**ip));
+fn add_chunk(batch: Batch, chunk: &Chunk<'_>, lifetime: Option<Duration>) -> Batch {
+    FAMILIES.iter().fold(batch, |batch, (family, guarded_set, allowed_set)| {
+        let (mut guarded, mut allowed) = (Vec::new(), Vec::new());
+        for (ip, ports) in chunk.iter().filter(|(ip, _)| Family::of(**ip) == *family) {
+            guarded.push(Element::from_address(**ip));
             let open: BTreeSet<_> = ports.iter().chain([&DHCP_CLIENT_PORT]).collect();
-            let open = open
-                .iter()
-                .map(|it| Element::with_port(**ip, protocol_number(it.protocol), it.port));
-            allowed.extend(open);
+            allowed.extend(open.into_iter().map(|port| port_element(**ip, port)));
         }
-        let with_addresses = batch.add_elements(table, family.guarded_set, &addresses, lifetime);
-        with_addresses.add_elements(table, family.allowed_set, &allowed, None)
+        batch.add_elements(guarded_set, &guarded, lifetime).add_elements(
+            allowed_set,
+            &allowed,
+            None,
+        )
     })
 }
 
-/// Returns the IP protocol number.
-const fn protocol_number(protocol: Protocol) -> u8 {
-    match protocol {
-        Protocol::Tcp => 6,
-        Protocol::Udp => 17,
-        Protocol::Sctp => 132,
-    }
-}
-
-/// Differences between the rules for IPv4 and IPv6.
-struct FamilyRules {
-    ether_type: EtherType,
-    guarded_set: &'static Set,
-    allowed_set: &'static Set,
-    icmp: u8,
-    /// Offset and length in bytes of the destination address (RFC 791 section 3.1, RFC 8200 section 3).
-    destination: (u8, u8),
-}
-
-const FAMILIES: [FamilyRules; 2] = [
-    FamilyRules {
-        ether_type: EtherType::IPV4,
-        guarded_set: &GUARDED4_SET,
-        allowed_set: &ALLOWED4_SET,
-        icmp: 1,
-        destination: (16, 4),
-    },
-    FamilyRules {
-        ether_type: EtherType::IPV6,
-        guarded_set: &GUARDED6_SET,
-        allowed_set: &ALLOWED6_SET,
-        icmp: 58,
-        destination: (24, 16),
-    },
-];
-
-impl FamilyRules {
-    fn is_ipv4(&self) -> bool {
-        self.ether_type == EtherType::IPV4
-    }
-
-    /// Loads the fragment offset, which is not zero in all fragments but the first.
-    fn load_fragment_offset(&self) -> [Expression; 2] {
-        if self.is_ipv4() {
-            let flags_and_offset = payload(HeaderBase::Network, 6, 2);
-            [flags_and_offset, Expression::Mask(vec![0x1f, 0xff])]
-        } else {
-            // RFC 8200 section 4.5: the fragment header.
-            let offset_and_flags = Expression::ExtensionHeader { header: 44, offset: 2, length: 2 };
-            [offset_and_flags, Expression::Mask(vec![0xff, 0xf8])]
-        }
-    }
-}
-
-fn rules(family: &FamilyRules) -> [Vec<Expression>; 5] {
-    use Expression::{Accept, Drop, Equal, InSet, NotEqual, NotInSet};
-    let (offset, length) = family.destination;
-    let destination = || payload(HeaderBase::Network, offset, length);
-    let at_register = |offset, load| Expression::AtRegisterOffset { offset, load: Box::new(load) };
-    let length = u32::from(length);
-    let transport = at_register(length, Expression::MetaKey(MetaKey::Transport));
-    let port = at_register(length.saturating_add(4), payload(HeaderBase::Transport, 2, 2));
-    let rule = |steps: Vec<Expression>| {
-        let ether_type = Equal(family.ether_type.0.to_be_bytes().to_vec());
-        [vec![Expression::MetaKey(MetaKey::Protocol), ether_type], steps].concat()
+fn port_element(ip: IpAddr, port: &ServicePort) -> Element {
+    let protocol = match port.protocol {
+        Protocol::Tcp => IPPROTO_TCP,
+        Protocol::Udp => IPPROTO_UDP,
+        Protocol::Sctp => IPPROTO_SCTP,
     };
-    let [place, mask] = family.load_fragment_offset();
-    [
-        rule(vec![destination(), NotInSet(family.guarded_set), Accept]),
-        rule(vec![place, mask, NotEqual(vec![0, 0]), Accept]),
-        rule(vec![Expression::MetaKey(MetaKey::Transport), Equal(vec![family.icmp]), Accept]),
-        rule(vec![destination(), transport, port, InSet(family.allowed_set), Accept]),
-        rule(vec![destination(), InSet(family.guarded_set), Drop]),
-    ]
+    Element::with_port(ip, protocol, port.port)
 }
 
 #[cfg(test)]

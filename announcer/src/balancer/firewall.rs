@@ -2,7 +2,7 @@
 
 use crate::balancer::tables::Tables;
 use crate::kernel_features;
-use crate::net::nftables::NetfilterError;
+use crate::net::netfilter::NetfilterError;
 use announcer_core::balancer::Frontend;
 use announcer_core::balancer::connection_counters::{self, ARRIVED, PASSED, counter_name};
 use announcer_core::balancer::firewall::{ConnectionCounts, DropDetector};
@@ -60,7 +60,9 @@ impl FirewallCheck {
         let mut blocked = BTreeSet::new();
         for family in served.iter().map(|(_, family)| *family).collect::<BTreeSet<_>>() {
             let counters = self.tables.counters(family)?;
-            for key @ (frontend, _) in served.iter().filter(|(_, it)| *it == family) {
+            for key @ (frontend, _) in
+                served.iter().filter(|(_, served_family)| *served_family == family)
+            {
                 let [arrived, passed] = [ARRIVED, PASSED].map(|chain| {
                     let name = counter_name(chain, frontend.protocol.number(), frontend.port);
                     counters.get(&name).copied().unwrap_or_default()

@@ -3,7 +3,6 @@
 use crate::balancer::tables::Tables;
 use crate::kernel_features;
 use crate::net::conntrack::flush_udp_flows;
-use crate::net::nftables::netfilter_io_error;
 use announcer_core::balancer::redirect::{self, KEEPALIVE_PORT, Options, Redirect};
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::wire::nftables::{TableKind, TableName, TableNameError};
@@ -40,8 +39,8 @@ impl RedirectTables {
             return Err(io::ErrorKind::Unsupported.into());
         }
         let has_fib = !wanted.is_empty() && kernel_features::has(KernelFeature::RouteTypes);
-        let vips = wanted.iter().map(|it| it.from.ip());
-        let served: BTreeSet<_> = vips.filter(|it| has_fib || local_vips.contains(it)).collect();
+        let vips = wanted.iter().map(|redirect| redirect.from.ip());
+        let served: BTreeSet<_> = vips.filter(|vip| has_fib || local_vips.contains(vip)).collect();
         let serve = |name: &TableName, family| redirect::set_served(name, family, &served);
         if !is_installed {
             let (before, ports) = (self.tables.ports().clone(), self.keepalive_ports(wanted)?);
@@ -50,21 +49,18 @@ impl RedirectTables {
                 redirect::install(name, family, wanted, Options { keepalive_port, has_fib })
                     .and(serve(name, family))
             };
-            self.tables.install(wanted, install).map_err(netfilter_io_error)?;
+            self.tables.install(wanted, install)?;
             // Without a change the table was gone, and flows have begun without it.
-            flush_udp(
-                wanted
-                    .symmetric_difference(&before)
-                    .chain(wanted.iter().filter(|_| before == *wanted)),
-            );
+            let unchanged = wanted.iter().filter(|_| before == *wanted);
+            flush_udp(wanted.symmetric_difference(&before).chain(unchanged));
         } else if served != self.served {
-            self.tables.change(serve).map_err(netfilter_io_error)?;
-            flush_udp(wanted.iter().filter(|it| !self.served.contains(&it.from.ip())));
+            self.tables.change(serve)?;
+            flush_udp(wanted.iter().filter(|redirect| !self.served.contains(&redirect.from.ip())));
         }
         for vip in &served {
             // The rule drops the datagram, which is reported as an error.
             let socket = self.keepalive_sockets.get(&Family::of(*vip));
-            drop(socket.map(|it| it.send_to(&[], (*vip, KEEPALIVE_PORT))));
+            drop(socket.map(|socket| socket.send_to(&[], (*vip, KEEPALIVE_PORT))));
         }
         self.served = served;
         Ok(())
@@ -75,7 +71,7 @@ impl RedirectTables {
         &mut self,
         redirects: &BTreeSet<Redirect>,
     ) -> io::Result<BTreeMap<Family, u16>> {
-        for ip in redirects.iter().map(|it| it.from.ip()) {
+        for ip in redirects.iter().map(|redirect| redirect.from.ip()) {
             if let Entry::Vacant(entry) = self.keepalive_sockets.entry(Family::of(ip)) {
                 let any: IpAddr = if ip.is_ipv4() {
                     Ipv4Addr::UNSPECIFIED.into()
@@ -87,14 +83,14 @@ impl RedirectTables {
         }
         self.keepalive_sockets
             .iter()
-            .map(|(family, it)| Ok((*family, it.local_addr()?.port())))
+            .map(|(family, socket)| Ok((*family, socket.local_addr()?.port())))
             .collect()
     }
 }
 
 fn flush_udp<'a>(changed: impl Iterator<Item = &'a Redirect>) {
-    let udp = changed.filter(|it| i32::from(it.protocol) == libc::IPPROTO_UDP);
-    let udp: BTreeSet<_> = udp.map(|it| it.from).collect();
+    let udp = changed.filter(|redirect| i32::from(redirect.protocol) == libc::IPPROTO_UDP);
+    let udp: BTreeSet<_> = udp.map(|redirect| redirect.from).collect();
     if let Some(Err(error)) = (!udp.is_empty()).then(|| flush_udp_flows(&udp)) {
         tracing::warn!(%error, "failed to delete conntrack entries, old UDP flows may get no answer");
     }

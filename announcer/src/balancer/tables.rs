@@ -1,6 +1,7 @@
 //! An nftables table of the load balancers in each address family.
 
-use crate::net::nftables::{NetfilterError, NftablesTable, TableCondition, remove_stale_tables};
+use crate::net::netfilter::NetfilterError;
+use crate::net::nftables::{InstanceTables, NftablesTable, TableCondition};
 use announcer_core::balancer::redirect::Redirect;
 use announcer_core::wire::nftables::{Batch, TableKind, TableName, TableNameError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,12 +19,9 @@ pub(super) struct Tables {
 impl Tables {
     /// Removes the tables that a crashed process has left.
     pub(super) fn new(kind: TableKind, instance: &str) -> Result<Self, TableNameError> {
-        let name = TableName::new(kind, instance, "all")?;
-        for family in [Family::V4, Family::V6] {
-            if let Err(error) = remove_stale_tables(family.into(), kind, instance, &[]) {
-                tracing::debug!(%error, "failed to remove nftables tables of a previous process");
-            }
-        }
+        let tables = InstanceTables::new(kind, instance.to_owned());
+        let name = tables.name("all")?;
+        tables.remove_stale([]);
         Ok(Self { name, by_family: BTreeMap::new(), ports: BTreeSet::new() })
     }
 
@@ -33,10 +31,9 @@ impl Tables {
     }
 
     /// Returns whether the tables have `ports`, and no other program has removed or replaced them.
-    pub(super) fn has(&mut self, ports: &BTreeSet<Redirect>) -> bool {
-        let is_intact =
-            |it: &mut NftablesTable| it.check().ok().is_none_or(|it| it == TableCondition::Intact);
-        *ports == self.ports && self.by_family.values_mut().all(is_intact)
+    pub(super) fn has(&self, ports: &BTreeSet<Redirect>) -> bool {
+        let mut conditions = self.by_family.values().flat_map(NftablesTable::check);
+        *ports == self.ports && conditions.all(|condition| condition == TableCondition::Intact)
     }
 
     /// Installs the tables for `ports` with the batches of `install`.
@@ -45,13 +42,10 @@ impl Tables {
         ports: &BTreeSet<Redirect>,
         install: impl Fn(&TableName, Family) -> Batch,
     ) -> Result<(), NetfilterError> {
-        let wanted = ports.iter().map(|it| Family::of(it.from.ip()));
+        let wanted = ports.iter().map(|port| Family::of(port.from.ip()));
         for family in wanted.chain(self.by_family.keys().copied()).collect::<BTreeSet<_>>() {
-            let table = NftablesTable::create(
-                family.into(),
-                self.name.clone(),
-                &install(&self.name, family),
-            )?;
+            let batch = install(&self.name, family);
+            let table = NftablesTable::create(family.into(), self.name.clone(), [batch])?;
             self.by_family.insert(family, table);
         }
         self.ports.clone_from(ports);
@@ -60,26 +54,24 @@ impl Tables {
 
     /// Applies the batch of `change` to each table.
     pub(super) fn change(
-        &mut self,
+        &self,
         change: impl Fn(&TableName, Family) -> Batch,
     ) -> Result<(), NetfilterError> {
         self.by_family
-            .iter_mut()
+            .iter()
             .try_for_each(|(family, table)| table.change(&change(&self.name, *family)))
     }
 
     /// Returns the counters of the table of `family`.
-    pub(super) fn counters(
-        &mut self,
-        family: Family,
-    ) -> Result<BTreeMap<String, u64>, NetfilterError> {
-        self.by_family.get_mut(&family).map_or(Ok(BTreeMap::new()), NftablesTable::counters)
+    pub(super) fn counters(&self, family: Family) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        self.by_family.get(&family).map_or(Ok(BTreeMap::new()), NftablesTable::counters)
     }
 }
 
 impl Drop for Tables {
     fn drop(&mut self) {
-        for error in self.by_family.values_mut().filter_map(|it| it.remove(Batch::default()).err())
+        for error in
+            self.by_family.values().filter_map(|table| table.remove(Batch::default()).err())
         {
             tracing::debug!(table = %self.name, %error, "failed to remove nftables table, it has no effect for long");
         }

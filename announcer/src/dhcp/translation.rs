@@ -2,15 +2,14 @@
 //! hardware address of the node.
 
 use crate::kernel_features;
-use crate::net::nftables::{NftablesTable, is_kept, netfilter_io_error, remove_stale_tables};
+use crate::net::nftables::{InstanceTables, NftablesTable};
 use crate::net::packet_socket::PacketSocket;
 use announcer_core::dhcp::frames::announcement;
 use announcer_core::dhcp::leases::Leases;
 use announcer_core::dhcp::mac_translation::{self, MacTranslations};
 use announcer_core::dhcp::plan::ParentInterface;
 use announcer_core::kernel_features::KernelFeature;
-use announcer_core::model::interface::InterfaceName;
-use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
+use announcer_core::wire::nftables::{Batch, TableFamily, TableKind};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -28,7 +27,7 @@ const SHUTDOWN_ROUND_TIME: Duration = Duration::from_millis(50);
 
 /// The tables of all interfaces.
 pub(super) struct TranslationTables {
-    instance: String,
+    instance: InstanceTables,
     /// By the name of their interface.
     tables: BTreeMap<String, NftablesTable>,
     installed: BTreeMap<ParentInterface, MacTranslations>,
@@ -40,11 +39,8 @@ pub(super) struct TranslationTables {
 impl TranslationTables {
     /// Removes the tables that a crashed process has left.
     pub(super) fn new(instance: String) -> Self {
-        if let Err(error) =
-            remove_stale_tables(TableFamily::Netdev, TableKind::MacTranslation, &instance, &[])
-        {
-            tracing::debug!(%error, "failed to remove nftables tables of a previous process");
-        }
+        let instance = InstanceTables::new(TableKind::MacTranslation, instance);
+        instance.remove_stale([]);
         Self {
             instance,
             tables: BTreeMap::new(),
@@ -62,23 +58,19 @@ impl TranslationTables {
     pub(super) fn sync(&mut self, wanted: BTreeMap<ParentInterface, MacTranslations>, now: Time) {
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
-            let is_kept = |(name, it): (&String, &mut NftablesTable)| {
-                is_kept("MAC translation", &InterfaceName(name.clone()), it.check())
-            };
-            if !self.tables.iter_mut().all(is_kept) {
+            if !self.tables.values().all(|table| table.verify("MAC translation")) {
                 self.refresh_at = now;
             }
         }
         if wanted == self.installed && now < self.refresh_at {
             return;
         }
-        let unused =
-            self.tables.extract_if(.., |name, _| !wanted.keys().any(|it| it.name == *name));
-        let mut results: Vec<_> = unused
-            .map(|(_, mut it)| it.remove(Batch::default()).map_err(netfilter_io_error))
-            .collect();
-        results.extend(wanted.iter().map(|(parent, it)| self.install(&parent.name, it)));
-        let errors = results.into_iter().filter_map(|it| Some(it.err()?.to_string()));
+        let is_wanted = |name: &str| wanted.keys().any(|parent| parent.name == name);
+        let unused = self.tables.extract_if(.., |name, _| !is_wanted(name));
+        let mut results: Vec<_> =
+            unused.map(|(_, table)| Ok(table.remove(Batch::default())?)).collect();
+        results.extend(wanted.iter().map(|(parent, macs)| self.install(&parent.name, macs)));
+        let errors = results.into_iter().filter_map(|result| Some(result.err()?.to_string()));
         for error in self.errors.update(errors) {
             tracing::warn!(%error, "failed to install nftables table, leased VIPs have the MAC address of this node");
         }
@@ -86,15 +78,13 @@ impl TranslationTables {
     }
 
     fn install(&mut self, parent: &str, translations: &MacTranslations) -> io::Result<()> {
-        let name = TableName::new(TableKind::MacTranslation, &self.instance, parent)
-            .map_err(io::Error::other)?;
+        let name = self.instance.name(parent).map_err(io::Error::other)?;
         let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
         let batch = mac_translation::install(&name, translations, ENTRY_LIFETIME, has_egress_hook);
         if let Some(table) = self.tables.get_mut(parent) {
-            return table.replace(&batch).map_err(netfilter_io_error);
+            return Ok(table.install([batch])?);
         }
-        let table =
-            NftablesTable::create(TableFamily::Netdev, name, &batch).map_err(netfilter_io_error)?;
+        let table = NftablesTable::create(TableFamily::Netdev, name, [batch])?;
         self.tables.insert(parent.to_owned(), table);
         Ok(())
     }
@@ -102,19 +92,14 @@ impl TranslationTables {
     /// Tells neighbors that the VIPs are at the hardware address of the node, and removes the tables.
     pub(super) async fn shut_down(&mut self, leases: &Leases, now: Time) {
         let mut accepting = self.installed.clone();
-        accepting.values_mut().for_each(|it| it.announced.clear());
+        accepting.values_mut().for_each(|macs| macs.announced.clear());
         self.sync(accepting, now);
         for parent in self.installed.keys() {
             let Ok(socket) = PacketSocket::open(parent.index) else { continue };
-            let on_parent = leases
-                .all()
-                .values()
-                .map(|it| it.wanted())
-                .filter(|it| it.parent.as_ref() == Ok(parent));
-            let frames: Vec<_> = on_parent
-                .flat_map(|it| &it.announced)
-                .map(|vip| announcement(vip.ip(), parent.mac))
-                .collect();
+            let wanted = leases.all().values().map(|lease| lease.wanted());
+            let on_parent = wanted.filter(|lease| lease.parent.as_ref() == Ok(parent));
+            let vips = on_parent.flat_map(|lease| &lease.announced);
+            let frames: Vec<_> = vips.map(|vip| announcement(vip.ip(), parent.mac)).collect();
             for _ in 0..SHUTDOWN_ROUNDS {
                 frames.iter().for_each(|frame| drop(socket.send(frame)));
                 tokio::time::sleep(SHUTDOWN_ROUND_TIME).await;

@@ -1,17 +1,15 @@
 //! Fences of all interfaces: installed before the first address, renewed, and installed again when somebody removes them.
 
-use crate::fence::{
-    ChangeFenceError, Fence, InstallFenceError, Opening, split_addresses, uninstall_stale_fences,
-};
+use crate::fence::{ChangeFenceError, Fence, InstallFenceError, Opening, split_addresses};
 use crate::kernel_features;
 use crate::net::addresses::Lifetime;
-use crate::net::nftables::is_kept;
+use crate::net::nftables::InstanceTables;
 use announcer_core::fence::table::{self, HelloMatch, Layout, WithoutEgress};
 use announcer_core::fence::{FenceRole, WantedFence, WantedFences};
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vip_groups::RESTART_TIME;
-use announcer_core::wire::nftables::{TableKind, TableName};
+use announcer_core::wire::nftables::TableKind;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -83,7 +81,7 @@ struct InstalledFence {
 /// All fences of this process.
 #[derive(Debug)]
 pub(crate) struct FenceManager {
-    instance: String,
+    tables: InstanceTables,
     /// How fences recognise our hellos; without hellos there are no fences.
     own_hello: Option<HelloMatch>,
     timeout: Duration,
@@ -96,7 +94,6 @@ pub(crate) struct FenceManager {
     started_at: Instant,
     /// Whether the fences of a previous process have been replaced or removed.
     cleaned_up: bool,
-    error_logged: bool,
     metrics: FenceMetrics,
 }
 
@@ -109,7 +106,7 @@ impl FenceManager {
         metrics: FenceMetrics,
     ) -> Self {
         Self {
-            instance,
+            tables: InstanceTables::new(TableKind::Fence, instance),
             own_hello,
             timeout,
             installed: BTreeMap::new(),
@@ -117,7 +114,6 @@ impl FenceManager {
             left_open,
             started_at: Instant::now(),
             cleaned_up: false,
-            error_logged: false,
             metrics,
         }
     }
@@ -129,7 +125,8 @@ impl FenceManager {
             self.metrics.remove(&link);
             uninstall(installed);
         }
-        self.blind.retain(|link, index| wanted.get(link).is_some_and(|it| it.index == *index));
+        self.blind
+            .retain(|link, index| wanted.get(link).is_some_and(|fence| fence.index == *index));
         if let Some(hello) = self.own_hello {
             wanted.iter().for_each(|(link, wanted)| self.sync_one(link, wanted, &hello));
         }
@@ -147,12 +144,12 @@ impl FenceManager {
         let mut begins_open = self.left_open.remove(link) && wanted.role == FenceRole::Owner;
         match self.installed.get_mut(link) {
             Some(None) => return,
-            Some(Some(it)) if it.index == wanted.index && it.fence.layout == layout(wanted) => {
-                let Err(error) = it.update(&wanted.addresses) else { return };
+            Some(Some(old)) if old.index == wanted.index && old.fence.layout == layout(wanted) => {
+                let Err(error) = old.update(&wanted.addresses) else { return };
                 tracing::warn!(%error, "failed to update nftables fence, reinstalling it");
             }
-            Some(Some(it)) => {
-                begins_open = it.index == wanted.index && it.fence.is_open().unwrap_or(false)
+            Some(Some(old)) => {
+                begins_open = old.index == wanted.index && old.fence.is_open().unwrap_or(false)
             }
             None => {}
         }
@@ -171,29 +168,24 @@ impl FenceManager {
         begins_open: bool,
     ) -> Option<InstalledFence> {
         let until = Instant::now() + ENTRY_TIMEOUT;
-        let name = TableName::new(TableKind::Fence, &self.instance, &link.0);
-        let name = name.inspect_err(|error| self.log_failure(error)).ok()?;
         let addresses = Vec::from_iter(wanted.addresses.iter().copied());
         let opening = Opening { hello: *hello, timeout: self.timeout, begins_open };
-        let fence = Fence::install(name, layout(wanted), &opening, &addresses, ENTRY_TIMEOUT);
-        let fence = fence.inspect_err(|error| self.log_failure(error)).ok()?;
-        self.error_logged = false;
+        let fence = self.tables.install(
+            &link.0,
+            |name| Fence::install(name, layout(wanted), &opening, &addresses, ENTRY_TIMEOUT),
+            |error, cause| {
+                tracing::warn!(%error, cause, "nftables fence unavailable, using short address lifetimes");
+            },
+        )?;
         let entries = FencedAddresses { addresses: Arc::clone(&wanted.addresses), until };
         Some(InstalledFence { fence, index: wanted.index, entries, closed_checks: Some(0) })
-    }
-
-    fn log_failure(&mut self, error: &dyn std::error::Error) {
-        if !std::mem::replace(&mut self.error_logged, true) {
-            let cause = error.source().map(ToString::to_string);
-            tracing::warn!(%error, cause, "nftables fence unavailable, using short address lifetimes");
-        }
     }
 
     /// Installs fences again that somebody has removed or that could not be installed, and renews their entries. Has to be called
     /// once a second.
     pub(crate) fn check(&mut self, wanted: &WantedFences) {
-        self.installed.retain(|link, installed| {
-            installed.as_mut().is_some_and(|it| is_kept("fence", link, it.fence.check()))
+        self.installed.retain(|_, slot| {
+            slot.as_ref().is_some_and(|installed| installed.fence.table.verify("fence"))
         });
         if !self.left_open.is_empty() && self.started_at.elapsed() > RESTART_TIME {
             self.left_open.clear();
@@ -208,10 +200,11 @@ impl FenceManager {
         // Longer than the time between two hellos, which is a tenth of the timeout at most.
         let max_checks =
             u32::try_from(self.timeout.as_secs()).unwrap_or(u32::MAX).saturating_add(2);
-        for (link, _) in wanted.iter().filter(|(_, it)| it.role == FenceRole::Owner && it.carrier) {
+        let sends_hellos = |fence: &WantedFence| fence.role == FenceRole::Owner && fence.carrier;
+        for (link, _) in wanted.iter().filter(|(_, fence)| sends_hellos(fence)) {
             let Some(slot) = self.installed.get_mut(link) else { continue };
             let Some(InstalledFence { fence, index, .. }) =
-                slot.take_if(|it| it.count_closed_check() >= max_checks)
+                slot.take_if(|installed| installed.count_closed_check() >= max_checks)
             else {
                 continue;
             };
@@ -230,8 +223,8 @@ impl FenceManager {
 
     /// Returns the addresses behind each fence; `None` for interfaces that should have one and have none.
     pub(crate) fn fenced(&self) -> BTreeMap<InterfaceName, Option<FencedAddresses>> {
-        let entries = |it: &Option<InstalledFence>| it.as_ref().map(|it| it.entries.clone());
-        self.installed.iter().map(|(link, it)| (link.clone(), entries(it))).collect()
+        let entries = |slot: &Option<InstalledFence>| Some(slot.as_ref()?.entries.clone());
+        self.installed.iter().map(|(link, slot)| (link.clone(), entries(slot))).collect()
     }
 
     /// Leaves the fences of `restarting` interfaces open, and the addresses behind them to the kernel, and removes all
@@ -256,12 +249,9 @@ impl FenceManager {
 
     /// Removes fences of a previous process that this one does not use.
     fn uninstall_stale(&self) {
-        let installed = self.installed.iter().filter(|(_, it)| it.is_some()).map(|(link, _)| link);
-        let name = |link: &InterfaceName| TableName::new(TableKind::Fence, &self.instance, &link.0);
-        let in_use: Vec<TableName> = installed.chain(&self.left_open).flat_map(name).collect();
-        if let Err(error) = uninstall_stale_fences(&self.instance, &in_use) {
-            tracing::debug!(%error, "failed to remove old nftables fences");
-        }
+        let installed =
+            self.installed.iter().filter_map(|(link, slot)| slot.as_ref().and(Some(link)));
+        self.tables.remove_stale(installed.chain(&self.left_open));
     }
 }
 
@@ -275,7 +265,7 @@ impl InstalledFence {
             return Ok(());
         }
         let new: Vec<_> =
-            wanted.iter().copied().filter(|it| is_due || !known.contains(it)).collect();
+            wanted.iter().copied().filter(|ip| is_due || !known.contains(ip)).collect();
         let gone: Vec<_> = known.difference(wanted).copied().collect();
         self.fence.add_addresses(&new, ENTRY_TIMEOUT)?;
         self.fence.remove_addresses(&gone)?;
@@ -297,12 +287,12 @@ impl InstalledFence {
 
     /// Leaves the fence open while this process restarts.
     fn leave_open(self) -> Result<(), InstallFenceError> {
-        let (name, layout) = (self.fence.name().clone(), self.fence.layout);
+        let (name, layout) = (self.fence.table.name().clone(), self.fence.layout);
         let addresses = Vec::from_iter(self.entries.addresses.iter().copied());
-        let ((first, more), lifetime) =
-            (split_addresses(&addresses), Lifetime::FENCE_ENTRY_TIMEOUT);
+        let (first, more) = split_addresses(&addresses);
+        let lifetime = Lifetime::FENCE_ENTRY_TIMEOUT;
         let batch = table::leave_open(&name, &layout, RESTART_TIME, first, lifetime);
-        Fence::create(name, layout, &batch, more, lifetime).map(drop)
+        Fence::create(name, layout, batch, more, lifetime).map(drop)
     }
 }
 
@@ -310,13 +300,13 @@ fn layout(wanted: &WantedFence) -> Layout {
     let WantedFence { index, ipv4, ipv6, .. } = *wanted;
     let lacks_egress = kernel_features::is_known_missing(KernelFeature::EgressHook);
     Layout {
-        others: wanted.others.iter().map(|it| it.0.clone()).collect(),
+        others: wanted.others.iter().map(|other| other.0.clone()).collect(),
         without_egress: lacks_egress.then_some(WithoutEgress { index, ipv4, ipv6 }),
     }
 }
 
 fn uninstall(installed: Option<InstalledFence>) {
-    if let Some(Err(error)) = installed.map(|it| it.fence.uninstall()) {
+    if let Some(Err(error)) = installed.map(|installed| installed.fence.uninstall()) {
         tracing::warn!(%error, "failed to remove nftables fence, it is replaced at next start");
     }
 }

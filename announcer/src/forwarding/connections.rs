@@ -2,9 +2,9 @@
 
 use crate::forwarding::RulesByInterface;
 use crate::net::conntrack::for_each_entry;
-use crate::net::nftables::{NetfilterSocket, netfilter_io_error};
+use crate::net::netfilter::NetfilterSocket;
 use announcer_core::forwarding::CONVERGENCE_TIME;
-use announcer_core::wire::conntrack::{ConntrackEntry, NfProto};
+use announcer_core::wire::conntrack::ConntrackEntry;
 use prometheus_client::metrics::gauge::Gauge;
 use shared::clock::Clock;
 use std::collections::{BTreeMap, HashSet};
@@ -39,7 +39,7 @@ pub(super) async fn run_counter(
     let mut logged_errors = LogOnce::new();
     loop {
         let former: BTreeMap<Vip, Time> =
-            rules_rx.borrow().values().flat_map(|it| it.former.clone()).collect();
+            rules_rx.borrow().values().flat_map(|rules| rules.former.clone()).collect();
         let started_at = clock.now();
         let empty = former.keys().map(|vip| (*vip, HashSet::new())).collect();
         let found = if former.is_empty() {
@@ -66,7 +66,8 @@ pub(super) async fn run_counter(
             (known, known_at) = (found, started_at);
         }
         let pause = clock.now().since(started_at).saturating_mul(PAUSE_FACTOR);
-        let has_former = |rules: &RulesByInterface| rules.values().any(|it| !it.former.is_empty());
+        let has_former =
+            |all: &RulesByInterface| all.values().any(|rules| !rules.former.is_empty());
         if former.is_empty() && rules_rx.wait_for(has_former).await.is_err() {
             return;
         }
@@ -76,9 +77,9 @@ pub(super) async fn run_counter(
 
 /// Adds the open TCP connections that kube-proxy has translated to `connections`, for the VIPs that it has.
 fn find_connections(mut connections: Connections) -> io::Result<Connections> {
-    let mut socket = NetfilterSocket::open()?;
+    let socket = NetfilterSocket::open()?;
     let deadline = Instant::now() + COUNT_TIMEOUT;
-    for (family, protocol) in [(Family::V4, NfProto::V4), (Family::V6, NfProto::V6)] {
+    for family in [Family::V4, Family::V6] {
         if !connections.keys().any(|vip| vip.family() == family) {
             continue;
         }
@@ -92,7 +93,7 @@ fn find_connections(mut connections: Connections) -> io::Result<Connections> {
                 ids.insert(entry.id());
             }
         };
-        for_each_entry(&mut socket, protocol, deadline, add).map_err(netfilter_io_error)?;
+        for_each_entry(&socket, family, deadline, add)?;
     }
     Ok(connections)
 }

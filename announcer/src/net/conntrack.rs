@@ -3,14 +3,15 @@
 //! All entries of a family are dumped, and matching ones are deleted one by one: that handles any number of addresses
 //! at once, in any of the four places where an entry has one, and works with every kernel. Requires CAP_NET_ADMIN.
 
-use crate::net::nftables::{NetfilterError, NetfilterSocket, netfilter_io_error};
+use crate::net::netfilter::{NetfilterError, NetfilterSocket};
 use announcer_core::wire::conntrack::{
-    self, ConntrackEntry, ConntrackMessage, ConntrackMessages, NfProto, dump_request,
+    self, ConntrackEntry, ConntrackMessage, ConntrackMessages, dump_request,
 };
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
+use types::address::Family;
 
 /// Time limit for one family; a dump of 100,000 entries takes about a tenth of a second.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,14 +54,9 @@ fn flush(
     addresses: &BTreeSet<IpAddr>,
     is_stale: impl Fn(&ConntrackEntry) -> bool,
 ) -> io::Result<usize> {
-    let mut socket = NetfilterSocket::open()?;
+    let socket = NetfilterSocket::open()?;
     let mut deleted_count = 0_usize;
-    for (family, is_of_family) in
-        [(NfProto::V4, IpAddr::is_ipv4 as fn(&IpAddr) -> bool), (NfProto::V6, IpAddr::is_ipv6)]
-    {
-        if !addresses.iter().any(is_of_family) {
-            continue;
-        }
+    for family in addresses.iter().copied().map(Family::of).collect::<BTreeSet<_>>() {
         let deadline = Instant::now() + FLUSH_TIMEOUT;
         let mut found = Vec::new();
         let collect = |entry: ConntrackEntry| {
@@ -68,10 +64,9 @@ fn flush(
                 found.push(entry);
             }
         };
-        for_each_entry(&mut socket, family, deadline, collect).map_err(netfilter_io_error)?;
+        for_each_entry(&socket, family, deadline, collect)?;
         for batch in found.chunks(DELETE_BATCH_SIZE) {
-            deleted_count = deleted_count
-                .saturating_add(delete_entries(&mut socket, batch).map_err(netfilter_io_error)?);
+            deleted_count = deleted_count.saturating_add(delete_entries(&socket, batch)?);
             check_deadline(deadline)?;
         }
     }
@@ -87,8 +82,8 @@ fn check_deadline(deadline: Instant) -> io::Result<()> {
 
 /// Passes each entry of `family` to `on_entry`.
 pub(crate) fn for_each_entry(
-    socket: &mut NetfilterSocket,
-    family: NfProto,
+    socket: &NetfilterSocket,
+    family: Family,
     deadline: Instant,
     mut on_entry: impl FnMut(ConntrackEntry),
 ) -> Result<(), NetfilterError> {
@@ -97,7 +92,9 @@ pub(crate) fn for_each_entry(
         check_deadline(deadline)?;
         for report in ConntrackMessages::new(datagram) {
             match report? {
-                (reply_to, ConntrackMessage::Entry(it)) if reply_to == sequence => on_entry(it),
+                (reply_to, ConntrackMessage::Entry(entry)) if reply_to == sequence => {
+                    on_entry(entry)
+                }
                 (reply_to, ConntrackMessage::End) if reply_to == sequence => return Ok(true),
                 (reply_to, ConntrackMessage::Error { errno }) if reply_to == sequence => {
                     return Err(io::Error::from_raw_os_error(errno).into());
@@ -109,16 +106,16 @@ pub(crate) fn for_each_entry(
     })
 }
 
-/// Deletes `connections`, and returns how many of them existed.
+/// Deletes `entries`, and returns how many of them existed.
 fn delete_entries(
-    socket: &mut NetfilterSocket,
-    connections: &[ConntrackEntry],
+    socket: &NetfilterSocket,
+    entries: &[ConntrackEntry],
 ) -> Result<usize, NetfilterError> {
-    let count = u32::try_from(connections.len()).unwrap_or(u32::MAX);
+    let count = u32::try_from(entries.len()).unwrap_or(u32::MAX);
     let first = socket.reserve_sequences(count);
     let last = first.wrapping_add(count).wrapping_sub(1);
-    let mut deleted = connections.len();
-    socket.exchange(&conntrack::delete_requests(connections, first), |datagram| {
+    let mut deleted = entries.len();
+    socket.exchange(&conntrack::delete_requests(entries, first), |datagram| {
         for report in ConntrackMessages::new(datagram) {
             let (sequence, message) = report?;
             if sequence.wrapping_sub(first) >= count {

@@ -1,302 +1,28 @@
-//! Netlink socket for netfilter (netlink(7), NETLINK_NETFILTER): sends one request or batch at a time and reads its
-//! response.
+//! The nftables tables of this program: installed, verified, read and removed. No other module sends a batch.
 //!
-//! The kernel processes a request while it is sent, so the response is there when sending returns. Sending blocks while
-//! another process's transaction is running; so this must not be used on a thread that must not be late.
+//! Every call may wait for a transaction of another program (see `netfilter.rs`). Closing a socket waits, too, until the kernel has
+//! freed removed tables.
 
+use crate::net::netfilter::{NetfilterError, NetfilterSocket};
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::wire::conntrack::DecodeConntrackError;
-use announcer_core::wire::nftables::queries::{
-    DecodeNftError, NftResponse, NftResponses, ResponseBody, dump_counters_request,
-    dump_elements_request, dump_tables_request, get_chain_request, get_table_request,
+use announcer_core::wire::nftables::queries::{NftResponse, NftResponses, Query, ResponseBody};
+use announcer_core::wire::nftables::{
+    Batch, RuleCounts, TableFamily, TableKind, TableName, TableNameError,
 };
-use announcer_core::wire::nftables::{Batch, RuleCounts, TableFamily, TableKind, TableName};
-use socket2::{Domain, Protocol, Socket, Type};
-use std::collections::BTreeMap;
+use socket2::{Domain, Socket, Type};
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::io::{self, Read};
+use std::io;
 use std::net::IpAddr;
-use std::time::Duration;
+use std::sync::Arc;
 
-/// Timeout for a response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Receive buffer, larger than any response. Only an error message, which quotes the request, can be longer; cutting it
-/// off does no harm.
-const RECEIVE_BUFFER_LEN: usize = 32 << 10;
-/// Datagrams that are read before a response has to be complete: errors of single requests, parts of a dump.
-const MAX_DATAGRAMS: usize = 4_096;
-/// The default limit of most kernels (`net.core.wmem_max`).
-const SEND_BUFFER: usize = 208 << 10;
-
-/// A socket for nftables and conntrack of this network namespace.
-#[derive(Debug)]
-pub(crate) struct NetfilterSocket {
-    socket: Socket,
-    sequence: u32,
-}
-
-/// Error of a request.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum NetfilterError {
-    /// The kernel rejected a request; nothing of its batch was applied.
-    #[error("the kernel rejected request {place}")]
-    Rejected {
-        /// Number of the request in its batch, from 1; 0 is the batch itself.
-        place: u32,
-        /// Error of the kernel.
-        #[source]
-        source: io::Error,
-    },
-    /// The socket failed or timed out.
-    #[error("the netlink socket for nftables and conntrack failed")]
-    Socket(#[from] io::Error),
-    /// The response cannot be decoded.
-    #[error("cannot decode the kernel's response")]
-    Decode(#[from] DecodeNftError),
-    /// A conntrack message cannot be decoded.
-    #[error("cannot decode a conntrack message, old connections to new VIPs are kept")]
-    DecodeConnection(#[from] DecodeConntrackError),
-    /// The response has another type than expected.
-    #[error("unexpected response from the kernel")]
-    UnexpectedResponse,
-}
-
-impl NetfilterSocket {
-    /// Opens a socket in the network namespace of this thread.
-    ///
-    /// # Errors
-    /// The error of the kernel; EPROTONOSUPPORT if it has no netfilter.
-    pub(crate) fn open() -> io::Result<Self> {
-        let family = Domain::from(libc::AF_NETLINK);
-        let protocol = Protocol::from(libc::NETLINK_NETFILTER);
-        let socket = Socket::new(family, Type::RAW, Some(protocol))?;
-        socket.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-        socket.set_send_buffer_size(SEND_BUFFER)?;
-        Ok(Self { socket, sequence: 0 })
-    }
-
-    /// Applies all of `batch`, or nothing.
-    ///
-    /// # Errors
-    /// [`NetfilterError`]; after [`NetfilterError::Socket`] and [`NetfilterError::Decode`] the batch may have been applied.
-    pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
-        self.send_batch(batch, Batch::encode)
-    }
-
-    /// Asks whether the kernel would accept `batch`, and changes nothing.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    pub(crate) fn check(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
-        self.send_batch(batch, Batch::encode_check)
-    }
-
-    fn send_batch(
-        &mut self,
-        batch: &Batch,
-        encode: fn(&Batch, u32) -> Vec<u8>,
-    ) -> Result<(), NetfilterError> {
-        if batch.is_empty() {
-            return Ok(());
-        }
-        let first = self.sequence.wrapping_add(1);
-        let last = batch.last_sequence(first);
-        self.sequence = last.wrapping_add(1);
-        self.send(&encode(batch, first))?;
-        let mut rejection = None;
-        self.receive_responses(first, last, |response| {
-            let place = response.sequence.wrapping_sub(first);
-            if let ResponseBody::Error { errno } = response.body {
-                let source = io::Error::from_raw_os_error(errno);
-                rejection.get_or_insert(NetfilterError::Rejected { place, source });
-            }
-            // An error of the batch as a whole comes alone, or before all others.
-            response.sequence == last || place == 0
-        })?;
-        rejection.map_or(Ok(()), Err)
-    }
-
-    /// Sends the request that `build_request` builds for a sequence number, and returns its response.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    fn request(
-        &mut self,
-        build_request: impl FnOnce(u32) -> Vec<u8>,
-    ) -> Result<ResponseBody, NetfilterError> {
-        self.receive_list(build_request, |_| true)?.pop().ok_or(NetfilterError::UnexpectedResponse)
-    }
-
-    /// Sends the dump request that `build_request` builds for a sequence number, and returns all entries.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    fn dump(
-        &mut self,
-        build_request: impl FnOnce(u32) -> Vec<u8>,
-    ) -> Result<Vec<ResponseBody>, NetfilterError> {
-        let mut entries = self.receive_list(build_request, |body| *body == ResponseBody::End)?;
-        entries.pop();
-        Ok(entries)
-    }
-
-    /// Returns the keys of all elements of a set.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    pub(crate) fn elements(
-        &mut self,
-        family: TableFamily,
-        table: &TableName,
-        set: &str,
-    ) -> Result<SetKeys, NetfilterError> {
-        let parts =
-            self.dump(|sequence| dump_elements_request(family, table.table(), set, sequence))?;
-        let keys = parts.into_iter().filter_map(|part| match part {
-            ResponseBody::Elements { keys } => Some(keys),
-            _ => None,
-        });
-        Ok(keys.flatten().collect())
-    }
-
-    /// Returns the names of the tables that processes of `instance` created for `purpose`.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    pub(crate) fn tables(
-        &mut self,
-        family: TableFamily,
-        purpose: TableKind,
-        instance: &str,
-    ) -> Result<Vec<TableName>, NetfilterError> {
-        let tables = self.dump(|sequence| dump_tables_request(family, sequence))?;
-        let names = tables.into_iter().filter_map(|table| match table {
-            ResponseBody::Table { name, .. } => TableName::parse(purpose, instance, &name),
-            _ => None,
-        });
-        Ok(names.collect())
-    }
-
-    /// Returns the number of packets of each counter of a table; nothing if there is no such table.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    pub(crate) fn counters(
-        &mut self,
-        family: TableFamily,
-        table: &TableName,
-    ) -> Result<BTreeMap<String, u64>, NetfilterError> {
-        let objects =
-            self.dump(|sequence| dump_counters_request(family, table.table(), sequence))?;
-        let counters = objects.into_iter().filter_map(|object| match object {
-            ResponseBody::Counter { name, packets } => Some((name, packets)),
-            _ => None,
-        });
-        Ok(counters.collect())
-    }
-
-    /// Reads responses up to and including the one that `last` accepts.
-    fn receive_list(
-        &mut self,
-        build_request: impl FnOnce(u32) -> Vec<u8>,
-        last: impl Fn(&ResponseBody) -> bool,
-    ) -> Result<Vec<ResponseBody>, NetfilterError> {
-        self.sequence = self.sequence.wrapping_add(1);
-        let sequence = self.sequence;
-        self.send(&build_request(sequence))?;
-        let (mut entries, mut rejection) = (Vec::new(), None);
-        self.receive_responses(sequence, sequence, |response| {
-            if let ResponseBody::Error { errno } = response.body {
-                rejection = Some(io::Error::from_raw_os_error(errno));
-                return true;
-            }
-            let is_complete = last(&response.body);
-            entries.push(response.body);
-            is_complete
-        })?;
-        match rejection {
-            Some(source) => Err(NetfilterError::Rejected { place: 0, source }),
-            None => Ok(entries),
-        }
-    }
-
-    /// Reserves `count` sequence numbers, and returns the first.
-    pub(crate) const fn reserve_sequences(&mut self, count: u32) -> u32 {
-        let first = self.sequence.wrapping_add(1);
-        self.sequence = self.sequence.wrapping_add(count);
-        first
-    }
-
-    /// Sends `request` and passes each received datagram to `is_complete`, until that returns true.
-    ///
-    /// # Errors
-    /// [`NetfilterError`].
-    pub(crate) fn exchange(
-        &mut self,
-        request: &[u8],
-        is_complete: impl FnMut(&[u8]) -> Result<bool, NetfilterError>,
-    ) -> Result<(), NetfilterError> {
-        self.send(request)?;
-        self.receive_datagrams(is_complete)
-    }
-
-    fn send(&self, datagram: &[u8]) -> Result<(), NetfilterError> {
-        // A datagram is sent whole or not at all, so the returned length is not needed.
-        self.socket.send(datagram)?;
-        Ok(())
-    }
-
-    /// Passes the responses to the requests `first` to `last` to `is_complete`, until that returns true.
-    fn receive_responses(
-        &self,
-        first: u32,
-        last: u32,
-        mut is_complete: impl FnMut(NftResponse) -> bool,
-    ) -> Result<(), NetfilterError> {
-        self.receive_datagrams(|datagram| {
-            for response in NftResponses::new(datagram) {
-                let response = response?;
-                // Ignore late responses to an earlier request that failed.
-                let is_ours = response.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
-                if is_ours && is_complete(response) {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        })
-    }
-
-    /// Passes each received datagram to `is_complete`, until that returns true.
-    fn receive_datagrams(
-        &self,
-        mut is_complete: impl FnMut(&[u8]) -> Result<bool, NetfilterError>,
-    ) -> Result<(), NetfilterError> {
-        let mut buffer = vec![0; RECEIVE_BUFFER_LEN];
-        for _ in 0..MAX_DATAGRAMS {
-            let length = match (&self.socket).read(&mut buffer) {
-                Ok(length) => length,
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) => return Err(error.into()),
-            };
-            if is_complete(buffer.get(..length).unwrap_or_default())? {
-                return Ok(());
-            }
-        }
-        Err(NetfilterError::UnexpectedResponse)
-    }
-}
-
-// An nftables table of this program: created, checked and removed.
-//
-// Dropping the value leaves the table installed.
-
-/// A table that was created.
+/// A table of this program. Dropping the value leaves it in the kernel.
 #[derive(Debug)]
 pub(crate) struct NftablesTable {
-    socket: NetfilterSocket,
+    socket: Arc<NetfilterSocket>,
     family: TableFamily,
     name: TableName,
-    /// The kernel's handle of the table; it distinguishes it from another table of the same name.
+    /// The kernel's handle of the table as it was installed; it distinguishes it from another table of the same name.
     handle: u64,
     rule_counts: RuleCounts,
 }
@@ -304,235 +30,346 @@ pub(crate) struct NftablesTable {
 /// Result of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TableCondition {
-    /// The table is as it was created.
+    /// The table is as it was installed.
     Intact,
     /// Chains or rules are missing: somebody has flushed the table, or the interface was created again on a kernel
-    /// older than Linux 6.16. Create it again.
+    /// older than Linux 6.16. Install it again.
     Damaged,
-    /// The table does not exist any more. Create it again.
+    /// The table does not exist any more. Install it again.
     Gone,
-    /// Another table has its name, such as that of a saved ruleset, which may be of a previous process. Create it again.
+    /// Another table has its name, such as that of a saved ruleset, which may be of a previous process. Install it again.
     Replaced,
 }
 
 impl NftablesTable {
-    /// Creates the table `name` by applying `batch`.
-    ///
-    /// # Errors
-    /// The error of the kernel.
+    /// Installs a table, as [`Self::install`] does, on a socket of its own in the network namespace of this thread.
     pub(crate) fn create(
         family: TableFamily,
         name: TableName,
-        batch: &Batch,
+        batches: impl IntoIterator<Item = Batch>,
     ) -> Result<Self, NetfilterError> {
-        let socket = NetfilterSocket::open()?;
-        let mut table = Self { socket, family, name, handle: 0, rule_counts: RuleCounts::new() };
-        table.replace(batch)?;
+        let mut table = Self::new(Arc::new(NetfilterSocket::open()?), family, name);
+        table.install(batches)?;
         Ok(table)
     }
 
-    /// Creates the table anew by applying `batch`. The socket stays open: closing it waits until the kernel has freed the old one.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub(crate) fn replace(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
-        self.socket.commit(batch)?;
-        let (family, table) = (self.family, self.name.table());
-        let ResponseBody::Table { handle, .. } =
-            self.socket.request(|sequence| get_table_request(family, table, sequence))?
+    const fn new(socket: Arc<NetfilterSocket>, family: TableFamily, name: TableName) -> Self {
+        Self { socket, family, name, handle: 0, rule_counts: RuleCounts::new() }
+    }
+
+    pub(crate) const fn name(&self) -> &TableName {
+        &self.name
+    }
+
+    /// Applies `batches`, each in one transaction, up to the first error. The first replaces the table, and has the rules that
+    /// [`Self::check`] looks for.
+    pub(crate) fn install(
+        &mut self,
+        batches: impl IntoIterator<Item = Batch>,
+    ) -> Result<(), NetfilterError> {
+        let mut batches = batches.into_iter();
+        let first = batches.next().unwrap_or_default();
+        self.change(&first)?;
+        let Some(ResponseBody::Table { handle, .. }) =
+            self.query(Query::Table(self.name.table()))?.pop()
         else {
             return Err(NetfilterError::UnexpectedResponse);
         };
-        (self.handle, self.rule_counts) = (handle, batch.rule_counts());
-        Ok(())
+        (self.handle, self.rule_counts) = (handle, first.rule_counts());
+        batches.try_for_each(|batch| self.change(&batch))
     }
 
-    /// Applies `batch`, which changes the table.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub(crate) fn change(&mut self, batch: &Batch) -> Result<(), NetfilterError> {
-        self.socket.commit(batch)
+    /// Applies all of `batch`, or nothing. After an error other than [`NetfilterError::Rejected`] it may have been applied.
+    pub(crate) fn change(&self, batch: &Batch) -> Result<(), NetfilterError> {
+        send_batch(&self.socket, batch, Batch::encode)
     }
 
-    /// Checks that the table, and those of its name that the same batch created in other families, are as they were created.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub(crate) fn check(&mut self) -> Result<TableCondition, NetfilterError> {
-        let (family, name) = (self.family, self.name.clone());
-        match self.query(|sequence| get_table_request(family, name.table(), sequence))? {
+    /// Checks that the table, and those of its name that the same batch created in other families, are as they were installed.
+    pub(crate) fn check(&self) -> Result<TableCondition, NetfilterError> {
+        let table = self.name.table();
+        match if_present(self.query(Query::Table(table)))?.pop() {
             None => return Ok(TableCondition::Gone),
             Some(ResponseBody::Table { handle, .. }) if handle == self.handle => {}
             Some(_) => return Ok(TableCondition::Replaced),
         }
-        for ((family, chain), rules) in self.rule_counts.clone() {
-            let seen =
-                self.query(|sequence| get_chain_request(family, name.table(), &chain, sequence))?;
-            if seen != Some(ResponseBody::Chain { rules }) {
+        for ((family, chain), &rules) in &self.rule_counts {
+            let seen = if_present(query(&self.socket, *family, Query::Chain(table, chain)))?;
+            if seen != [ResponseBody::Chain { rules }] {
                 return Ok(TableCondition::Damaged);
             }
         }
         Ok(TableCondition::Intact)
     }
 
-    /// Returns the number of packets of each counter.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub(crate) fn counters(&mut self) -> Result<BTreeMap<String, u64>, NetfilterError> {
-        self.socket.counters(self.family, &self.name)
+    /// Returns false if the table has to be installed again, and logs that. `purpose` names it in the log.
+    pub(crate) fn verify(&self, purpose: &str) -> bool {
+        let interface = self.name.interface();
+        match self.check() {
+            Ok(TableCondition::Intact) => true,
+            Ok(TableCondition::Damaged | TableCondition::Gone | TableCondition::Replaced) => {
+                tracing::warn!(%interface, table = purpose, "nftables table was removed by another program, reinstalling it");
+                false
+            }
+            Err(error) => {
+                tracing::warn!(%interface, table = purpose, %error, "failed to check nftables table");
+                true
+            }
+        }
+    }
+
+    /// Returns the number of packets of each counter; nothing if the table is gone.
+    pub(crate) fn counters(&self) -> Result<BTreeMap<String, u64>, NetfilterError> {
+        let objects = self.query(Query::Counters(self.name.table()))?;
+        let counters = objects.into_iter().filter_map(|object| match object {
+            ResponseBody::Counter { name, packets } => Some((name, packets)),
+            _ => None,
+        });
+        Ok(counters.collect())
     }
 
     /// Returns whether `set` has any element.
-    ///
-    /// # Errors
-    /// The error of the kernel.
-    pub(crate) fn has_elements(&mut self, set: &str) -> Result<bool, NetfilterError> {
-        Ok(!self.socket.elements(TableFamily::Netdev, &self.name, set)?.is_empty())
+    pub(crate) fn has_elements(&self, set: &str) -> Result<bool, NetfilterError> {
+        Ok(!self.keys(set)?.is_empty())
     }
 
-    /// Removes the table and applies `also`, unless another process has replaced the table.
-    ///
-    /// # Errors
-    /// The error of the kernel; the table may still exist.
-    pub(crate) fn remove(&mut self, also: Batch) -> Result<(), NetfilterError> {
-        match self
-            .socket
-            .commit(&Batch::new(self.family).delete_table_by_handle(self.handle).and(also))
-        {
-            Err(error) if !is_missing(&error) => Err(error),
-            _ => Ok(()),
-        }
+    /// Returns the elements of a set of addresses.
+    pub(crate) fn addresses(&self, set: &str) -> Result<Vec<IpAddr>, NetfilterError> {
+        let parse = |key: &[u8]| {
+            let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
+            ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
+        };
+        Ok(self.keys(set)?.iter().filter_map(|key| parse(key)).collect())
     }
 
-    /// Returns the name of the table.
-    pub(crate) const fn name(&self) -> &TableName {
-        &self.name
+    fn keys(&self, set: &str) -> Result<Vec<Vec<u8>>, NetfilterError> {
+        let parts = self.query(Query::Elements(self.name.table(), set))?;
+        let keys = parts.into_iter().flat_map(|part| match part {
+            ResponseBody::Elements { keys } => keys,
+            _ => Vec::new(),
+        });
+        Ok(keys.collect())
     }
 
-    /// Returns the response to `build_request`, or `None` if the object does not exist.
-    fn query(
-        &mut self,
-        build_request: impl FnOnce(u32) -> Vec<u8>,
-    ) -> Result<Option<ResponseBody>, NetfilterError> {
-        match self.socket.request(build_request) {
-            Ok(said) => Ok(Some(said)),
-            Err(error) if is_missing(&error) => Ok(None),
-            Err(error) => Err(error),
-        }
+    /// Removes the table and applies `also`, unless the table is gone or another process has replaced it.
+    pub(crate) fn remove(&self, also: Batch) -> Result<(), NetfilterError> {
+        let delete = Batch::new(self.family, self.name.table()).delete_table_by_handle(self.handle);
+        if_present(self.change(&delete.and(also)))
+    }
+
+    /// Removes the table of this name, whoever has installed it.
+    pub(crate) fn remove_by_name(&self) -> Result<(), NetfilterError> {
+        self.change(&Batch::new(self.family, self.name.table()).delete_table_if_present())
+    }
+
+    fn query(&self, request: Query) -> Result<Vec<ResponseBody>, NetfilterError> {
+        query(&self.socket, self.family, request)
     }
 }
 
-/// Removes the tables that a previous process of `instance` created for `purpose`, except those in `except`. Those of
-/// other instances stay. Returns the removed ones.
+/// The tables of one kind that belong to an instance of this program, whichever process has installed them.
+#[derive(Debug)]
+pub(crate) struct InstanceTables {
+    kind: TableKind,
+    instance: String,
+    /// Shared by the tables of [`Self::table`] and [`Self::find`]. It stays open, so that dropping one of them waits for nothing.
+    socket: Option<Arc<NetfilterSocket>>,
+    error_logged: bool,
+}
+
+impl InstanceTables {
+    pub(crate) const fn new(kind: TableKind, instance: String) -> Self {
+        Self { kind, instance, socket: None, error_logged: false }
+    }
+
+    /// Returns the name of the table on `interface`.
+    pub(crate) fn name(&self, interface: &str) -> Result<TableName, TableNameError> {
+        TableName::new(self.kind, &self.instance, interface)
+    }
+
+    /// Returns the table on `interface`, which need not exist yet.
+    pub(crate) fn table(
+        &mut self,
+        family: TableFamily,
+        interface: &str,
+    ) -> io::Result<NftablesTable> {
+        let name = self.name(interface).map_err(io::Error::other)?;
+        Ok(NftablesTable::new(self.socket()?, family, name))
+    }
+
+    /// Returns the tables of `family` that the kernel has.
+    pub(crate) fn find(
+        &mut self,
+        family: TableFamily,
+    ) -> Result<Vec<NftablesTable>, NetfilterError> {
+        find_tables(&self.socket()?, family, self.kind, &self.instance)
+    }
+
+    /// Calls `install` with the name of the table on `interface`. Passes the first of several errors in a row to `log`, with its cause.
+    pub(crate) fn install<T, E: Error>(
+        &mut self,
+        interface: &str,
+        install: impl FnOnce(TableName) -> Result<T, E>,
+        log: impl FnOnce(&dyn Error, Option<String>),
+    ) -> Option<T> {
+        let result = self.name(interface).map(install);
+        let error: &dyn Error = match result {
+            Ok(Ok(installed)) => {
+                self.error_logged = false;
+                return Some(installed);
+            }
+            Ok(Err(ref error)) => error,
+            Err(ref error) => error,
+        };
+        if !std::mem::replace(&mut self.error_logged, true) {
+            log(error, error.source().map(ToString::to_string));
+        }
+        None
+    }
+
+    /// Removes the tables of previous processes: all but those on the interfaces `in_use`.
+    pub(crate) fn remove_stale<'a>(&self, in_use: impl IntoIterator<Item = &'a InterfaceName>) {
+        let in_use: Vec<_> =
+            in_use.into_iter().flat_map(|interface| self.name(&interface.0)).collect();
+        if let Err(error) = remove_stale_tables(self.kind, &self.instance, &in_use) {
+            tracing::debug!(kind = ?self.kind, %error, "failed to remove nftables tables of a previous process");
+        }
+    }
+
+    fn socket(&mut self) -> io::Result<Arc<NetfilterSocket>> {
+        let socket =
+            self.socket.take().map_or_else(|| NetfilterSocket::open().map(Arc::new), Ok)?;
+        Ok(Arc::clone(self.socket.insert(socket)))
+    }
+}
+
+/// Removes the tables of `kind` that processes of `instance` have installed, except those in `except`. Those of other instances
+/// stay. Returns the removed ones.
 ///
 /// # Errors
 /// The error of the kernel; some may have been removed.
-pub(crate) fn remove_stale_tables(
-    family: TableFamily,
-    purpose: TableKind,
+pub fn remove_stale_tables(
+    kind: TableKind,
     instance: &str,
     except: &[TableName],
 ) -> io::Result<Vec<TableName>> {
-    let mut socket = NetfilterSocket::open()?;
-    let tables = socket
-        .dump(|sequence| dump_tables_request(family, sequence))
-        .map_err(netfilter_io_error)?;
-    let mut removed = Vec::new();
-    for table in tables {
-        let ResponseBody::Table { name, handle } = table else { continue };
-        let Some(name) = TableName::parse(purpose, instance, &name) else { continue };
-        if except.contains(&name) {
-            continue;
-        }
-        match socket.commit(&Batch::new(family).delete_table_by_handle(handle)) {
-            Err(error) if !is_missing(&error) => return Err(netfilter_io_error(error)),
-            _ => removed.push(name),
+    let socket = Arc::new(NetfilterSocket::open()?);
+    let mut removed = BTreeSet::new();
+    for family in kind.families() {
+        let found = find_tables(&socket, *family, kind, instance)?;
+        for table in found.into_iter().filter(|table| !except.contains(&table.name)) {
+            table.remove(Batch::default())?;
+            removed.insert(table.name);
         }
     }
-    Ok(removed)
+    Ok(removed.into_iter().collect())
 }
 
-/// Contents of a table.
-pub(crate) struct TableContents {
-    /// Name of the table.
-    pub(crate) name: TableName,
-    /// Keys of the elements of each set.
-    pub(crate) sets: Vec<SetKeys>,
-}
-
-/// Keys of the elements of a set.
-pub(crate) type SetKeys = Vec<Vec<u8>>;
-
-/// Parses the key of an element of a set of addresses.
-pub(crate) fn address_from_key(key: &[u8]) -> Option<IpAddr> {
-    let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
-    ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
-}
-
-/// Returns the tables that processes of `instance` created for `purpose`, each with the elements of `sets`.
-///
-/// # Errors
-/// The error of the kernel.
-pub(crate) fn read_tables(
-    purpose: TableKind,
+fn find_tables(
+    socket: &Arc<NetfilterSocket>,
+    family: TableFamily,
+    kind: TableKind,
     instance: &str,
-    sets: &[&str],
-) -> Result<Vec<TableContents>, NetfilterError> {
-    let mut socket = NetfilterSocket::open()?;
-    let names = socket.tables(TableFamily::Netdev, purpose, instance)?;
-    let mut tables = Vec::new();
-    for name in names {
-        let elements: Result<_, _> =
-            sets.iter().map(|set| socket.elements(TableFamily::Netdev, &name, set)).collect();
-        tables.push(TableContents { sets: elements?, name });
+) -> Result<Vec<NftablesTable>, NetfilterError> {
+    let tables = query(socket, family, Query::Tables)?.into_iter().filter_map(|table| {
+        let ResponseBody::Table { name, handle } = table else { return None };
+        let name = TableName::parse(kind, instance, &name)?;
+        Some(NftablesTable { handle, ..NftablesTable::new(Arc::clone(socket), family, name) })
+    });
+    Ok(tables.collect())
+}
+
+/// Asks whether the kernel would accept `batch`, and changes nothing.
+pub(crate) fn check_batch(batch: &Batch) -> io::Result<()> {
+    Ok(send_batch(&NetfilterSocket::open()?, batch, Batch::encode_check)?)
+}
+
+fn send_batch(
+    socket: &NetfilterSocket,
+    batch: &Batch,
+    encode: fn(&Batch, u32) -> Vec<u8>,
+) -> Result<(), NetfilterError> {
+    if batch.is_empty() {
+        return Ok(());
     }
-    Ok(tables)
+    // The requests, BATCH_BEGIN and BATCH_END.
+    let first = socket.reserve_sequences(batch.last_sequence(0).wrapping_add(2));
+    let last = batch.last_sequence(first);
+    let mut rejection = None;
+    exchange(socket, &encode(batch, first), first, last, |response| {
+        let place = response.sequence.wrapping_sub(first);
+        if let ResponseBody::Error { errno } = response.body {
+            rejection.get_or_insert(rejected(place, errno));
+        }
+        // An error of the batch as a whole comes alone, or before all others.
+        response.sequence == last || place == 0
+    })?;
+    rejection.map_or(Ok(()), Err)
 }
 
-/// Converts to the kernel's error, if it is one.
-pub(crate) fn netfilter_io_error(error: NetfilterError) -> io::Error {
-    match error {
-        NetfilterError::Rejected { source, .. } | NetfilterError::Socket(source) => source,
-        other => io::Error::other(other),
-    }
+/// Returns the response to `request`, or all entries of a dump.
+fn query(
+    socket: &NetfilterSocket,
+    family: TableFamily,
+    request: Query,
+) -> Result<Vec<ResponseBody>, NetfilterError> {
+    let sequence = socket.reserve_sequences(1);
+    let (mut entries, mut rejection) = (Vec::new(), None);
+    exchange(socket, &request.encode(family, sequence), sequence, sequence, |response| {
+        match response.body {
+            ResponseBody::Error { errno } => {
+                rejection = Some(rejected(0, errno));
+                true
+            }
+            ResponseBody::End => true,
+            entry => {
+                entries.push(entry);
+                !request.is_dump()
+            }
+        }
+    })?;
+    rejection.map_or(Ok(entries), Err)
 }
 
-/// Returns whether the object of the request does not exist.
-fn is_missing(error: &NetfilterError) -> bool {
-    matches!(error, NetfilterError::Rejected { source, .. } if is_not_found(source))
+/// Sends `datagram`, and passes the responses to the requests `first` to `last` to `is_complete`, until that returns true.
+fn exchange(
+    socket: &NetfilterSocket,
+    datagram: &[u8],
+    first: u32,
+    last: u32,
+    mut is_complete: impl FnMut(NftResponse) -> bool,
+) -> Result<(), NetfilterError> {
+    socket.exchange(datagram, |received| {
+        for response in NftResponses::new(received) {
+            let response = response?;
+            // Ignore late responses to an earlier request that failed.
+            let is_ours = response.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
+            if is_ours && is_complete(response) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    })
 }
 
-pub(crate) fn is_not_found(error: &io::Error) -> bool {
-    error.raw_os_error() == Some(libc::ENOENT)
+fn rejected(place: u32, errno: i32) -> NetfilterError {
+    NetfilterError::Rejected { place, source: io::Error::from_raw_os_error(errno) }
 }
 
-/// Returns whether this network namespace has an interface `link`; true if that cannot be determined.
-pub(crate) fn interface_exists(link: &str) -> bool {
-    let probe = Socket::new(Domain::IPV4, Type::DGRAM, None)
-        .and_then(|socket| socket.bind_device(Some(link.as_bytes())));
-    probe.err().and_then(|error| error.raw_os_error()) != Some(libc::ENODEV)
-}
-
-/// Returns whether a table on `link` is kept, given the result of its check. `table_kind` is for the log.
-pub(crate) fn is_kept(
-    table_kind: &str,
-    link: &InterfaceName,
-    result: Result<TableCondition, impl Error>,
-) -> bool {
+/// Takes it for an empty result if the object of a request does not exist.
+fn if_present<T: Default>(result: Result<T, NetfilterError>) -> Result<T, NetfilterError> {
     match result {
-        Ok(TableCondition::Intact) => true,
-        Ok(TableCondition::Damaged | TableCondition::Gone | TableCondition::Replaced) => {
-            tracing::warn!(
-                interface = %link, table = table_kind,
-                "nftables table was removed by another program, reinstalling it"
-            );
-            false
+        Err(NetfilterError::Rejected { source, .. })
+            if source.kind() == io::ErrorKind::NotFound =>
+        {
+            Ok(T::default())
         }
-        Err(error) => {
-            tracing::warn!(interface = %link, table = table_kind, %error, "failed to check nftables table");
-            true
-        }
+        result => result,
     }
+}
+
+/// Returns whether this network namespace has `interface`; true if that cannot be determined.
+pub(crate) fn interface_exists(interface: &str) -> bool {
+    let probe = Socket::new(Domain::IPV4, Type::DGRAM, None)
+        .and_then(|socket| socket.bind_device(Some(interface.as_bytes())));
+    probe.err().and_then(|error| error.raw_os_error()) != Some(libc::ENODEV)
 }

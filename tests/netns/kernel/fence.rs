@@ -118,7 +118,7 @@ fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
     let mut second = SecondInterface::prepare(&questions.segment);
     assert!(second.answers(), "without a fence");
     let others = Layout { others: vec!["eth1".to_owned()], without_egress: None };
-    let mut fence = try_raise_beside(node, name("svc"), others, (OURS, ENDLESS), &VIPS).unwrap();
+    let fence = try_raise_beside(node, name("svc"), others, (OURS, ENDLESS), &VIPS).unwrap();
     assert!(!second.answers(), "before the first hello");
     questions.send(&hello());
     assert!(second.answers());
@@ -130,7 +130,7 @@ fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
 #[test]
 fn a_fence_tells_whether_a_hello_has_opened_it() {
     let questions = Questions::prepare();
-    let mut fence = raise(&questions.segment.node, ENDLESS);
+    let fence = raise(&questions.segment.node, ENDLESS);
     assert!(!fence.is_open().unwrap());
     questions.send(&hello());
     assert!(fence.is_open().unwrap());

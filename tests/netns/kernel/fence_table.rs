@@ -2,10 +2,8 @@
 
 use crate::kernel::arp_replies::{Datagram, OURS, Questions, VIPS, nft};
 use crate::kernel::fence::{ENDLESS, NONE, all, name, raise, try_raise};
-use announcer::fence::{
-    ChangeFenceError, Fence, InstallFenceError, Opening, uninstall_stale_fences,
-};
-use announcer::net::nftables::TableCondition;
+use announcer::fence::{ChangeFenceError, Fence, InstallFenceError, Opening};
+use announcer::net::nftables::{TableCondition, remove_stale_tables};
 use announcer_core::fence::table::{HelloMatch, Layout};
 use announcer_core::model::hello::BootId;
 use announcer_core::wire::nftables::{TableKind, TableName};
@@ -63,8 +61,8 @@ fn an_older_table_of_the_same_name_is_replaced_whatever_is_in_it() {
         node,
         "add chain netdev kube-vip-svc/eth0 older { type filter hook ingress device eth0 priority 0; }",
     );
-    let mut older = raise(node, ENDLESS);
-    let mut newer = try_raise(node, name("svc"), OTHERS, ENDLESS, &many(1)).unwrap();
+    let older = raise(node, ENDLESS);
+    let newer = try_raise(node, name("svc"), OTHERS, ENDLESS, &many(1)).unwrap();
     let listed = nft(node, "list ruleset");
     assert!(!listed.contains("older") && listed.contains("10.9.0.0"), "{listed}");
     assert!(!listed.contains("192.0.2.7"), "what the older one held is gone: {listed}");
@@ -140,7 +138,7 @@ fn a_fence_that_somebody_has_removed_is_missed_and_can_be_raised_again() {
     let released = fence.remove_addresses(&VIPS);
     assert!(matches!(released, Err(ChangeFenceError::Gone { .. })), "{released:?}");
     assert_eq!(questions.answered(), all());
-    let mut again = raise(&questions.segment.node, ENDLESS);
+    let again = raise(&questions.segment.node, ENDLESS);
     assert_eq!(again.check().unwrap(), TableCondition::Intact);
     assert_eq!(questions.answered(), NONE);
     fence.uninstall().unwrap();
@@ -151,7 +149,7 @@ fn a_fence_that_somebody_has_removed_is_missed_and_can_be_raised_again() {
 fn a_fence_that_somebody_has_emptied_is_missed() {
     let segment = Segment::make();
     for damage in ["flush table", "flush chain", "delete chain"] {
-        let mut fence = raise(&segment.node, ENDLESS);
+        let fence = raise(&segment.node, ENDLESS);
         let chain = if damage == "flush table" { "" } else { "ingress" };
         nft(&segment.node, &format!("{damage} netdev kube-vip-svc/eth0 {chain}"));
         assert_eq!(fence.check().unwrap(), TableCondition::Damaged, "{damage}");
@@ -226,8 +224,10 @@ fn fences_that_an_earlier_life_has_left_are_removed_and_no_others() {
     }
     nft(node, "add table netdev somebodys");
     let keep = [kept.clone()];
-    let mut lowered =
-        node.start(move || async move { uninstall_stale_fences("svc", &keep) }).finish().unwrap();
+    let mut lowered = node
+        .start(move || async move { remove_stale_tables(TableKind::Fence, "svc", &keep) })
+        .finish()
+        .unwrap();
     lowered.sort();
     assert_eq!(lowered, left);
     let listed = nft(node, "list tables");

@@ -1,8 +1,8 @@
 //! The guard, as somebody meets it who connects to a guarded address, and as `nft` shows it.
 
 use crate::kernel::arp_replies::nft;
-use announcer::net::nftables::TableCondition;
-use announcer::port_filter::{PortFilter, uninstall_stale_port_filters};
+use announcer::net::nftables::{TableCondition, remove_stale_tables};
+use announcer::port_filter::PortFilter;
 use announcer_core::port_filter::AllowedPorts;
 use announcer_core::wire::nftables::{TableKind, TableName};
 use std::collections::BTreeSet;
@@ -228,14 +228,14 @@ fn a_guard_that_somebody_has_removed_emptied_or_replaced_is_missed() {
     let segment = segment();
     let node = &segment.node;
     let raise = || stand(node, name("svc"), open_at(&[]));
-    let mut guard = raise();
+    let guard = raise();
     assert_eq!(guard.check().unwrap(), TableCondition::Intact);
     nft(node, "flush ruleset");
     assert_eq!(guard.check().unwrap(), TableCondition::Gone);
-    let mut again = raise();
+    let again = raise();
     nft(node, "flush chain netdev kube-vip.ports-svc/eth0 ingress");
     assert_eq!(again.check().unwrap(), TableCondition::Damaged);
-    let mut newer = raise();
+    let newer = raise();
     assert_eq!(again.check().unwrap(), TableCondition::Replaced);
     again.uninstall().unwrap();
     assert_eq!(
@@ -252,8 +252,10 @@ fn what_an_earlier_life_has_left_is_removed_and_nothing_of_other_instances_or_fo
     drop(stand(node, name("svc"), open_at(&[])));
     drop(stand(node, name("cp"), open_at(&[])));
     nft(node, "add table netdev kube-vip-svc/eth0");
-    let removed =
-        node.start(|| async { uninstall_stale_port_filters("svc", &[]) }).finish().unwrap();
+    let removed = node
+        .start(|| async { remove_stale_tables(TableKind::PortFilter, "svc", &[]) })
+        .finish()
+        .unwrap();
     assert_eq!(removed, [name("svc")]);
     let listed = nft(node, "list tables");
     let mut tables: Vec<_> = listed.lines().collect();

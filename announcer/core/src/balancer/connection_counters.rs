@@ -15,10 +15,12 @@
 //!
 //! It changes no packet. For UDP every datagram counts.
 
-use crate::balancer::redirect::{AFTER_FIREWALL, BEFORE_FIREWALL, INPUT_HOOK, Redirect};
-use crate::wire::nftables::{
-    Batch, Element, Expression, HeaderBase, MetaKey, TableName, match_destination, payload,
+use crate::balancer::redirect::{AFTER_FIREWALL, BEFORE_FIREWALL, Redirect};
+use crate::wire::nftables::rule::{IIF, Rule, TCP_FLAGS};
+use crate::wire::nftables::uapi::{
+    IPPROTO_TCP, NF_INET_LOCAL_IN, NF_INET_PRE_ROUTING, TCPHDR_ACK, TCPHDR_SYN,
 };
+use crate::wire::nftables::{Batch, TableName};
 use std::collections::BTreeSet;
 use types::address::Family;
 
@@ -26,6 +28,7 @@ use types::address::Family;
 pub const ARRIVED: &str = "arrived";
 /// The same behind the firewall.
 pub const PASSED: &str = "passed";
+const LOOPBACK_INDEX: u32 = 1;
 
 /// Returns the name of the counter in `chain` for the port that clients connect to.
 #[must_use]
@@ -36,26 +39,28 @@ pub fn counter_name(chain: &str, protocol: u8, port: u16) -> String {
 /// Installs the table of `family` in place of an existing one.
 #[must_use]
 pub fn install(name: &TableName, family: Family, ports: &BTreeSet<Redirect>) -> Batch {
-    use Expression::{Accept, Count, Equal, Mask, NotEqual};
-    let table = name.table();
-    let empty = Batch::new(family.into()).delete_table_if_present(table);
-    let mut batch = empty.add_table(table);
-    let is_tcp = [Expression::MetaKey(MetaKey::Transport), Equal(vec![6])];
-    let is_no_syn = [payload(HeaderBase::Transport, 13, 1), Mask(vec![0x12]), NotEqual(vec![0x02])];
-    let Element(loopback) = Element::from_interface_index(1);
-    let is_local = [Expression::MetaKey(MetaKey::InputInterface), Equal(loopback), Accept];
+    let mut batch = Batch::new(family, name.table()).replace_table();
+    let uncounted = [
+        Rule::new()
+            .l4proto(IPPROTO_TCP)
+            .ne(TCP_FLAGS.and(&[TCPHDR_SYN | TCPHDR_ACK]), [TCPHDR_SYN])
+            .accept(),
+        Rule::new().eq(IIF, LOOPBACK_INDEX.to_ne_bytes()).accept(),
+    ];
     // The second follows the chain that gives a redirected packet the port of its listener.
-    let chains = [(ARRIVED, 0, BEFORE_FIREWALL), (PASSED, INPUT_HOOK, AFTER_FIREWALL + 1)];
+    let chains = [
+        (ARRIVED, NF_INET_PRE_ROUTING, BEFORE_FIREWALL),
+        (PASSED, NF_INET_LOCAL_IN, AFTER_FIREWALL + 1),
+    ];
     for (chain, hook, priority) in chains {
         batch = batch
-            .add_ip_chain(table, chain, "filter", hook, priority)
-            .add_rule(table, chain, &[&is_tcp[..], &is_no_syn, &[Accept]].concat())
-            .add_rule(table, chain, &is_local);
-        for it in ports.iter().filter(|it| Family::of(it.from.ip()) == family) {
-            let counter = counter_name(chain, it.protocol, it.from.port());
-            let destination = if chain == ARRIVED { it.from } else { it.to() };
-            let rule = [match_destination(it.protocol, destination), vec![Count(counter.clone())]];
-            batch = batch.add_counter(table, &counter).add_rule(table, chain, &rule.concat());
+            .add_base_chain(chain, "filter", hook, priority)
+            .add_rules(chain, uncounted.clone());
+        for port in ports.iter().filter(|port| Family::of(port.from.ip()) == family) {
+            let counter = counter_name(chain, port.protocol, port.from.port());
+            let destination = if chain == ARRIVED { port.from } else { port.to() };
+            let rule = Rule::new().destination(port.protocol, destination).counter(&counter);
+            batch = batch.add_counter(&counter).add_rules(chain, [rule]);
         }
     }
     batch

@@ -29,10 +29,13 @@
 //! Input rules of a firewall run after the translation, so the last two chains show them the port that the client has used. The
 //! checksum is left alone, because it is right again after the second.
 
-use crate::wire::nftables::{
-    Batch, Element, ElementLifetime, Expression, HeaderBase, KeyType, MetaKey, Set, TableName,
-    destination_address, match_destination, payload,
+use crate::wire::nftables::rule::{
+    CT_ORIGINAL_PROTO_DST, CT_REPLY_PROTO_SRC, FIB_DADDR_TYPE, Field, Rule, TH_DPORT, daddr,
 };
+use crate::wire::nftables::uapi::{
+    NF_CT_STATE_NEW_BIT, NF_INET_LOCAL_IN, NF_INET_LOCAL_OUT, NF_INET_PRE_ROUTING, RTN_LOCAL,
+};
+use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, TableName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -42,25 +45,11 @@ use types::address::Family;
 pub const KEEPALIVE_PORT: u16 = 9;
 /// Time for which the rules match after the last of them.
 const LIFETIME: Duration = Duration::from_secs(3);
-/// `NF_INET_LOCAL_OUT`.
-const OUTPUT_HOOK: u32 = 3;
-/// Chains with their hooks; the first is `NF_INET_PRE_ROUTING`.
-const NAT_CHAINS: [(&str, u32); 2] = [("prerouting", 0), ("output", OUTPUT_HOOK)];
 /// Before `dstnat`, where kube-proxy and port mappings of containers have their rules.
 const NAT_PRIORITY: i32 = -110;
-/// `NF_INET_LOCAL_IN`.
-pub(super) const INPUT_HOOK: u32 = 1;
 /// Priorities around those of all firewalls.
 pub(super) const BEFORE_FIREWALL: i32 = -1_000;
 pub(super) const AFTER_FIREWALL: i32 = 1_000;
-
-const SERVED4_SET: Set = Set {
-    name: "served",
-    id: 1,
-    key: KeyType::Ipv4,
-    lifetime: ElementLifetime::SharedTimeout { size: 256 },
-};
-const SERVED6_SET: Set = Set { key: KeyType::Ipv6, ..SERVED4_SET };
 
 /// A port of a VIP, and the socket that serves it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,37 +86,28 @@ pub fn install(
     redirects: &BTreeSet<Redirect>,
     options: Options,
 ) -> Batch {
-    use Expression::{Drop, Equal, Update};
-    let (table, served) = (name.table(), served_set(family));
-    let redirects = redirects.iter().filter(|it| Family::of(it.from.ip()) == family);
-    let ports = [options.keepalive_port, KEEPALIVE_PORT].map(u16::to_be_bytes).concat();
-    let is_udp = [Expression::MetaKey(MetaKey::Transport), Equal(vec![17])];
-    let renew = [
-        payload(HeaderBase::Transport, 0, 4),
-        Equal(ports),
-        destination_address(family),
-        Update(served),
-        Drop,
-    ];
-    let mut batch = Batch::new(family.into())
-        .delete_table_if_present(table)
-        .add_table(table)
-        .add_set(table, served, Some(LIFETIME))
-        .add_ip_chain(table, "keepalive", "filter", OUTPUT_HOOK, BEFORE_FIREWALL)
-        .add_rule(table, "keepalive", &[&is_udp[..], &renew].concat());
-    for (chain, hook) in NAT_CHAINS {
-        batch = batch.add_nat_chain(table, chain, hook, NAT_PRIORITY);
-        for redirect in redirects.clone() {
-            batch = batch.add_rule(table, chain, &translate(redirect, family, options.has_fib));
-        }
+    let served = served_set(family);
+    let redirects = redirects.iter().filter(|redirect| Family::of(redirect.from.ip()) == family);
+    let renew = Rule::new()
+        .udp_ports(options.keepalive_port, KEEPALIVE_PORT)
+        .update(&served, daddr(family))
+        .drop();
+    let mut batch = Batch::new(family, name.table())
+        .replace_table()
+        .add_set(&served, Some(LIFETIME))
+        .add_base_chain("keepalive", "filter", NF_INET_LOCAL_OUT, BEFORE_FIREWALL)
+        .add_rules("keepalive", [renew]);
+    for (chain, hook) in [("prerouting", NF_INET_PRE_ROUTING), ("output", NF_INET_LOCAL_OUT)] {
+        let rules = redirects.clone().map(|redirect| translate(redirect, family, options.has_fib));
+        batch = batch.add_base_chain(chain, "nat", hook, NAT_PRIORITY).add_rules(chain, rules);
     }
     let (before, after) = ("before_firewall", "after_firewall");
-    batch = batch.add_ip_chain(table, before, "filter", INPUT_HOOK, BEFORE_FIREWALL);
-    batch = batch.add_ip_chain(table, after, "filter", INPUT_HOOK, AFTER_FIREWALL);
-    for it in redirects {
-        let show = set_port(it.protocol, it.to(), Expression::ConntrackClientPort, it.from.port());
-        let restore = set_port(it.protocol, it.from, Expression::ConntrackServerPort, it.to_port);
-        batch = batch.add_rule(table, before, &show).add_rule(table, after, &restore);
+    batch = batch.add_base_chain(before, "filter", NF_INET_LOCAL_IN, BEFORE_FIREWALL);
+    batch = batch.add_base_chain(after, "filter", NF_INET_LOCAL_IN, AFTER_FIREWALL);
+    for redirect @ &Redirect { protocol, from, to_port } in redirects {
+        let show = set_port(protocol, redirect.to(), CT_ORIGINAL_PROTO_DST, from.port());
+        let restore = set_port(protocol, from, CT_REPLY_PROTO_SRC, to_port);
+        batch = batch.add_rules(before, [show]).add_rules(after, [restore]);
     }
     batch
 }
@@ -135,46 +115,32 @@ pub fn install(
 /// Replaces the addresses that the rules of `family` match by those of `vips`.
 #[must_use]
 pub fn set_served(name: &TableName, family: Family, vips: &BTreeSet<IpAddr>) -> Batch {
-    let (table, set) = (name.table(), served_set(family));
-    let vips = vips.iter().copied().filter(|it| Family::of(*it) == family);
+    let set = served_set(family);
+    let vips = vips.iter().copied().filter(|vip| Family::of(*vip) == family);
     let elements: Vec<_> = vips.map(Element::from_address).collect();
-    Batch::new(family.into()).flush_set(table, set).add_elements(table, set, &elements, None)
+    Batch::new(family, name.table()).flush_set(&set).add_elements(&set, &elements, None)
 }
 
-const fn served_set(family: Family) -> &'static Set {
-    match family {
-        Family::V4 => &SERVED4_SET,
-        Family::V6 => &SERVED6_SET,
-    }
+const fn served_set(family: Family) -> Set<'static> {
+    let lifetime = ElementLifetime::SharedTimeout { size: 256 };
+    Set { name: "served", id: 1, key: KeyType::address(family), lifetime }
 }
 
-fn translate(redirect: &Redirect, family: Family, has_fib: bool) -> Vec<Expression> {
-    use Expression::{AtRegisterOffset, Dnat, Immediate};
-    let Element(vip) = Element::from_address(redirect.from.ip());
-    let port = Box::new(Immediate(redirect.to_port.to_be_bytes().to_vec()));
-    let dnat = [Immediate(vip), AtRegisterOffset { offset: 16, load: port }, Dnat(family.into())];
-    let mut is_local = vec![destination_address(family), Expression::InSet(served_set(family))];
+fn translate(redirect: &Redirect, family: Family, has_fib: bool) -> Rule {
+    let mut rule = Rule::new()
+        .destination(redirect.protocol, redirect.from)
+        .in_set(daddr(family), &served_set(family));
     if has_fib {
-        // RTN_LOCAL.
-        is_local
-            .extend([Expression::DestinationType, Expression::Equal(2_u32.to_ne_bytes().to_vec())]);
+        rule = rule.eq(FIB_DADDR_TYPE, RTN_LOCAL.to_ne_bytes());
     }
-    [&match_destination(redirect.protocol, redirect.from)[..], &is_local, &dnat].concat()
+    rule.dnat_to(redirect.to())
 }
 
 /// Gives packets of new connections to `destination` the `port`, if that is what conntrack has as `tracked`.
-fn set_port(
-    protocol: u8,
-    destination: SocketAddr,
-    tracked: Expression,
-    port: u16,
-) -> Vec<Expression> {
-    use Expression::{ConntrackState, Equal, Immediate, Mask, NotEqual, Write};
-    let port = port.to_be_bytes().to_vec();
-    // The bit of IP_CT_NEW.
-    let is_new = vec![ConntrackState, Mask(8_u32.to_ne_bytes().to_vec()), NotEqual(vec![0; 4])];
-    let write =
-        Write { base: HeaderBase::Transport, offset: 2, length: 2, in_pseudo_header: false };
-    let change = vec![tracked, Equal(port.clone()), Immediate(port), write];
-    [match_destination(protocol, destination), is_new, change].concat()
+fn set_port(protocol: u8, destination: SocketAddr, tracked: Field, port: u16) -> Rule {
+    Rule::new()
+        .destination(protocol, destination)
+        .ct_state(NF_CT_STATE_NEW_BIT)
+        .eq(tracked, port.to_be_bytes())
+        .set(TH_DPORT, port.to_be_bytes())
 }

@@ -17,14 +17,15 @@
 //! Answers to probes keep the hardware address of the node: the election tells nodes apart by it. The table changes only frames
 //! that the fence lets pass, so it cannot give an address a second owner.
 
-use crate::fence::table::{
-    NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, match_ether_type, match_neighbor_discovery,
-};
 use crate::wire::ethernet::EtherType;
-use crate::wire::nftables::{
-    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableName, payload,
+use crate::wire::nftables::rule::{
+    ARP_DADDR_IP, ARP_SADDR_ETHER, ARP_SADDR_IP, ETHER_DADDR, ETHER_SADDR, IP6_SADDR, META_IIFTYPE,
+    META_PKTTYPE, META_PRIORITY, ND_FLAGS, ND_LLADDR, Rule,
 };
+use crate::wire::nftables::uapi::{
+    ARPHRD_ETHER, ND_NEIGHBOR_ADVERT, ND_NEIGHBOR_SOLICIT, PACKET_HOST,
+};
+use crate::wire::nftables::{Batch, Element, Hook, KeyType, Set, TableFamily, TableName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
@@ -33,15 +34,13 @@ use types::address::{Family, MacAddress, Vip};
 /// advertisement from the kernel's answer to a probe.
 pub const ANNOUNCEMENT_PRIORITY: u32 = 6;
 
-const fn expiring(name: &'static str, id: u32, key: KeyType) -> Set {
-    Set { name, id, key, lifetime: ElementLifetime::TimeoutPerElement }
-}
-
-const MACS: Set = expiring("macs", 1, KeyType::Mac);
-const MACS4: Set = expiring("macs4", 2, KeyType::Ipv4);
-const MACS6: Set = expiring("macs6", 3, KeyType::Ipv6);
+const MACS: Set = Set::expiring("macs", 1, KeyType::Mac);
+const MACS4: Set = Set::expiring("macs4", 2, KeyType::Ipv4);
+const MACS6: Set = Set::expiring("macs6", 3, KeyType::Ipv6);
 const INGRESS: &str = "ingress";
 const EGRESS: &str = "egress";
+/// Flag of a neighbor advertisement (RFC 4861 section 4.4).
+const SOLICITED: u8 = 0x40;
 
 /// Contents of the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,76 +60,48 @@ pub fn install(
     lifetime: Duration,
     has_egress_hook: bool,
 ) -> Batch {
-    let table = name.table();
-    let accepted: Vec<Element> =
-        translations.accepted.iter().map(|it| Element(it.octets().to_vec())).collect();
-    let mut batch = Batch::default()
-        .delete_table_if_present(table)
-        .add_table(table)
-        .add_set(table, &MACS, None)
-        .add_elements(table, &MACS, &accepted, Some(lifetime));
+    let accepted: Vec<_> =
+        translations.accepted.iter().map(|mac| Element(mac.octets().to_vec())).collect();
+    let mut batch = Batch::new(TableFamily::Netdev, name.table())
+        .replace_table()
+        .add_set(&MACS, None)
+        .add_elements(&MACS, &accepted, Some(lifetime));
     for (map, family) in [(&MACS4, Family::V4), (&MACS6, Family::V6)] {
         let entries = translations.announced.iter().filter(|(vip, _)| vip.family() == family);
         let entries: Vec<_> =
             entries.map(|(vip, mac)| (Element::from_address(vip.ip()), *mac)).collect();
-        batch = batch.add_mac_map(table, map, &entries, lifetime);
+        batch = batch.add_mac_map(map, &entries, lifetime);
     }
-    // Packet type 0 is PACKET_HOST.
-    let accept = [
-        payload(HeaderBase::Link, 0, 6),
-        Expression::InSet(&MACS),
-        Expression::Immediate(vec![0]),
-        Expression::SetMeta(MetaKey::PacketType),
-    ];
-    let accept = [is_ethernet(MetaKey::InputType), accept.to_vec()].concat();
-    let batch = batch.add_chain(table, INGRESS, Hook::Ingress, name.interface());
-    let batch = batch.add_rule(table, INGRESS, &accept);
+    // The first match is always true here; `nft list` needs it to name the fields of the header.
+    let accept = Rule::new()
+        .eq(META_IIFTYPE, ARPHRD_ETHER.to_ne_bytes())
+        .in_set(ETHER_DADDR, &MACS)
+        .set(META_PKTTYPE, [PACKET_HOST]);
+    batch = batch
+        .add_device_chain(INGRESS, Hook::Ingress, name.interface())
+        .add_rules(INGRESS, [accept]);
     if !has_egress_hook {
         return batch;
     }
-    let batch = batch.add_chain(table, EGRESS, Hook::Egress, name.interface());
-    egress_rules().iter().fold(batch, |batch, rule| batch.add_rule(table, EGRESS, rule))
+    batch.add_device_chain(EGRESS, Hook::Egress, name.interface()).add_rules(EGRESS, egress_rules())
 }
 
-/// Always matches here (`ARPHRD_ETHER`); `nft list` needs it to name the fields of the header.
-fn is_ethernet(key: MetaKey) -> Vec<Expression> {
-    vec![Expression::MetaKey(key), Expression::Equal(1_u16.to_ne_bytes().to_vec())]
-}
-
-/// Offsets in the headers: see [`crate::wire::arp`] and [`crate::wire::ndp`].
-fn egress_rules() -> [Vec<Expression>; 4] {
-    use Expression::{Equal, LookUp, Mask, NotEqual, WriteMac};
-    use HeaderBase::{Link, Network, Transport};
-    // `nft list` expects a lookup for each statement.
-    let translate = |key: Expression, map, in_message: Expression| {
-        let source = WriteMac { base: Link, offset: 6, checksum: None };
-        vec![key.clone(), LookUp(map), source, key, LookUp(map), in_message]
-    };
-    // The link-layer address is the first option. A message without one ends before it, and so does the rule.
-    let ndp = || {
-        translate(
-            payload(Network, 8, 16),
-            &MACS6,
-            WriteMac { base: Transport, offset: 26, checksum: Some(2) },
-        )
-    };
-    let advertisement = |test: Vec<Expression>| {
-        [match_neighbor_discovery(NEIGHBOR_ADVERTISEMENT), test, ndp()].concat()
-    };
-    let arp = translate(
-        payload(Network, 14, 4),
-        &MACS4,
-        WriteMac { base: Network, offset: 8, checksum: None },
-    );
-    let is_no_answer_to_probe = vec![payload(Network, 24, 4), NotEqual(vec![0; 4])];
-    let is_solicited = vec![payload(Transport, 4, 1), Mask(vec![0x40]), NotEqual(vec![0])];
-    [
-        [match_ether_type(EtherType::ARP), is_no_answer_to_probe, arp].concat(),
-        advertisement(is_solicited),
-        advertisement(vec![
-            Expression::MetaKey(MetaKey::Priority),
-            Equal(ANNOUNCEMENT_PRIORITY.to_ne_bytes().to_vec()),
-        ]),
-        [match_neighbor_discovery(NEIGHBOR_SOLICITATION), ndp()].concat(),
-    ]
+/// Each statement has a lookup of its own, as `nft list` expects.
+fn egress_rules() -> impl Iterator<Item = Rule> {
+    let arp = Rule::new()
+        .protocol(EtherType::ARP)
+        // No answer to a probe.
+        .ne(ARP_DADDR_IP, [0; 4])
+        .set_from_map(ETHER_SADDR, ARP_SADDR_IP, &MACS4)
+        .set_from_map(ARP_SADDR_ETHER, ARP_SADDR_IP, &MACS4);
+    let ndp = |kind| Rule::new().protocol(EtherType::IPV6).icmpv6_type(kind);
+    let messages = [
+        ndp(ND_NEIGHBOR_ADVERT).ne(ND_FLAGS.and(&[SOLICITED]), [0]),
+        ndp(ND_NEIGHBOR_ADVERT).eq(META_PRIORITY, ANNOUNCEMENT_PRIORITY.to_ne_bytes()),
+        ndp(ND_NEIGHBOR_SOLICIT),
+    ];
+    // A message without a link-layer address ends before it, and so does the rule.
+    std::iter::once(arp).chain(messages.map(|rule| {
+        rule.set_from_map(ETHER_SADDR, IP6_SADDR, &MACS6).set_from_map(ND_LLADDR, IP6_SADDR, &MACS6)
+    }))
 }

@@ -55,9 +55,16 @@
 
 use crate::model::hello::BootId;
 use crate::wire::ethernet::{EtherType, Header};
+use crate::wire::nftables::rule::{
+    ARP_DADDR_IP, ARP_OPERATION, ARP_SADDR_IP, Field, ICMP_TYPE, IIF, IP_TTL, IP6_SADDR, ND_TARGET,
+    OIF, Rule, nh, th,
+};
+use crate::wire::nftables::uapi::{
+    ARPOP_REQUEST, IPPROTO_ICMPV6, ND_NEIGHBOR_ADVERT, ND_NEIGHBOR_SOLICIT, NF_ARP_OUT,
+    NF_INET_LOCAL_OUT,
+};
 use crate::wire::nftables::{
-    Batch, Element, ElementLifetime, Expression, HeaderBase, Hook, KeyType, MetaKey, Set,
-    TableFamily, TableName, payload,
+    Batch, Element, ElementLifetime, Hook, KeyType, Set, TableFamily, TableName,
 };
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -75,20 +82,17 @@ pub(crate) const LIVE_SET: Set = Set {
     key: KeyType::InterfaceIndex,
     lifetime: ElementLifetime::SharedTimeout { size: 64 },
 };
-const VIPS4_SET: Set =
-    Set { name: "ours4", id: 2, key: KeyType::Ipv4, lifetime: ElementLifetime::TimeoutPerElement };
-const VIPS6_SET: Set = Set {
-    name: "ours6",
-    id: 3,
-    key: KeyType::RawIpv6,
-    lifetime: ElementLifetime::TimeoutPerElement,
-};
+const VIPS4_SET: Set = Set::expiring("ours4", 2, KeyType::Ipv4);
+const VIPS6_SET: Set = Set::expiring("ours6", 3, KeyType::RawIpv6);
 /// The same addresses in the tables of the families `arp` and `ip6`.
 const SENDERS4_SET: Set = Set { id: 4, ..VIPS4_SET };
 const SENDERS6_SET: Set = Set { id: 5, key: KeyType::Ipv6, ..VIPS6_SET };
 
-/// The families in which a fence may have tables.
-pub const FAMILIES: [TableFamily; 3] = [TableFamily::Netdev, TableFamily::Arp, TableFamily::Ip6];
+/// The key of [`LIVE_SET`] for received and for sent frames. Old kernels load an interface only if the packet has it.
+pub(crate) const IIF_AND_0: Field = IIF.and(&[0; 4]);
+const OIF_AND_0: Field = OIF.and(&[0; 4]);
+
+const UDP_HEADER_LENGTH: u8 = 8;
 /// Local Experimental EtherType 1 of IEEE 802.
 const KEEPALIVE: EtherType = EtherType(0x88b5);
 const LOOPBACK: &str = "lo";
@@ -118,7 +122,7 @@ struct DeviceChain {
     name: String,
     hook: Hook,
     device: String,
-    rules: Vec<Vec<Expression>>,
+    rules: Vec<Rule>,
 }
 
 /// Name of the set that has an element while the fence is open.
@@ -149,7 +153,7 @@ pub fn install(
     lifetime: Duration,
 ) -> Batch {
     let tables = create_tables(name, layout, timeout, &chains(name, layout, Some(hello)));
-    tables.and(add_elements(name, layout, addresses, Some(lifetime)))
+    tables.and(add_elements(name, layout, addresses, lifetime))
 }
 
 /// Replaces the fence by one that stays open for `duration` although no hellos are sent: the process restarts. It closes
@@ -163,14 +167,14 @@ pub fn leave_open(
     lifetime: Duration,
 ) -> Batch {
     let tables = create_tables(name, layout, duration, &chains(name, layout, None));
-    tables.and(hold_open(name, duration)).and(add_elements(name, layout, addresses, Some(lifetime)))
+    tables.and(hold_open(name, duration)).and(add_elements(name, layout, addresses, lifetime))
 }
 
 /// Opens the fence for `duration`.
 #[must_use]
 pub fn hold_open(name: &TableName, duration: Duration) -> Batch {
-    let zero = [Element::from_interface_index(0)];
-    Batch::default().add_elements(name.table(), &LIVE_SET, &zero, Some(duration))
+    let zero = [Element(vec![0; 4])];
+    Batch::new(TableFamily::Netdev, name.table()).add_elements(&LIVE_SET, &zero, Some(duration))
 }
 
 /// Returns the frame that opens the fence of the interface `index` when it is sent on `lo`.
@@ -222,49 +226,45 @@ fn create_tables(
     timeout: Duration,
     chains: &[DeviceChain],
 ) -> Batch {
-    let table = name.table();
-    let mut batch = Batch::default().delete_table_if_present(table).add_table(table);
+    let mut batch = Batch::new(TableFamily::Netdev, name.table()).replace_table();
     for set in [&LIVE_SET, &VIPS4_SET, &VIPS6_SET] {
-        batch = batch.add_set(table, set, Some(timeout));
-    }
-    for DeviceChain { name, hook, device, .. } in chains {
-        batch = batch.add_chain(table, name, *hook, device);
+        batch = batch.add_set(set, Some(timeout));
     }
     for chain in chains {
-        batch = chain.rules.iter().fold(batch, |it, rule| it.add_rule(table, &chain.name, rule));
+        batch = batch.add_device_chain(&chain.name, chain.hook, &chain.device);
     }
-    batch.and(layout.without_egress.map(|it| sender_tables(table, it)).unwrap_or_default())
+    for chain in chains {
+        batch = batch.add_rules(&chain.name, chain.rules.clone());
+    }
+    let senders = layout.without_egress.map(|node| sender_tables(name.table(), node));
+    batch.and(senders.unwrap_or_default())
 }
 
 /// Creates the tables that replace a VIP as the sender of the kernel's requests, in place of existing ones.
 pub(crate) fn sender_tables(table: &str, node: WithoutEgress) -> Batch {
-    use Expression::{Immediate, InSet, Write};
-    let replace = |set, (offset, length), in_pseudo_header, address: Option<Vec<u8>>| {
-        let write = Write { base: HeaderBase::Network, offset, length, in_pseudo_header };
-        let action = address.map_or(vec![Expression::Drop], |it| vec![Immediate(it), write]);
-        [vec![payload(HeaderBase::Network, offset, length), InSet(set)], action].concat()
+    let arp = Rule::new()
+        .eq(ARP_OPERATION, ARPOP_REQUEST.to_be_bytes())
+        .in_set(ARP_SADDR_IP, &SENDERS4_SET)
+        .set(ARP_SADDR_IP, node.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets());
+    let ndp = Rule::new().icmpv6_type(ND_NEIGHBOR_SOLICIT).in_set(IP6_SADDR, &SENDERS6_SET);
+    let ndp = match node.ipv6 {
+        Some(ip) => ndp.set(IP6_SADDR, ip.octets()),
+        None => ndp.drop(),
     };
-    let ipv4 = node.ipv4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets().to_vec();
-    let arp = [match_arp_request(), replace(&SENDERS4_SET, (14, 4), false, Some(ipv4))].concat();
-    let ipv6 = node.ipv6.map(|it| it.octets().to_vec());
-    let ndp =
-        [match_icmpv6(NEIGHBOR_SOLICITATION), replace(&SENDERS6_SET, (8, 16), true, ipv6)].concat();
-    // The hooks are NF_ARP_OUT and NF_INET_LOCAL_OUT.
-    let both =
-        [(TableFamily::Arp, 1, &SENDERS4_SET, arp), (TableFamily::Ip6, 3, &SENDERS6_SET, ndp)];
-    both.into_iter().fold(Batch::default(), |all, (family, hook, set, rule)| {
-        let empty = Batch::new(family).delete_table_if_present(table).add_table(table);
-        let chain =
-            empty.add_set(table, set, None).add_ip_chain(table, "output", "filter", hook, 0);
-        all.and(chain.add_rule(table, "output", &rule))
-    })
+    let create = |family: TableFamily, set, hook, rule| {
+        let batch = Batch::new(family, table).replace_table().add_set(set, None);
+        batch.add_base_chain("output", "filter", hook, 0).add_rules("output", [rule])
+    };
+    let arp = create(TableFamily::Arp, &SENDERS4_SET, NF_ARP_OUT, arp);
+    arp.and(create(TableFamily::Ip6, &SENDERS6_SET, NF_INET_LOCAL_OUT, ndp))
 }
 
 /// Removes the tables that a fence has beside that of the family `netdev`.
 #[must_use]
 pub fn remove_sender_tables(name: &TableName, layout: &Layout) -> Batch {
     let families = layout.without_egress.iter().flat_map(|_| [TableFamily::Arp, TableFamily::Ip6]);
-    let deletions = families.map(|family| Batch::new(family).delete_table_if_present(name.table()));
+    let deletions =
+        families.map(|family| Batch::new(family, name.table()).delete_table_if_present());
     deletions.fold(Batch::default(), Batch::and)
 }
 
@@ -279,46 +279,38 @@ pub fn add_addresses(
     addresses: &[IpAddr],
     lifetime: Duration,
 ) -> Batch {
-    for_each_set(layout, addresses, |batch, set, elements| {
-        let batch = delete_if_present(batch, name, set, elements);
-        batch.add_elements(name.table(), set, elements, Some(lifetime))
+    for_each_set(name, layout, addresses, |batch, set, elements| {
+        batch.delete_elements_if_present(set, elements).add_elements(set, elements, Some(lifetime))
     })
 }
 
 /// Removes `addresses` from the fence; missing ones are no error.
 #[must_use]
 pub fn remove_addresses(name: &TableName, layout: &Layout, addresses: &[IpAddr]) -> Batch {
-    for_each_set(layout, addresses, |batch, set, it| delete_if_present(batch, name, set, it))
+    for_each_set(name, layout, addresses, Batch::delete_elements_if_present)
 }
 
 fn add_elements(
     name: &TableName,
     layout: &Layout,
     addresses: &[IpAddr],
-    lifetime: Option<Duration>,
+    lifetime: Duration,
 ) -> Batch {
-    for_each_set(layout, addresses, |batch, set, it| {
-        batch.add_elements(name.table(), set, it, lifetime)
+    for_each_set(name, layout, addresses, |batch, set, elements| {
+        batch.add_elements(set, elements, Some(lifetime))
     })
-}
-
-fn delete_if_present(batch: Batch, name: &TableName, set: &Set, addresses: &[Element]) -> Batch {
-    batch.add_elements(name.table(), set, addresses, None).delete_elements(
-        name.table(),
-        set,
-        addresses,
-    )
 }
 
 /// Joins the requests that `change` makes for each set and those of `addresses` that belong into it, without duplicates.
 fn for_each_set(
+    name: &TableName,
     layout: &Layout,
     addresses: &[IpAddr],
     change: impl Fn(Batch, &Set, &[Element]) -> Batch,
 ) -> Batch {
     let all: BTreeSet<IpAddr> = addresses.iter().copied().collect();
     let [ipv4, ipv6] = [true, false].map(|is_ipv4| {
-        let of_family = all.iter().filter(|it| it.is_ipv4() == is_ipv4);
+        let of_family = all.iter().filter(|ip| ip.is_ipv4() == is_ipv4);
         of_family.copied().map(Element::from_address).collect::<Vec<_>>()
     });
     let mut sets =
@@ -329,119 +321,63 @@ fn for_each_set(
             (TableFamily::Ip6, &SENDERS6_SET, &ipv6),
         ]);
     }
-    let changes = sets.into_iter().map(|(family, set, it)| change(Batch::new(family), set, it));
-    changes.fold(Batch::default(), Batch::and)
-}
-
-/// Applies `action` to the key of [`LIVE_SET`]. Old kernels load `interface` only if the packet has it.
-pub(crate) fn with_live_key(interface: MetaKey, action: Expression) -> Vec<Expression> {
-    vec![Expression::MetaKey(interface), Expression::Mask(vec![0; 4]), action]
+    sets.into_iter().fold(Batch::default(), |all, (family, set, elements)| {
+        all.and(change(Batch::new(family, name.table()), set, elements))
+    })
 }
 
 /// Rule that opens the fence when a hello of this process leaves.
-fn open_at_hello(hello: &HelloMatch) -> Vec<Expression> {
-    let open = with_live_key(MetaKey::OutputInterface, Expression::Update(&LIVE_SET));
-    [match_own_hello(hello), open].concat()
+fn open_at_hello(hello: &HelloMatch) -> Rule {
+    let boot_id = th(UDP_HEADER_LENGTH.saturating_add(hello.boot_offset), 8);
+    Rule::new()
+        .protocol(EtherType::IPV4)
+        .eq(IP_TTL, [255])
+        .udp_ports(hello.port, hello.port)
+        .eq(boot_id, hello.boot.0.to_be_bytes())
+        .update(&LIVE_SET, OIF_AND_0)
 }
 
 /// Rule that opens the fence when its [`keepalive_frame`] arrives.
-fn open_at_keepalive(boot: BootId, index: u32) -> Vec<Expression> {
-    let ours = match_bytes(payload(HeaderBase::Network, 0, 12), &keepalive_payload(boot, index));
-    let open = with_live_key(MetaKey::InputInterface, Expression::Update(&LIVE_SET));
-    [match_ether_type(KEEPALIVE), ours.to_vec(), open].concat()
+fn open_at_keepalive(boot: BootId, index: u32) -> Rule {
+    let payload = keepalive_payload(boot, index);
+    Rule::new().protocol(KEEPALIVE).eq(nh(0, 12), payload).update(&LIVE_SET, IIF_AND_0)
 }
 
-// Offsets in the headers: see [`crate::wire::arp`] and [`crate::wire::ndp`], and RFC 8200 section 3 for the IPv6 source address.
-const NDP_TARGET: Expression = payload(HeaderBase::Transport, 8, 16);
-const IPV6_SOURCE: Expression = payload(HeaderBase::Network, 8, 16);
-
 /// Rules that close the fence when another host is heard with one of the addresses.
-fn close_when_heard() -> [Vec<Expression>; 2] {
-    let close = with_live_key(MetaKey::InputInterface, Expression::Remove(&LIVE_SET));
-    [match_arp_from_vip(), match_ndp_with_vip(NEIGHBOR_ADVERTISEMENT, NDP_TARGET)]
-        .map(|test| [test, close.clone()].concat())
+fn close_when_heard() -> [Rule; 2] {
+    [arp_from_vip(), ndp_with_vip(ND_NEIGHBOR_ADVERT, ND_TARGET)]
+        .map(|rule| rule.delete(&LIVE_SET, IIF_AND_0))
 }
 
 /// Rules for sent frames.
-fn egress_rules() -> [Vec<Expression>; 3] {
+fn egress_rules() -> [Rule; 3] {
     [
-        match_arp_from_vip(),
-        match_ndp_with_vip(NEIGHBOR_ADVERTISEMENT, NDP_TARGET),
-        match_ndp_with_vip(NEIGHBOR_SOLICITATION, IPV6_SOURCE),
+        arp_from_vip(),
+        ndp_with_vip(ND_NEIGHBOR_ADVERT, ND_TARGET),
+        ndp_with_vip(ND_NEIGHBOR_SOLICIT, IP6_SADDR),
     ]
-    .map(|test| [test, drop_unless_live(MetaKey::OutputInterface)].concat())
+    .map(|rule| rule.not_in_set(OIF_AND_0, &LIVE_SET).drop())
 }
 
 /// Rules for received frames.
-fn ingress_rules() -> [Vec<Expression>; 2] {
-    let for_vip = vec![payload(HeaderBase::Network, 24, 4), Expression::InSet(&VIPS4_SET)];
-    [
-        [match_ether_type(EtherType::ARP), match_arp_request(), for_vip].concat(),
-        match_ndp_with_vip(NEIGHBOR_SOLICITATION, NDP_TARGET),
-    ]
-    .map(|test| [test, drop_unless_live(MetaKey::InputInterface)].concat())
+fn ingress_rules() -> [Rule; 2] {
+    let arp_for_vip = Rule::new()
+        .protocol(EtherType::ARP)
+        .eq(ARP_OPERATION, ARPOP_REQUEST.to_be_bytes())
+        .in_set(ARP_DADDR_IP, &VIPS4_SET);
+    [arp_for_vip, ndp_with_vip(ND_NEIGHBOR_SOLICIT, ND_TARGET)]
+        .map(|rule| rule.not_in_set(IIF_AND_0, &LIVE_SET).drop())
 }
 
-fn match_arp_request() -> Vec<Expression> {
-    match_bytes(payload(HeaderBase::Network, 6, 2), &[0, 1]).to_vec()
-}
-
-fn match_arp_from_vip() -> Vec<Expression> {
-    let sender = vec![payload(HeaderBase::Network, 14, 4), Expression::InSet(&VIPS4_SET)];
-    [match_ether_type(EtherType::ARP), sender].concat()
+fn arp_from_vip() -> Rule {
+    Rule::new().protocol(EtherType::ARP).in_set(ARP_SADDR_IP, &VIPS4_SET)
 }
 
 /// The protocols are compared last: once `nft` knows them it prints the names of fields, which differ between its versions, and
 /// does not read them again beside a set of another type.
-fn match_ndp_with_vip(kind: u8, address: Expression) -> Vec<Expression> {
-    let mut rule = match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind]).to_vec();
-    rule.extend([address, Expression::InSet(&VIPS6_SET)]);
-    rule.extend(match_ether_type(EtherType::IPV6));
-    rule.extend(match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]));
-    rule
-}
-
-/// ICMPv6 types, RFC 4861 sections 4.3 and 4.4.
-pub(crate) const NEIGHBOR_SOLICITATION: u8 = 135;
-pub(crate) const NEIGHBOR_ADVERTISEMENT: u8 = 136;
-const ICMPV6: u8 = 58;
-const UDP: u8 = 17;
-/// Length of a UDP header in bytes.
-const UDP_HEADER_LENGTH: u8 = 8;
-
-fn match_own_hello(hello: &HelloMatch) -> Vec<Expression> {
-    let HelloMatch { port, boot, boot_offset } = *hello;
-    let boot_offset = UDP_HEADER_LENGTH.saturating_add(boot_offset);
-    let mut rule = match_ether_type(EtherType::IPV4);
-    rule.extend(match_bytes(payload(HeaderBase::Network, 8, 1), &[255]));
-    rule.extend(match_bytes(Expression::MetaKey(MetaKey::Transport), &[UDP]));
-    rule.extend(match_bytes(
-        payload(HeaderBase::Transport, 0, 4),
-        &[port.to_be_bytes(); 2].concat(),
-    ));
-    rule.extend(match_bytes(payload(HeaderBase::Transport, boot_offset, 8), &boot.0.to_be_bytes()));
-    rule
-}
-
-pub(crate) fn match_neighbor_discovery(kind: u8) -> Vec<Expression> {
-    [match_ether_type(EtherType::IPV6), match_icmpv6(kind)].concat()
-}
-
-fn match_icmpv6(kind: u8) -> Vec<Expression> {
-    let protocol = match_bytes(Expression::MetaKey(MetaKey::Transport), &[ICMPV6]);
-    [protocol, match_bytes(payload(HeaderBase::Transport, 0, 1), &[kind])].concat()
-}
-
-pub(crate) fn match_ether_type(ether_type: EtherType) -> Vec<Expression> {
-    match_bytes(Expression::MetaKey(MetaKey::Protocol), &ether_type.0.to_be_bytes()).to_vec()
-}
-
-fn drop_unless_live(interface: MetaKey) -> Vec<Expression> {
-    [with_live_key(interface, Expression::NotInSet(&LIVE_SET)), vec![Expression::Drop]].concat()
-}
-
-fn match_bytes(loaded: Expression, octets: &[u8]) -> [Expression; 2] {
-    [loaded, Expression::Equal(octets.to_vec())]
+fn ndp_with_vip(kind: u8, address: Field) -> Rule {
+    let rule = Rule::new().eq(ICMP_TYPE, [kind]).in_set(address, &VIPS6_SET);
+    rule.protocol(EtherType::IPV6).l4proto(IPPROTO_ICMPV6)
 }
 
 #[cfg(test)]

@@ -32,13 +32,12 @@
 
 use crate::forwarding::rules::ForwardingRules;
 use crate::model::forwarding_advert::MAX_RING_NODES;
-use crate::wire::nftables::Expression::{
-    self, Accept, AtRegisterOffset, ConntrackState, Count, Drop, Duplicate, Equal, Goto, Greater,
-    Immediate, InNamedSet, Less, Mask, NotEqual, OverRate, RejectWithReset, WriteHeaderByte,
+use crate::wire::nftables::rule::{Field, ICMP_TYPE, IP_TTL, IP6_HOPLIMIT, Rule, TCP_FLAGS, daddr};
+use crate::wire::nftables::uapi::{
+    IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_TCP, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT,
+    NF_INET_PRE_ROUTING, TCPHDR_FIN, TCPHDR_RST, TCPHDR_SYN,
 };
-use crate::wire::nftables::{
-    Batch, Element, ElementLifetime, HeaderBase, KeyType, MetaKey, Set, TableName, payload,
-};
+use crate::wire::nftables::{Batch, Element, KeyType, Set, TableName};
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Family;
@@ -67,52 +66,6 @@ const MAX_RATE: u32 = 200_000;
 /// Limit of elements in one transaction: each has up to 40 bytes, and the batch must fit into the socket buffer.
 const MAX_ELEMENTS_PER_BATCH: usize = 4_000;
 
-const TCP: u8 = 6;
-const TCP_FLAGS_OFFSET: u8 = 13;
-const FIN: u8 = 0x01;
-const SYN: u8 = 0x02;
-const RST: u8 = 0x04;
-/// Bits of `ct state`.
-const STATE_INVALID: u32 = 1;
-const STATE_NEW: u32 = 8;
-
-/// Differences between IPv4 (RFC 791 section 3.1, RFC 792) and IPv6 (RFC 8200 section 3, RFC 4443 section 2.1).
-struct IpHeader {
-    key: KeyType,
-    destination: Expression,
-    ttl_offset: u8,
-    checksum_offset: Option<u8>,
-    icmp: u8,
-    icmp_errors: &'static [u8],
-}
-
-impl IpHeader {
-    const fn of(family: Family) -> Self {
-        match family {
-            Family::V4 => Self {
-                key: KeyType::Ipv4,
-                destination: payload(HeaderBase::Network, 16, 4),
-                ttl_offset: 8,
-                checksum_offset: Some(10),
-                icmp: 1,
-                icmp_errors: &[3, 11, 12],
-            },
-            Family::V6 => Self {
-                key: KeyType::Ipv6,
-                destination: payload(HeaderBase::Network, 24, 16),
-                ttl_offset: 7,
-                checksum_offset: None,
-                icmp: 58,
-                icmp_errors: &[1, 2, 3, 4],
-            },
-        }
-    }
-
-    const fn ttl(&self) -> Expression {
-        payload(HeaderBase::Network, self.ttl_offset, 1)
-    }
-}
-
 /// Returns the name of the set, the counter and the chain of `next_hop`; `nft` reads no names with colons.
 #[must_use]
 pub fn next_hop_name(next_hop: IpAddr) -> String {
@@ -125,12 +78,6 @@ pub const fn ttl_limits(wraps_around: bool) -> (u8, u8) {
     if wraps_around { (SECOND_ROUND_TTL, SECOND_ROUND_TTL) } else { (MIN_TTL + 1, FIRST_ROUND_TTL) }
 }
 
-/// Removes the table, if there is one.
-#[must_use]
-pub fn remove(name: &TableName, family: Family) -> Batch {
-    Batch::new(family.into()).delete_table_if_present(name.table())
-}
-
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and forwards nothing
 /// after `lifetime`. `tcp_loose` is the kernel's `nf_conntrack_tcp_loose`.
 #[must_use]
@@ -141,23 +88,18 @@ pub fn install(
     lifetime: Duration,
     tcp_loose: bool,
 ) -> Vec<Batch> {
-    let table = name.table();
-    let mut with_sets = remove(name, family).add_table(table);
+    let empty = || Batch::new(family, name.table());
+    let mut with_sets = empty().replace_table();
     let mut with_elements = Vec::new();
     for (id, (name, addresses)) in (1..).zip(sets(family, rules)) {
-        let key = IpHeader::of(family).key;
-        let set = Set { name, id, key, lifetime: ElementLifetime::TimeoutPerElement };
-        with_sets = with_sets.add_set(table, &set, None);
+        let set = Set::expiring(&name, id, KeyType::address(family));
+        with_sets = with_sets.add_set(&set, None);
         let elements: Vec<_> = addresses.into_iter().map(Element::from_address).collect();
-        with_elements.extend(elements.chunks(MAX_ELEMENTS_PER_BATCH).map(|chunk| {
-            Batch::new(family.into()).add_elements(table, &set, chunk, Some(lifetime))
-        }));
+        let chunks = elements.chunks(MAX_ELEMENTS_PER_BATCH);
+        with_elements.extend(chunks.map(|chunk| empty().add_elements(&set, chunk, Some(lifetime))));
     }
-    [with_sets]
-        .into_iter()
-        .chain(with_elements)
-        .chain([add_chains(table, family, rules, tcp_loose)])
-        .collect()
+    let with_chains = add_chains(empty(), family, rules, tcp_loose);
+    [with_sets].into_iter().chain(with_elements).chain([with_chains]).collect()
 }
 
 /// Returns name and elements of each set.
@@ -175,99 +117,81 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
     sets
 }
 
-fn add_chains(table: &str, family: Family, rules: &ForwardingRules, tcp_loose: bool) -> Batch {
-    let header = IpHeader::of(family);
-    let mut batch = Batch::new(family.into())
-        .add_counter(table, RECEIVED_COUNTER)
-        .add_prerouting_chain(table, PREROUTING_CHAIN, PRIORITY)
-        .add_regular_chain(table, UNKNOWN_CHAIN)
-        .add_regular_chain(table, NOT_FOUND_CHAIN)
-        .add_rule(table, NOT_FOUND_CHAIN, &reset_rule(rules));
-    for rule in prerouting_rules(&header) {
-        batch = batch.add_rule(table, PREROUTING_CHAIN, &rule);
-    }
+fn add_chains(batch: Batch, family: Family, rules: &ForwardingRules, tcp_loose: bool) -> Batch {
+    let mut batch = batch
+        .add_counter(RECEIVED_COUNTER)
+        .add_base_chain(PREROUTING_CHAIN, "filter", NF_INET_PRE_ROUTING, PRIORITY)
+        .add_chain(UNKNOWN_CHAIN)
+        .add_chain(NOT_FOUND_CHAIN)
+        .add_rules(NOT_FOUND_CHAIN, [reset_rule(rules)])
+        .add_rules(PREROUTING_CHAIN, prerouting_rules(family));
     if tcp_loose && rules.routed_here.is_some() {
-        batch = batch.add_rule(table, UNKNOWN_CHAIN, &out_of_window_rule());
+        batch = batch.add_rules(UNKNOWN_CHAIN, [out_of_window_rule()]);
     }
     for next_hop in rules.next_hops.keys().filter(|ip| Family::of(**ip) == family) {
         let name = next_hop_name(*next_hop);
-        batch = batch.add_counter(table, &name).add_regular_chain(table, &name);
-        for rule in next_hop_rules(&header, *next_hop, rules) {
-            batch = batch.add_rule(table, &name, &rule);
-        }
-        let select = [header.destination.clone(), InNamedSet(name.clone()), Goto(name)];
-        batch = batch.add_rule(table, UNKNOWN_CHAIN, &select);
+        batch = batch
+            .add_counter(&name)
+            .add_chain(&name)
+            .add_rules(&name, next_hop_rules(*next_hop, rules))
+            .add_rules(UNKNOWN_CHAIN, [Rule::new().in_named_set(daddr(family), &name).goto(&name)]);
     }
     batch
 }
 
-fn prerouting_rules(header: &IpHeader) -> Vec<Vec<Expression>> {
-    // `nft` prints two comparisons in a row as a range that it cannot read back, so the protocol stands between them.
-    let count =
-        for_protocol(TCP, [header.ttl(), Greater(MIN_TTL - 1), Count(RECEIVED_COUNTER.to_owned())]);
-    let unknown_states = Mask((STATE_INVALID | STATE_NEW).to_ne_bytes().to_vec());
-    let tcp_flags = payload(HeaderBase::Transport, TCP_FLAGS_OFFSET, 1);
-    let to_unknown = || Goto(UNKNOWN_CHAIN.to_owned());
+fn prerouting_rules(family: Family) -> Vec<Rule> {
+    // Types of errors: RFC 792, RFC 4443 section 2.1.
+    let (icmp, errors): (u8, &[u8]) = match family {
+        Family::V4 => (IPPROTO_ICMP, &[3, 11, 12]),
+        Family::V6 => (IPPROTO_ICMPV6, &[1, 2, 3, 4]),
+    };
+    let ttl = ttl(family);
     let mut rules = vec![
-        [vec![header.ttl(), Less(FIRST_ROUND_TTL)], count].concat(),
-        vec![ConntrackState, unknown_states, Equal(vec![0; 4]), Accept],
-        for_protocol(TCP, [tcp_flags, Mask(vec![SYN]), Equal(vec![0]), to_unknown()]),
+        // `nft` prints two comparisons in a row as a range that it cannot read back, so the protocol stands between them.
+        Rule::new()
+            .lt(ttl, [FIRST_ROUND_TTL])
+            .l4proto(IPPROTO_TCP)
+            .gt(ttl, [MIN_TTL - 1])
+            .counter(RECEIVED_COUNTER),
+        Rule::new().ct_state_not(NF_CT_STATE_INVALID_BIT | NF_CT_STATE_NEW_BIT).accept(),
+        Rule::new().l4proto(IPPROTO_TCP).eq(TCP_FLAGS.and(&[TCPHDR_SYN]), [0]).goto(UNKNOWN_CHAIN),
     ];
-    rules.extend(header.icmp_errors.iter().map(|kind| {
-        for_protocol(
-            header.icmp,
-            [payload(HeaderBase::Transport, 0, 1), Equal(vec![*kind]), to_unknown()],
-        )
-    }));
+    let error_rule =
+        |kind: &u8| Rule::new().l4proto(icmp).eq(ICMP_TYPE, [*kind]).goto(UNKNOWN_CHAIN);
+    rules.extend(errors.iter().map(error_rule));
     rules
 }
 
-fn next_hop_rules(
-    header: &IpHeader,
-    next_hop: IpAddr,
-    rules: &ForwardingRules,
-) -> [Vec<Expression>; 5] {
+fn next_hop_rules(next_hop: IpAddr, rules: &ForwardingRules) -> [Rule; 5] {
     let (lowest, highest) = ttl_limits(rules.wraps_around(next_hop));
-    let write_ttl = WriteHeaderByte { offset: header.ttl_offset, checksum: header.checksum_offset };
-    let address = Immediate(Element::from_address(next_hop).0);
-    let interface = Box::new(Immediate(Element::from_interface_index(rules.interface_index).0));
+    let ttl = ttl(Family::of(next_hop));
     [
-        vec![header.ttl(), Less(lowest), Goto(NOT_FOUND_CHAIN.to_owned())],
-        vec![OverRate(MAX_RATE), Drop],
-        vec![header.ttl(), Greater(highest), Immediate(vec![highest]), write_ttl],
-        for_protocol(TCP, [Count(next_hop_name(next_hop))]),
-        vec![address, AtRegisterOffset { offset: 16, load: interface }, Duplicate, Drop],
+        Rule::new().lt(ttl, [lowest]).goto(NOT_FOUND_CHAIN),
+        Rule::new().limit_rate_over(MAX_RATE).drop(),
+        Rule::new().gt(ttl, [highest]).set(ttl, [highest]),
+        Rule::new().l4proto(IPPROTO_TCP).counter(&next_hop_name(next_hop)),
+        Rule::new().dup_to(next_hop, rules.interface_index).drop(),
     ]
 }
 
 /// Leaves segments alone that are outside of the window of a connection that this node knows: no other node knows it, and
 /// the last one would reset it. With `nf_conntrack_tcp_loose`, those of unknown connections are new unless they end it.
-fn out_of_window_rule() -> Vec<Expression> {
-    let tcp_flags = payload(HeaderBase::Transport, TCP_FLAGS_OFFSET, 1);
-    [
-        has_state(STATE_INVALID),
-        for_protocol(TCP, [tcp_flags, Mask(vec![FIN | RST]), Equal(vec![0]), Accept]),
-    ]
-    .concat()
-}
-
-fn has_state(state: u32) -> Vec<Expression> {
-    vec![ConntrackState, Mask(state.to_ne_bytes().to_vec()), NotEqual(vec![0; 4])]
+fn out_of_window_rule() -> Rule {
+    let invalid = Rule::new().ct_state(NF_CT_STATE_INVALID_BIT).l4proto(IPPROTO_TCP);
+    invalid.eq(TCP_FLAGS.and(&[TCPHDR_FIN | TCPHDR_RST]), [0]).accept()
 }
 
 /// Resets connections that no node knows. An invalid segment may belong to a live connection; it gets a reset only in
 /// layer 2 mode, where the owner's TCP would send one without the table, too.
-fn reset_rule(rules: &ForwardingRules) -> Vec<Expression> {
-    let reset = for_protocol(TCP, [RejectWithReset]);
-    if rules.routed_here.is_none() {
-        return reset;
-    }
-    [has_state(STATE_NEW), reset].concat()
+fn reset_rule(rules: &ForwardingRules) -> Rule {
+    let is_routed = rules.routed_here.is_some();
+    let rule = if is_routed { Rule::new().ct_state(NF_CT_STATE_NEW_BIT) } else { Rule::new() };
+    rule.l4proto(IPPROTO_TCP).reject_with_tcp_reset()
 }
 
-fn for_protocol(protocol: u8, rest: impl IntoIterator<Item = Expression>) -> Vec<Expression> {
-    [Expression::MetaKey(MetaKey::Transport), Equal(vec![protocol])]
-        .into_iter()
-        .chain(rest)
-        .collect()
+const fn ttl(family: Family) -> Field {
+    match family {
+        Family::V4 => IP_TTL,
+        Family::V6 => IP6_HOPLIMIT,
+    }
 }

@@ -3,10 +3,12 @@
 
 use crate::balancer::connection_counters;
 use crate::balancer::redirect::{self, Redirect};
-use crate::fence::table::{LIVE_SET, WithoutEgress, sender_tables, with_live_key};
+use crate::fence::table::{IIF_AND_0, LIVE_SET, WithoutEgress, sender_tables};
 use crate::forwarding::rules::ForwardingRules;
 use crate::forwarding::table;
-use crate::wire::nftables::{Batch, Expression, Hook, MetaKey, TableName};
+use crate::wire::nftables::rule::{FIB_DADDR_TYPE, Rule};
+use crate::wire::nftables::uapi::{IPPROTO_TCP, NF_INET_PRE_ROUTING};
+use crate::wire::nftables::{Batch, Hook, TableFamily, TableName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -21,25 +23,26 @@ const ADDRESSES: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6
 /// A chain of the family `netdev` at `hook`.
 #[must_use]
 pub fn device_chain(hook: Hook) -> Batch {
-    Batch::default().add_table(TABLE).add_chain(TABLE, CHAIN, hook, "lo")
+    Batch::new(TableFamily::Netdev, TABLE).add_table().add_device_chain(CHAIN, hook, "lo")
 }
 
 /// Rules that add elements with a timeout to a set, and look them up.
 #[must_use]
 pub fn set_updates() -> Batch {
-    with_live_set([Expression::Update(&LIVE_SET), Expression::NotInSet(&LIVE_SET)])
+    with_live_set([
+        Rule::new().update(&LIVE_SET, IIF_AND_0),
+        Rule::new().not_in_set(IIF_AND_0, &LIVE_SET),
+    ])
 }
 
 /// A rule that deletes an element from a set.
 #[must_use]
 pub fn set_deletion() -> Batch {
-    with_live_set([Expression::Remove(&LIVE_SET)])
+    with_live_set([Rule::new().delete(&LIVE_SET, IIF_AND_0)])
 }
 
-fn with_live_set(actions: impl IntoIterator<Item = Expression>) -> Batch {
-    let with_set = device_chain(Hook::Ingress).add_set(TABLE, &LIVE_SET, Some(LIFETIME));
-    let rules = actions.into_iter().map(|it| with_live_key(MetaKey::InputInterface, it));
-    rules.fold(with_set, |batch, rule| batch.add_rule(TABLE, CHAIN, &rule))
+fn with_live_set(rules: impl IntoIterator<Item = Rule>) -> Batch {
+    device_chain(Hook::Ingress).add_set(&LIVE_SET, Some(LIFETIME)).add_rules(CHAIN, rules)
 }
 
 /// The tables that a fence needs without the egress hook.
@@ -59,9 +62,10 @@ pub fn redirects() -> Batch {
 #[must_use]
 pub fn route_types() -> Batch {
     let [ipv4, ipv6] = [Family::V4, Family::V6].map(|family| {
-        let chain =
-            Batch::new(family.into()).add_table(TABLE).add_prerouting_chain(TABLE, CHAIN, 0);
-        chain.add_rule(TABLE, CHAIN, &[Expression::DestinationType])
+        Batch::new(family, TABLE)
+            .add_table()
+            .add_base_chain(CHAIN, "filter", NF_INET_PRE_ROUTING, 0)
+            .add_rules(CHAIN, [Rule::new().load(FIB_DADDR_TYPE)])
     });
     ipv4.and(ipv6)
 }
@@ -72,7 +76,7 @@ pub fn counters() -> Batch {
     connection_counters::install(&name(), Family::V4, &ports())
 }
 
-/// The tables of [`forwarding`].
+/// The tables of [`crate::forwarding::table`].
 #[must_use]
 pub fn duplication() -> Batch {
     let next_hops = ADDRESSES.map(|ip| (ip, BTreeSet::new())).into();
@@ -86,5 +90,5 @@ fn name() -> TableName {
 }
 
 fn ports() -> BTreeSet<Redirect> {
-    ADDRESSES.map(|ip| Redirect { protocol: 6, from: (ip, 1).into(), to_port: 2 }).into()
+    ADDRESSES.map(|ip| Redirect { protocol: IPPROTO_TCP, from: (ip, 1).into(), to_port: 2 }).into()
 }

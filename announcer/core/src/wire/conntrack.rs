@@ -6,10 +6,13 @@
 
 use crate::wire::netlink::{
     AttributeIter, Attributes, NFGENMSG_LENGTH, NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE,
-    NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno, nested_attribute,
+    NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno, nested_attribute, nfgenmsg,
 };
+use crate::wire::nftables::TableFamily;
+use crate::wire::nftables::uapi::IPPROTO_UDP;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
+use types::address::Family;
 use types::hash::hash64;
 
 /// `NFNL_SUBSYS_CTNETLINK` in the high octet, and `enum cntl_msg_types` in the low one.
@@ -23,26 +26,20 @@ const CTA_TUPLE_REPLY: u16 = 2;
 const CTA_PROTOINFO: u16 = 4;
 const CTA_ID: u16 = 12;
 const CTA_ZONE: u16 = 18;
-/// `CTA_TUPLE_IP`.
+/// Attributes in a tuple, in its addresses and in its protocol.
 const CTA_TUPLE_IP: u16 = 1;
-/// `CTA_TUPLE_PROTO`, and in it `CTA_PROTO_NUM` and `CTA_PROTO_DST_PORT`.
-const PROTOCOL_PATH: [u16; 2] = [2, 1];
-const DESTINATION_PORT_PATH: [u16; 2] = [2, 3];
-/// Protocol number of UDP.
-const UDP: u8 = 17;
-/// `CTA_PROTOINFO_TCP`, and in it `CTA_PROTOINFO_TCP_STATE`.
-const TCP_STATE_PATH: [u16; 2] = [1, 1];
+const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_IP_V4_SRC: u16 = 1;
+const CTA_IP_V4_DST: u16 = 2;
+const CTA_IP_V6_SRC: u16 = 3;
+const CTA_IP_V6_DST: u16 = 4;
+const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_DST_PORT: u16 = 3;
+/// Attributes in `CTA_PROTOINFO`.
+const CTA_PROTOINFO_TCP: u16 = 1;
+const CTA_PROTOINFO_TCP_STATE: u16 = 1;
 /// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
 const OPEN_TCP_STATES: RangeInclusive<u8> = 2..=6;
-
-/// Address family of a dump request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum NfProto {
-    /// IPv4.
-    V4 = 2,
-    /// IPv6.
-    V6 = 10,
-}
 
 /// Connection tracking entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,17 +92,12 @@ pub struct DecodeConntrackError {
 /// Encodes a request for all entries of `family`. The kernel responds with [`ConntrackMessage::Entry`] for each, then
 /// [`ConntrackMessage::End`].
 #[must_use]
-pub fn dump_request(family: NfProto, sequence: u32) -> Vec<u8> {
-    encode_message(
-        IPCTNL_MSG_CT_GET,
-        NLM_F_REQUEST | NLM_F_DUMP,
-        sequence,
-        &[family as u8, 0, 0, 0],
-        &[],
-    )
+pub fn dump_request(family: Family, sequence: u32) -> Vec<u8> {
+    let header = nfgenmsg(TableFamily::from(family) as u8);
+    encode_message(IPCTNL_MSG_CT_GET, NLM_F_REQUEST | NLM_F_DUMP, sequence, &header, &[])
 }
 
-/// Encodes delete requests for `connections`, with sequence numbers from `first` on. The kernel responds to the last
+/// Encodes delete requests for `entries`, with sequence numbers from `first` on. The kernel responds to the last
 /// one in any case, and with [`ConntrackMessage::Error`] and ENOENT for each entry that no longer exists.
 #[must_use]
 pub fn delete_requests(entries: &[ConntrackEntry], first: u32) -> Vec<u8> {
@@ -114,14 +106,8 @@ pub fn delete_requests(entries: &[ConntrackEntry], first: u32) -> Vec<u8> {
     for (index, entry) in entries.iter().enumerate() {
         let is_last = index.saturating_add(1) == entries.len();
         let flags = if is_last { NLM_F_REQUEST | NLM_F_ACK } else { NLM_F_REQUEST };
-        let start = [entry.family, 0, 0, 0];
-        octets.extend(encode_message(
-            IPCTNL_MSG_CT_DELETE,
-            flags,
-            sequence,
-            &start,
-            entry.id_attributes.as_bytes(),
-        ));
+        let (header, id) = (nfgenmsg(entry.family), entry.id_attributes.as_bytes());
+        octets.extend(encode_message(IPCTNL_MSG_CT_DELETE, flags, sequence, &header, id));
         sequence = sequence.wrapping_add(1);
     }
     octets
@@ -184,8 +170,10 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
             }
             CTA_TUPLE_REPLY => reply = addresses(value),
             CTA_PROTOINFO => {
-                let state = nested_attribute(value, &TCP_STATE_PATH).and_then(<[u8]>::first);
-                is_open_tcp = state.is_some_and(|state| OPEN_TCP_STATES.contains(state));
+                let state = nested_attribute(value, &[CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE]);
+                is_open_tcp = state
+                    .and_then(<[u8]>::first)
+                    .is_some_and(|state| OPEN_TCP_STATES.contains(state));
             }
             // The ID prevents deleting a newer entry with the same addresses.
             CTA_ID | CTA_ZONE => id_attributes = id_attributes.bytes(kind, value),
@@ -203,8 +191,9 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
 }
 
 fn udp_destination(tuple: &[u8]) -> Option<u16> {
-    nested_attribute(tuple, &PROTOCOL_PATH).filter(|it| *it == [UDP])?;
-    Some(u16::from_be_bytes(nested_attribute(tuple, &DESTINATION_PORT_PATH)?.try_into().ok()?))
+    let protocol = nested_attribute(tuple, &[CTA_TUPLE_PROTO])?;
+    nested_attribute(protocol, &[CTA_PROTO_NUM]).filter(|number| *number == [IPPROTO_UDP])?;
+    Some(u16::from_be_bytes(nested_attribute(protocol, &[CTA_PROTO_DST_PORT])?.try_into().ok()?))
 }
 
 /// Parses source and destination of a tuple.
@@ -213,10 +202,10 @@ fn addresses(tuple: &[u8]) -> Option<[IpAddr; 2]> {
     let (mut source, mut destination) = (None, None);
     for (kind, value) in AttributeIter::new(ip_attributes).flatten() {
         match kind {
-            1 => source = parse_ipv4(value),
-            2 => destination = parse_ipv4(value),
-            3 => source = parse_ipv6(value),
-            4 => destination = parse_ipv6(value),
+            CTA_IP_V4_SRC => source = parse_ipv4(value),
+            CTA_IP_V4_DST => destination = parse_ipv4(value),
+            CTA_IP_V6_SRC => source = parse_ipv6(value),
+            CTA_IP_V6_DST => destination = parse_ipv6(value),
             _ => {}
         }
     }

@@ -70,6 +70,11 @@ pub fn encode_message(
     octets
 }
 
+/// Encodes `nfgenmsg` for a request about `family` (`NFPROTO_*`).
+pub(crate) const fn nfgenmsg(family: u8) -> [u8; NFGENMSG_LENGTH] {
+    [family, 0, 0, 0]
+}
+
 // Encoder and decoder for netlink attributes (`struct nlattr`).
 
 /// Type bit for nested attributes (`NLA_F_NESTED`).
@@ -84,6 +89,10 @@ const ATTRIBUTE_HEADER_LENGTH: usize = 4;
 pub(crate) struct Attributes(Vec<u8>);
 
 impl Attributes {
+    pub(crate) const fn new() -> Self {
+        Self(Vec::new())
+    }
+
     /// Appends an attribute with a binary value.
     pub(crate) fn bytes(mut self, attribute_type: u16, value: &[u8]) -> Self {
         // Names have at most 255 bytes and lists are split before 64 KiB, so the length fits.
@@ -173,6 +182,12 @@ pub(crate) fn nested_attribute<'a>(attributes: &'a [u8], path: &[u16]) -> Option
     })
 }
 
+/// Parses a NUL-terminated string; invalid UTF-8 is replaced.
+pub(crate) fn parse_string(value: &[u8]) -> String {
+    let octets: Vec<u8> = value.iter().copied().take_while(|octet| *octet != 0).collect();
+    String::from_utf8_lossy(&octets).into_owned()
+}
+
 // Decoder for netlink datagrams from the kernel.
 //
 // An acknowledgement or error (`struct nlmsgerr`, netlink(7)) follows the 16 bytes of `nlmsghdr`:
@@ -249,7 +264,7 @@ fn parse_message(rest: &[u8], offset: usize) -> Option<(usize, RawMessage<'_>)> 
     Some((body_end, RawMessage { message_type, flags, sequence, body, offset }))
 }
 
-/// Returns the error number (errno(3)) in the body of an `ERROR` message; 0 for an acknowledgement.
+/// Returns the error number (errno(3)) in the body of an `NLMSG_ERROR` message; 0 for an acknowledgement.
 #[must_use]
 pub fn errno(body: &[u8]) -> Option<i32> {
     Some(i32::from_ne_bytes(*body.first_chunk()?).saturating_neg())

@@ -2,9 +2,10 @@
 
 use crate::wire::netlink::{
     AttributeIter, Attributes, NFGENMSG_LENGTH, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR,
-    RawMessage, RawMessages, encode_message, errno, nested_attribute,
+    RawMessage, RawMessages, encode_message, errno, nested_attribute, nfgenmsg, parse_string,
 };
-use crate::wire::nftables::{NftMessageType, TableFamily, chain, elements, object, table};
+use crate::wire::nftables::table::TableFamily;
+use crate::wire::nftables::uapi::*;
 
 /// One message from the kernel.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,69 +84,50 @@ pub enum DecodeNftError {
     },
 }
 
-/// Encodes a request for the table `name`. The kernel responds with [`ResponseBody::Table`], or [`ResponseBody::Error`] and ENOENT.
-#[must_use]
-pub fn get_table_request(family: TableFamily, name: &str, sequence: u32) -> Vec<u8> {
-    encode_query(
-        family,
-        NftMessageType::GetTable,
-        0,
-        sequence,
-        &Attributes::default().string(table::NAME, name),
-    )
+/// A request that changes nothing. A dump is answered with any number of messages and [`ResponseBody::End`], any other query with
+/// one message, or with ENOENT.
+#[derive(Debug, Clone, Copy)]
+pub enum Query<'a> {
+    /// The table of this name: [`ResponseBody::Table`].
+    Table(&'a str),
+    /// Dump of all tables: [`ResponseBody::Table`].
+    Tables,
+    /// A chain, by the names of table and chain: [`ResponseBody::Chain`].
+    Chain(&'a str, &'a str),
+    /// Dump of a set, by the names of table and set: [`ResponseBody::Elements`].
+    Elements(&'a str, &'a str),
+    /// Dump of the counters of a table, empty if there is no such table: [`ResponseBody::Counter`].
+    Counters(&'a str),
 }
 
-/// Encodes a request for all tables of `family`. The kernel responds with [`ResponseBody::Table`] for each, then
-/// [`ResponseBody::End`].
-#[must_use]
-pub fn dump_tables_request(family: TableFamily, sequence: u32) -> Vec<u8> {
-    encode_query(family, NftMessageType::GetTable, NLM_F_DUMP, sequence, &Attributes::default())
-}
+impl Query<'_> {
+    /// Returns whether it is a dump.
+    #[must_use]
+    pub const fn is_dump(self) -> bool {
+        !matches!(self, Self::Table(_) | Self::Chain(..))
+    }
 
-/// Encodes a request for one chain of a table. The kernel responds with [`ResponseBody::Chain`], or [`ResponseBody::Error`] and
-/// ENOENT.
-#[must_use]
-pub fn get_chain_request(family: TableFamily, table: &str, name: &str, sequence: u32) -> Vec<u8> {
-    let named = Attributes::default().string(chain::TABLE, table).string(chain::NAME, name);
-    encode_query(family, NftMessageType::GetChain, 0, sequence, &named)
-}
-
-/// Encodes a request for all elements of a set. The kernel responds with [`ResponseBody::Elements`] for each part of them,
-/// then [`ResponseBody::End`].
-#[must_use]
-pub fn dump_elements_request(
-    family: TableFamily,
-    table: &str,
-    set: &str,
-    sequence: u32,
-) -> Vec<u8> {
-    let named = Attributes::default().string(elements::TABLE, table).string(elements::SET, set);
-    encode_query(family, NftMessageType::GetElements, NLM_F_DUMP, sequence, &named)
-}
-
-/// Encodes a request for all counters of a table. The kernel responds with [`ResponseBody::Counter`] for each, then
-/// [`ResponseBody::End`]; also if there is no such table.
-#[must_use]
-pub fn dump_counters_request(family: TableFamily, table: &str, sequence: u32) -> Vec<u8> {
-    let named = Attributes::default().string(object::TABLE, table);
-    encode_query(family, NftMessageType::GetObject, NLM_F_DUMP, sequence, &named)
-}
-
-fn encode_query(
-    family: TableFamily,
-    kind: NftMessageType,
-    flags: u16,
-    sequence: u32,
-    attributes: &Attributes,
-) -> Vec<u8> {
-    let start = [family as u8, 0, 0, 0];
-    encode_message(
-        kind.message_type(),
-        NLM_F_REQUEST | flags,
-        sequence,
-        &start,
-        attributes.as_bytes(),
-    )
+    /// Encodes the request.
+    #[must_use]
+    pub fn encode(self, family: TableFamily, sequence: u32) -> Vec<u8> {
+        let empty = Attributes::new();
+        let (message, attributes) = match self {
+            Self::Table(table) => (NFT_MSG_GETTABLE, empty.string(NFTA_TABLE_NAME, table)),
+            Self::Tables => (NFT_MSG_GETTABLE, empty),
+            Self::Chain(table, chain) => (
+                NFT_MSG_GETCHAIN,
+                empty.string(NFTA_CHAIN_TABLE, table).string(NFTA_CHAIN_NAME, chain),
+            ),
+            Self::Elements(table, set) => (
+                NFT_MSG_GETSETELEM,
+                empty.string(NFTA_SET_ELEM_LIST_TABLE, table).string(NFTA_SET_ELEM_LIST_SET, set),
+            ),
+            Self::Counters(table) => (NFT_MSG_GETOBJ, empty.string(NFTA_OBJ_TABLE, table)),
+        };
+        let flags = if self.is_dump() { NLM_F_REQUEST | NLM_F_DUMP } else { NLM_F_REQUEST };
+        let header = nfgenmsg(family as u8);
+        encode_message(message_type(message), flags, sequence, &header, attributes.as_bytes())
+    }
 }
 
 /// Iterator over the messages of one datagram; ends after the first malformed one.
@@ -168,7 +150,7 @@ impl Iterator for NftResponses<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         let message = self.0.next()?.map_err(|offset| DecodeNftError::Length { offset });
         let response = message
-            .and_then(|it| Ok(NftResponse { sequence: it.sequence, body: parse_body(&it)? }));
+            .and_then(|raw| Ok(NftResponse { sequence: raw.sequence, body: parse_body(&raw)? }));
         if response.is_err() {
             self.0.end();
         }
@@ -178,100 +160,51 @@ impl Iterator for NftResponses<'_> {
 
 fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> {
     let RawMessage { message_type: kind, body, offset, .. } = *message;
+    let required = |path: &[u16], what| {
+        nested_attribute(attributes(body, offset)?, path)
+            .ok_or(DecodeNftError::MissingAttribute { offset, what })
+    };
     Ok(match kind {
         NLMSG_ERROR => match errno(body).ok_or(DecodeNftError::Length { offset })? {
             0 => ResponseBody::Ack,
             errno => ResponseBody::Error { errno },
         },
         NLMSG_DONE => ResponseBody::End,
-        kind if kind == NftMessageType::NewTable.message_type() => parse_table(body, offset)?,
-        kind if kind == NftMessageType::NewChain.message_type() => parse_chain(body, offset)?,
-        kind if kind == NftMessageType::NewElements.message_type() => {
-            ResponseBody::Elements { keys: parse_elements(body, offset)? }
+        _ if kind == message_type(NFT_MSG_NEWTABLE) => {
+            let name = parse_string(required(&[NFTA_TABLE_NAME], "name")?);
+            let handle = required(&[NFTA_TABLE_HANDLE], "number")?;
+            ResponseBody::Table { name, handle: u64::from_be_bytes(fixed_size(handle, offset)?) }
         }
-        kind if kind == NftMessageType::NewObject.message_type() => parse_counter(body, offset)?,
-        kind => ResponseBody::Other { kind },
+        _ if kind == message_type(NFT_MSG_NEWCHAIN) => {
+            let rules = required(&[NFTA_CHAIN_USE], "number of rules")?;
+            ResponseBody::Chain { rules: u32::from_be_bytes(fixed_size(rules, offset)?) }
+        }
+        _ if kind == message_type(NFT_MSG_NEWSETELEM) => {
+            let list = nested_attribute(attributes(body, offset)?, &[NFTA_SET_ELEM_LIST_ELEMENTS]);
+            let keys = AttributeIter::new(list.unwrap_or_default()).flatten().filter_map(
+                |(_, element)| nested_attribute(element, &[NFTA_SET_ELEM_KEY, NFTA_DATA_VALUE]),
+            );
+            ResponseBody::Elements { keys: keys.map(<[u8]>::to_vec).collect() }
+        }
+        _ if kind == message_type(NFT_MSG_NEWOBJ) => {
+            let packets = required(&[NFTA_OBJ_DATA, NFTA_COUNTER_PACKETS], "number of packets")?;
+            let packets = u64::from_be_bytes(fixed_size(packets, offset)?);
+            let name = parse_string(required(&[NFTA_OBJ_NAME], "name")?);
+            ResponseBody::Counter { name, packets }
+        }
+        _ => ResponseBody::Other { kind },
     })
 }
 
-fn parse_table(body: &[u8], offset: usize) -> Result<ResponseBody, DecodeNftError> {
-    let (mut name, mut handle) = (None, None);
-    for attribute in attributes(body, offset)? {
-        let (kind, value) = attribute.map_err(|_| DecodeNftError::Attribute { offset })?;
-        match kind {
-            table::NAME => name = Some(parse_string(value)),
-            table::HANDLE => handle = Some(u64::from_be_bytes(fixed_size(value, offset)?)),
-            _ => {}
-        }
-    }
-    let missing = |what| DecodeNftError::MissingAttribute { offset, what };
-    let name = name.ok_or_else(|| missing("name"))?;
-    Ok(ResponseBody::Table { name, handle: handle.ok_or_else(|| missing("number"))? })
-}
-
-fn parse_chain(body: &[u8], offset: usize) -> Result<ResponseBody, DecodeNftError> {
-    let mut rules = None;
-    for attribute in attributes(body, offset)? {
-        let (kind, value) = attribute.map_err(|_| DecodeNftError::Attribute { offset })?;
-        if kind == chain::USE {
-            rules = Some(u32::from_be_bytes(fixed_size(value, offset)?));
-        }
-    }
-    let rules =
-        rules.ok_or(DecodeNftError::MissingAttribute { offset, what: "number of rules" })?;
-    Ok(ResponseBody::Chain { rules })
-}
-
-fn parse_counter(body: &[u8], offset: usize) -> Result<ResponseBody, DecodeNftError> {
-    let (mut name, mut packets) = (None, None);
-    for attribute in attributes(body, offset)? {
-        let (kind, value) = attribute.map_err(|_| DecodeNftError::Attribute { offset })?;
-        match kind {
-            object::NAME => name = Some(parse_string(value)),
-            // NFTA_COUNTER_PACKETS.
-            object::DATA => packets = nested_attribute(value, &[2]),
-            _ => {}
-        }
-    }
-    let missing = |what| DecodeNftError::MissingAttribute { offset, what };
-    let packets = fixed_size(packets.ok_or_else(|| missing("number of packets"))?, offset)?;
-    Ok(ResponseBody::Counter {
-        name: name.ok_or_else(|| missing("name"))?,
-        packets: u64::from_be_bytes(packets),
-    })
-}
-
-fn parse_elements(body: &[u8], offset: usize) -> Result<Vec<Vec<u8>>, DecodeNftError> {
-    let mut keys = Vec::new();
-    for attribute in attributes(body, offset)? {
-        let (kind, value) = attribute.map_err(|_| DecodeNftError::Attribute { offset })?;
-        if kind == elements::LIST {
-            let elements = AttributeIter::new(value).filter_map(Result::ok);
-            keys.extend(elements.filter_map(|(_, element)| parse_key(element)));
-        }
-    }
-    Ok(keys)
-}
-
-/// Returns the key of an element, which is nested as data in the element's first attribute.
-fn parse_key(element: &[u8]) -> Option<Vec<u8>> {
-    nested_attribute(element, &[1, 1]).map(<[u8]>::to_vec)
-}
-
-/// Returns the attributes behind `nfgenmsg`.
-fn attributes(body: &[u8], offset: usize) -> Result<AttributeIter<'_>, DecodeNftError> {
+/// Returns the attributes behind `nfgenmsg`, if none of them is truncated.
+fn attributes(body: &[u8], offset: usize) -> Result<&[u8], DecodeNftError> {
     let attributes = body.get(NFGENMSG_LENGTH..).ok_or(DecodeNftError::Length { offset })?;
-    Ok(AttributeIter::new(attributes))
+    let is_valid = AttributeIter::new(attributes).all(|attribute| attribute.is_ok());
+    is_valid.then_some(attributes).ok_or(DecodeNftError::Attribute { offset })
 }
 
 fn fixed_size<const N: usize>(value: &[u8], offset: usize) -> Result<[u8; N], DecodeNftError> {
     value.try_into().map_err(|_| DecodeNftError::Attribute { offset })
-}
-
-/// Parses a NUL-terminated string; invalid UTF-8 is replaced.
-fn parse_string(value: &[u8]) -> String {
-    let octets: Vec<u8> = value.iter().copied().take_while(|octet| *octet != 0).collect();
-    String::from_utf8_lossy(&octets).into_owned()
 }
 
 #[cfg(test)]
