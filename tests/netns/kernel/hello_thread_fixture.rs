@@ -2,18 +2,12 @@
 
 use announcer::context::InterfaceEvent;
 use announcer::election::metrics::HelloMetrics;
-use announcer::election::{
-    self, ElectionReports, ElectionRequest, HelloOptions, HelloThreadConfig, HelloThreadInputs,
-    HelloThreadOutputs,
-};
+use announcer::election::{self, ElectionReports, ElectionRequest, HelloOptions, HelloThreadConfig, HelloThreadInputs, HelloThreadOutputs};
 use announcer::heartbeat::Heartbeat;
 use announcer_core::election::frame::HelloKey;
-use announcer_core::model::hello::{GroupId, GroupName, Sender};
+use announcer_core::model::hello::{GroupId, GroupName, Sender, BootId};
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::model::interface_input::{
-    DesiredState, InstalledByInterface, InstalledGroups, InstalledVips, InterfaceInput,
-    InterfaceInputs, InterfaceState,
-};
+use announcer_core::model::interface_input::{DesiredState, InstalledByInterface, InstalledGroups, InstalledVips, InterfaceInput, InterfaceInputs, InterfaceState};
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::{EligibleNodes, OwnershipByInterface, VipGroup, VipGroups};
 use prometheus_client::registry::Registry;
