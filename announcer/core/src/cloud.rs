@@ -81,8 +81,8 @@ pub fn claims(
         for (id, owned) in &ownership.groups {
             let Some(group) = input.desired.groups.get(id) else { continue };
             let is_ours = |record: &&RecordedOwner| matches!(&record.holder, GroupHolder::HelloNode { node: holder, .. } if holder == node);
-            let record = records.and_then(|it| it.get(id)).filter(is_ours);
-            let recorded_until = record.map_or(Time::START, |it| it.expires_at);
+            let record = records.and_then(|records| records.get(id)).filter(is_ours);
+            let recorded_until = record.map_or(Time::START, |record| record.expires_at);
             let is_unheard =
                 matches!(owned.reason, TakeoverReason::Unowned | TakeoverReason::LeaseExpired);
             let can_wait = match store {

@@ -41,7 +41,7 @@ pub fn group_name_suffix(uid: Option<&str>) -> String {
 
 /// Returns whether `text` may be a UID. Group names must not contain anything else.
 fn is_uid(text: &str) -> bool {
-    text.len() >= PREFIX_LEN && text.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-')
+    text.len() >= PREFIX_LEN && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 /// Identity of the cluster, as one process knows it. Call `handle_timeout` at once. There is one request at a time.
@@ -172,7 +172,7 @@ impl ClusterIdentity {
         let Some(ours) = self.uid.as_deref().map(|uid| self.candidate_group(uid)) else {
             return false;
         };
-        self.heard != self.compared && self.heard.iter().any(|it| *it != ours)
+        self.heard != self.compared && self.heard.iter().any(|heard| *heard != ours)
     }
 
     /// Returns whether the note `uid` was edited: other nodes use what this one knows, and none uses that.
@@ -197,7 +197,7 @@ impl ClusterIdentity {
     }
 
     /// Waits for the next regular read, or a little if another identity was heard meanwhile.
-    fn rest(&mut self, now: Time) {
+    fn wait_for_next_read(&mut self, now: Time) {
         self.wait(now, if self.has_unknown_candidates() { CHECK_DELAY } else { READ_INTERVAL });
     }
 
@@ -227,7 +227,7 @@ impl ClusterIdentity {
         if let Some(uid) = noted {
             outputs = self.identify(uid, true);
             if !self.has_unknown_candidates() {
-                self.rest(now);
+                self.wait_for_next_read(now);
                 return outputs;
             }
         } else if let Some(uid) = self.uid.clone().filter(|_| self.is_noted) {
@@ -242,11 +242,11 @@ impl ClusterIdentity {
         self.compared = self.heard.clone();
         if lease == LeaseState::Forbidden {
             let outputs = self.identify(uid, false);
-            self.rest(now);
+            self.wait_for_next_read(now);
             return outputs;
         }
         if self.is_noted && (!self.is_heard(&uid) || self.uid.as_ref() == Some(&uid)) {
-            self.rest(now);
+            self.wait_for_next_read(now);
             return Vec::new();
         }
         vec![self.write_note(uid, lease)]
@@ -255,7 +255,7 @@ impl ClusterIdentity {
     fn on_forbidden(&mut self, now: Time, step: Step) -> Vec<Output> {
         if self.is_noted {
             self.compared = self.heard.clone();
-            self.rest(now);
+            self.wait_for_next_read(now);
             return Vec::new();
         }
         let (since, count) = self.denials.unwrap_or((now, 0));
@@ -269,11 +269,11 @@ impl ClusterIdentity {
             }
             Step::WriteNote(uid) if is_final || self.uid.is_some() => {
                 let outputs = self.identify(uid, false);
-                self.rest(now);
+                self.wait_for_next_read(now);
                 outputs
             }
             Step::ReadService(_) if is_final => {
-                self.rest(now);
+                self.wait_for_next_read(now);
                 vec![Output::Denied]
             }
             _ => {
@@ -292,7 +292,7 @@ impl ClusterIdentity {
             }
             (Input::Noted, Step::WriteNote(uid)) => {
                 let outputs = self.identify(uid, true);
-                self.rest(now);
+                self.wait_for_next_read(now);
                 outputs
             }
             // Somebody else has written: read it at once.

@@ -126,26 +126,21 @@ pub struct Grant {
 impl Reply {
     /// Returns the acknowledgement of `address` for `valid` seconds. A T1 or T2 that is zero or out of order is replaced by
     /// its default.
-    fn ack(
-        address: Vip,
-        valid: u32,
-        (t1, t2): (u32, u32),
-        (default_t1, default_t2): (u32, u32),
-    ) -> Self {
+    fn ack(address: Vip, valid: u32, t1: u32, t2: u32, default_t1: u32, default_t2: u32) -> Self {
         if valid < MIN_LEASE_SECONDS {
             return Self::Unusable("its lease time is under 10 s");
         }
         let earliest = MIN_LEASE_SECONDS / 2;
         let t2 = if (1..valid).contains(&t2) { t2 } else { default_t2 }.max(earliest);
         let t1 = if (1..=t2).contains(&t1) { t1 } else { default_t1.min(t2) }.max(earliest);
-        let [t1, t2, valid] = [t1, t2, valid].map(|it| Duration::from_secs(it.into()));
+        let [t1, t2, valid] = [t1, t2, valid].map(|seconds| Duration::from_secs(seconds.into()));
         Self::Ack(Grant { address, t1, t2, valid })
     }
 
     /// Returns a refusal. Its text goes into Events and onto terminals, so only printable ASCII is kept.
     fn nak(text: &[u8]) -> Self {
-        let printable = text.iter().filter(|it| (b' '..=b'~').contains(it));
-        Self::Nak(printable.take(MAX_TEXT_LENGTH).map(|it| char::from(*it)).collect())
+        let printable = text.iter().filter(|byte| (b' '..=b'~').contains(byte));
+        Self::Nak(printable.take(MAX_TEXT_LENGTH).map(|byte| char::from(*byte)).collect())
     }
 }
 

@@ -108,7 +108,7 @@ pub(crate) fn choose_addresses<'a>(
 }
 
 impl DnsTracker {
-    /// Creates the tracker for the names of `config`; none is resolved yet.
+    /// Creates the tracker for the names among `addresses`; none is resolved yet.
     #[must_use]
     pub fn for_control_plane(addresses: &[ControlPlaneAddress], mode: DnsMode) -> Self {
         let mut tracker = Self { purpose: Purpose::ControlPlane, ..Self::for_services(mode) };
@@ -297,8 +297,6 @@ impl DnsName {
         Some(DnsChange::LookupError { error, addresses: self.in_use.clone() })
     }
 }
-
-// Log messages about DNS names.
 
 /// Change in the resolution of a name; reported once.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -250,7 +250,7 @@ const MAX_LISTED: usize = 5;
 /// Joins the first `items`, and says how many are left out.
 fn list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
     let mut items = items.into_iter();
-    let first: Vec<_> = items.by_ref().take(MAX_LISTED).map(|it| it.to_string()).collect();
+    let first: Vec<_> = items.by_ref().take(MAX_LISTED).map(|item| item.to_string()).collect();
     match items.count() {
         0 => first.join(", "),
         more => format!("{} and {more} more", first.join(", ")),

@@ -52,20 +52,20 @@ pub fn wanted_fences(
 ) -> WantedFences {
     let mut by_interface: BTreeMap<_, Vec<IpAddr>> =
         ownership.keys().map(|name| (name, Vec::new())).collect();
-    let installed = network.our_addresses().map(|it| (&it.interface, it.ip));
-    for (name, ip) in installed.chain(wanted.iter().map(|it| (&it.interface, it.vip.ip()))) {
+    let installed = network.our_addresses().map(|address| (&address.interface, address.ip));
+    for (name, ip) in installed.chain(wanted.iter().map(|address| (&address.interface, address.vip.ip()))) {
         by_interface.entry(name).or_default().push(ip);
     }
-    let of_node: Vec<_> = network.addresses().iter().filter(|it| !it.may_be_vip()).collect();
+    let of_node: Vec<_> = network.addresses().iter().filter(|address| !address.may_be_vip()).collect();
     let fences = by_interface.into_iter().filter_map(|(name, addresses)| {
         let interface = network.interface(name)?;
-        let own = of_node.iter().filter(|it| it.interface == *name).map(|it| it.ip);
+        let own = of_node.iter().filter(|address| address.interface == *name).map(|address| address.ip);
         let ipv6 =
             own.clone().filter_map(|ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None });
         let fence = WantedFence {
             index: interface.index,
             carrier: interface.carrier,
-            role: match ownership.get(name).filter(|it| it.settled) {
+            role: match ownership.get(name).filter(|ownership| ownership.settled) {
                 None => FenceRole::Undecided,
                 Some(owned) if owned.groups.is_empty() => FenceRole::Standby,
                 Some(_) => FenceRole::Owner,
@@ -85,12 +85,12 @@ fn other_interfaces(
     of_node: &[&HostAddress],
     network: &HostNetwork,
 ) -> Vec<InterfaceName> {
-    let with_subnet = of_node.iter().filter(|it| !it.is_host_prefix() && !it.is_link_local());
+    let with_subnet = of_node.iter().filter(|address| !address.is_host_prefix() && !address.is_link_local());
     let subnets =
-        with_subnet.filter_map(|it| Some((&it.interface, IpNet::new(it.ip, it.prefix_len).ok()?)));
+        with_subnet.filter_map(|address| Some((&address.interface, IpNet::new(address.ip, address.prefix_len).ok()?)));
     let (own, others): (Vec<_>, Vec<_>) = subnets.partition(|(name, _)| **name == interface.name);
-    let overlaps = |one: &IpNet| own.iter().any(|(_, it)| it.contains(one) || one.contains(it));
-    let is_ethernet = |name| network.interface(name).is_some_and(|it| it.mac.is_some());
+    let overlaps = |one: &IpNet| own.iter().any(|(_, subnet)| subnet.contains(one) || one.contains(subnet));
+    let is_ethernet = |name| network.interface(name).is_some_and(|interface| interface.mac.is_some());
     let others = others.into_iter().filter(|(name, subnet)| overlaps(subnet) && is_ethernet(*name));
     others.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
 }
@@ -118,8 +118,8 @@ mod tests {
         for (index, (name, ip, prefix_len, owner)) in (2..).zip(addresses) {
             let (interface, ip) = (InterfaceName(name.to_owned()), ip.parse().unwrap());
             let mac = Some(MacAddress::new([2, 0, 0, 0, 0, 1]));
-            let link = Interface { name: interface.clone(), index, mac, carrier: true };
-            network.apply(NetworkEvent::InterfaceUpdated(link));
+            let updated = Interface { name: interface.clone(), index, mac, carrier: true };
+            network.apply(NetworkEvent::InterfaceUpdated(updated));
             let address = HostAddress { interface, ip, prefix_len, owner, is_temporary: false };
             network.apply(NetworkEvent::AddressUpdated(address));
         }
@@ -129,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn a_fence_covers_interfaces_with_an_address_in_the_same_subnet() {
+    fn fence_covers_interfaces_in_same_subnet() {
         assert_eq!(fence("eth0").others, [InterfaceName("eth1".to_owned())]);
         assert_eq!(fence("eth2").others, []);
     }
 
     #[test]
-    fn the_addresses_of_the_node_are_no_vips() {
+    fn node_addresses_are_not_vips() {
         let WantedFence { addresses, ipv4, ipv6, .. } = fence("eth0");
         assert_eq!(*addresses, BTreeSet::from(["192.0.2.7".parse().unwrap()]));
         assert_eq!((ipv4, ipv6), ("192.0.2.11".parse().ok(), "fe80::11".parse().ok()));

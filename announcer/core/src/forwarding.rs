@@ -201,8 +201,8 @@ impl Forwarder {
     /// packets of its connections, so that the successor has its rules before it has the addresses.
     pub fn complete_hello(&mut self, now: Time, hello: &mut Hello, is_multicast: bool) {
         let offers =
-            hello.statements.iter().filter(|it| matches!(it.state, ReportedState::HandingOver(_)));
-        let offered: Vec<Vip> = self.plan.l2_vips(offers.map(|it| &it.group)).copied().collect();
+            hello.statements.iter().filter(|statement| matches!(statement.state, ReportedState::HandingOver(_)));
+        let offered: Vec<Vip> = self.plan.l2_vips(offers.map(|offer| &offer.group)).copied().collect();
         self.add_former(now, &offered);
         let (former, serving) = self.wanted_buckets();
         if is_multicast {

@@ -24,7 +24,7 @@ pub mod tracked_lease;
 pub mod view;
 
 use crate::leases::tracked_lease::{
-    CHECK_INTERVAL, Goal, LeaseChange, LeaseContent, LeaseKind, LeaseRequestKind, TrackedLease,
+    CHECK_INTERVAL, Goal, LeaseChange, LeaseContent, LeaseKind, LeaseRequestKind, TrackedLease, WantedRecord,
     lease_contents,
 };
 use crate::leases::view::{
@@ -47,9 +47,8 @@ const NODE_RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for which Leases of legacy kube-vip nodes are looked for, at first and after an address conflict.
 const LEGACY_SEARCH_TIME: Duration = Duration::from_secs(10);
 
-// State machine that writes the ownership of this node into Leases, and reads the ownership of others from them.
-
-/// Lease sync of one process. Call `handle_timeout` at once.
+/// State machine that writes the ownership of this node into Leases, and reads the ownership of others from them. Call
+/// `handle_timeout` at once.
 #[derive(Debug, Clone)]
 pub struct LeaseSync {
     config: ElectionConfig,
@@ -124,15 +123,15 @@ impl LeaseSync {
             node_groups
                 .candidates
                 .keys()
-                .any(|it| dedicated_lease(it, &self.config.lease).is_none())
+                .any(|name| dedicated_lease(name, &self.config.lease).is_none())
         };
         self.node_groups.as_ref().filter(|_| !self.is_shutting_down).is_some_and(is_listed)
     }
 
-    /// Decides how much the Leases have to tell beside the hellos.
+    /// Updates the watch scope and the renewal rate.
     fn update_reliance_on_leases(&mut self, now: Time) {
         let hellos_suffice =
-            self.heard.has_witnesses && self.node_groups.as_ref().is_some_and(|it| !it.routed);
+            self.heard.has_witnesses && self.node_groups.as_ref().is_some_and(|groups| !groups.routed);
         let did_suffice = std::mem::replace(&mut self.hellos_suffice, hellos_suffice);
         if did_suffice
             && !hellos_suffice
@@ -188,7 +187,7 @@ impl LeaseSync {
 
     /// Passes on to the Lease of each group whether its owner is heard.
     fn update_heard_owners(&mut self, now: Time) {
-        let candidates = self.node_groups.iter().flat_map(|it| it.candidates.keys());
+        let candidates = self.node_groups.iter().flat_map(|groups| groups.candidates.keys());
         let heard = candidates
             .filter(|name| is_named_by_lease(name))
             .filter(|name| self.heard.owned_groups.contains(&GroupId::from(*name)));
@@ -207,7 +206,7 @@ impl LeaseSync {
             .node_groups
             .iter()
             .filter(|_| !self.is_shutting_down)
-            .flat_map(|it| it.owned.keys());
+            .flat_map(|groups| groups.owned.keys());
         let named: BTreeSet<ObjectKey> =
             owned.filter(|name| !name.0.contains('@')).filter_map(legacy_lease).collect();
         self.leases
@@ -252,8 +251,8 @@ impl LeaseSync {
             }
         }
         // No kube-vip holds the Lease of a kubelet, although its holder looks like one.
-        let may_be_of_group = |it: &ObjectKey| {
-            !is_node_lease(it, services_lease) && &*it.namespace != "kube-node-lease"
+        let may_be_of_group = |lease: &ObjectKey| {
+            !is_node_lease(lease, services_lease) && &*lease.namespace != "kube-node-lease"
         };
         for lease in names().filter_map(legacy_lease).filter(may_be_of_group) {
             self.leases.entry(lease.clone()).or_insert_with(|| TrackedLease::new(LeaseKind::Named));
@@ -299,7 +298,7 @@ impl LeaseSync {
         settings.retry_period.min(settings.renew_deadline / lease_count)
     }
 
-    /// Returns whether only the hellos of this node tell that it is alive, and its Lease just what it owns.
+    /// Returns whether this Lease is renewed at the slow rate.
     fn is_renewed_seldom(&self, lease: &ObjectKey) -> bool {
         *lease == self.own_lease && self.hellos_suffice
     }
@@ -351,7 +350,10 @@ impl LeaseSync {
                 lease.clone(),
                 settings,
                 step,
-                (self.goal(&lease), self.lease_duration(&lease)),
+                WantedRecord {
+                    goal: self.goal(&lease),
+                    duration: self.lease_duration(&lease),
+                },
             ));
             match step {
                 LeaseRequestKind::Read => {}
@@ -435,8 +437,8 @@ impl StateMachine for LeaseSync {
             }),
             Input::Written(lease, seen) => self.on_answer(&lease, |this, lease_state| {
                 let interval = this.renewal_interval(&lease, seen.record.duration);
-                let expected = (this.contents.get(&lease), interval);
-                lease_state.on_written(now, seen.into(), &this.config.settings, expected)
+                let content = this.contents.get(&lease);
+                lease_state.on_written(now, seen.into(), &this.config.settings, content, interval)
             }),
             Input::Conflict(lease) => self.on_answer(&lease, |this, lease_state| {
                 lease_state.on_conflict(now, &this.config.settings);
@@ -480,8 +482,6 @@ impl StateMachine for LeaseSync {
         timeouts.into_iter().flatten().min()
     }
 }
-
-// Inputs and outputs of the Lease sync.
 
 /// Leases to watch, in addition to those that are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -175,18 +175,6 @@ pub fn yaml_string(text: &str) -> String {
     out
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_value_cannot_leave_its_quotes() {
-        assert_eq!(yaml_string("a\"b\\c\n- x"), r#""a\"b\\c\u000a- x""#);
-    }
-}
-
-// Pod manifest, as a static pod and in a DaemonSet.
-
 /// YAML lines, each with a line break; may be empty.
 type Lines = String;
 
@@ -441,7 +429,7 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
             continue;
         }
         let secrets: Vec<&str> =
-            options.secret_dirs.iter().filter(|it| it.path == *path).map(|it| it.secret).collect();
+            options.secret_dirs.iter().filter(|dir| dir.path == *path).map(|dir| dir.secret).collect();
         if secret_source == SecretSource::KubernetesSecret && secrets.first() != Some(secret) {
             continue; // The first of them has the mount.
         }
@@ -503,9 +491,6 @@ fn indented(width: usize, lines: &str) -> Lines {
     lines.lines().map(|line| format!("{:width$}{line}\n", "")).collect()
 }
 
-// RBAC objects. Permissions are limited to what is used: read access to Services is cluster-wide, access to Leases is
-// limited to the configured namespaces.
-
 /// Features that determine the permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RbacOptions {
@@ -534,7 +519,8 @@ pub enum RbacScope {
     RoleBinding(String),
 }
 
-/// Returns the ServiceAccount in `namespace` with its roles and role bindings.
+/// Returns the ServiceAccount in `namespace` with its roles and role bindings. Permissions are limited to what is used:
+/// read access to Services is cluster-wide, access to Leases is limited to the configured namespaces.
 #[must_use]
 pub fn rbac(namespace: &str, options: &RbacOptions) -> String {
     let (object_names, namespace) = (ObjectNames::new(options.services), yaml_string(namespace));
@@ -573,7 +559,7 @@ metadata:
 "
     );
     let lease_roles =
-        options.lease_namespaces.iter().map(|it| role(object_names.lease_role(), it, &lease_rules));
+        options.lease_namespaces.iter().map(|namespace| role(object_names.lease_role(), namespace, &lease_rules));
     let pools_role = options.tenant_pools.iter().map(|key| {
         let name = yaml_string(&key.name);
         let rules = format!("- apiGroups: [\"\"]\n  resources: [configmaps]\n  resourceNames: [{name}]\n  verbs: [list, watch]\n");
@@ -629,7 +615,7 @@ fn role_and_binding(
     let prefix = |(_, namespace): RbacName<'_>| if namespace.is_some() { "" } else { "Cluster" };
     let head = |kind: &str, object @ (name, namespace): RbacName<'_>| {
         let namespace =
-            namespace.map(|it| format!("  namespace: {}\n", yaml_string(it))).unwrap_or_default();
+            namespace.map(|name| format!("  namespace: {}\n", yaml_string(name))).unwrap_or_default();
         format!(
             "apiVersion: rbac.authorization.k8s.io/v1\nkind: {}{kind}\nmetadata:\n  name: {name}\n{namespace}",
             prefix(object)
@@ -652,4 +638,14 @@ subjects:
         prefix(role),
         role.0
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn yaml_string_escapes_quotes_and_line_breaks() {
+        assert_eq!(yaml_string("a\"b\\c\n- x"), r#""a\"b\\c\u000a- x""#);
+    }
 }

@@ -1,4 +1,4 @@
-//! What the planner and several features speak of. Imports no feature.
+//! Types that the planner and several features share. Imports no feature.
 
 pub mod affected;
 pub mod bgp_peer;

@@ -133,13 +133,8 @@ impl RecordSync {
         Self { node, owned: BTreeMap::new(), renew_at: Time::START, seen: BTreeMap::new() }
     }
 
-    fn write(&self, (group, epoch): (&GroupId, &Epoch), released: bool) -> Output {
-        Output::Write(RecordWrite {
-            group: *group,
-            node: self.node.clone(),
-            epoch: *epoch,
-            released,
-        })
+    fn write(&self, group: GroupId, epoch: Epoch, released: bool) -> Output {
+        Output::Write(RecordWrite { group, node: self.node.clone(), epoch, released })
     }
 
     fn view(&mut self, now: Time, records: OwnerRecords) -> RecordedOwners {
@@ -173,7 +168,7 @@ impl StateMachine for RecordSync {
             Input::OwnershipChanged(owned) => {
                 let before = std::mem::replace(&mut self.owned, owned);
                 let lost = before.iter().filter(|(group, _)| !self.owned.contains_key(group));
-                let mut outputs: Vec<_> = lost.map(|it| self.write(it, true)).collect();
+                let mut outputs: Vec<_> = lost.map(|(group, epoch)| self.write(*group, *epoch, true)).collect();
                 self.renew_at = now;
                 outputs.extend(self.handle_timeout(now));
                 outputs
@@ -187,7 +182,7 @@ impl StateMachine for RecordSync {
             return Vec::new();
         }
         self.renew_at = now + RENEW_INTERVAL;
-        self.owned.iter().map(|it| self.write(it, false)).collect()
+        self.owned.iter().map(|(group, epoch)| self.write(*group, *epoch, false)).collect()
     }
 
     fn next_timeout(&self) -> Option<Time> {
@@ -228,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_epoch_never_goes_back_and_the_first_of_two_equal_writers_wins() {
+    fn epoch_never_decreases_and_first_writer_wins_tie() {
         let mut records = OwnerRecords::default();
         let steps = [
             (write("a", 2, false), write("a", 2, false)),
@@ -246,17 +241,17 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_too_many_records_is_dropped() {
+    fn oldest_of_too_many_records_is_dropped() {
         let mut records = OwnerRecords::default();
         for index in 0..20 {
             records.apply(index, RecordWrite { group: GroupId(index), ..write("a", 1, false) });
         }
         assert_eq!(records.0.len(), MAX_RECORDS);
-        assert_eq!(records.latest().map(|it| it.group), Some(GroupId(19)));
+        assert_eq!(records.latest().map(|record| record.group), Some(GroupId(19)));
     }
 
     #[test]
-    fn an_owner_writes_at_once_then_each_second_and_when_it_releases() {
+    fn owner_writes_at_once_each_second_and_on_release() {
         let mut sync = RecordSync::new(NodeName("a".to_owned()));
         let owned = Input::OwnershipChanged([(GROUP, Epoch(4))].into());
         let renewal = [Output::Write(write("a", 4, false))];
@@ -270,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_expires_by_the_local_clock_unless_it_is_renewed() {
+    fn record_expires_by_local_clock_unless_renewed() {
         let mut sync = RecordSync::new(NodeName("b".to_owned()));
         let mut records = OwnerRecords::default();
         let mut expiry = |now, records: &OwnerRecords| match sync

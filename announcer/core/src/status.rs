@@ -242,7 +242,7 @@ impl Status {
         reports: &BTreeMap<InterfaceName, ElectionReport>,
         context: StatusContext,
     ) -> Self {
-        let links = reports.iter().map(|(name, report)| InterfaceStatus {
+        let interfaces = reports.iter().map(|(name, report)| InterfaceStatus {
             link: name.0.clone(),
             settled: report.settled,
             standing: report.health.to_string(),
@@ -250,13 +250,13 @@ impl Status {
             owned: report.groups.iter().filter(|group| group.ours).count(),
             unfenced: report.unfenced,
         });
-        let mut claims: Vec<_> = reports
+        let mut groups: Vec<_> = reports
             .iter()
             .flat_map(|(name, report)| {
                 report.groups.iter().map(|group| group_status(group, now, name, report, &context))
             })
             .collect();
-        claims.sort_by(|a, b| (&a.link, &a.claim).cmp(&(&b.link, &b.claim)));
+        groups.sort_by(|a, b| (&a.link, &a.claim).cmp(&(&b.link, &b.claim)));
         let mut members: Vec<_> = reports
             .iter()
             .flat_map(|(name, report)| {
@@ -265,7 +265,7 @@ impl Status {
             .collect();
         members
             .sort_by(|a, b| (&a.link, &a.node, &a.instance).cmp(&(&b.link, &b.node, &b.instance)));
-        let kept = reports.iter().flat_map(|(name, it)| kept_connections(this_process, name, it));
+        let kept = reports.iter().flat_map(|(name, report)| kept_connections(this_process, name, report));
         let failures = reports.iter().filter_map(|(name, report)| {
             let failure = report.forwarding.failure.as_ref()?;
             Some(format!("connections end when a VIP on {name} moves: {failure}"))
@@ -273,8 +273,8 @@ impl Status {
         Self {
             node: this_process.node.0.clone(),
             instance: this_process.instance.clone(),
-            links: links.collect(),
-            claims,
+            links: interfaces.collect(),
+            claims: groups,
             members,
             services: context.services.services,
             routed: context.services.routed,
@@ -324,7 +324,7 @@ fn group_status(
         }
     };
     let owner = group.owner.as_ref();
-    let silent = report.members.iter().filter(|member| member.silent).map(|it| &it.sender);
+    let silent = report.members.iter().filter(|member| member.silent).map(|member| &member.sender);
     VipGroupStatus {
         claim: group.name.0.clone(),
         link: interface.0.clone(),
@@ -332,12 +332,12 @@ fn group_status(
         addresses: group.vips.iter().map(address).collect(),
         owner: owner.map(|sender| sender.node.0.clone()),
         ours: group.ours,
-        owner_silent: owner.is_some_and(|owner| silent.into_iter().any(|it| it == owner)),
+        owner_silent: owner.is_some_and(|owner| silent.into_iter().any(|sender| sender == owner)),
         since_seconds: group.since.map(|since| now.since(since).as_secs_f64()),
         cause: group.reason.as_ref().map(TakeoverReason::label).map(str::to_owned),
         why: group.reason.as_ref().map(TakeoverReason::to_string),
         next: group.next_owner.as_ref().map(|sender| sender.node.0.clone()),
-        next_standing: group.next_health.map(|it| group.role.health_word(it).to_owned()),
+        next_standing: group.next_health.map(|health| group.role.health_word(health).to_owned()),
         no_next: group.no_successor.map(|reason| reason.label().to_owned()),
         epoch: group.epoch.0,
     }

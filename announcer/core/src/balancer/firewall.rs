@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_blocked_from_the_third_dropped_attempt_until_one_passes() {
+    fn port_is_blocked_after_three_drops_until_one_passes() {
         assert_eq!(
             verdicts([(1, 12, 5), (2, 13, 5), (99, 13, 5), (100, 14, 6)]),
             [false, true, true, false]
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_admits_some_clients_is_not_blocked_until_none_has_passed_for_a_minute() {
+    fn partly_open_port_is_blocked_after_a_quiet_minute() {
         assert_eq!(
             verdicts([(1, 11, 6), (30, 50, 6), (40, 60, 7), (99, 90, 7), (100, 90, 7)]),
             [false, false, false, false, true]

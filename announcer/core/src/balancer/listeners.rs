@@ -68,30 +68,30 @@ pub enum ListenerProblem {
 
 /// Returns the plan of each load balancer, in their order.
 #[must_use]
-pub fn plan_listeners(configs: &[LoadBalancerConfig], around: &Surroundings) -> Vec<ListenerPlan> {
-    let backends: Vec<_> = configs.iter().map(|it| around.backends_of(it)).collect();
-    let mut reserved = around.ports_in_use.clone();
+pub fn plan_listeners(configs: &[LoadBalancerConfig], surroundings: &Surroundings) -> Vec<ListenerPlan> {
+    let backends: Vec<_> = configs.iter().map(|config| surroundings.backends_of(config)).collect();
+    let mut reserved = surroundings.ports_in_use.clone();
     for (config, backends) in configs.iter().zip(&backends) {
-        let here = backends.iter().filter(|it| {
-            around.may_run_on_this_host(&it.host, Frontend { port: it.port, ..config.frontend })
+        let here = backends.iter().filter(|backend| {
+            surroundings.may_run_on_this_host(&backend.host, Frontend { port: backend.port, ..config.frontend })
         });
         let local_port = match config.backends {
             Backends::ApiServers { local_port } => Some(local_port),
             Backends::Configured(_) => None,
         };
-        let ports = here.map(|it| it.port).chain(local_port);
+        let ports = here.map(|backend| backend.port).chain(local_port);
         reserved.extend(ports.map(|port| Frontend { port, ..config.frontend }));
     }
     let leads_back = |config: &LoadBalancerConfig, address: SocketAddr| {
         let frontend = Frontend { port: address.port(), ..config.frontend };
-        around.vips.contains(&address.ip()) && configs.iter().any(|it| it.frontend == frontend)
+        surroundings.vips.contains(&address.ip()) && configs.iter().any(|other| other.frontend == frontend)
     };
     let plan = |(config, backends): (&LoadBalancerConfig, Vec<BackendConfig>)| {
-        let bindings = bindings(config, reserved.contains(&config.frontend), &around.vips);
+        let bindings = bindings(config, reserved.contains(&config.frontend), &surroundings.vips);
         let mut plan = ListenerPlan { bindings, ..ListenerPlan::default() };
         plan.problems.extend(plan.bindings.is_empty().then_some(ListenerProblem::NoVip));
         for backend in backends {
-            let ips = around.addresses_of(&backend.host);
+            let ips = surroundings.addresses_of(&backend.host);
             if ips.is_empty() {
                 plan.problems.insert(ListenerProblem::Unresolved(backend.host.to_string()));
             }
@@ -127,7 +127,7 @@ impl Surroundings {
             Backends::Configured(backends) => backends.clone(),
             Backends::ApiServers { local_port } => {
                 // Servers that advertise the VIP as their address cannot be told apart.
-                let servers = self.api_servers.iter().filter(|it| !self.vips.contains(&it.ip()));
+                let servers = self.api_servers.iter().filter(|server| !self.vips.contains(&server.ip()));
                 let servers: Vec<_> = servers.copied().map(BackendConfig::at).collect();
                 if servers.is_empty() { vec![BackendConfig::local(*local_port)] } else { servers }
             }

@@ -233,7 +233,7 @@ impl BackendPool {
                 (now < backend.avoid_until, backend.state == BackendState::Unchecked, load)
             })
         };
-        let best = self.backends.iter().filter_map(|(address, it)| rank(address, it)).min()?;
+        let best = self.backends.iter().filter_map(|(address, backend)| rank(address, backend)).min()?;
         let mut total = 0;
         let mut chosen: Option<(SocketAddr, &mut Backend)> = None;
         for (address, backend) in &mut self.backends {
@@ -241,7 +241,7 @@ impl BackendPool {
                 let weight = backend.effective_weight(now, slow_start).cast_signed();
                 backend.credit = backend.credit.saturating_add(weight);
                 total += weight;
-                if chosen.as_ref().is_none_or(|(_, it)| it.credit < backend.credit) {
+                if chosen.as_ref().is_none_or(|(_, leader)| leader.credit < backend.credit) {
                     chosen = Some((*address, backend));
                 }
             }
@@ -273,7 +273,7 @@ impl BackendPool {
     /// Returns whether the checks of the backend at `address` fail.
     #[must_use]
     pub fn is_down(&self, address: SocketAddr) -> bool {
-        self.backends.get(&address).is_some_and(|it| it.state == BackendState::Down)
+        self.backends.get(&address).is_some_and(|backend| backend.state == BackendState::Down)
     }
 
     /// Returns the state of all backends.
@@ -293,16 +293,16 @@ impl BackendPool {
     // Draining. A client with a long connection, such as one of HTTP/2, only moves when that is closed.
 
     fn usable_weights(&self) -> Vec<(SocketAddr, u16, BackendState)> {
-        let usable = self.backends.iter().filter(|(_, it)| it.is_usable());
-        usable.map(|(address, it)| (*address, it.weight, it.state)).collect()
+        let usable = self.backends.iter().filter(|(_, backend)| backend.is_usable());
+        usable.map(|(address, backend)| (*address, backend.weight, backend.state)).collect()
     }
 
     /// Returns the number of `total` connections that `backend` should have; `None` while no backend is known to be healthy:
     /// a closed connection would find no better one.
     fn share(&self, backend: &Backend, total: u32) -> Option<u32> {
-        let is_up = |it: &&Backend| it.is_usable() && it.state == BackendState::Up;
+        let is_up = |backend: &&Backend| backend.is_usable() && backend.state == BackendState::Up;
         let weights: u64 =
-            self.backends.values().filter(is_up).map(|it| u64::from(it.weight)).sum();
+            self.backends.values().filter(is_up).map(|backend| u64::from(backend.weight)).sum();
         let weight = if backend.is_usable() { u64::from(backend.weight) } else { 0 };
         let share = (weights > 0).then(|| (u64::from(total) * weight).div_ceil(weights))?;
         Some(u32::try_from(share).unwrap_or(total))
@@ -313,7 +313,7 @@ impl BackendPool {
         let total = self.connections;
         // During a slow start, clients that connect again would return to where they were.
         let starts =
-            self.backends.values().filter(|it| it.is_usable()).filter_map(|it| it.came_back_at);
+            self.backends.values().filter(|backend| backend.is_usable()).filter_map(|backend| backend.came_back_at);
         let at_full_weight = starts.map(|at| at + self.config.slow_start).fold(now, Time::max);
         let drain = |backend: &Backend| {
             let share = self.config.drain_time.and(self.share(backend, total))?;
@@ -330,7 +330,7 @@ impl BackendPool {
     /// Returns the number of connections that `backend` may have now, if it is being drained.
     fn drain_limit(&self, now: Time, backend: &Backend) -> Option<u32> {
         let (drain, time) =
-            backend.drain.filter(|it| it.since <= now).zip(self.config.drain_time)?;
+            backend.drain.filter(|drain| drain.since <= now).zip(self.config.drain_time)?;
         let due = part_of(drain.excess.into(), now.since(drain.since), time);
         let remaining = drain.excess.saturating_sub(u32::try_from(due).unwrap_or(u32::MAX));
         let share = self.share(backend, drain.total.max(self.connections))?;
@@ -354,7 +354,7 @@ impl BackendPool {
         let time = self.config.drain_time;
         let mut is_draining = false;
         for backend in self.backends.values_mut() {
-            backend.drain.take_if(|it| time.is_none_or(|time| now > it.since + time + GRACE));
+            backend.drain.take_if(|drain| time.is_none_or(|time| now > drain.since + time + GRACE));
             is_draining |= backend.drain.is_some();
         }
         is_draining

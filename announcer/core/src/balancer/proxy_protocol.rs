@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_is_a_line() {
+    fn v1_header_is_one_text_line() {
         let ipv4 = header_v1(pair("192.0.2.1:50000", "192.0.2.100:443"));
         assert_eq!(ipv4, b"PROXY TCP4 192.0.2.1 192.0.2.100 50000 443\r\n");
         let ipv6 = header_v1(pair("[2001:db8::1]:50000", "[2001:db8::100]:443"));
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_states_its_length() {
+    fn v2_header_states_its_length() {
         let ipv4 = header_v2(pair("192.0.2.1:258", "192.0.2.100:443"));
         assert_eq!(ipv4[12..], [0x21, 0x11, 0, 12, 192, 0, 2, 1, 192, 0, 2, 100, 1, 2, 1, 187]);
         let ipv6 = header_v2(pair("[2001:db8::1]:258", "[2001:db8::100]:443"));

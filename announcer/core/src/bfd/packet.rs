@@ -261,10 +261,6 @@ fn to_u32s(octets: [u8; 20]) -> [u32; 5] {
     numbers
 }
 
-// Bidirectional Forwarding Detection (RFC 5880), on a segment (RFC 5881) or across routers (RFC 5883).
-//
-// Asynchronous mode only, without echo, authentication, or demand mode of our own.
-
 /// UDP port for single-hop sessions (RFC 5881 section 4).
 pub const SINGLE_HOP_PORT: u16 = 3784;
 /// UDP port for multihop sessions (RFC 5883 section 5).

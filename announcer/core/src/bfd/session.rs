@@ -98,7 +98,7 @@ pub struct BfdFsm {
 }
 
 impl BfdFsm {
-    /// Creates a session, which sends its first packet at the first `handle_timeout`. `own` must be unique on this
+    /// Creates a session, which sends its first packet at the first `handle_timeout`. `my_discriminator` must be unique on this
     /// host; `seed` should differ between sessions, so that they do not send at the same time.
     #[must_use]
     pub const fn new(settings: Bfd, my_discriminator: Discriminator, seed: u64) -> Self {
@@ -236,8 +236,8 @@ impl BfdFsm {
         }
     }
 
-    /// Returns the outputs after an event: a packet if one is due, if its contents have changed, or if the peer `asked`
-    /// for a reply, and the state of the path if it differs from `before`.
+    /// Returns the outputs after an event: a packet if one is due, if its contents have changed, or if
+    /// `reply_requested`, and the state of the path if it differs from `previous_path`.
     fn collect_outputs(
         &mut self,
         now: Time,

@@ -26,7 +26,7 @@ pub(super) struct AdjRibOut {
     negotiated: Negotiated,
     local: LocalAddresses,
     routes: BTreeMap<IpNet, RibEntry>,
-    /// Those of `routes` that cannot be advertised to this peer.
+    /// Routes that cannot be advertised to this peer.
     not_advertised: BTreeMap<IpNet, NotAdvertisedReason>,
     /// Whether advertised and desired routes may differ.
     changed: bool,
@@ -87,7 +87,7 @@ impl AdjRibOut {
         }
     }
 
-    /// Returns the next batch; it is empty if the peer has all `wanted` routes.
+    /// Returns the next batch; it is empty if the peer has all `desired` routes.
     pub(super) fn next_batch(&mut self, now: Time, desired: &DesiredRoutes) -> MessageBatch {
         let mut batch = MessageBatch::default();
         self.begin_refresh(now, &mut batch);
@@ -131,7 +131,7 @@ impl AdjRibOut {
         &self.not_advertised
     }
 
-    /// Adds a batch of changes to `portion`. Advertisements come first, so that a route that replaces others is there
+    /// Adds the next changes to `batch`. Advertisements come first, so that a route that replaces others is there
     /// before they are withdrawn.
     fn add_changes(&mut self, desired: &Routes, batch: &mut MessageBatch) {
         let different = || differences(&self.routes, desired);
@@ -171,7 +171,7 @@ fn differences<'a>(
         loop {
             let next_desired = desired.peek().map(|(prefix, _)| **prefix);
             if let Some((withdrawn, _)) =
-                advertised.next_if(|(prefix, _)| next_desired.is_none_or(|it| **prefix < it))
+                advertised.next_if(|(prefix, _)| next_desired.is_none_or(|next| **prefix < next))
             {
                 return Some((*withdrawn, None));
             }
@@ -184,12 +184,11 @@ fn differences<'a>(
     })
 }
 
-// Route refresh: sends all routes of a family again on request (RFC 2918), with markers for begin and end (RFC 7313).
-
 /// Minimum interval between two refreshes, so that a peer cannot keep this node busy with requests.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pending and active route refreshes.
+/// Pending and active route refreshes: all routes of a family are sent again on request (RFC 2918), with markers for begin
+/// and end (RFC 7313).
 #[derive(Debug, Default)]
 pub(crate) struct RouteRefreshQueue {
     /// Families requested since the last refresh began.
@@ -205,7 +204,7 @@ impl RouteRefreshQueue {
         self.requested.insert(family);
     }
 
-    /// Returns the time at which the next refresh begins; `free`: whether it may begin now.
+    /// Returns the time at which the next refresh begins; `is_allowed`: whether it may begin now.
     fn next_refresh(&self, is_allowed: bool) -> Option<Time> {
         (is_allowed && !self.requested.is_empty()).then_some(self.next_allowed)
     }

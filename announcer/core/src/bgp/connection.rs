@@ -103,7 +103,7 @@ impl PeerConnection {
 
     /// Returns the negotiated hold time; `None` if it is disabled.
     fn hold_time(&self) -> Option<Duration> {
-        self.negotiated_session().map(|it| it.negotiated.hold_time).filter(|time| !time.is_zero())
+        self.negotiated_session().map(|session| session.negotiated.hold_time).filter(|time| !time.is_zero())
     }
 
     /// Restarts the hold timer after a message from the peer.
@@ -178,8 +178,6 @@ impl PeerConnection {
     }
 }
 
-// Handling of new connections and received messages (RFC 4271 section 8.2.2).
-
 impl PeerFsm {
     /// Handles an open connection, which begins with our OPEN.
     pub(super) fn on_connected(
@@ -207,8 +205,8 @@ impl PeerFsm {
 
     /// Closes the previous connection that the peer opened: by connecting again, it has abandoned it.
     fn close_previous_incoming(&mut self, now: Time) {
-        let previous_incoming = |(connection, it): (&ConnectionId, &PeerConnection)| {
-            let established = matches!(it.state, ConnectionState::Established(_));
+        let previous_incoming = |(connection, existing): (&ConnectionId, &PeerConnection)| {
+            let established = matches!(existing.state, ConnectionState::Established(_));
             let theirs = matches!(connection, ConnectionId::Incoming(_));
             (theirs && !established).then_some(*connection)
         };
@@ -229,6 +227,7 @@ impl PeerFsm {
         }
     }
 
+    /// Handles a received message (RFC 4271 section 8.2.2).
     fn on_message(&mut self, now: Time, connection: ConnectionId, message: BgpMessage) {
         self.stats.received.count(&message);
         let Some(peer_connection) = self.connections.get_mut(&connection) else { return };
@@ -248,9 +247,9 @@ impl PeerFsm {
             (ConnectionState::Established(_), BgpMessage::Update(update)) => {
                 self.count_prefixes(connection, update)
             }
-            (ConnectionState::Established(established), BgpMessage::RouteRefresh(it)) => {
-                if it.subtype == RefreshSubtype::Request {
-                    established.adj_rib_out.request_refresh(it.family);
+            (ConnectionState::Established(established), BgpMessage::RouteRefresh(refresh)) => {
+                if refresh.subtype == RefreshSubtype::Request {
+                    established.adj_rib_out.request_refresh(refresh.family);
                 }
             }
             (stage, message) => {
@@ -310,8 +309,6 @@ impl PeerFsm {
         }
     }
 }
-
-// Creates our OPEN and negotiates the session parameters with the peer's OPEN.
 
 /// Capabilities that this speaker supports.
 const SUPPORTED_CAPABILITIES: [Capability; 4] = [
@@ -431,24 +428,22 @@ impl PeerFsm {
             router_id: peer_open.router_id,
             preserves_routes: restart.is_some(),
             preserves_after_notification: peer.options.graceful_notification
-                && restart.is_some_and(|it| it.notification_support),
+                && restart.is_some_and(|restart| restart.notification_support),
             supports_restart: peer_open
                 .graceful_restart
                 .as_ref()
-                .is_some_and(|it| !it.families.is_empty()),
+                .is_some_and(|restart| !restart.families.is_empty()),
             negotiated,
         })
     }
 }
-
-// Writes pending messages.
 
 impl PeerFsm {
     /// Writes pending messages to each connection whose last write is complete.
     pub(super) fn write_pending(&mut self, now: Time) {
         let Self { connections, desired_routes, connect_retry, settings, stats, outputs, .. } =
             self;
-        let writable = connections.iter_mut().filter(|(_, it)| it.write_started.is_none());
+        let writable = connections.iter_mut().filter(|(_, connection)| connection.write_started.is_none());
         for (connection, peer_connection) in writable {
             let mut octets = std::mem::take(&mut peer_connection.pending);
             let mut batch = MessageBatch::default();
@@ -480,8 +475,6 @@ impl PeerFsm {
         }
     }
 }
-
-// State of an established session: Adj-RIB-Out and received prefixes.
 
 /// State of an established session.
 #[derive(Debug)]
@@ -557,25 +550,23 @@ impl PeerFsm {
     }
 }
 
-// Connection collision: of two connections with one peer, one is closed (RFC 4271 section 6.8).
-
 /// A connection that the peer opens within this time after the session was established is a collision; a later one
 /// means that the peer has lost the session.
 const COLLISION_WINDOW: Duration = Duration::from_secs(1);
 
 impl PeerFsm {
     /// Decides whether `connection`, on which the peer's OPEN has just arrived, is kept. If so, the colliding one is
-    /// closed.
+    /// closed (RFC 4271 section 6.8).
     fn resolve_collision(
         &mut self,
         now: Time,
         connection: ConnectionId,
-        it: &NegotiatedSession,
+        negotiated_session: &NegotiatedSession,
     ) -> bool {
-        let opened_at = self.connections.get(&connection).map(|it| it.opened_at);
+        let opened_at = self.connections.get(&connection).map(|connection| connection.opened_at);
         let mut others = self.connections.iter().filter(|(other, _)| **other != connection);
-        let Some((rival_id, rival_state)) = others.find_map(|(other, it)| {
-            (!matches!(it.state, ConnectionState::OpenSent)).then_some((*other, &it.state))
+        let Some((rival_id, rival_state)) = others.find_map(|(other, rival)| {
+            (!matches!(rival.state, ConnectionState::OpenSent)).then_some((*other, &rival.state))
         }) else {
             return true;
         };
@@ -590,7 +581,7 @@ impl PeerFsm {
             }
             return is_reconnect;
         }
-        let is_kept = self.keeps_outgoing(it) == matches!(connection, ConnectionId::Outgoing(_));
+        let is_kept = self.keeps_outgoing(negotiated_session) == matches!(connection, ConnectionId::Outgoing(_));
         if is_kept {
             self.close_replaced(now, rival_id, ErrorCode::COLLISION_RESOLUTION);
         }

@@ -68,8 +68,8 @@ impl PeerFsm {
 
     /// Returns whether a new connection attempt may begin.
     fn needs_connection(&self) -> bool {
-        let blocks_connect = |(connection, it): (&ConnectionId, &PeerConnection)| {
-            matches!(connection, ConnectionId::Outgoing(_)) || it.negotiated_session().is_some()
+        let blocks_connect = |(connection, existing): (&ConnectionId, &PeerConnection)| {
+            matches!(connection, ConnectionId::Outgoing(_)) || existing.negotiated_session().is_some()
         };
         self.shutdown.is_none() && !self.connections.iter().any(blocks_connect)
     }
@@ -98,7 +98,7 @@ impl PeerFsm {
     fn check_timers(&mut self, now: Time) {
         let expired = self.connections.iter_mut();
         let expired = expired
-            .filter_map(|(it, peer_connection)| Some((*it, peer_connection.expired_timer(now)?)));
+            .filter_map(|(id, peer_connection)| Some((*id, peer_connection.expired_timer(now)?)));
         for (connection, cause) in expired.collect::<Vec<_>>() {
             self.close_with_notification(now, connection, cause.into());
         }
@@ -162,8 +162,6 @@ impl StateMachine for PeerFsm {
         connection_timers.chain(own_timers.into_iter().flatten()).min()
     }
 }
-
-// Settings, inputs and outputs of a session.
 
 /// Settings of a session. To change them, replace the session: stop it with [`ShutdownReason::Reconfigured`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -326,8 +324,6 @@ pub enum SessionEvent {
     MalformedAttributes(AttributeError),
 }
 
-// Connection attempts and their retry delays.
-
 /// Timeout of a connection attempt. A peer with a TCP MD5 password does not even reject connections if nothing listens.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delays after failed attempts.
@@ -354,7 +350,7 @@ impl ConnectRetry {
         Self { jitter_seed: seed, count: 0, current: None, next: Time::START, failures: 0 }
     }
 
-    /// Returns the time of the next timeout or attempt; `free`: whether a new attempt may begin.
+    /// Returns the time of the next timeout or attempt; `needs_connection`: whether a new attempt may begin.
     fn next_timer(&self, needs_connection: bool) -> Option<Time> {
         self.current.map_or_else(|| needs_connection.then_some(self.next), |(_, until)| Some(until))
     }
@@ -405,14 +401,12 @@ impl ConnectRetry {
     }
 }
 
-// Graceful shutdown of a session (RFC 8326): routers are asked to prefer other paths while ours still work, then our
-// routes are withdrawn, and only then the session is closed.
-
 /// Time between withdrawing the routes and closing the session, in which routers update their tables. This node still
 /// serves traffic.
 const WITHDRAW_DELAY: Duration = Duration::from_secs(1);
 
-/// State of the shutdown.
+/// State of a graceful shutdown (RFC 8326): routers are asked to prefer other paths while ours still work, then our routes
+/// are withdrawn, and only then the session is closed.
 #[derive(Debug, Clone)]
 pub(crate) struct ShutdownState {
     reason: ShutdownReason,
@@ -425,7 +419,7 @@ pub(crate) struct ShutdownState {
 impl PeerFsm {
     fn shut_down(&mut self, now: Time, request: ShutdownRequest) {
         self.abort_connect();
-        let not_established = self.connections.iter().filter(|(_, it)| !it.is_established());
+        let not_established = self.connections.iter().filter(|(_, connection)| !connection.is_established());
         let not_established: Vec<_> = not_established.map(|(connection, _)| *connection).collect();
         not_established
             .into_iter()
@@ -505,8 +499,6 @@ impl PeerFsm {
     }
 }
 
-// Closed and failed connections, and their consequences.
-
 /// After a session of at least this duration, the next connection attempt begins immediately.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
 
@@ -533,7 +525,7 @@ impl PeerFsm {
         let negotiated_session =
             self.connections.get(&connection).and_then(PeerConnection::negotiated_session);
         if negotiated_session
-            .is_some_and(|it| it.preserves_routes && !it.preserves_after_notification)
+            .is_some_and(|session| session.preserves_routes && !session.preserves_after_notification)
         {
             self.request_close(connection, None);
             self.on_closed(now, connection, CloseReason::NotificationSent(error_code.into()));
@@ -568,7 +560,7 @@ impl PeerFsm {
         let Some(peer_connection) = self.connections.remove(&connection) else { return };
         let rejection = ErrorCode::UNSUPPORTED_OPTIONAL_PARAMETER;
         let rejects_capabilities =
-            matches!(&reason, CloseReason::NotificationReceived(it) if it.error_code == rejection);
+            matches!(&reason, CloseReason::NotificationReceived(received) if received.error_code == rejection);
         self.peer_rejects_capabilities = rejects_capabilities && !self.peer_rejects_capabilities;
         match (peer_connection.state, connection) {
             (ConnectionState::Established(established), _) => {
@@ -590,7 +582,7 @@ impl PeerFsm {
 
     /// Records that no session was established, and reports a new reason.
     fn on_not_established(&mut self, now: Time, reason: CloseReason) {
-        let is_collision = matches!(&reason, CloseReason::NotificationSent(it) | CloseReason::NotificationReceived(it) if it.error_code == ErrorCode::COLLISION_RESOLUTION);
+        let is_collision = matches!(&reason, CloseReason::NotificationSent(notification) | CloseReason::NotificationReceived(notification) if notification.error_code == ErrorCode::COLLISION_RESOLUTION);
         if is_collision || self.is_established() {
             return;
         }

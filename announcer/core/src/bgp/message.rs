@@ -1,4 +1,14 @@
-//! Received messages, KEEPALIVE and ROUTE-REFRESH.
+//! BGP messages (RFC 4271): decoder and encoder.
+//!
+//! ```text
+//!   received bytes ---> MessageReader::next_message ---> BgpMessage
+//!
+//!   bytes to send  <--- Open::encode, Notification::encode, RouteRefresh::encode, KEEPALIVE
+//!                  <--- encode_updates(changes), end_of_rib(family)
+//! ```
+//!
+//! This speaker only advertises routes. A peer's OPEN is parsed completely; its UPDATEs are validated, but only their
+//! prefixes are kept. What is sent to the peer depends on the capabilities of both, see [`Negotiated`].
 
 use crate::bgp::notification::{ErrorCode, Notification};
 use crate::bgp::open;
@@ -95,37 +105,23 @@ impl RouteRefresh {
     }
 }
 
-// BGP messages (RFC 4271): decoder and encoder.
-//
-// ```text
-//   received bytes ---> MessageReader::next_message ---> BgpMessage
-//
-//   bytes to send  <--- Open::encode, Notification::encode, RouteRefresh::encode, KEEPALIVE
-//                  <--- encode_updates(changes), end_of_rib(family)
-// ```
-//
-// This speaker only advertises routes. A peer's OPEN is parsed completely; its UPDATEs are validated, but only their
-// prefixes are kept. What is sent to the peer depends on the capabilities of both, see [`Negotiated`].
-
-// Message header (RFC 4271 section 4.1).
-//
-// ```text
-//  0                   1                   2                   3
-//  0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |                                                               |
-// +                                                               +
-// |                                                               |
-// +                                                               +
-// |                           Marker                              |
-// +                                                               +
-// |                                                               |
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |          Length               |      Type     |
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// ```
-
-/// Length of the header in bytes.
+/// Length of the message header in bytes (RFC 4271 section 4.1).
+///
+/// ```text
+///  0                   1                   2                   3
+///  0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1 2 3 4 5 6 7 8 9 0 1
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |                                                               |
+/// +                                                               +
+/// |                                                               |
+/// +                                                               +
+/// |                           Marker                              |
+/// +                                                               +
+/// |                                                               |
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |          Length               |      Type     |
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// ```
 pub(super) const HEADER_LENGTH: usize = 19;
 /// Maximum length of a message in bytes; extended messages (RFC 8654) are not supported.
 pub(super) const MAX_MESSAGE_LENGTH: usize = 4096;
@@ -187,8 +183,6 @@ pub(super) fn encode_message(message_type: MessageType, parts: &[&[u8]]) -> Vec<
 pub(super) fn encode_length(octets: usize) -> [u8; 2] {
     u16::try_from(octets).unwrap_or(u16::MAX).to_be_bytes()
 }
-
-// Splits a byte stream into messages.
 
 /// Message reader for one connection. It buffers at most one message, 4096 bytes.
 ///
@@ -280,8 +274,6 @@ fn parse_header(header: &[u8]) -> Result<(MessageType, usize), MessageError> {
     Ok((message_type, length))
 }
 
-// Error for invalid messages from a peer.
-
 /// Invalid message from the peer, which closes the session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid message from the peer: {wrong}; replied: {notification}")]
@@ -302,12 +294,10 @@ impl MessageError {
     }
 }
 
-// Address families as BGP numbers them (RFC 4760 section 3), for unicast only.
-
 /// Subsequent Address Family Identifier (SAFI) of unicast routes.
 pub(super) const SAFI_UNICAST: u8 = 1;
 
-/// Returns the Address Family Identifier (AFI) of `family`.
+/// Returns the Address Family Identifier (AFI) of `family` (RFC 4760 section 3).
 pub(super) const fn afi(family: Family) -> [u8; 2] {
     match family {
         Family::V4 => [0, 1],
@@ -323,8 +313,6 @@ pub(super) const fn family_from_afi_safi(afi: [u8; 2], safi: u8) -> Option<Famil
         _ => None,
     }
 }
-
-// Session parameters that both sides have negotiated.
 
 /// Session parameters that follow from both OPEN messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

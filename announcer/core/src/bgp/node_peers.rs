@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn one_set_for_all_peers() {
+    fn single_annotation_set_applies_to_all_peers() {
         let read = read(&ONE_SET).unwrap();
         assert_eq!((read.local_as.0, read.source), (65000, "192.0.2.9".parse().unwrap()));
         assert_eq!(read.peers.len(), 2);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn one_set_per_peer_with_defaults_from_the_first() {
+    fn per_peer_annotation_sets_default_to_first() {
         let read = read(&[
             ("bgp-peers-0-node-asn", "65000"),
             ("bgp-peers-0-src-ip", "192.0.2.9"),
@@ -161,13 +161,13 @@ mod tests {
         ]);
         let peers = read.unwrap().peers;
         let found: Vec<_> =
-            peers.iter().map(|it| (it.options.peer_as.unwrap().0, password(it))).collect();
+            peers.iter().map(|peer| (peer.options.peer_as.unwrap().0, password(peer))).collect();
         assert_eq!(found, [(65530, Some("one")), (65531, Some("one"))]);
         assert_eq!(peers[0].options.distance, PeerDistance::Direct);
     }
 
     #[test]
-    fn the_annotations_of_cherry_servers_are_read() {
+    fn annotations_of_cherry_servers_are_read() {
         let set = |number: u8, peer_as: &'static str| {
             let peer = format!("198.51.100.{}", number + 1);
             let values = [
@@ -186,7 +186,7 @@ mod tests {
         let found: Vec<_> = read
             .peers
             .iter()
-            .map(|it| (it.name.to_string(), it.options.peer_as.unwrap().0, it.options.distance))
+            .map(|peer| (peer.name.to_string(), peer.options.peer_as.unwrap().0, peer.options.distance))
             .collect();
         let expected = [("198.51.100.1", 16125), ("198.51.100.2", 59642)]
             .map(|(name, peer_as)| (name.to_owned(), peer_as, MULTIHOP_DISTANCE));

@@ -33,7 +33,7 @@ impl From<ErrorCode> for Notification {
 }
 
 impl Notification {
-    /// Creates a NOTIFICATION with a shutdown message (RFC 9003), which is cut after 255 bytes. `cause` must be
+    /// Creates a NOTIFICATION with a shutdown message (RFC 9003), which is cut after 255 bytes. `error_code` must be
     /// [`ErrorCode::ADMINISTRATIVE_SHUTDOWN`] or [`ErrorCode::ADMINISTRATIVE_RESET`]: no other error has such a text.
     #[must_use]
     pub fn with_text(error_code: ErrorCode, text: &str) -> Self {
@@ -104,8 +104,6 @@ impl fmt::Display for Notification {
         }
     }
 }
-
-// Error codes of NOTIFICATION messages, and their names.
 
 /// Error code and subcode (IANA).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

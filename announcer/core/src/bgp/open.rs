@@ -111,7 +111,7 @@ pub(super) fn decode_open(body: &[u8]) -> Result<Open, MessageError> {
         graceful_restart: None,
     };
     decode_capabilities(&parse_parameters(parameters)?, &mut open).ok_or_else(malformed_open)?;
-    let reject = |cause, wrong| Err(MessageError::new(cause, [], wrong));
+    let reject = |error_code, wrong| Err(MessageError::new(error_code, [], wrong));
     if open.asn == AsNumber(0) {
         return reject(ErrorCode::BAD_PEER_AS, "an OPEN with AS 0");
     }
@@ -161,9 +161,7 @@ fn parse_parameters(parameters: &[u8]) -> Result<Vec<u8>, MessageError> {
     Ok(capabilities)
 }
 
-// Capabilities of an OPEN, each with code and length (RFC 5492 section 4).
-
-/// Capability codes (IANA).
+/// Capability codes (IANA). In an OPEN, each is followed by a length and a value (RFC 5492 section 4).
 const MULTIPROTOCOL: u8 = 1;
 const ROUTE_REFRESH: u8 = 2;
 const EXTENDED_NEXT_HOP: u8 = 5;
@@ -245,8 +243,6 @@ fn decode_capabilities(mut octets: &[u8], open: &mut Open) -> Option<()> {
 fn add_capability(open: &mut Open, capability: Capability) {
     open.capabilities.insert(capability);
 }
-
-// Graceful restart: the peer keeps routes while the speaker that advertised them restarts.
 
 /// Graceful restart capability (RFC 4724 section 3), with the N flag (RFC 8538 section 2).
 ///

@@ -61,7 +61,7 @@ pub(crate) fn peers(
         node_errors.insert(NodeError::NoRouterId);
         return Vec::new();
     };
-    specs.iter().map(|it| local_addresses.peer(it, &bgp, router_id)).collect()
+    specs.iter().map(|spec| local_addresses.peer(spec, &bgp, router_id)).collect()
 }
 
 fn missing_peers_error(source: &PeerSource, discovered: &DiscoveredPeers) -> Option<NodeError> {
@@ -86,14 +86,14 @@ struct LocalAddresses<'a> {
 impl<'a> LocalAddresses<'a> {
     fn new(state: &'a State) -> Self {
         let addresses = state.network.addresses().iter();
-        let addresses = addresses.filter(|it| {
-            it.owner == AddressOwner::OtherProgram
-                && !it.is_link_local()
-                && !it.ip.is_loopback()
-                && !it.is_temporary
+        let addresses = addresses.filter(|address| {
+            address.owner == AddressOwner::OtherProgram
+                && !address.is_link_local()
+                && !address.ip.is_loopback()
+                && !address.is_temporary
         });
         let (host_addresses, subnet_addresses): (Vec<_>, Vec<_>) =
-            addresses.partition(|it| it.is_host_prefix());
+            addresses.partition(|address| address.is_host_prefix());
         Self { state, addresses: [subnet_addresses, host_addresses].concat() }
     }
 
@@ -119,7 +119,7 @@ impl<'a> LocalAddresses<'a> {
             PeerName::Interface(_) => Family::V6,
         };
         // The source address is set once for the peers of both address families.
-        let address = bgp.source.address.filter(|it| Family::of(*it) == session_family);
+        let address = bgp.source.address.filter(|ip| Family::of(*ip) == session_family);
         let source = UpdateSource { address, ..bgp.source.clone() };
         let NextHops { v4, v6 } = match spec.next_hops {
             NextHopMode::Fixed(fixed) => fixed,
@@ -151,11 +151,11 @@ impl<'a> LocalAddresses<'a> {
 
     /// Returns the addresses of the interface that sessions with the peer will most likely use.
     fn next_hops(&self, spec: &PeerSpec, source: &UpdateSource) -> NextHops {
-        let reaches_peer = |it: &&&HostAddress| match (source, &spec.name) {
-            (UpdateSource { interface: Some(name), .. }, _) => it.interface.0 == *name,
-            (UpdateSource { address: Some(address), .. }, _) => it.ip == *address,
+        let reaches_peer = |local: &&&HostAddress| match (source, &spec.name) {
+            (UpdateSource { interface: Some(name), .. }, _) => local.interface.0 == *name,
+            (UpdateSource { address: Some(address), .. }, _) => local.ip == *address,
             (_, PeerName::Address(peer)) => {
-                IpNet::new(it.ip, it.prefix_len).is_ok_and(|subnet| subnet.contains(peer))
+                IpNet::new(local.ip, local.prefix_len).is_ok_and(|subnet| subnet.contains(peer))
             }
             // An unnumbered link has no subnet.
             (_, PeerName::Interface(_)) => false,
@@ -163,7 +163,7 @@ impl<'a> LocalAddresses<'a> {
         if let PeerName::Interface(_) = spec.name {
             return NextHops::default();
         }
-        let interface = self.addresses.iter().find(reaches_peer).map(|it| &it.interface);
+        let interface = self.addresses.iter().find(reaches_peer).map(|address| &address.interface);
         let Some(interface) = interface.or(self.state.network.last_default_interface()) else {
             return NextHops::default();
         };
@@ -181,7 +181,7 @@ impl<'a> LocalAddresses<'a> {
     }
 
     fn addresses_on(&self, interface: &InterfaceName) -> impl Iterator<Item = IpAddr> {
-        self.addresses.iter().filter(move |it| it.interface == *interface).map(|it| it.ip)
+        self.addresses.iter().filter(move |address| address.interface == *interface).map(|address| address.ip)
     }
 }
 

@@ -113,13 +113,13 @@ impl PeerFsm {
         SessionStatus {
             current_state: stats.state,
             since: stats.since,
-            params: established_session.map(|it| it.negotiated_session.params()),
+            params: established_session.map(|session| session.negotiated_session.params()),
             established_count: stats.established_count,
             last_error: stats.last_error.clone(),
-            advertised_prefixes: established_session.map_or(0, |it| it.adj_rib_out.count()),
+            advertised_prefixes: established_session.map_or(0, |session| session.adj_rib_out.count()),
             not_advertised_prefixes: established_session
-                .map_or(0, |it| it.adj_rib_out.not_advertised().len()),
-            received_prefixes: established_session.map_or(0, |it| it.received_prefixes.len()),
+                .map_or(0, |session| session.adj_rib_out.not_advertised().len()),
+            received_prefixes: established_session.map_or(0, |session| session.received_prefixes.len()),
             sent: stats.sent,
             received: stats.received,
         }
@@ -127,7 +127,7 @@ impl PeerFsm {
 
     /// Returns all routes that the peer has, with their attributes.
     pub fn advertised_routes(&self) -> impl Iterator<Item = (IpNet, &Attributes)> {
-        self.established_session().into_iter().flat_map(|it| it.adj_rib_out.routes())
+        self.established_session().into_iter().flat_map(|session| session.adj_rib_out.routes())
     }
 
     fn established_session(&self) -> Option<&EstablishedSession> {
@@ -147,8 +147,6 @@ impl PeerFsm {
         self.connections.values().map(PeerConnection::rfc_state).max().unwrap_or(without_connection)
     }
 }
-
-// Statistics of a session over all its connections.
 
 /// Maximum number of different failures that are remembered as reported.
 const MAX_REPORTED_FAILURES: usize = 8;

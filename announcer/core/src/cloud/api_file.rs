@@ -86,7 +86,7 @@ impl Condition {
 /// Compares texts. An IP address equals its other spellings, and a prefix that contains it.
 fn is_same(found: &str, expected: &str) -> bool {
     let Ok(address) = expected.parse::<IpAddr>() else { return found == expected };
-    found.parse() == Ok(address) || found.parse::<IpNet>().is_ok_and(|it| it.contains(&address))
+    found.parse() == Ok(address) || found.parse::<IpNet>().is_ok_and(|network| network.contains(&address))
 }
 
 impl RequestTemplate {
@@ -191,7 +191,7 @@ impl CloudApi for FileCloud {
         self.file
             .prepare
             .get(self.prepared)
-            .map(|it| it.build(&self.variables(None, self.page)))
+            .map(|request| request.build(&self.variables(None, self.page)))
             .transpose()
     }
 
@@ -219,7 +219,7 @@ impl CloudApi for FileCloud {
             return Ok(Observation::NextPage);
         };
         let is_met = |condition: Option<&Condition>, variables: &Variables| {
-            condition.map(|it| it.filled(variables).map(|it| it.is_met_by(item))).transpose()
+            condition.map(|condition| condition.filled(variables).map(|filled| filled.is_met_by(item))).transpose()
         };
         if is_met(moving.as_ref(), &variables)? == Some(true) {
             return Ok(Observation::Moving);
@@ -247,7 +247,7 @@ impl CloudApi for FileCloud {
 
     /// Keeps the part after the last slash: clouds write `hcloud://123` or `aws:///zone/i-123`.
     fn set_provider_id(&mut self, provider_id: &str) {
-        if let Some(id) = provider_id.rsplit('/').next().filter(|it| !it.is_empty()) {
+        if let Some(id) = provider_id.rsplit('/').next().filter(|id| !id.is_empty()) {
             self.variables.insert(PROVIDER_ID.to_owned(), id.to_owned());
         }
     }

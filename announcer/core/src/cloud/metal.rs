@@ -107,7 +107,7 @@ impl CloudApi for MetalNode {
             }
             (Project::Name(name), _) if self.project_id.is_empty() => {
                 if let Some(ids) =
-                    self.search(body, "projects", &|it| text_at(it, "/name") == name)?
+                    self.search(body, "projects", &|project| text_at(project, "/name") == name)?
                 {
                     self.project_id =
                         only_id(ids, &format!("project named {name:?}"), "set metalProjectID")?;
@@ -139,24 +139,24 @@ impl CloudApi for MetalNode {
     fn read_look(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
         let (ip, page) = (vip.ip(), Page::read(body, "ip_addresses", page)?);
         // Blocks of a VRF are private to it, and may overlap others.
-        let items = page.items.iter().filter(|it| text_at(it, "/type") != "vrf");
-        let found = items.filter(|it| metal::block_of(it).is_some_and(|it| it.contains(&ip)));
-        let reservation = match found.map(Reservation::read).min_by_key(|it| it.is_management) {
+        let items = page.items.iter().filter(|item| text_at(item, "/type") != "vrf");
+        let found = items.filter(|item| metal::block_of(item).is_some_and(|block| block.contains(&ip)));
+        let reservation = match found.map(Reservation::read).min_by_key(|reservation| reservation.is_management) {
             Some(reservation) => reservation,
             None if page.has_next => return Ok(Observation::NextPage),
             None => return Err("the project has no reservation with this address".to_owned()),
         };
-        if reservation.assignments.iter().any(|it| it.block.is_none() || it.device.is_empty()) {
+        if reservation.assignments.iter().any(|assignment| assignment.block.is_none() || assignment.device.is_empty()) {
             return Err(
                 "the response does not show the addresses and devices of assignments".to_owned()
             );
         }
         let assignments =
-            reservation.assignments.iter().filter(|it| it.block.is_some_and(|it| it.contains(&ip)));
+            reservation.assignments.iter().filter(|assignment| assignment.block.is_some_and(|block| block.contains(&ip)));
         let (here, elsewhere): (Vec<&Assignment>, Vec<_>) =
-            assignments.partition(|it| it.device == self.device_id);
-        if here.iter().any(|it| it.state == "pending")
-            || here.iter().chain(&elsewhere).any(|it| it.state == "deleting")
+            assignments.partition(|assignment| assignment.device == self.device_id);
+        if here.iter().any(|assignment| assignment.state == "pending")
+            || here.iter().chain(&elsewhere).any(|assignment| assignment.state == "deleting")
         {
             return Ok(Observation::Moving);
         }
@@ -167,7 +167,7 @@ impl CloudApi for MetalNode {
         for assignment in elsewhere {
             // Deleting these assignments would also remove other addresses, or the management address, from the device.
             if assignment.is_management
-                || assignment.block.is_some_and(|it| it.prefix_len() < it.max_prefix_len())
+                || assignment.block.is_some_and(|block| block.prefix_len() < block.max_prefix_len())
             {
                 let device = &assignment.device;
                 return Err(format!(

@@ -161,7 +161,7 @@ impl Mover {
         self.addresses.retain(|vip, _| claims.contains_key(vip));
         for (vip, claim) in claims {
             let known = self.addresses.get_mut(&vip);
-            if let Some(address) = known.filter(|it| it.claim.epoch == claim.epoch) {
+            if let Some(address) = known.filter(|address| address.claim.epoch == claim.epoch) {
                 let was_waiting = address.may_have_other_owner(now);
                 address.claim = claim;
                 if let Phase::Waiting(due_at) = &mut address.phase
@@ -174,7 +174,7 @@ impl Mover {
             }
             // After a change of the epoch another node may have been the owner.
             let assignment =
-                self.addresses.remove(&vip).map(|it| it.assignment).unwrap_or_default();
+                self.addresses.remove(&vip).map(|previous| previous.assignment).unwrap_or_default();
             self.addresses.insert(vip, Address::new(now, claim, assignment));
             self.preparation.due_at = self.preparation.due_at.min(now);
         }
@@ -200,7 +200,7 @@ impl Mover {
                 Phase::Looking(page, Some(open)) if open == id => {
                     let read = |body: &Value| self.api.read_look(*vip, page, body);
                     let observation = result.as_ref().map_err(Clone::clone).and_then(read);
-                    observation.and_then(|it| address.observe(now, it, page, self.limits))
+                    observation.and_then(|observation| address.observe(now, observation, page, self.limits))
                 }
                 Phase::Moving(_, Some(open)) if open == id => {
                     result.as_ref().map(|_| address.continue_move(now)).map_err(Clone::clone)
@@ -233,7 +233,7 @@ impl Mover {
         if self.paused_until.take().is_some() {
             // These moves were decided before the pause, and the addresses may be elsewhere by now.
             let unsent =
-                self.addresses.values_mut().filter(|it| matches!(it.phase, Phase::Moving(_, None)));
+                self.addresses.values_mut().filter(|address| matches!(address.phase, Phase::Moving(_, None)));
             unsent.for_each(|address| address.phase = Phase::Waiting(now));
         }
         self.prepare(now, &mut sent);
@@ -243,7 +243,7 @@ impl Mover {
         self.addresses.values_mut().for_each(|address| address.start_due_look(now));
         for role in [Role::ControlPlane, Role::Services] {
             let of_role =
-                self.addresses.iter().filter(|(_, it)| it.claim.role == role && it.has_request());
+                self.addresses.iter().filter(|(_, address)| address.claim.role == role && address.has_request());
             for vip in of_role.map(|(vip, _)| *vip).collect::<Vec<_>>() {
                 self.send_for(now, vip, &mut sent);
             }
@@ -296,14 +296,14 @@ impl Mover {
 
     /// Lets waiting addresses use a list that was just requested, so that one request checks all of them.
     fn share_looks(&mut self, now: Time, sent: &[(RequestId, Request)]) {
-        let is_look = |address: &Address| matches!(address.phase, Phase::Looking(1, Some(id)) if sent.iter().any(|it| it.0 == id));
+        let is_look = |address: &Address| matches!(address.phase, Phase::Looking(1, Some(id)) if sent.iter().any(|open| open.0 == id));
         if !self.addresses.values().any(is_look) {
             return;
         }
         for (vip, address) in &mut self.addresses {
             if matches!(address.phase, Phase::Waiting(_))
                 && !address.may_have_other_owner(now)
-                && let Some(id) = self.api.look(*vip, 1).ok().and_then(|it| find_request(sent, &it))
+                && let Some(id) = self.api.look(*vip, 1).ok().and_then(|request| find_request(sent, &request))
             {
                 address.phase = Phase::Looking(1, Some(id));
             }

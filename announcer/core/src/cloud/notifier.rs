@@ -69,10 +69,10 @@ impl Notifier {
     /// Returns the state of all owned addresses: one is assigned when its command has succeeded.
     #[must_use]
     pub fn assignments(&self) -> Assignments {
-        let owned = self.addresses.iter().filter(|(_, it)| it.wanted != NotifyState::Backup);
+        let owned = self.addresses.iter().filter(|(_, address)| address.wanted != NotifyState::Backup);
         let mut assignments = Assignments::new();
-        assignments.extend(owned.map(|(vip, it)| {
-            (*vip, Assignment { is_assigned: it.is_done, problem: it.problem.clone() })
+        assignments.extend(owned.map(|(vip, address)| {
+            (*vip, Assignment { is_assigned: address.is_done, problem: address.problem.clone() })
         }));
         assignments
     }
@@ -80,13 +80,13 @@ impl Notifier {
     /// Returns whether a command is running or still has to.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        self.addresses.values().any(|it| !it.is_done)
+        self.addresses.values().any(|address| !address.is_done)
     }
 
     fn set_wanted(&mut self, vip: Vip, wanted: NotifyState, role: Role) {
         let known = self.addresses.get(&vip);
-        if known.is_none_or(|it| it.wanted != wanted) {
-            let running = known.and_then(|it| it.running);
+        if known.is_none_or(|address| address.wanted != wanted) {
+            let running = known.and_then(|address| address.running);
             let address = Address {
                 wanted,
                 role,
@@ -127,7 +127,7 @@ impl StateMachine for Notifier {
         match input {
             Input::ClaimsChanged(claims) => {
                 let lost = self.addresses.iter().filter(|(vip, _)| !claims.contains_key(vip));
-                for (vip, role) in lost.map(|(vip, it)| (*vip, it.role)).collect::<Vec<_>>() {
+                for (vip, role) in lost.map(|(vip, address)| (*vip, address.role)).collect::<Vec<_>>() {
                     self.set_wanted(vip, NotifyState::Backup, role);
                 }
                 let is_confirmed = |claim: &Claim| !(claim.needs_record && claim.lacks_record(now));
@@ -141,7 +141,7 @@ impl StateMachine for Notifier {
     }
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Self::Output> {
-        let mut running = self.addresses.values().filter(|it| it.running.is_some()).count();
+        let mut running = self.addresses.values().filter(|address| address.running.is_some()).count();
         let mut started = Vec::new();
         for (vip, address) in &mut self.addresses {
             address.retry_at.take_if(|at| now >= *at);
@@ -157,6 +157,6 @@ impl StateMachine for Notifier {
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        self.addresses.values().filter_map(|it| it.retry_at).min()
+        self.addresses.values().filter_map(|address| address.retry_at).min()
     }
 }

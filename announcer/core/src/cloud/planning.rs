@@ -9,7 +9,7 @@ use crate::model::state::State;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeHealthByRole};
 
-/// What the cloud has made of the owned addresses.
+/// State of the owned addresses in the cloud.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloudState {
     /// Complete set of the owned addresses with their state.

@@ -18,12 +18,12 @@ pub(super) const PROVIDER_ID: &str = "providerID";
 /// that is not a name are literal.
 pub(super) fn split(text: &str) -> Vec<(&str, Option<&str>)> {
     let is_name = |name: &&str| {
-        name.starts_with(|it: char| it.is_ascii_alphabetic())
-            && name.chars().all(|it| it.is_ascii_alphanumeric() || "_-.:".contains(it))
+        name.starts_with(|character: char| character.is_ascii_alphabetic())
+            && name.chars().all(|character| character.is_ascii_alphanumeric() || "_-.:".contains(character))
     };
     let (mut parts, mut start) = (Vec::new(), 0);
     for (open, _) in text.match_indices('{') {
-        let name = text.get(open + 1..).and_then(|it| it.split_once('}')).map(|it| it.0);
+        let name = text.get(open + 1..).and_then(|rest| rest.split_once('}')).map(|parts| parts.0);
         if let Some(name) = name.filter(is_name) {
             parts.push((text.get(start..open).unwrap_or_default(), Some(name)));
             start = open + name.len() + 2;

@@ -56,7 +56,7 @@ fn identity_with_note(uid: &str) -> ClusterIdentity {
 }
 
 #[test]
-fn the_first_node_notes_the_uid_of_the_service_before_it_uses_it() {
+fn first_node_records_service_uid_before_using_it() {
     let mut identity = identity();
     next_read(&mut identity);
     assert_eq!(identity.handle_input(at(1), Input::LeaseRead(None)), [Output::ReadService]);
@@ -65,7 +65,7 @@ fn the_first_node_notes_the_uid_of_the_service_before_it_uses_it() {
 }
 
 #[test]
-fn of_two_nodes_that_note_at_once_the_second_uses_what_the_first_has_noted() {
+fn loser_of_write_race_uses_recorded_uid() {
     let mut identity = identity();
     next_read(&mut identity);
     identity.handle_input(at(1), lease(7, None));
@@ -75,7 +75,7 @@ fn of_two_nodes_that_note_at_once_the_second_uses_what_the_first_has_noted() {
 }
 
 #[test]
-fn a_noted_uid_stays_whatever_becomes_of_the_service() {
+fn recorded_uid_survives_service_replacement() {
     let mut identity = identity_with_note(FIRST);
     let read_at = next_read(&mut identity);
     assert!((300..=360).contains(&read_at.since_start().as_secs()), "{read_at:?}");
@@ -84,7 +84,7 @@ fn a_noted_uid_stays_whatever_becomes_of_the_service() {
 }
 
 #[test]
-fn the_note_is_written_again_on_a_lease_without_it() {
+fn missing_uid_is_recorded_again() {
     for (found, number) in [(Input::LeaseRead(None), None), (lease(9, None), Some(9))] {
         let mut identity = identity_with_note(FIRST);
         let read_at = next_read(&mut identity);
@@ -94,7 +94,7 @@ fn the_note_is_written_again_on_a_lease_without_it() {
 }
 
 #[test]
-fn an_edited_note_is_corrected_if_other_nodes_use_the_same_as_this_one() {
+fn edited_uid_is_corrected_if_other_nodes_agree() {
     for edited in [SECOND, "", "x", "white space in it"] {
         let mut identity = identity_with_note(FIRST);
         identity.handle_input(at(2), heard(&[FIRST]));
@@ -105,7 +105,7 @@ fn an_edited_note_is_corrected_if_other_nodes_use_the_same_as_this_one() {
 }
 
 #[test]
-fn a_note_that_other_nodes_use_is_followed() {
+fn recorded_uid_used_by_other_nodes_is_followed() {
     for uids in [&[][..], &[SECOND], &[FIRST, SECOND]] {
         let mut identity = identity_with_note(FIRST);
         identity.handle_input(at(2), heard(uids));
@@ -116,7 +116,7 @@ fn a_note_that_other_nodes_use_is_followed() {
 }
 
 #[test]
-fn nodes_that_follow_the_replaced_service_are_followed_within_a_second() {
+fn uid_of_replaced_service_is_followed_if_nodes_use_it() {
     let mut identity = identity_with_note(FIRST);
     identity.handle_input(at(10_000), heard(&[FIRST, SECOND]));
     let read_at = next_read(&mut identity);
@@ -127,7 +127,7 @@ fn nodes_that_follow_the_replaced_service_are_followed_within_a_second() {
 }
 
 #[test]
-fn another_cluster_on_the_segment_costs_one_look_at_the_service() {
+fn foreign_cluster_causes_one_service_read() {
     let mut identity = identity_with_note(FIRST);
     identity.handle_input(at(10_000), heard(&[FIRST, SECOND]));
     let read_at = next_read(&mut identity);
@@ -141,7 +141,7 @@ fn another_cluster_on_the_segment_costs_one_look_at_the_service() {
 }
 
 #[test]
-fn without_an_api_server_or_service_it_asks_again_soon() {
+fn missing_api_server_or_service_is_retried_soon() {
     for refusal in [Input::Failed, Input::Forbidden] {
         let mut identity = identity();
         let mut last = next_read(&mut identity);
@@ -185,7 +185,7 @@ fn run_with_role(
 }
 
 #[test]
-fn a_role_that_may_not_write_the_lease_follows_the_service() {
+fn role_without_lease_write_follows_service() {
     for writes_only in [false, true] {
         let mut identity = identity();
         let results = run_with_role(&mut identity, at(30_000), writes_only, Some(FIRST));
@@ -197,15 +197,15 @@ fn a_role_that_may_not_write_the_lease_follows_the_service() {
         assert_eq!(uid, FIRST);
         let results = run_with_role(&mut identity, at(380_000), writes_only, Some(SECOND));
         let replaced = Output::Identified { uid: SECOND.to_owned(), is_noted: false };
-        assert_eq!(results.into_iter().map(|it| it.1).collect::<Vec<_>>(), [replaced]);
+        assert_eq!(results.into_iter().map(|result| result.1).collect::<Vec<_>>(), [replaced]);
     }
 }
 
 #[test]
-fn a_role_that_allows_nothing_is_reported_and_tried_again_later() {
+fn role_without_rights_is_reported_and_retried() {
     let mut identity = identity();
     let results = run_with_role(&mut identity, at(30_000), false, None);
-    assert_eq!(results.into_iter().map(|it| it.1).collect::<Vec<_>>(), [Output::Denied]);
+    assert_eq!(results.into_iter().map(|result| result.1).collect::<Vec<_>>(), [Output::Denied]);
     let read_at = next_read(&mut identity);
     assert!(read_at >= at(300_000), "{read_at:?}");
     assert_eq!(identity.handle_input(read_at, lease(1, Some(FIRST))), identified(FIRST));

@@ -298,7 +298,7 @@ impl Client {
     }
 
     fn accept(&mut self, now: Time, lease: Lease, user: Option<AddressUser>) {
-        let is_renewal = self.lease.as_ref().is_some_and(|it| it.address == lease.address);
+        let is_renewal = self.lease.as_ref().is_some_and(|current| current.address == lease.address);
         match user {
             Some(user) if !is_renewal => self.decline(now, lease, user),
             _ if self.last_address == Some(lease.address) => self.bind(lease),
@@ -324,10 +324,10 @@ impl Client {
         let own_server = self
             .lease
             .as_ref()
-            .map(|it| &it.server)
+            .map(|lease| &lease.server)
             .filter(|_| kind != Rebind && matches!(reply, Reply::Nak(_)));
         let asked = exchange.message.server.as_ref().filter(|_| kind == Request).or(own_server);
-        if asked.is_some_and(|it| it.id != server.id) {
+        if asked.is_some_and(|asked| asked.id != server.id) {
             return;
         }
         match (kind, reply, address) {
@@ -346,7 +346,7 @@ impl Client {
             (Discover, ..) => {}
             (_, Reply::Ack(Grant { address, t1, t2, valid }), _) => {
                 let [renew_at, rebind_at, expires_at] =
-                    [t1, t2, valid].map(|it| exchange.sent_at + it);
+                    [t1, t2, valid].map(|duration| exchange.sent_at + duration);
                 self.accept(now, Lease { address, server, renew_at, rebind_at, expires_at }, user);
             }
             (_, Reply::Nak(text), Some(address)) => self.restart(now, Problem::Nak(address, text)),
@@ -430,7 +430,7 @@ impl Client {
             return None;
         }
         if exchange.sent >= self.max_transmissions(kind)
-            || self.deadline(&exchange).is_some_and(|it| now >= it)
+            || self.deadline(&exchange).is_some_and(|deadline| now >= deadline)
         {
             if let (MessageKind::Renew, Some(address)) = (kind, exchange.message.address) {
                 self.problem = Some(Problem::NotRenewed(address));
@@ -540,8 +540,8 @@ impl StateMachine for Client {
 
     fn next_timeout(&self) -> Option<Time> {
         let next = match &self.state {
-            State::Exchange(it) => {
-                self.deadline(it).map_or(it.next_at, |deadline| deadline.min(it.next_at))
+            State::Exchange(exchange) => {
+                self.deadline(exchange).map_or(exchange.next_at, |deadline| deadline.min(exchange.next_at))
             }
             State::Probing(probing) => probing.next_at,
             State::Bound => self.lease.as_ref()?.renew_at,

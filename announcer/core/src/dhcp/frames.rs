@@ -108,7 +108,7 @@ impl Outgoing {
             Self::Message(message) => {
                 let is_unicast = matches!(message.kind, MessageKind::Renew | MessageKind::Release);
                 let server = message.server.as_ref().filter(|_| is_unicast);
-                let server = server.and_then(|it| Some((v4::server_address(it)?, it.next_hop)));
+                let server = server.and_then(|server| Some((v4::server_address(server)?, server.next_hop)));
                 let (to, next_hop) = server.unwrap_or((Ipv4Addr::BROADCAST, MacAddress::BROADCAST));
                 let payload = v4::encode(message, spec, source)?;
                 (next_hop, EtherType::IPV4, ipv4_packet(v4::client_address(message), to, &payload)?)
@@ -158,7 +158,7 @@ impl Incoming {
         match (ether_type, packet) {
             (EtherType::ARP, _) => {
                 let message =
-                    ArpMessage::decode(packet).ok().filter(|it| !it.sender_ip.is_unspecified())?;
+                    ArpMessage::decode(packet).ok().filter(|message| !message.sender_ip.is_unspecified())?;
                 Some(Self::Neighbor(message.sender_ip.into(), message.sender_mac))
             }
             // Version 4 with the length of the header, and no fragment.
@@ -171,13 +171,13 @@ impl Incoming {
                     .map(Self::Message)
             }
             (EtherType::IPV6, _) => match NdpMessage::decode(packet).ok()? {
-                NdpMessage::Advertisement(it) => {
-                    Some(Self::Neighbor(it.target.into(), it.target_mac.unwrap_or(source)))
+                NdpMessage::Advertisement(advertisement) => {
+                    Some(Self::Neighbor(advertisement.target.into(), advertisement.target_mac.unwrap_or(source)))
                 }
-                NdpMessage::Solicitation(it) => {
-                    (!it.source.is_unspecified()).then_some(Self::Solicitation {
-                        target: it.target,
-                        from: it.source,
+                NdpMessage::Solicitation(solicitation) => {
+                    (!solicitation.source.is_unspecified()).then_some(Self::Solicitation {
+                        target: solicitation.target,
+                        from: solicitation.source,
                         mac: source,
                     })
                 }

@@ -102,7 +102,7 @@ impl UnixClock {
 
     fn record(self, lease: &Lease) -> RecordedAddress {
         let [renew_at, rebind_at, expires_at] =
-            [lease.renew_at, lease.rebind_at, lease.expires_at].map(|it| self.seconds(it));
+            [lease.renew_at, lease.rebind_at, lease.expires_at].map(|time| self.seconds(time));
         RecordedAddress {
             address: lease.address,
             server_id: lease.server.id.clone(),
@@ -114,7 +114,7 @@ impl UnixClock {
 
     fn lease(self, recorded: &RecordedAddress) -> Lease {
         let [renew_at, rebind_at, expires_at] =
-            [recorded.renew_at, recorded.rebind_at, recorded.expires_at].map(|it| self.time(it));
+            [recorded.renew_at, recorded.rebind_at, recorded.expires_at].map(|seconds| self.time(seconds));
         let server = Server { id: recorded.server_id.clone(), next_hop: MacAddress::BROADCAST };
         Lease { address: recorded.address, server, renew_at, rebind_at, expires_at }
     }
@@ -141,7 +141,7 @@ impl TrackedLease {
 
     /// Returns the addresses that may be used.
     pub fn addresses(&self) -> impl Iterator<Item = Vip> {
-        self.running.iter().map(|it| it.address)
+        self.running.iter().map(|lease| lease.address)
     }
 
     /// Returns whether its interface has to be up.
@@ -154,7 +154,7 @@ impl TrackedLease {
     #[must_use]
     pub fn is_listening(&self) -> bool {
         matches!(self.phase, Phase::ChecksMac(_))
-            || self.clients.iter().any(|(_, it)| it.is_listening())
+            || self.clients.iter().any(|(_, client)| client.is_listening())
     }
 
     /// Returns the hardware address in its frames.
@@ -167,15 +167,15 @@ impl TrackedLease {
     }
 
     fn is_on(&self, index: u32) -> bool {
-        self.wanted.parent.as_ref().is_ok_and(|it| it.index == index)
+        self.wanted.parent.as_ref().is_ok_and(|parent| parent.index == index)
     }
 
     fn has_address(&self, ip: IpAddr) -> bool {
-        self.running.iter().any(|it| it.address.ip() == ip)
+        self.running.iter().any(|lease| lease.address.ip() == ip)
     }
 
     fn is_probing(&self, ip: IpAddr) -> bool {
-        self.clients.iter().any(|(_, it)| it.probed_address().map(Vip::ip) == Some(ip))
+        self.clients.iter().any(|(_, client)| client.probed_address().map(Vip::ip) == Some(ip))
     }
 
     fn update(&mut self, now: Time, wanted: &WantedLease, clock: UnixClock) {
@@ -199,15 +199,15 @@ impl TrackedLease {
         if let Some(record) = new
             .record
             .as_ref()
-            .filter(|it| it.revision >= self.record.revision && **it != self.record)
+            .filter(|record| record.revision >= self.record.revision && **record != self.record)
         {
             self.read_record(record, clock);
         }
         self.running
-            .retain(|it| now < it.expires_at && new.families.contains(&it.address.family()));
+            .retain(|lease| now < lease.expires_at && new.families.contains(&lease.address.family()));
         if is_renamed {
             // Only a renewal tells a DHCPv6 server the name.
-            self.running.iter_mut().for_each(|it| it.renew_at = now);
+            self.running.iter_mut().for_each(|lease| lease.renew_at = now);
         }
         if self.phase == Phase::Standby && wanted.is_holder {
             self.phase = match &wanted.parent {
@@ -228,14 +228,14 @@ impl TrackedLease {
             return;
         }
         (self.record, self.is_own_record) = (record.clone(), false);
-        self.running = record.addresses.values().map(|it| clock.lease(it)).collect();
+        self.running = record.addresses.values().map(|recorded| clock.lease(recorded)).collect();
     }
 
     fn start_clients(&mut self, at: Time, attempts: u32, seed: u64) {
         let spec = &self.wanted.spec;
         let clients = spec.families.iter().map(|family| {
-            let running = self.running.iter().find(|it| it.address.family() == *family);
-            let requested = spec.requested.iter().copied().find(|it| it.family() == *family);
+            let running = self.running.iter().find(|lease| lease.address.family() == *family);
+            let requested = spec.requested.iter().copied().find(|vip| vip.family() == *family);
             let start = match (running, self.record.addresses.get(family), requested) {
                 (Some(lease), ..) => Start::Running(lease.clone()),
                 (None, Some(ended), _) => Start::Ended(ended.address),
@@ -256,20 +256,20 @@ impl TrackedLease {
         input: Option<client::Input>,
         clock: UnixClock,
     ) -> Vec<Output> {
-        let Some((_, client)) = self.clients.iter_mut().find(|(it, _)| *it == family) else {
+        let Some((_, client)) = self.clients.iter_mut().find(|(client_family, _)| *client_family == family) else {
             return Vec::new();
         };
         let is_refused = |client: &Client| {
             matches!(client.problem(), Some(Problem::Nak(..))) && client.last_address().is_some()
         };
         let before = (client.lease().cloned(), is_refused(client));
-        client.set_announced(self.wanted.announced.iter().any(|it| it.family() == family));
+        client.set_announced(self.wanted.announced.iter().any(|vip| vip.family() == family));
         let frames = match input {
             Some(input) => client.handle_input(now, input),
             None => client.handle_timeout(now),
         };
         if before != (client.lease().cloned(), is_refused(client)) {
-            self.running.retain(|it| it.address.family() != family);
+            self.running.retain(|lease| lease.address.family() != family);
             self.running.extend(client.lease().cloned());
             self.running.shrink_to_fit();
             // The next client may run on another node: without its address, a Service has another owner.
@@ -282,11 +282,11 @@ impl TrackedLease {
                 if client.lease().is_some() { 0 } else { clock.seconds(now + pause) + 1 };
             let recorded = client
                 .lease()
-                .map(|it| clock.record(it))
+                .map(|lease| clock.record(lease))
                 .or_else(|| client.last_address().map(RecordedAddress::ended));
             let mut addresses = self.record.addresses.clone();
             addresses.remove(&family);
-            addresses.extend(recorded.map(|it| (family, Box::new(it))));
+            addresses.extend(recorded.map(|recorded| (family, Box::new(recorded))));
             let revision = self.record.revision.saturating_add(1).min(u32::MAX - 1);
             self.record = Arc::new(LeaseRecord {
                 revision,
@@ -307,7 +307,7 @@ impl TrackedLease {
     ) -> Vec<Output> {
         [Family::V4, Family::V6]
             .into_iter()
-            .flat_map(|it| self.drive(now, it, input.cloned(), clock))
+            .flat_map(|family| self.drive(now, family, input.cloned(), clock))
             .collect()
     }
 
@@ -317,13 +317,13 @@ impl TrackedLease {
             || if message.family == Family::V4 { v4::client_id(spec) } else { duid(spec.mac) };
         self.clients
             .iter()
-            .any(|(family, it)| *family == message.family && it.xid() == Some(message.xid))
-            && message.client_mac.is_none_or(|it| it == self.source_mac())
-            && message.client_id.as_ref().is_none_or(|it| *it == client_id())
+            .any(|(family, client)| *family == message.family && client.xid() == Some(message.xid))
+            && message.client_mac.is_none_or(|mac| mac == self.source_mac())
+            && message.client_id.as_ref().is_none_or(|id| *id == client_id())
     }
 
     /// Handles that the host `mac` has `ip`. Returns what that means to a client.
-    fn hear_neighbor(
+    fn on_neighbor(
         &mut self,
         now: Time,
         ip: IpAddr,
@@ -333,7 +333,7 @@ impl TrackedLease {
         let spec = &self.wanted.spec;
         if mac == spec.mac && matches!(self.phase, Phase::ChecksMac(_)) {
             // The former holder, which may be a kube-vip, has these with good reason.
-            let is_own = self.record.addresses.values().any(|it| it.address.ip() == ip)
+            let is_own = self.record.addresses.values().any(|recorded| recorded.address.ip() == ip)
                 || ip == link_local_address(mac);
             if !is_own || plan.hosts.contains(&ip) {
                 self.phase = Phase::AwaitsMacCheck(now + MAC_RECHECK_INTERVAL, Some(ip));
@@ -353,8 +353,8 @@ impl TrackedLease {
             Phase::Releasing if !self.is_listening() => Some(Time::START),
             _ => None,
         };
-        let clients = self.clients.iter().filter_map(|(_, it)| it.next_timeout());
-        clients.chain(self.running.iter().map(|it| it.expires_at)).chain(phase).min()
+        let clients = self.clients.iter().filter_map(|(_, client)| client.next_timeout());
+        clients.chain(self.running.iter().map(|lease| lease.expires_at)).chain(phase).min()
     }
 
     fn status(&self) -> LeaseStatus {
@@ -369,7 +369,7 @@ impl TrackedLease {
                 let problems = self
                     .clients
                     .iter()
-                    .filter_map(|(family, it)| Some(explain(it.problem()?, *family, spec)));
+                    .filter_map(|(family, client)| Some(explain(client.problem()?, *family, spec)));
                 problems.reduce(|one, other| format!("{one}; {other}")).map(LeaseProblem::Waiting)
             }
         };
@@ -453,10 +453,10 @@ impl Leases {
         for lease in self
             .by_mac
             .values_mut()
-            .filter(|it| has_jumped && !it.is_own_record && it.clients.is_empty())
+            .filter(|lease| has_jumped && !lease.is_own_record && lease.clients.is_empty())
         {
             lease.read_record(&lease.record.clone(), self.clock);
-            lease.running.retain(|it| now < it.expires_at);
+            lease.running.retain(|running| now < running.expires_at);
         }
     }
 
@@ -471,8 +471,8 @@ impl Leases {
     pub fn statuses(&self) -> LeaseStatuses {
         self.by_mac
             .iter()
-            .filter(|(_, it)| it.phase != Phase::Releasing)
-            .map(|(mac, it)| (*mac, it.status()))
+            .filter(|(_, lease)| lease.phase != Phase::Releasing)
+            .map(|(mac, lease)| (*mac, lease.status()))
             .collect()
     }
 
@@ -484,7 +484,7 @@ impl Leases {
             }
             let spec = &lease.wanted.spec;
             let is_gone = !spec.is_control_plane()
-                && !spec.service_uids.iter().any(|it| plan.service_uids.contains(it));
+                && !spec.service_uids.iter().any(|uid| plan.service_uids.contains(uid));
             // Not the holder alone: endpoints often go just before their Service, and the lease is then between two nodes.
             let releases = is_gone
                 && (lease.wanted.is_holder || lease.is_own_record)
@@ -505,7 +505,7 @@ impl Leases {
             lease.update(now, wanted, self.clock);
             // Anybody who may edit a Service can write a record.
             if lease.clients.is_empty() {
-                lease.running.retain(|it| !plan.hosts.contains(&it.address.ip()));
+                lease.running.retain(|running| !plan.hosts.contains(&running.address.ip()));
             }
         }
         self.plan = plan;
@@ -549,10 +549,10 @@ impl Leases {
         let lease = self.by_mac.get(&mac)?;
         let spec = &lease.wanted.spec;
         // Services may name the leased address of another one, to share it.
-        let was_own = lease.record.addresses.values().any(|it| it.address == address)
+        let was_own = lease.record.addresses.values().any(|recorded| recorded.address == address)
             || spec.is_control_plane() && spec.requested.contains(&address);
         let mut others = self.by_mac.iter().filter(|(other, _)| **other != mac);
-        let is_leased = others.any(|(_, it)| it.has_address(ip) || it.is_probing(ip));
+        let is_leased = others.any(|(_, other)| other.has_address(ip) || other.is_probing(ip));
         (is_leased || !was_own && self.plan.static_vips.contains(&address))
             .then_some(AddressUser::Vip)
     }
@@ -564,7 +564,7 @@ impl Leases {
         message: ServerMessage,
     ) -> Option<Vec<Output>> {
         let (&mac, lease) =
-            self.by_mac.iter().find(|(_, it)| it.is_on(index) && it.is_addressee(&message))?;
+            self.by_mac.iter().find(|(_, lease)| lease.is_on(index) && lease.is_addressee(&message))?;
         let (reply, user) = match message.reply {
             // The server takes this client for the node. To request and decline that would end the node's own lease.
             Reply::Offer { address, .. }
@@ -585,21 +585,21 @@ impl Leases {
     }
 
     fn receive(&mut self, now: Time, index: u32, frame: Incoming) -> Vec<Output> {
-        let leases = self.by_mac.iter_mut().filter(|(_, it)| it.is_listening() && it.is_on(index));
+        let leases = self.by_mac.iter_mut().filter(|(_, lease)| lease.is_listening() && lease.is_on(index));
         match frame {
             Incoming::Message(message) => {
                 self.receive_message(now, index, message).unwrap_or_default()
             }
             Incoming::Neighbor(ip, mac) => {
                 let outputs = leases.filter_map(|(_, lease)| {
-                    let input = lease.hear_neighbor(now, ip, mac, &self.plan)?;
+                    let input = lease.on_neighbor(now, ip, mac, &self.plan)?;
                     Some(lease.drive(now, Family::of(ip), Some(input), self.clock))
                 });
                 outputs.flatten().collect()
             }
             Incoming::Solicitation { target, from, mac } => {
                 let asked = leases
-                    .filter(|(own, it)| it.is_active() && link_local_address(**own) == target);
+                    .filter(|(own, lease)| lease.is_active() && link_local_address(**own) == target);
                 asked
                     .map(|(own, _)| Output::Send(*own, Outgoing::Advertisement { to: from, mac }))
                     .collect()
@@ -622,15 +622,15 @@ impl StateMachine for Leases {
             Input::Received(index, frame) => self.receive(now, index, frame),
             Input::ConflictFound(ip, mac) => {
                 // For the control-plane address, the election reports other nodes as well.
-                let is_affected = |it: &TrackedLease| {
-                    it.has_address(ip)
-                        && it.wanted.spec.mac != mac
-                        && !it.wanted.spec.is_control_plane()
+                let is_affected = |lease: &TrackedLease| {
+                    lease.has_address(ip)
+                        && lease.wanted.spec.mac != mac
+                        && !lease.wanted.spec.is_control_plane()
                 };
-                let affected = self.by_mac.values_mut().filter(|it| is_affected(it));
+                let affected = self.by_mac.values_mut().filter(|lease| is_affected(lease));
                 affected
-                    .flat_map(|it| {
-                        it.drive(
+                    .flat_map(|lease| {
+                        lease.drive(
                             now,
                             Family::of(ip),
                             Some(client::Input::ConflictFound(mac)),
@@ -643,13 +643,13 @@ impl StateMachine for Leases {
     }
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
-        self.by_mac.retain(|_, it| it.phase != Phase::Releasing || it.is_listening());
+        self.by_mac.retain(|_, lease| lease.phase != Phase::Releasing || lease.is_listening());
         let (mut outputs, next_check_at) = (Vec::new(), self.next_mac_check_at);
         for lease in
-            self.by_mac.values_mut().filter(|it| it.next_timeout().is_some_and(|due| due <= now))
+            self.by_mac.values_mut().filter(|lease| lease.next_timeout().is_some_and(|due| due <= now))
         {
             outputs.extend(lease.drive_all(now, None, self.clock));
-            lease.running.retain(|it| now < it.expires_at);
+            lease.running.retain(|running| now < running.expires_at);
             match (&mut lease.phase, &lease.wanted.parent) {
                 // Leases that come one after the other share a round of probes.
                 (Phase::AwaitsMacCheck(at, _), _) if now < next_check_at => {

@@ -134,15 +134,15 @@ fn wanted_lease(
 ) -> WantedLease {
     let is_holder =
         group.is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
-    let leased = dhcp.status(spec.mac).into_iter().flat_map(|it| it.addresses.iter().copied());
+    let leased = dhcp.status(spec.mac).into_iter().flat_map(|status| status.addresses.iter().copied());
     let announced = leased
         .filter(|vip| {
-            interface.as_ref().is_ok_and(|it| state.ownership.is_announced(&it.name, *vip))
+            interface.as_ref().is_ok_and(|interface| state.ownership.is_announced(&interface.name, *vip))
         })
         .collect();
-    let parent = interface.and_then(|it| {
-        let mac = it.mac.ok_or_else(|| NodeError::InterfaceWithoutMac(it.name.0.clone()))?;
-        Ok(ParentInterface { name: it.name.0.clone(), index: it.index, mac })
+    let parent = interface.and_then(|interface| {
+        let mac = interface.mac.ok_or_else(|| NodeError::InterfaceWithoutMac(interface.name.0.clone()))?;
+        Ok(ParentInterface { name: interface.name.0.clone(), index: interface.index, mac })
     });
     WantedLease { spec, parent: parent.map_err(|error| error.to_string()), is_holder, announced }
 }
@@ -150,24 +150,24 @@ fn wanted_lease(
 /// Returns the addresses of nodes and gateways, and those that other programs have on this host, which answers no probe of its own.
 fn hosts(planned: &DhcpPlan, state: &State) -> BTreeSet<IpAddr> {
     let parents: BTreeSet<&String> =
-        planned.leases.values().filter_map(|it| Some(&it.parent.as_ref().ok()?.name)).collect();
+        planned.leases.values().filter_map(|lease| Some(&lease.parent.as_ref().ok()?.name)).collect();
     let gateways =
         parents.iter().flat_map(|name| state.network.gateways(&InterfaceName((*name).clone())));
     let local =
-        state.network.addresses().iter().filter(|it| {
-            it.owner == AddressOwner::OtherProgram && parents.contains(&it.interface.0)
+        state.network.addresses().iter().filter(|address| {
+            address.owner == AddressOwner::OtherProgram && parents.contains(&address.interface.0)
         });
     // A host prefix that a lease asks for was left by its former holder.
     let is_left = |ip| {
-        planned.leases.values().any(|it| {
-            it.spec.is_control_plane() && it.spec.requested.iter().any(|it| it.ip() == ip)
+        planned.leases.values().any(|lease| {
+            lease.spec.is_control_plane() && lease.spec.requested.iter().any(|vip| vip.ip() == ip)
         })
     };
-    let local = local.filter(|it| !it.is_host_prefix() || !is_left(it.ip)).map(|it| it.ip);
+    let local = local.filter(|address| !address.is_host_prefix() || !is_left(address.ip)).map(|address| address.ip);
     state
         .cluster
         .nodes()
-        .flat_map(|it| it.addresses.iter().copied())
+        .flat_map(|node| node.addresses.iter().copied())
         .chain(gateways)
         .chain(local)
         .collect()
@@ -175,11 +175,11 @@ fn hosts(planned: &DhcpPlan, state: &State) -> BTreeSet<IpAddr> {
 
 /// Returns all leases for `kube-vip status`, one entry for each family.
 pub(crate) fn report(dhcp: &DhcpServices) -> Vec<DhcpLeaseStatus> {
-    let leases = dhcp.leases().map(|it| (&*it.spec, it.services.as_slice()));
+    let leases = dhcp.leases().map(|lease| (&*lease.spec, lease.services.as_slice()));
     let mut report = Vec::new();
-    for (spec, services) in leases.chain(dhcp.control_plane().map(|it| (it, [].as_slice()))) {
+    for (spec, services) in leases.chain(dhcp.control_plane().map(|spec| (spec, [].as_slice()))) {
         let Some(status) =
-            dhcp.status(spec.mac).filter(|it| it.is_writer || !spec.is_control_plane())
+            dhcp.status(spec.mac).filter(|status| status.is_writer || !spec.is_control_plane())
         else {
             continue;
         };
@@ -188,13 +188,13 @@ pub(crate) fn report(dhcp: &DhcpServices) -> Vec<DhcpLeaseStatus> {
                 .record
                 .addresses
                 .get(family)
-                .filter(|it| status.addresses.contains(&it.address));
+                .filter(|recorded| status.addresses.contains(&recorded.address));
             DhcpLeaseStatus {
                 services: services.iter().map(ToString::to_string).collect(),
                 family: *family,
                 mac: (!spec.uses_node_mac).then(|| spec.mac.to_string()),
-                address: running.map(|it| it.address.ip()),
-                expires_at: running.map(|it| it.expires_at),
+                address: running.map(|recorded| recorded.address.ip()),
+                expires_at: running.map(|recorded| recorded.expires_at),
                 problem: status.problem.as_ref().map(ToString::to_string),
             }
         }));

@@ -67,17 +67,17 @@ impl LeaseRecord {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let values = |key: &'static str| {
-            text.split_whitespace().filter_map(move |it| it.strip_prefix(key)?.strip_prefix('='))
+            text.split_whitespace().filter_map(move |field| field.strip_prefix(key)?.strip_prefix('='))
         };
         let addresses = values("lease")
-            .map(|it| parse_address(it).map(|it| (it.address.family(), Box::new(it))));
+            .map(|text| parse_address(text).map(|recorded| (recorded.address.family(), Box::new(recorded))));
         Some(Self {
-            revision: values("revision").next()?.parse().ok().filter(|it| *it < u32::MAX)?,
+            revision: values("revision").next()?.parse().ok().filter(|revision| *revision < u32::MAX)?,
             mac: MacAddress::parse(values("mac").next()?)?,
             macvlan: values("interface").next()?.to_owned(),
             client_name: values("client")
                 .next()
-                .filter(|it| (2..=253).contains(&it.len()))
+                .filter(|name| (2..=253).contains(&name.len()))
                 .map(str::to_owned),
             retry_at: values("retry").next().map_or(Ok(0), str::parse).ok()?,
             addresses: addresses.collect::<Option<_>>()?,
@@ -94,10 +94,10 @@ impl fmt::Display for LeaseRecord {
         if self.retry_at > 0 {
             write!(f, " retry={}", self.retry_at)?;
         }
-        for it in self.addresses.values() {
-            write!(f, " lease={},", it.address)?;
-            it.server_id.iter().try_for_each(|octet| write!(f, "{octet:02x}"))?;
-            write!(f, ",{},{},{}", it.renew_at, it.rebind_at, it.expires_at)?;
+        for recorded in self.addresses.values() {
+            write!(f, " lease={},", recorded.address)?;
+            recorded.server_id.iter().try_for_each(|octet| write!(f, "{octet:02x}"))?;
+            write!(f, ",{},{},{}", recorded.renew_at, recorded.rebind_at, recorded.expires_at)?;
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl fmt::Display for LeaseRecord {
 fn parse_address(text: &str) -> Option<RecordedAddress> {
     let mut fields = text.split(',');
     let address = fields.next()?.parse().ok()?;
-    let hex = fields.next().filter(|it| it.len() <= 2 * MAX_SERVER_ID_LENGTH)?;
+    let hex = fields.next().filter(|hex| hex.len() <= 2 * MAX_SERVER_ID_LENGTH)?;
     let octets =
         (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok());
     let mut time = || fields.next()?.parse().ok();
@@ -128,7 +128,7 @@ mod tests {
                           lease=2001:db8::7,,0,0,0";
 
     #[test]
-    fn a_record_is_written_as_it_is_read_without_unknown_keys() {
+    fn record_round_trips_without_unknown_keys() {
         assert_eq!(
             LeaseRecord::parse(&format!(" later=1 {RECORD}\n")).unwrap().to_string(),
             RECORD
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_record_is_none() {
+    fn damaged_record_is_rejected() {
         for (good, bad) in [
             ("c0000201", "c00"),
             ("c0000201", "aäa"),
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn hardware_addresses_are_read_as_people_write_them() {
+    fn hardware_addresses_parse_in_common_notations() {
         for text in ["00:00:6c:0a:0b:ff", "00-00-6C-0A-0B-FF", "0000.6c0a.0bff"] {
             assert_eq!(MacAddress::parse(text), Some(MacAddress::new([0, 0, 0x6c, 10, 11, 255])));
         }

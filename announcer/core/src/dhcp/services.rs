@@ -67,7 +67,7 @@ pub fn control_plane_client(config: &Config) -> Option<ClientSpec> {
 
 /// Returns the host name as client identifier, which has two octets at least (RFC 2132 section 9.14).
 fn client_name(hostname: Option<&String>) -> Option<String> {
-    hostname.filter(|it| it.len() >= 2).cloned()
+    hostname.filter(|name| name.len() >= 2).cloned()
 }
 
 /// What one Service asks for.
@@ -98,7 +98,7 @@ struct Assignment {
     by_service: BTreeMap<ServiceKey, Result<MacAddress, String>>,
 }
 
-/// DHCP requests of all Services, and what the clients have made of them.
+/// DHCP requests of all Services, and the status of their leases.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DhcpServices {
     config: DhcpConfig,
@@ -119,12 +119,12 @@ impl DhcpServices {
 
     /// Returns `sources` with requests for DHCP in place of a name that a DHCP server is to publish.
     fn expand_names(&self, service: &Service, sources: Vec<AddressSource>) -> Vec<AddressSource> {
-        if !service.uses_ddns() || sources.iter().all(|it| it.request().is_some()) {
+        if !service.uses_ddns() || sources.iter().all(|source| source.request().is_some()) {
             return sources;
         }
         let mut families = self.config.name_families.clone();
         if !service.families.is_empty() {
-            families.retain(|it| service.families.contains(it));
+            families.retain(|family| service.families.contains(family));
         }
         if families.is_empty() {
             families.extend(&service.families);
@@ -137,7 +137,7 @@ impl DhcpServices {
 
     fn request(&self, service: &Service) -> Option<Request> {
         let is_ours =
-            self.class.as_ref().is_none_or(|it| it.accepts(service.load_balancer_class.as_deref()));
+            self.class.as_ref().is_none_or(|class| class.accepts(service.load_balancer_class.as_deref()));
         if !is_ours || service.deleting {
             return None;
         }
@@ -148,16 +148,16 @@ impl DhcpServices {
             return recorded_lease(service)
                 .map(|_| Request { uid: service.uid.clone(), ..Request::default() });
         };
-        let name = sources.iter().find_map(|it| match it {
+        let name = sources.iter().find_map(|source| match source {
             AddressSource::DnsName(name) if service.uses_ddns() => {
                 name.split('.').next().map(str::to_owned)
             }
             _ => None,
         });
         let requests =
-            self.expand_names(service, sources).into_iter().filter_map(|it| it.request());
+            self.expand_names(service, sources).into_iter().filter_map(|source| source.request());
         let families: BTreeSet<Family> =
-            requests.filter(|it| it.vip().is_none()).map(AddressRequest::family).collect();
+            requests.filter(|request| request.vip().is_none()).map(AddressRequest::family).collect();
         if families.is_empty() {
             return None;
         }
@@ -184,8 +184,8 @@ impl DhcpServices {
             created: service.created,
             is_confirmed: spec
                 .iter()
-                .flat_map(|it| &it.record)
-                .any(|record| record.addresses.values().any(|it| service.had_first(it.address))),
+                .flat_map(|spec| &spec.record)
+                .any(|record| record.addresses.values().any(|recorded| service.had_first(recorded.address))),
             has_macvlan_name: annotations.macvlan_name.is_some(),
             spec: (!service.ignored).then(|| spec.map(Arc::new)),
         })
@@ -243,8 +243,8 @@ impl DhcpServices {
                 && let Some(vip) = self.address(&service.key, family)
             {
                 let leased = AddressSource::Request(AddressRequest::Vip(vip));
-                sources.retain(|it| *it != leased);
-                sources.iter_mut().filter(|it| **it == request).for_each(|it| *it = leased.clone());
+                sources.retain(|source| *source != leased);
+                sources.iter_mut().filter(|source| **source == request).for_each(|source| *source = leased.clone());
             }
         }
         Ok(sources)
@@ -256,12 +256,12 @@ impl DhcpServices {
 
     /// Returns all leased addresses, with the hardware addresses of their leases.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = (Vip, MacAddress)> {
-        self.statuses.iter().flat_map(|(mac, it)| it.addresses.iter().map(|vip| (*vip, *mac)))
+        self.statuses.iter().flat_map(|(mac, status)| status.addresses.iter().map(|vip| (*vip, *mac)))
     }
 
     /// Returns all Services that ask for DHCP, with their UIDs.
     pub(crate) fn services(&self) -> impl Iterator<Item = (&ServiceKey, &String)> {
-        self.requests.iter().map(|(key, it)| (key, &it.uid))
+        self.requests.iter().map(|(key, request)| (key, &request.uid))
     }
 
     pub(crate) const fn control_plane(&self) -> Option<&ClientSpec> {
@@ -280,7 +280,7 @@ impl DhcpServices {
 
     pub(crate) fn lease_of(&self, service: &ServiceKey) -> Option<&ClientSpec> {
         let Assignment { leases, by_service } = self.assignment();
-        leases.get(by_service.get(service)?.as_ref().ok()?).map(|it| &*it.spec)
+        leases.get(by_service.get(service)?.as_ref().ok()?).map(|lease| &*lease.spec)
     }
 
     /// Returns the leased address of a Service. Until the clients have seen a lease its record counts, so that a process that
@@ -290,22 +290,22 @@ impl DhcpServices {
         let spec = self.lease_of(service)?;
         let record = spec.record.as_deref();
         let recorded = record.and_then(|record| record.addresses.get(&family));
-        let recorded = recorded.filter(|it| it.expires_at > 0).map(|it| it.address);
+        let recorded = recorded.filter(|recorded| recorded.expires_at > 0).map(|recorded| recorded.address);
         let Some(status) = self.status(spec.mac) else { return recorded };
         let is_outdated = record.is_some_and(|record| {
             record.mac == spec.mac && record.revision > status.record.revision
         });
-        let leased = status.addresses.iter().copied().find(|it| it.family() == family);
+        let leased = status.addresses.iter().copied().find(|vip| vip.family() == family);
         if is_outdated && leased != recorded { None } else { leased }
     }
 
     /// Returns the control-plane addresses, given those in DNS. What the own client knows of a family is newer.
     pub(crate) fn control_plane_addresses(&self, resolved: &BTreeSet<Vip>) -> BTreeSet<Vip> {
-        let Some(status) = self.control_plane.as_ref().and_then(|it| self.status(it.mac)) else {
+        let Some(status) = self.control_plane.as_ref().and_then(|spec| self.status(spec.mac)) else {
             return resolved.clone();
         };
         let unknown =
-            resolved.iter().filter(|it| !status.record.addresses.contains_key(&it.family()));
+            resolved.iter().filter(|vip| !status.record.addresses.contains_key(&vip.family()));
         unknown.chain(&status.addresses).copied().collect()
     }
 
@@ -324,13 +324,13 @@ impl DhcpServices {
     /// Returns the annotations that this node has to write to `service`.
     pub(crate) fn annotations_to_write(&self, service: &Service) -> Option<AnnotationChanges> {
         let record =
-            &self.status(self.lease_of(&service.key)?.mac).filter(|it| it.is_writer)?.record;
+            &self.status(self.lease_of(&service.key)?.mac).filter(|status| status.is_writer)?.record;
         let own = self.requests.get(&service.key)?.spec.as_ref()?.as_ref().ok()?;
         let written =
-            own.record.as_ref().filter(|it| it.mac == record.mac).map_or(0, |it| it.revision);
+            own.record.as_ref().filter(|written| written.mac == record.mac).map_or(0, |written| written.revision);
         (written < record.revision).then(|| {
             let addresses: Vec<String> =
-                record.addresses.values().map(|it| it.address.to_string()).collect();
+                record.addresses.values().map(|recorded| recorded.address.to_string()).collect();
             let mut annotations = BTreeMap::from([
                 (REQUESTED_IP, addresses.join(",")),
                 (DHCP_LEASE, format!("uid={} {record}", service.uid)),
@@ -349,7 +349,7 @@ impl DhcpServices {
 fn recorded_lease(service: &Service) -> Option<LeaseRecord> {
     let text = service.options.dhcp.as_ref()?.record.as_ref()?;
     text.split_whitespace()
-        .find(|it| it.strip_prefix("uid=") == Some(&service.uid))
+        .find(|field| field.strip_prefix("uid=") == Some(&service.uid))
         .and(LeaseRecord::parse(text))
 }
 
@@ -363,7 +363,7 @@ fn parse_client(
     let invalid =
         |name: &str, value: &str, valid: &str| format!("{name} is {value:?}, use {valid}");
     let macvlan = annotations.macvlan_name.unwrap_or_else(|| default_macvlan(uid));
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     if macvlan.len() > 15 || !macvlan.chars().all(is_allowed) || macvlan.starts_with(['-', '.']) {
         return Err(invalid(
             MACVLAN_NAME,
@@ -371,7 +371,7 @@ fn parse_client(
             "at most 15 letters, digits, dashes, underscores and dots",
         ));
     }
-    if RESERVED_NAMES.iter().any(|it| macvlan.starts_with(it)) {
+    if RESERVED_NAMES.iter().any(|reserved| macvlan.starts_with(reserved)) {
         return Err(invalid(
             MACVLAN_NAME,
             &macvlan,
@@ -405,19 +405,19 @@ fn parse_client(
         spec.rp_filter = text
             .parse()
             .ok()
-            .filter(|it| *it <= 2)
+            .filter(|mode| *mode <= 2)
             .ok_or_else(|| invalid(RP_FILTER, text, "0, 1 or 2"))?;
     }
-    spec.record = recorded_lease(service).filter(|it| it.mac == spec.mac).map(Arc::new);
+    spec.record = recorded_lease(service).filter(|record| record.mac == spec.mac).map(Arc::new);
     spec.client_name = spec
         .record
         .as_ref()
-        .map_or_else(|| client_name(annotations.hostname.as_ref()), |it| it.client_name.clone());
+        .map_or_else(|| client_name(annotations.hostname.as_ref()), |record| record.client_name.clone());
     (spec.broadcast, spec.uses_node_mac) =
         (annotations.broadcast, annotations.node_mac == Some(true));
     // kube-vip leaves no record. Its status, which users cannot write, shows that the addresses were this Service's.
     let reported =
-        spec.requested.iter().filter(|vip| service.ingress.iter().any(|it| it.ip == vip.ip()));
+        spec.requested.iter().filter(|vip| service.ingress.iter().any(|ingress| ingress.ip == vip.ip()));
     let addresses: BTreeMap<_, _> =
         reported.map(|vip| (vip.family(), Box::new(RecordedAddress::ended(*vip)))).collect();
     if spec.record.is_none() && !addresses.is_empty() {
@@ -450,12 +450,12 @@ fn assign(
         }
     }
     let is_established =
-        |spec: &ClientSpec| spec.record.as_ref().is_some_and(|it| it.macvlan == spec.macvlan);
+        |spec: &ClientSpec| spec.record.as_ref().is_some_and(|record| record.macvlan == spec.macvlan);
     // A lease that runs is not taken by a Service that comes later, is edited, or has a copy of its annotations.
     valid.sort_by_cached_key(|(_, request, spec)| {
         let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
         let is_own = [spec.macvlan == default_macvlan(&request.uid), !spec.is_mac_preset];
-        let is_chosen = is_own.map(|it| !(it && is_established(spec)));
+        let is_chosen = is_own.map(|is_own| !(is_own && is_established(spec)));
         (
             !is_established(spec),
             !request.is_confirmed,
@@ -467,17 +467,17 @@ fn assign(
     });
     let (mut by_macvlan, mut by_hostname, mut client_names) =
         (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-    client_names.extend(control_plane.and_then(|it| it.client_name.clone()));
+    client_names.extend(control_plane.and_then(|spec| spec.client_name.clone()));
     for (key, request, spec) in valid {
         let same_name = spec
             .hostname
             .as_ref()
             .filter(|_| !request.has_macvlan_name)
-            .and_then(|it| by_hostname.get(it))
+            .and_then(|hostname| by_hostname.get(hostname))
             .filter(|mac| {
                 **mac == spec.mac
                     || !is_established(spec)
-                    || spec.client_name.as_ref().is_some_and(|it| client_names.contains(it))
+                    || spec.client_name.as_ref().is_some_and(|name| client_names.contains(name))
             });
         let shared = by_macvlan
             .get(&spec.macvlan)
@@ -485,7 +485,7 @@ fn assign(
             .and_then(|mac| assignment.leases.get_mut(mac));
         let result = match shared {
             Some(lease)
-                if is_isolated && lease.services.iter().any(|it| it.namespace != key.namespace) =>
+                if is_isolated && lease.services.iter().any(|other| other.namespace != key.namespace) =>
             {
                 Err(format!(
                     "a Service of another namespace has the same {MACVLAN_NAME} or {HOSTNAME}, use another"
@@ -496,7 +496,7 @@ fn assign(
                 by_macvlan.insert(&spec.macvlan, spec.mac);
                 by_hostname.extend(spec.hostname.as_ref().map(|name| (name, spec.mac)));
                 let mut lease = SharedLease { spec: Arc::clone(spec), services: vec![key.clone()] };
-                if spec.client_name.clone().is_some_and(|it| !client_names.insert(it)) {
+                if spec.client_name.clone().is_some_and(|name| !client_names.insert(name)) {
                     Arc::make_mut(&mut lease.spec).client_name = None;
                 }
                 assignment.leases.insert(spec.mac, lease);
@@ -521,14 +521,14 @@ impl SharedLease {
 impl Assignment {
     /// Checks that there can be one more lease, for `spec`.
     fn check(&self, spec: &ClientSpec, control_plane: Option<&ClientSpec>) -> Result<(), String> {
-        let host = |it: &ClientSpec| it.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
-        if let Some(other) = self.leases.get(&spec.mac).and_then(|it| it.services.first()) {
+        let host = |spec: &ClientSpec| spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
+        if let Some(other) = self.leases.get(&spec.mac).and_then(|lease| lease.services.first()) {
             Err(format!(
                 "Service {other} has the hardware address {}; remove {HWADDR}, or give both the same {MACVLAN_NAME} to share the lease",
                 spec.mac
             ))
-        } else if control_plane.is_some_and(|it| {
-            it.mac == spec.mac || it.macvlan == spec.macvlan || host(it) == host(spec)
+        } else if control_plane.is_some_and(|other| {
+            other.mac == spec.mac || other.macvlan == spec.macvlan || host(other) == host(spec)
         }) {
             Err(format!(
                 "the control plane has the same {HWADDR}, {MACVLAN_NAME} or {HOSTNAME}, use another"

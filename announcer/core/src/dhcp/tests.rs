@@ -17,12 +17,12 @@ fn reply_v4(options: &[u8], file: &[u8], sname: &[u8]) -> Option<Reply> {
     for (at, field) in [(0, &[2, 1, 6][..]), (16, &[192, 0, 2, 7]), (44, sname), (108, file)] {
         octets[at..at + field.len()].copy_from_slice(field);
     }
-    v4::decode(&[&octets, &[99, 130, 83, 99][..], options].concat(), MAC).map(|it| it.reply)
+    v4::decode(&[&octets, &[99, 130, 83, 99][..], options].concat(), MAC).map(|message| message.reply)
 }
 
 fn times(reply: Option<Reply>) -> [u64; 3] {
     let Some(Reply::Ack(Grant { t1, t2, valid, .. })) = reply else { panic!("{reply:?}") };
-    [t1, t2, valid].map(|it| it.as_secs())
+    [t1, t2, valid].map(|duration| duration.as_secs())
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn dhcpv4_messages_have_the_fields_of_rfc_2131_table_5() {
         };
         let mut frame = Outgoing::Message(message).encode(&spec, spec.mac).unwrap();
         // The library does not read a partial name: make it a complete one of the same length.
-        if let Some(at) = frame.windows(7).position(|it| it == b"\x05\0\0\x03web") {
+        if let Some(at) = frame.windows(7).position(|window| window == b"\x05\0\0\x03web") {
             frame[at + 3..at + 7].copy_from_slice(b"\x02we\0");
         }
         let decoded = dhcproto::v4::Message::from_bytes(&frame[42..]).unwrap();
@@ -96,7 +96,7 @@ fn dhcpv4_times_are_checked() {
 }
 
 #[test]
-fn the_text_of_a_server_has_no_control_characters() {
+fn server_text_has_no_control_characters() {
     let options = [53, 1, 6, 54, 4, 192, 0, 2, 1, 56, 4, b'n', 0x1b, b'\n', b'o'];
     assert_eq!(reply_v4(&options, &[], &[]), Some(Reply::Nak("no".to_owned())));
 }
@@ -112,11 +112,11 @@ fn address(preferred: u8, valid: u8, options: &[u8]) -> Vec<u8> {
 fn reply_v6(in_association: &[u8]) -> Option<Reply> {
     let association = option(3, &[&[0, 0, 0, 1][..], &[0; 8], in_association].concat());
     v6::decode(&[vec![7, 0, 0, 1], option(1, &[1]), option(2, &[2]), association].concat(), MAC)
-        .map(|it| it.reply)
+        .map(|message| message.reply)
 }
 
 #[test]
-fn dhcpv6_lifetimes_and_status_codes_are_read_at_every_level() {
+fn dhcpv6_lifetimes_and_status_are_read_at_every_level() {
     assert_eq!(times(reply_v6(&address(100, 200, &[]))), [50, 80, 200]);
     assert_eq!(
         times(reply_v6(&[address(0, 200, &[]), address(0, 0, &[])].concat())),
@@ -130,7 +130,7 @@ fn dhcpv6_lifetimes_and_status_codes_are_read_at_every_level() {
 
 proptest! {
     #[test]
-    fn any_options_give_ordered_times_or_no_lease(
+    fn random_options_give_ordered_times_or_no_lease(
         options in prop::collection::vec((prop_oneof![0..16_u8, 50..62_u8, any::<u8>()], prop::collection::vec(any::<u8>(), 0..26)), 0..8),
     ) {
         let four = options.iter().flat_map(|(code, value)| [&[*code, u8::try_from(value.len()).unwrap()], &value[..]].concat());

@@ -118,11 +118,9 @@ impl Options {
         let Some(valid) = seconds(OptionCode::AddressLeaseTime) else {
             return Reply::Unusable("it has no lease time");
         };
-        let times = (
-            seconds(OptionCode::Renewal).unwrap_or(0),
-            seconds(OptionCode::Rebinding).unwrap_or(0),
-        );
-        Reply::ack(address, valid, times, (valid / 2, valid - valid / 8))
+        let t1 = seconds(OptionCode::Renewal).unwrap_or(0);
+        let t2 = seconds(OptionCode::Rebinding).unwrap_or(0);
+        Reply::ack(address, valid, t1, t2, valid / 2, valid - valid / 8)
     }
 }
 

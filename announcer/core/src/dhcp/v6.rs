@@ -47,7 +47,7 @@ pub(super) fn encode(message: &ClientMessage, spec: &ClientSpec) -> Option<Vec<u
             u16::try_from(message.elapsed.as_millis() / 10).unwrap_or(u16::MAX),
         ),
     ];
-    options.extend(message.server.iter().map(|it| DhcpOption::ServerId(it.id.clone())));
+    options.extend(message.server.iter().map(|server| DhcpOption::ServerId(server.id.clone())));
     if let Some(name) = spec.hostname.as_ref().filter(|_| has_name) {
         let fqdn = [vec![SERVER_UPDATES], encode_name(name)].concat();
         options.push(DhcpOption::Unknown(UnknownOption::new(CLIENT_FQDN.into(), fqdn)));
@@ -93,12 +93,12 @@ fn decode_association(value: &[u8]) -> Option<Reply> {
     let addresses = values(options, OptionCode::IAAddr).filter_map(|value| {
         let (fields, options) = value.split_at_checked(IA_ADDRESS_LENGTH)?;
         let address =
-            IAAddr::from_bytes(fields).ok().filter(|it| it.preferred_life <= it.valid_life)?;
+            IAAddr::from_bytes(fields).ok().filter(|address| address.preferred_life <= address.valid_life)?;
         Some((address, failure(options)))
     });
     // While a network is renumbered, the old address comes with the shorter lifetimes.
     let best = addresses
-        .max_by_key(|(it, failure)| (failure.is_none(), it.preferred_life, it.valid_life, it.addr));
+        .max_by_key(|(address, failure)| (failure.is_none(), address.preferred_life, address.valid_life, address.addr));
     match (failure(options), best) {
         (Some(failure), _) | (None, Some((_, Some(failure)))) => Some(failure),
         (None, None) => None,
@@ -110,8 +110,10 @@ fn decode_association(value: &[u8]) -> Option<Reply> {
             Some(Reply::ack(
                 Vip::new(addr.into()).ok()?,
                 valid_life,
-                (t1, t2),
-                (base / 2, base - base / 5),
+                t1,
+                t2,
+                base / 2,
+                base - base / 5,
             ))
         }
     }
@@ -134,7 +136,7 @@ pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessag
         (MessageType::Reply, reply) => reply.unwrap_or(Reply::Success),
         _ => return None,
     };
-    let id = first(OptionCode::ServerId).filter(|it| it.len() <= MAX_SERVER_ID_LENGTH)?.to_vec();
+    let id = first(OptionCode::ServerId).filter(|id| id.len() <= MAX_SERVER_ID_LENGTH)?.to_vec();
     Some(ServerMessage {
         family: Family::V6,
         xid: message.xid_num(),

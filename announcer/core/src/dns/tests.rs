@@ -40,12 +40,12 @@ fn answer_lookup(
     let answer = LookupResult { name: NAME.to_owned(), result: resolved };
     let outputs = tracker.handle_input(at(seconds), answer).into_iter();
     outputs
-        .map(|it| if let Output::Report(news) = it { news.to_string() } else { panic!() })
+        .map(|output| if let Output::Report(news) = output { news.to_string() } else { panic!() })
         .collect()
 }
 
 #[test]
-fn a_configured_address_needs_no_lookup() {
+fn configured_address_needs_no_lookup() {
     let mut tracker =
         DnsTracker::for_control_plane(&configured(&["192.0.2.40", "2001:db8::40"]), DnsMode::First);
     assert_eq!(addresses(&tracker, 0), "192.0.2.40 2001:db8::40");
@@ -53,7 +53,7 @@ fn a_configured_address_needs_no_lookup() {
 }
 
 #[test]
-fn a_name_is_looked_up_at_once_and_again_three_seconds_after_each_answer() {
+fn name_is_looked_up_at_once_then_every_three_seconds() {
     let mut tracker = tracker(DnsMode::First);
     assert_eq!(tracker.next_timeout(), Some(Time::START));
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40"]));
@@ -67,7 +67,7 @@ fn a_name_is_looked_up_at_once_and_again_three_seconds_after_each_answer() {
 }
 
 #[test]
-fn each_name_is_looked_up_by_itself_and_all_addresses_count() {
+fn names_are_looked_up_separately_and_combined() {
     let mut tracker = DnsTracker::for_control_plane(
         &configured(&["a.example", "192.0.2.40", "b.example"]),
         DnsMode::First,
@@ -98,7 +98,7 @@ fn dns_mode_selects_addresses_of_an_answer() {
 }
 
 #[test]
-fn the_order_of_an_answer_does_not_matter() {
+fn order_of_an_answer_does_not_matter() {
     let chosen = |mode, answer: &[&str]| {
         let mut tracker = tracker(mode);
         answer_lookup(&mut tracker, 0, resolved(answer));
@@ -116,7 +116,7 @@ fn the_order_of_an_answer_does_not_matter() {
 }
 
 #[test]
-fn a_lost_address_is_replaced_by_the_lowest_one() {
+fn lost_address_is_replaced_by_the_lowest_one() {
     let mut tracker = tracker(DnsMode::First);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.41"]));
     answer_lookup(&mut tracker, 3, resolved(&["192.0.2.40", "192.0.2.41"]));
@@ -126,7 +126,7 @@ fn a_lost_address_is_replaced_by_the_lowest_one() {
 }
 
 #[test]
-fn a_resolver_that_rotates_its_answers_moves_nothing() {
+fn rotating_answers_change_nothing() {
     let mut tracker = tracker(DnsMode::First);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40", "192.0.2.41", "2001:db8::40"]));
     for round in 1..40 {
@@ -141,7 +141,7 @@ fn a_resolver_that_rotates_its_answers_moves_nothing() {
 }
 
 #[test]
-fn an_address_that_was_replaced_is_kept_for_a_minute_beside_the_new_one() {
+fn replaced_address_is_kept_for_a_minute() {
     let mut tracker = tracker(DnsMode::First);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40"]));
     let messages = answer_lookup(&mut tracker, 3, resolved(&["192.0.2.41"]));
@@ -157,7 +157,7 @@ fn an_address_that_was_replaced_is_kept_for_a_minute_beside_the_new_one() {
 }
 
 #[test]
-fn an_address_that_comes_back_in_time_is_in_use_again_and_the_other_is_kept() {
+fn returning_address_is_used_again_and_other_is_kept() {
     let mut tracker = tracker(DnsMode::First);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40"]));
     answer_lookup(&mut tracker, 10, resolved(&["192.0.2.41"]));
@@ -185,7 +185,7 @@ fn failed_lookups_change_nothing_and_are_logged_once() {
 }
 
 #[test]
-fn a_name_that_never_resolved_is_logged_once_and_again_when_it_resolves() {
+fn unresolved_name_is_logged_once_and_on_recovery() {
     let mut tracker = tracker(DnsMode::First);
     let sentence = "cannot resolve control plane name api.example.com: no such name; \
         no address known; retrying every 3 s";
@@ -198,7 +198,7 @@ fn a_name_that_never_resolved_is_logged_once_and_again_when_it_resolves() {
 }
 
 #[test]
-fn an_answer_with_an_unusable_address_changes_nothing() {
+fn answer_with_an_unusable_address_changes_nothing() {
     let mut tracker = tracker(DnsMode::First);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40"]));
     for (round, unusable) in ["127.0.1.1", "0.0.0.0", "::1", "::ffff:192.0.2.41"].iter().enumerate()
@@ -227,7 +227,7 @@ fn addresses_of_another_family_are_ignored() {
 }
 
 #[test]
-fn a_name_of_two_families_may_lose_one_and_get_it_back() {
+fn dual_stack_name_may_lose_and_regain_a_family() {
     let mut tracker = tracker(DnsMode::Dual);
     answer_lookup(&mut tracker, 0, resolved(&["192.0.2.40"]));
     assert_eq!(addresses(&tracker, 0), "192.0.2.40");
@@ -244,7 +244,7 @@ fn a_name_of_two_families_may_lose_one_and_get_it_back() {
 }
 
 #[test]
-fn an_answer_for_an_unknown_name_is_ignored() {
+fn answer_for_an_unknown_name_is_ignored() {
     let mut tracker = tracker(DnsMode::First);
     let stray =
         LookupResult { name: "other.example".to_owned(), result: resolved(&["192.0.2.99"]) };
@@ -256,7 +256,7 @@ proptest! {
     /// For any answers: an address is given up only for another one, and a minute after the last change only the
     /// addresses in use are left.
     #[test]
-    fn once_there_was_an_address_there_always_is_one(
+    fn resolved_name_always_keeps_an_address(
         answers in prop::collection::vec(prop::collection::vec(0_u8..8, 0..4), 1..60),
         mode in prop::sample::select(vec![DnsMode::First, DnsMode::Ipv4, DnsMode::Ipv6, DnsMode::Dual]),
     ) {
@@ -316,7 +316,7 @@ fn known(tracker: &DnsTracker) -> Vec<String> {
 }
 
 #[test]
-fn of_a_name_of_services_the_whole_answer_is_known_and_nothing_older() {
+fn service_name_has_whole_latest_answer_only() {
     let mut tracker = DnsTracker::for_services(DnsMode::First);
     assert_eq!((tracker.next_timeout(), known(&tracker)), (None, vec![]));
     tracker.set_names(&names(&["web.example"]));
@@ -328,7 +328,7 @@ fn of_a_name_of_services_the_whole_answer_is_known_and_nothing_older() {
 }
 
 #[test]
-fn a_name_of_services_keeps_its_addresses_while_lookups_fail() {
+fn service_name_keeps_addresses_while_lookups_fail() {
     let mut tracker = DnsTracker::for_services(DnsMode::First);
     tracker.set_names(&names(&["new.example", "web.example"]));
     let first =
@@ -347,7 +347,7 @@ fn a_name_of_services_keeps_its_addresses_while_lookups_fail() {
 }
 
 #[test]
-fn a_name_that_no_service_has_any_more_is_forgotten() {
+fn unused_service_name_is_forgotten() {
     let mut tracker = DnsTracker::for_services(DnsMode::First);
     tracker.set_names(&names(&["a.example", "b.example"]));
     look_up_due(&mut tracker, 0, |_| resolved(&["192.0.2.1"]));
@@ -362,7 +362,7 @@ fn a_name_that_no_service_has_any_more_is_forgotten() {
 }
 
 #[test]
-fn at_most_four_names_are_looked_up_at_a_time_and_each_has_its_turn() {
+fn lookups_are_limited_to_four_and_take_turns() {
     let mut tracker = DnsTracker::for_services(DnsMode::First);
     tracker.set_names(&names(&["a", "b", "c", "d", "e", "f"]));
     let look_up = |name: &str| Output::LookUp(name.to_owned());

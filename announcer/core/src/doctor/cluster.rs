@@ -49,7 +49,7 @@ fn permissions(api: &ApiFacts) -> Finding {
         return Finding::ok("permissions", "it grants all rights that kube-vip needs");
     }
     let message = format!("these rights are missing: {}", list(denied));
-    if denied.iter().all(|it| it.resource == "events") {
+    if denied.iter().all(|permission| permission.resource == "events") {
         return Finding::warning(
             "permissions",
             message,

@@ -24,14 +24,14 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(capabilities(facts));
     // An unknown Node is a finding about the cluster.
-    let errors = plan.node_errors.iter().filter(|it| !matches!(it, NodeError::NodeUnknown(_)));
+    let errors = plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
     findings.extend(errors.map(node_error));
     let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
-        let is_down = state.network.interface(interface).is_none_or(|it| !it.carrier);
+        let is_down = state.network.interface(interface).is_none_or(|interface| !interface.carrier);
         if facts.config.arp && !is_down {
-            let addresses = list(own_addresses(state, interface).map(|it| {
-                let HostAddress { ip, prefix_len, .. } = it;
+            let addresses = list(own_addresses(state, interface).map(|address| {
+                let HostAddress { ip, prefix_len, .. } = address;
                 format!("{ip}/{prefix_len}")
             }));
             let message =
@@ -39,7 +39,7 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
             findings.push(Finding::ok("interface", message));
         }
         findings.extend(subnets(state, interface, &vips));
-        findings.extend(left_behind(state, interface, &vips));
+        findings.extend(foreign_vips(state, interface, &vips));
         findings.extend(arp_parameters(facts, interface));
         findings.extend(reverse_path_filter(facts, interface, &vips));
         findings.extend(forwarding(facts, interface, &vips));
@@ -123,8 +123,8 @@ fn own_addresses<'a>(
     interface: &'a InterfaceName,
 ) -> impl Iterator<Item = &'a HostAddress> + Clone {
     let on_interface =
-        state.network.addresses().iter().filter(move |it| it.interface == *interface);
-    on_interface.filter(|it| it.owner == AddressOwner::OtherProgram && !it.is_link_local())
+        state.network.addresses().iter().filter(move |address| address.interface == *interface);
+    on_interface.filter(|address| address.owner == AddressOwner::OtherProgram && !address.is_link_local())
 }
 
 fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
@@ -136,7 +136,7 @@ fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
 fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for family in [Family::V4, Family::V6] {
-        let own = own_addresses(state, interface).filter(|it| Family::of(it.ip) == family);
+        let own = own_addresses(state, interface).filter(|address| Family::of(address.ip) == family);
         let outside: Vec<&Vip> = vips
             .iter()
             .filter(|vip| vip.family() == family)
@@ -144,7 +144,7 @@ fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Ve
             .collect();
         let Some(first) = outside.first() else { continue };
         let has_gateway = state.network.has_gateway(family);
-        let other = state.network.addresses().iter().find(|it| has_subnet_of(it, **first));
+        let other = state.network.addresses().iter().find(|address| has_subnet_of(address, **first));
         let remedy = match other {
             Some(other) => format!(
                 "{} has that subnet: set vip_servicesinterface=auto, or that interface",
@@ -176,9 +176,9 @@ fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Ve
 }
 
 /// Finds addresses that another program has added to this host: it answers for them although it does not own them.
-fn left_behind(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Option<Finding> {
-    let is_vip = |it: &&HostAddress| {
-        it.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == it.ip)
+fn foreign_vips(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Option<Finding> {
+    let is_vip = |address: &&HostAddress| {
+        address.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == address.ip)
     };
     // A former owner keeps a VIP on `lo` for IPVS.
     let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
@@ -189,7 +189,7 @@ fn left_behind(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -
     let foreign =
         state.network.addresses().iter().filter(is_vip).filter(|address| !is_for_ipvs(address));
     let foreign: Vec<_> =
-        foreign.map(|it| format!("{}/{} on {}", it.ip, it.prefix_len, it.interface)).collect();
+        foreign.map(|address| format!("{}/{} on {}", address.ip, address.prefix_len, address.interface)).collect();
     let first = foreign.first()?;
     Some(Finding::fails(
         "address",
@@ -230,7 +230,7 @@ fn arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
             "set it to 0, or to 1 with kube-proxy in mode ipvs (sysctl, /etc/sysctl.d)",
         ),
         _ if has_ipvs
-            && facts.sysctls.ipv4_maximum(interface, "arp_announce").is_some_and(|it| it < 2) =>
+            && facts.sysctls.ipv4_maximum(interface, "arp_announce").is_some_and(|value| value < 2) =>
         {
             Finding::warning(
                 "strictARP",

@@ -15,7 +15,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         )];
     };
     // Without the capability the kernel answers no question.
-    if missing.is_empty() && facts.capabilities.is_none_or(|it| it.net_admin) {
+    if missing.is_empty() && facts.capabilities.is_none_or(|capabilities| capabilities.net_admin) {
         return vec![Finding::ok(CHECK, "the kernel has all of nftables that these settings use")];
     }
     missing.iter().copied().map(finding).collect()

@@ -22,7 +22,7 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
 
 fn other_announcers(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let has_metallb = facts.api.as_ref().is_some_and(|it| it.has_metallb);
+    let has_metallb = facts.api.as_ref().is_some_and(|api| api.has_metallb);
     if has_metallb && facts.config.services && facts.config.class.accept_unset {
         findings.push(Finding::warning(
             "otherProgram",
@@ -67,7 +67,7 @@ fn vips_as_node_address(facts: &Facts) -> Vec<Finding> {
 
 fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let (_, plugin) = BPF_PLUGINS.iter().find(|(interface, _)| has_interface(facts, interface))?;
-    plan.dhcp.leases.values().any(|it| !it.spec.uses_node_mac).then(|| {
+    plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac).then(|| {
         Finding::warning(
             "networkPlugin",
             format!("{plugin} runs here, and addresses from DHCP have MAC addresses of their own"),
@@ -80,9 +80,9 @@ fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 /// kube-vip gives its macvlan interfaces no address, not even a link-local one.
 fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let addresses = facts.planner.state().common.network.addresses();
-    let names = plan.dhcp.leases.values().map(|it| &it.spec.macvlan);
+    let names = plan.dhcp.leases.values().map(|lease| &lease.spec.macvlan);
     let managed: Vec<_> =
-        names.filter(|name| addresses.iter().any(|it| it.interface.0 == **name)).collect();
+        names.filter(|name| addresses.iter().any(|address| address.interface.0 == **name)).collect();
     (!managed.is_empty()).then(|| {
         Finding::warning(
             "networkManager",
@@ -98,7 +98,7 @@ fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let is_public = |ip| matches!(ip, IpAddr::V4(ip) if crate::port_mapping::record::is_public(ip));
     let addresses = facts.planner.state().common.network.addresses();
     let has_public = |name| {
-        addresses.iter().any(|it| it.interface == name && !it.may_be_vip() && is_public(it.ip))
+        addresses.iter().any(|address| address.interface == name && !address.may_be_vip() && is_public(address.ip))
     };
     let private = announced_vips(plan).into_iter().filter(|(name, _)| !has_public((*name).clone()));
     let vips: Vec<_> =

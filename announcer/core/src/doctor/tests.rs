@@ -6,7 +6,7 @@ use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
 use crate::model::state::cluster::ClusterEvent;
 use crate::planner::state::Event;
-use crate::planner::state::tests::facts::start;
+use crate::planner::state::tests::generators::start;
 use crate::planner::tests::{config, endpoint, service};
 use types::kubernetes::{Ingress, Node, NodeHealth, NodeName};
 use types::state_machine::{StateMachine, Time};
@@ -115,16 +115,16 @@ impl Facts {
 
     /// Everything that is not as it should be: level, check and message.
     fn problems(&self) -> Vec<(Level, &'static str, String)> {
-        let findings = diagnose(self).into_iter().filter(|it| it.level != Level::Ok);
-        let checked = findings.inspect(|it| {
-            assert!(!it.effect.is_empty() && !it.remedy.is_empty(), "{it:?}");
+        let findings = diagnose(self).into_iter().filter(|finding| finding.level != Level::Ok);
+        let checked = findings.inspect(|finding| {
+            assert!(!finding.effect.is_empty() && !finding.remedy.is_empty(), "{finding:?}");
         });
-        checked.map(|it| (it.level, it.check, it.message)).collect()
+        checked.map(|finding| (finding.level, finding.check, finding.message)).collect()
     }
 
     /// The only problem; `parts` are in its message.
     #[track_caller]
-    fn has_only(&self, level: Level, check: &str, parts: &[&str]) {
+    fn assert_only_problem(&self, level: Level, check: &str, parts: &[&str]) {
         let problems = self.problems();
         let [(found_level, found_check, message)] = problems.as_slice() else {
             panic!("{problems:#?}")
@@ -135,31 +135,31 @@ impl Facts {
 }
 
 #[test]
-fn a_healthy_node_has_no_problems_and_says_what_was_checked() {
+fn healthy_node_lists_checks_without_problems() {
     let facts = healthy();
     assert_eq!(facts.problems(), []);
-    let checks: BTreeSet<_> = diagnose(&facts).into_iter().map(|it| it.check).collect();
+    let checks: BTreeSet<_> = diagnose(&facts).into_iter().map(|finding| finding.check).collect();
     for check in ["interface", "owner", "hellos", "permissions", "forwarding", "nftables", "node"] {
         assert!(checks.contains(check), "{check} in {checks:?}");
     }
 }
 
 #[test]
-fn interfaces_that_cannot_announce() {
+fn unusable_interfaces_are_reported() {
     let interface = |carrier| Interface { name: eth0(), index: 2, mac: Some(mac(1)), carrier };
     let mut down =
         healthy().after([Event::Network(NetworkEvent::InterfaceUpdated(interface(false)))]);
     down.segments.clear();
-    down.has_only(Level::Fails, "interface", &["eth0", "no carrier"]);
+    down.assert_only_problem(Level::Fails, "interface", &["eth0", "no carrier"]);
     let mut missing = healthy();
     missing.config =
         Config { services_interface: Some(InterfaceName("eth9".to_owned())), ..config() };
     missing.segments.clear();
-    missing.has_only(Level::Fails, "interface", &["eth9 not found"]);
+    missing.assert_only_problem(Level::Fails, "interface", &["eth9 not found"]);
 }
 
 #[test]
-fn an_address_needs_a_subnet_or_a_router() {
+fn address_needs_a_subnet_or_a_router() {
     let gone = |event| match event {
         Event::Network(NetworkEvent::AddressUpdated(address)) => {
             Event::Network(NetworkEvent::AddressRemoved(address))
@@ -167,16 +167,16 @@ fn an_address_needs_a_subnet_or_a_router() {
         event => event,
     };
     let no_ipv6 = healthy().after([gone(address("eth0", "2001:db8::1", 64))]);
-    no_ipv6.has_only(Level::Fails, "subnet", &["eth0 has no IPv6 address"]);
+    no_ipv6.assert_only_problem(Level::Fails, "subnet", &["eth0 has no IPv6 address"]);
     let elsewhere = [gone(address("eth0", "192.0.2.1", 24)), address("eth0", "198.51.100.1", 24)];
     let outside = healthy().after(elsewhere).after([address("eth1", "192.0.2.1", 24)]);
-    outside.has_only(Level::Warning, "subnet", &["no subnet of eth0", VIP]);
+    outside.assert_only_problem(Level::Warning, "subnet", &["no subnet of eth0", VIP]);
     let findings = diagnose(&outside);
-    assert!(findings.iter().any(|it| it.remedy.contains("eth1 has that subnet")), "{findings:#?}");
+    assert!(findings.iter().any(|finding| finding.remedy.contains("eth1 has that subnet")), "{findings:#?}");
 }
 
 #[test]
-fn kernel_parameters_that_keep_addresses_from_answering() {
+fn harmful_sysctls_are_reported() {
     for (name, value, level, check) in [
         ("ipv4/conf/all/arp_ignore", 2, Level::Fails, "arpIgnore"),
         ("ipv4/conf/eth0/arp_ignore", 8, Level::Fails, "arpIgnore"),
@@ -184,7 +184,7 @@ fn kernel_parameters_that_keep_addresses_from_answering() {
         ("ipv6/conf/all/forwarding", 0, Level::Fails, "forwarding"),
         ("ipv6/conf/eth0/disable_ipv6", 1, Level::Fails, "ipv6"),
     ] {
-        healthy().with_sysctl(name, value).has_only(level, check, &[]);
+        healthy().with_sysctl(name, value).assert_only_problem(level, check, &[]);
     }
     // Strict filtering matters only where the default route uses another interface.
     let other_default = Event::Network(NetworkEvent::DefaultInterfaceChanged(Some(InterfaceName(
@@ -192,13 +192,13 @@ fn kernel_parameters_that_keep_addresses_from_answering() {
     ))));
     let mut behind = healthy().after([other_default]);
     behind.config.services_interface = Some(eth0());
-    behind.has_only(Level::Warning, "rpFilter", &["eth0"]);
-    behind.with_sysctl("ipv4/conf/all/rp_filter", 2).has_only_none();
+    behind.assert_only_problem(Level::Warning, "rpFilter", &["eth0"]);
+    behind.with_sysctl("ipv4/conf/all/rp_filter", 2).assert_no_problem();
 }
 
 impl Facts {
     #[track_caller]
-    fn has_only_none(&self) {
+    fn assert_no_problem(&self) {
         assert_eq!(self.problems(), []);
     }
 }
@@ -213,15 +213,15 @@ fn kube_proxy_in_mode_ipvs_needs_strict_arp() {
             address("kube-ipvs0", VIP, 32),
         ])
     };
-    with_ipvs().has_only(Level::Fails, "strictARP", &["arp_ignore is 0"]);
+    with_ipvs().assert_only_problem(Level::Fails, "strictARP", &["arp_ignore is 0"]);
     let ignoring = || with_ipvs().with_sysctl("ipv4/conf/all/arp_ignore", 1);
     let announce = "ipv4/conf/all/arp_announce";
-    ignoring().with_sysctl(announce, 0).has_only(Level::Warning, "strictARP", &["arp_announce"]);
-    ignoring().with_sysctl(announce, 2).has_only_none();
+    ignoring().with_sysctl(announce, 0).assert_only_problem(Level::Warning, "strictARP", &["arp_announce"]);
+    ignoring().with_sysctl(announce, 2).assert_no_problem();
 }
 
 #[test]
-fn rights_of_the_process() {
+fn missing_capabilities_are_reported() {
     let status =
         |set: &str| Capabilities::parse(&format!("Name:\tx\nCapEff:\t{set}\nSeccomp:\t2\n"));
     assert_eq!(status("0000000000003000"), Some(Capabilities { net_admin: true, net_raw: true }));
@@ -229,32 +229,32 @@ fn rights_of_the_process() {
     assert_eq!(status("nonsense"), None);
     let mut facts = healthy();
     facts.capabilities = status("0");
-    facts.has_only(Level::Fails, "capabilities", &["NET_ADMIN, NET_RAW"]);
+    facts.assert_only_problem(Level::Fails, "capabilities", &["NET_ADMIN, NET_RAW"]);
 }
 
 #[test]
-fn a_feature_that_the_kernel_lacks_is_a_warning_only_without_a_substitute() {
+fn missing_kernel_feature_warns_only_without_substitute() {
     let lacking = |missing_features| Facts { missing_features, ..healthy() };
-    lacking(Some(vec![KernelFeature::Fence])).has_only(Level::Warning, "nftables", &["nf_tables"]);
-    lacking(Some(vec![KernelFeature::Duplication])).has_only(
+    lacking(Some(vec![KernelFeature::Fence])).assert_only_problem(Level::Warning, "nftables", &["nf_tables"]);
+    lacking(Some(vec![KernelFeature::Duplication])).assert_only_problem(
         Level::Warning,
         "nftables",
         &["nft_dup_ipv4"],
     );
-    lacking(None).has_only(Level::Warning, "nftables", &["in time"]);
+    lacking(None).assert_only_problem(Level::Warning, "nftables", &["in time"]);
     let without_egress = lacking(Some(vec![KernelFeature::EgressHook]));
     assert_eq!(without_egress.problems(), []);
-    assert!(diagnose(&without_egress).iter().any(|it| it.message.contains("egress hook")));
+    assert!(diagnose(&without_egress).iter().any(|finding| finding.message.contains("egress hook")));
 }
 
 #[test]
-fn a_vip_that_the_node_names_as_its_own_address() {
+fn vip_used_as_node_address_is_reported() {
     let mut facts = healthy();
     let annotation = "projectcalico.org/IPv6Address";
     facts.api().node_addresses.insert("2001:db8::1".parse().unwrap(), annotation.to_owned());
     assert_eq!(facts.problems(), []);
     facts.api().node_addresses.insert(VIP6.parse().unwrap(), annotation.to_owned());
-    facts.has_only(Level::Fails, "nodeAddress", &[VIP6, annotation]);
+    facts.assert_only_problem(Level::Fails, "nodeAddress", &[VIP6, annotation]);
 }
 
 fn interface(name: &str) -> Event {
@@ -275,11 +275,11 @@ fn checks_of_other_programs(address: &str, events: Vec<Event>) -> Vec<&'static s
         .after([endpoint(&other), Event::Cluster(ClusterEvent::ServiceUpdated(other))])
         .after(events);
     let plan = plan(facts.planner.state(), &facts.config);
-    other_programs::findings(&facts, &plan).into_iter().map(|it| it.check).collect()
+    other_programs::findings(&facts, &plan).into_iter().map(|finding| finding.check).collect()
 }
 
 #[test]
-fn a_dhcp_lease_beside_a_plugin_in_tc_or_a_network_manager() {
+fn dhcp_lease_with_tc_plugin_or_network_manager_is_reported() {
     assert_eq!(checks_of_other_programs("0.0.0.0", Vec::new()), [""; 0]);
     for name in ["cilium_host", "bpfin.cali"] {
         assert_eq!(checks_of_other_programs("0.0.0.0", vec![interface(name)]), ["networkPlugin"]);
@@ -290,40 +290,40 @@ fn a_dhcp_lease_beside_a_plugin_in_tc_or_a_network_manager() {
 }
 
 #[test]
-fn an_address_that_a_foreign_host_answers_for() {
+fn address_answered_by_foreign_host_is_reported() {
     let vip = VIP.parse().unwrap();
     let answered_by = |mac: MacAddress| {
         let mut facts = healthy();
         facts.segment().answers.insert(vip, BTreeSet::from([mac]));
         facts
     };
-    answered_by(mac(7)).has_only(Level::Fails, "conflict", &[VIP, "02:00:00:00:00:07"]);
+    answered_by(mac(7)).assert_only_problem(Level::Fails, "conflict", &[VIP, "02:00:00:00:00:07"]);
     let vrrp = MacAddress::new([0, 0, 0x5e, 0, 1, 51]);
-    answered_by(vrrp).has_only(Level::Fails, "conflict", &["VRRP group 51"]);
+    answered_by(vrrp).assert_only_problem(Level::Fails, "conflict", &["VRRP group 51"]);
     // A node of another cluster sends hellos, too, and is as foreign.
     let mut facts = answered_by(mac(8));
     facts.segment().members.insert(sender("other"), BTreeSet::from([mac(8)]));
-    facts.has_only(Level::Fails, "conflict", &["other (02:00:00:00:00:08)"]);
+    facts.assert_only_problem(Level::Fails, "conflict", &["other (02:00:00:00:00:08)"]);
     // Without hellos the hardware addresses of nodes are not known.
     let mut facts = answered_by(mac(7));
     facts.hellos = false;
-    facts.has_only_none();
+    facts.assert_no_problem();
 }
 
 #[test]
-fn an_address_that_several_nodes_or_none_answer_for() {
+fn address_answered_by_several_nodes_or_none_is_reported() {
     let vip = VIP.parse().unwrap();
     let mut facts = healthy();
     facts.segment().members.insert(sender("n2"), BTreeSet::from([mac(2), mac(3)]));
     facts.segment().answers.insert(vip, BTreeSet::from([mac(2), mac(3)]));
-    facts.has_only(
+    facts.assert_only_problem(
         Level::Fails,
         "conflict",
         &["n2 (02:00:00:00:00:02) and n2 (02:00:00:00:00:03)"],
     );
     let mut facts = healthy();
     facts.segment().answers.remove(&vip);
-    facts.has_only(Level::Fails, "owner", &["no host answers", VIP]);
+    facts.assert_only_problem(Level::Fails, "owner", &["no host answers", VIP]);
     // This node has it: its own kernel does not answer its own question.
     let Event::Network(NetworkEvent::AddressUpdated(ours)) = address("eth0", VIP, 32) else {
         panic!("not an address")
@@ -332,9 +332,9 @@ fn an_address_that_several_nodes_or_none_answer_for() {
         owner: AddressOwner::ThisProgram,
         ..ours
     }));
-    facts.after([ours]).has_only_none();
+    facts.after([ours]).assert_no_problem();
     let new = healthy().after([address("eth0", VIP, 32)]);
-    new.has_only(Level::Warning, "service", &[VIP, "another program"]);
+    new.assert_only_problem(Level::Warning, "service", &[VIP, "another program"]);
     let mut web = service("web", &format!("{VIP},{VIP6}"));
     web.ingress = vec![Ingress { ip: vip, is_vip: true, ports: web.ports.clone() }];
     let left = new.after([Event::Cluster(ClusterEvent::ServiceUpdated(web))]);
@@ -343,7 +343,7 @@ fn an_address_that_several_nodes_or_none_answer_for() {
 }
 
 #[test]
-fn before_the_first_start_nobody_has_to_answer() {
+fn unanswered_address_is_accepted_before_first_start() {
     let mut facts = healthy();
     facts.process = ProcessState::NotRunning;
     facts.segment().members.clear();
@@ -354,25 +354,25 @@ fn before_the_first_start_nobody_has_to_answer() {
 }
 
 #[test]
-fn hellos_that_do_not_arrive_or_are_refused() {
+fn missing_or_rejected_hellos_are_reported() {
     let mut facts = healthy();
     let segment = facts.segment();
     (segment.members, segment.answers) = (BTreeMap::new(), BTreeMap::new());
     segment.probed.clear();
-    facts.has_only(Level::Warning, "hellos", &["no hello of another node", "n2"]);
+    facts.assert_only_problem(Level::Warning, "hellos", &["no hello of another node", "n2"]);
     let mut facts = healthy();
     facts.segment().refused.insert(mac(5), "bad signature".to_owned());
-    facts.has_only(Level::Fails, "hellos", &["02:00:00:00:00:05", "bad signature"]);
+    facts.assert_only_problem(Level::Fails, "hellos", &["02:00:00:00:00:05", "bad signature"]);
     let mut facts = healthy();
     facts.segment().members.insert(sender("n1"), BTreeSet::from([mac(6)]));
-    facts.has_only(Level::Fails, "nodeName", &["02:00:00:00:00:06", "n1/svc"]);
+    facts.assert_only_problem(Level::Fails, "nodeName", &["02:00:00:00:00:06", "n1/svc"]);
 }
 
 #[test]
-fn the_cluster_and_its_rights() {
+fn cluster_and_rbac_problems_are_reported() {
     let mut facts = healthy();
     facts.api().error = Some("connection refused".to_owned());
-    facts.has_only(Level::Fails, "apiServer", &["connection refused"]);
+    facts.assert_only_problem(Level::Fails, "apiServer", &["connection refused"]);
     let permission = |resource: &str| Permission {
         name: None,
         group: String::new(),
@@ -382,22 +382,22 @@ fn the_cluster_and_its_rights() {
     };
     let mut facts = healthy();
     facts.api().denied = BTreeSet::from([permission("events")]);
-    facts.has_only(Level::Warning, "permissions", &["patch events"]);
+    facts.assert_only_problem(Level::Warning, "permissions", &["patch events"]);
     facts.api().denied.insert(permission("services/status"));
-    facts.has_only(Level::Fails, "permissions", &["patch services/status"]);
+    facts.assert_only_problem(Level::Fails, "permissions", &["patch services/status"]);
     let mut facts = healthy();
     facts.config.node = NodeName("typo".to_owned());
     facts.sender = sender("typo");
-    facts.has_only(Level::Fails, "node", &["no Node typo"]);
+    facts.assert_only_problem(Level::Fails, "node", &["no Node typo"]);
     let cordoned = healthy().after([node("n1", NodeHealth::EXCLUDED)]);
-    cordoned.has_only(Level::Warning, "node", &["cordoned"]);
+    cordoned.assert_only_problem(Level::Warning, "node", &["cordoned"]);
     let waiting =
         healthy().after([Event::Cluster(ClusterEvent::ServiceUpdated(service("db", "192.0.2.9")))]);
-    waiting.has_only(Level::Warning, "service", &["shop/db", "no endpoints"]);
+    waiting.assert_only_problem(Level::Warning, "service", &["shop/db", "no endpoints"]);
 }
 
 #[test]
-fn other_processes_and_programs() {
+fn other_processes_and_programs_are_reported() {
     for (process, part) in [
         (
             ProcessState::NotReady("no default route\nand more".to_owned()),
@@ -407,13 +407,13 @@ fn other_processes_and_programs() {
         (ProcessState::Other("another program".to_owned()), "another program"),
     ] {
         let facts = Facts { process, ..healthy() };
-        facts.has_only(Level::Fails, "process", &[part]);
+        facts.assert_only_problem(Level::Fails, "process", &[part]);
     }
     let programs = BTreeSet::from(["keepalived".to_owned()]);
-    Facts { programs, ..healthy() }.has_only(Level::Warning, "otherProgram", &["keepalived"]);
+    Facts { programs, ..healthy() }.assert_only_problem(Level::Warning, "otherProgram", &["keepalived"]);
     let mut facts = healthy();
     facts.api().has_metallb = true;
-    facts.has_only(Level::Warning, "otherProgram", &["MetalLB"]);
+    facts.assert_only_problem(Level::Warning, "otherProgram", &["MetalLB"]);
     facts.config.class.accept_unset = false;
     let found = facts.problems();
     assert!(!found.iter().any(|(_, check, _)| *check == "otherProgram"), "{found:?}");

@@ -102,7 +102,7 @@ impl NextHop {
     fn expects_confirmation(&self) -> bool {
         self.unconfirmed
             .as_ref()
-            .is_some_and(|it| self.checked_at < it.counted_at + CONFIRM_TIMEOUT)
+            .is_some_and(|unconfirmed| self.checked_at < unconfirmed.counted_at + CONFIRM_TIMEOUT)
     }
 
     fn probe_at(&self, peer: &Peer) -> Time {
@@ -188,7 +188,7 @@ impl Peers {
         let known = self.addresses.get(node).copied().unwrap_or_default();
         let mut sources = known.iter().filter_map(|ip| self.by_address.get(&ip)?.source.as_ref());
         if sources
-            .any(|it| it.process_start == hello.process_start && it.sequence >= hello.sequence)
+            .any(|source| source.process_start == hello.process_start && source.sequence >= hello.sequence)
         {
             return false;
         }
@@ -207,11 +207,11 @@ impl Peers {
         for ip in advert.addresses.iter() {
             let (process_start, sequence) = (hello.process_start, hello.sequence);
             let source = Some(HelloSource { node: node.clone(), mac, process_start, sequence });
-            let inherited = self.by_address.get(&ip).map(|it| it.inherited).unwrap_or_default();
+            let inherited = self.by_address.get(&ip).map(|known| known.inherited).unwrap_or_default();
             let peer =
                 Peer { source, advert, inherited, hello_at: now, hello_interval: hello.interval };
             let before =
-                self.by_address.insert(ip, peer).map(|it| (it.advert.former, it.advert.serving));
+                self.by_address.insert(ip, peer).map(|previous| (previous.advert.former, previous.advert.serving));
             has_changed |= before != Some((advert.former, advert.serving));
             if let Some(next_hop) = self.next_hops.get_mut(&ip) {
                 next_hop.on_advert(now, Family::of(ip), &advert);
@@ -254,7 +254,7 @@ impl Peers {
     pub(super) fn expire(&mut self, now: Time) -> bool {
         let before = self.by_address.len();
         self.by_address.retain(|_, peer| now.since(peer.hello_at) < MAX_SILENCE);
-        self.addresses.retain(|_, it| it.iter().any(|ip| self.by_address.contains_key(&ip)));
+        self.addresses.retain(|_, holders| holders.iter().any(|ip| self.by_address.contains_key(&ip)));
         let has_heard_all = self.inherited_until.take_if(|until| now >= *until).is_some();
         if has_heard_all {
             self.by_address.values_mut().for_each(|peer| peer.inherited = VipBuckets::NONE);
@@ -299,7 +299,7 @@ impl Peers {
     pub(super) fn next_check_at(&self) -> Option<Time> {
         self.next_hops
             .iter()
-            .filter_map(|(ip, it)| Some(it.check_at(self.by_address.get(ip)?)))
+            .filter_map(|(ip, next_hop)| Some(next_hop.check_at(self.by_address.get(ip)?)))
             .min()
     }
 
@@ -307,13 +307,13 @@ impl Peers {
     pub(super) fn check_next_hops(&mut self, now: Time, outputs: &mut Vec<Output>) -> bool {
         let before = self.by_address.len();
         for (ip, next_hop) in &mut self.next_hops {
-            let Some(peer) = self.by_address.get(ip).filter(|it| now >= next_hop.check_at(it))
+            let Some(peer) = self.by_address.get(ip).filter(|peer| now >= next_hop.check_at(peer))
             else {
                 continue;
             };
             next_hop.checked_at = now;
             // A node that gets the packets says so by itself; one that does not has to be asked.
-            let due_at = next_hop.unconfirmed.as_ref().and_then(|it| it.due_at);
+            let due_at = next_hop.unconfirmed.as_ref().and_then(|unconfirmed| unconfirmed.due_at);
             if due_at.is_some_and(|at| now >= at.max(peer.hello_at) + CHECK_INTERVAL * 3 / 2)
                 && now < peer.hello_at + peer.hello_timeout()
             {
@@ -323,7 +323,7 @@ impl Peers {
                 self.by_address.remove(ip);
             } else if now >= next_hop.probe_at(peer) {
                 next_hop.unanswered_probes += 1;
-                let to = peer.source.as_ref().map(|it| it.mac);
+                let to = peer.source.as_ref().map(|source| source.mac);
                 outputs.push(Output::SendProbe { ip: peer.probed_address(*ip), to });
             }
         }
@@ -333,7 +333,7 @@ impl Peers {
     /// Returns a next hop that is alive and does not get what is forwarded to it.
     pub(super) fn unreachable_next_hop(&self) -> Option<IpAddr> {
         let is_denied =
-            |it: &NextHop| it.unconfirmed.as_ref().is_some_and(|it| it.denials >= MIN_DENIALS);
-        self.next_hops.iter().find(|(_, it)| is_denied(it)).map(|(ip, _)| *ip)
+            |next_hop: &NextHop| next_hop.unconfirmed.as_ref().is_some_and(|unconfirmed| unconfirmed.denials >= MIN_DENIALS);
+        self.next_hops.iter().find(|(_, next_hop)| is_denied(next_hop)).map(|(ip, _)| *ip)
     }
 }

@@ -1,5 +1,4 @@
-//! Forwarding of established connections to former owners of a VIP: what nodes tell each other, and what a node has its
-//! kernel do. The rules are in `announcer-core`, the nftables table is in `protocols`.
+//! Forwarding of established connections to former owners of a VIP: what the kernel of this node has to forward.
 
 use crate::model::forwarding_advert::{NodeAddresses, VipBuckets};
 use std::collections::{BTreeMap, BTreeSet};

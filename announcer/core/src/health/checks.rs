@@ -29,12 +29,12 @@ impl HealthCheckMonitor {
     }
 }
 
-// Health of the kube-proxy on this host: a node without a working one drops the traffic to Services.
-
 /// Failed checks in a row that make a healthy kube-proxy unhealthy.
 const KUBE_PROXY_FAILURE_THRESHOLD: u32 = 3;
 
-/// Counts the failures of the kube-proxy health check. A kube-proxy that never was healthy cannot become unhealthy:
+/// Counts the failures of the kube-proxy health check: a node without a working one drops the traffic to Services.
+///
+/// A kube-proxy that never was healthy cannot become unhealthy:
 /// many clusters have none, and there no check ever succeeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KubeProxyMonitor {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn healthy_after_the_first_success_and_unhealthy_after_the_third_failure_in_a_row() {
+    fn check_passes_at_first_success_and_fails_at_third_failure() {
         let reported = |answers: &[bool]| {
             let mut check = HealthCheckMonitor::new(3);
             let reported = answers.iter().filter_map(|success| check.record(*success));
@@ -79,12 +79,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_kube_proxy_nothing_is_reported() {
+    fn absent_kube_proxy_is_not_reported() {
         assert_eq!(reported(&[false; 100]), [None; 100]);
     }
 
     #[test]
-    fn a_proxy_that_worked_fails_with_the_third_bad_answer_in_a_row() {
+    fn healthy_kube_proxy_fails_after_three_bad_answers() {
         let answers = [false, true, false, false, true, false, false, false, false];
         let mut expected = [None; 9];
         (expected[1], expected[7]) = (Some(true), Some(false));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn one_good_answer_is_enough_to_work_again() {
+    fn kube_proxy_recovers_after_one_good_answer() {
         let answers = [true, false, false, false, true, true, false];
         let expected = [Some(true), None, None, Some(false), Some(true), None, None];
         assert_eq!(reported(&answers), expected);

@@ -36,20 +36,20 @@ fn store_with_holder(node: &'static str, epoch: u64) -> SimulatedLeases {
 }
 
 #[test]
-fn what_is_owned_is_written_at_once_and_renewed_each_retry_period() {
+fn ownership_is_written_at_once_and_renewed_each_period() {
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
         .with_groups(node_groups(&[DEFAULT_GROUP], &[(DEFAULT_GROUP, 3)]));
     assert_eq!(simulation.store.writes[0].annotations, LeaseAnnotations::Epoch(Epoch(3)));
     assert_eq!(holder(&simulation, DEFAULT_GROUP), hello_node("n1", 3));
     simulation.run(at(10_500));
-    assert_eq!(simulation.writes(at(1)).iter().map(|it| it.at).collect::<Vec<_>>(), {
+    assert_eq!(simulation.writes(at(1)).iter().map(|write| write.at).collect::<Vec<_>>(), {
         (1..=10).map(|second| at(second * 1000)).collect::<Vec<_>>()
     });
     assert_eq!(simulation.store.reads, 1, "who holds it has no need to read it");
 }
 
 #[test]
-fn a_takeover_is_written_at_once_over_a_lease_that_has_not_run_out() {
+fn takeover_overwrites_unexpired_lease_at_once() {
     let mut simulation = LeaseSimulation::new("n2", store_with_holder("n1", 3))
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     assert_eq!(holder(&simulation, DEFAULT_GROUP), hello_node("n1", 3));
@@ -58,11 +58,11 @@ fn a_takeover_is_written_at_once_over_a_lease_that_has_not_run_out() {
     let written = &simulation.store.leases[&default_lease()];
     assert_eq!(written.record.holder.as_deref(), Some("n2"));
     assert_eq!((written.epoch.as_deref(), written.record.transitions), (Some("4"), 1));
-    assert_eq!(simulation.store.writes.last().map(|it| it.at), Some(at(500)));
+    assert_eq!(simulation.store.writes.last().map(|write| write.at), Some(at(500)));
 }
 
 #[test]
-fn without_a_higher_epoch_another_nodes_lease_is_left_alone_until_it_has_run_out() {
+fn foreign_lease_needs_higher_epoch_or_expiry() {
     let mut simulation = LeaseSimulation::new("n2", store_with_holder("n1", 3))
         .with_groups(node_groups(&[DEFAULT_GROUP], &[(DEFAULT_GROUP, 3)]));
     simulation.run(at(4_999));
@@ -72,7 +72,7 @@ fn without_a_higher_epoch_another_nodes_lease_is_left_alone_until_it_has_run_out
 }
 
 #[test]
-fn an_epoch_on_the_lease_never_goes_back() {
+fn lease_epoch_never_decreases() {
     let mut store = store_with_holder("n1", 7);
     store.write_as_other(default_lease(), lease_held_by("", 1));
     store.leases.get_mut(&default_lease()).unwrap().epoch = Some("7".to_owned());
@@ -85,7 +85,7 @@ fn an_epoch_on_the_lease_never_goes_back() {
 }
 
 #[test]
-fn without_ownership_the_lease_is_read_each_retry_period_and_not_written() {
+fn non_owner_reads_lease_each_period_and_never_writes() {
     let mut simulation = LeaseSimulation::new("n2", store_with_holder("n1", 3))
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     let before = simulation.store.writes.len();
@@ -95,7 +95,7 @@ fn without_ownership_the_lease_is_read_each_retry_period_and_not_written() {
 }
 
 #[test]
-fn a_lease_of_a_previous_process_is_kept_until_the_ownership_is_known() {
+fn previous_process_lease_is_kept_until_ownership_is_known() {
     let mut simulation = LeaseSimulation::new("n1", store_with_holder("n1", 3));
     let unsettled = NodeGroups { settled: false, ..node_groups(&[DEFAULT_GROUP], &[]) };
     simulation.set_groups(unsettled);
@@ -114,7 +114,7 @@ fn a_lease_of_a_previous_process_is_kept_until_the_ownership_is_known() {
 }
 
 #[test]
-fn shutdown_releases_leases_at_once_unless_a_successor_has_written_them() {
+fn shutdown_releases_leases_unless_successor_wrote_them() {
     let owned = node_groups(&[DEFAULT_GROUP, VIP], &[(DEFAULT_GROUP, 3), (VIP, 1)]);
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default()).with_groups(owned);
     assert!(!simulation.sync.is_finished());
@@ -140,7 +140,7 @@ fn shutdown_does_not_wait_for_an_unreachable_api_server() {
 }
 
 #[test]
-fn an_unreachable_api_server_changes_nothing_and_is_updated_later() {
+fn api_server_outage_only_delays_writes() {
     let mut simulation = LeaseSimulation::new("n1", store_with_holder("n1", 3))
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     simulation.is_unreachable = true;
@@ -155,7 +155,7 @@ fn an_unreachable_api_server_changes_nothing_and_is_updated_later() {
 }
 
 #[test]
-fn our_lease_expires_for_us_before_it_does_for_others() {
+fn own_lease_expires_locally_before_it_does_for_others() {
     let simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
         .with_groups(node_groups(&[DEFAULT_GROUP], &[(DEFAULT_GROUP, 3)]));
     let hello_node = simulation.sync.recorded_owners().unwrap()[&id(DEFAULT_GROUP)].expires_at;
@@ -166,7 +166,7 @@ fn our_lease_expires_for_us_before_it_does_for_others() {
 }
 
 #[test]
-fn all_that_has_no_lease_of_its_own_is_listed_in_one() {
+fn groups_without_own_lease_are_listed_in_node_lease() {
     let names = [VIP, "vip:2001:db8::8", "lease:kube-system/plndr-svcs-lock@eth1"];
     let owned: Vec<_> = names.iter().map(|name| (*name, 2)).collect();
     let simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
@@ -178,7 +178,7 @@ fn all_that_has_no_lease_of_its_own_is_listed_in_one() {
 }
 
 #[test]
-fn gains_are_written_at_once_and_losses_with_the_next_renewal() {
+fn gains_are_written_at_once_and_losses_at_renewal() {
     let names: Vec<String> =
         (0..1000).map(|n| format!("vip:10.0.{}.{}", n / 250, n % 250)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -221,26 +221,26 @@ fn writes_with(names: &[&str], seconds: std::ops::Range<u64>) -> Vec<Time> {
     // However many there are, none of them expires.
     for lease in simulation.store.leases.keys() {
         let writes: Vec<_> =
-            simulation.store.writes.iter().filter(|it| it.lease == *lease).collect();
+            simulation.store.writes.iter().filter(|write| write.lease == *lease).collect();
         for pair in writes.windows(2) {
             assert!(pair[1].at.since(pair[0].at) <= Duration::from_millis(3_000), "{pair:?}");
         }
     }
-    simulation.writes(at(seconds.start * 1000)).iter().map(|it| it.at).collect()
+    simulation.writes(at(seconds.start * 1000)).iter().map(|write| write.at).collect()
 }
 
 #[test]
-fn up_to_three_leases_share_one_write_in_each_second() {
+fn up_to_three_leases_share_one_write_per_second() {
     let all = [VIP, DEFAULT_GROUP, CONTROL_PLANE_GROUP, "lease:shop/red", "lease:shop/blue"];
     for groups in 1..=all.len() {
         let writes = writes_with(&all[..groups], 10..20);
         assert_eq!(writes.len(), 10, "{groups}: {writes:?}");
-        assert!(writes.windows(2).all(|it| it[1].since(it[0]) >= Duration::from_secs(1)));
+        assert!(writes.windows(2).all(|pair| pair[1].since(pair[0]) >= Duration::from_secs(1)));
     }
 }
 
 #[test]
-fn a_lease_that_a_service_names_is_never_written_and_the_group_is_listed_by_its_node() {
+fn lease_named_by_service_is_never_written() {
     let (group, scheduler) =
         ("lease:kube-system/kube-scheduler", ObjectKey::new("kube-system", "kube-scheduler"));
     for holder in [None, Some(""), Some("n2_0b1c"), Some("n1")] {
@@ -255,12 +255,12 @@ fn a_lease_that_a_service_names_is_never_written_and_the_group_is_listed_by_its_
         assert_eq!(listed.split(' ').count(), 1, "{listed}");
         simulation.set_groups(node_groups(&[], &[]));
         simulation.run(at(60_000));
-        assert!(simulation.store.writes.iter().all(|it| it.lease != scheduler), "{holder:?}");
+        assert!(simulation.store.writes.iter().all(|write| write.lease != scheduler), "{holder:?}");
     }
 }
 
 #[test]
-fn the_lease_of_an_unknown_group_is_released_and_forgotten() {
+fn lease_of_an_unknown_group_is_released_and_forgotten() {
     let group = CONTROL_PLANE_GROUP;
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
         .with_groups(node_groups(&[group], &[(group, 1)]));
@@ -275,7 +275,7 @@ fn the_lease_of_an_unknown_group_is_released_and_forgotten() {
 }
 
 #[test]
-fn there_are_no_recorded_owners_before_all_leases_were_read() {
+fn recorded_owners_wait_for_all_leases() {
     let mut simulation = LeaseSimulation::new("n1", store_with_holder("n2", 3));
     simulation.is_unreachable = true;
     simulation.set_groups(node_groups(&[DEFAULT_GROUP, VIP], &[]));
@@ -288,7 +288,7 @@ fn there_are_no_recorded_owners_before_all_leases_were_read() {
 }
 
 #[test]
-fn of_two_nodes_that_list_one_claim_the_higher_epoch_counts() {
+fn group_listed_by_two_nodes_goes_to_higher_epoch() {
     let other = |node, epoch| {
         let store = LeaseSimulation::new(node, SimulatedLeases::default())
             .with_groups(node_groups(&[VIP], &[(VIP, epoch)]))
@@ -306,7 +306,7 @@ fn of_two_nodes_that_list_one_claim_the_higher_epoch_counts() {
 }
 
 #[test]
-fn renewals_update_the_recorded_owners_once_in_a_retry_period() {
+fn renewals_update_recorded_owners_once_per_period() {
     let mut other = LeaseSimulation::new("n2", SimulatedLeases::default())
         .with_groups(node_groups(&[VIP], &[(VIP, 4)]));
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())

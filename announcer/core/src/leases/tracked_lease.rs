@@ -46,6 +46,12 @@ pub(super) enum Goal<'a> {
     ReleaseNow,
 }
 
+/// What a request writes into a Lease, if it is a write.
+pub(super) struct WantedRecord<'a> {
+    pub(super) goal: Goal<'a>,
+    pub(super) duration: Duration,
+}
+
 /// Next request for a Lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LeaseRequestKind {
@@ -227,7 +233,7 @@ impl TrackedLease {
             (Goal::Hold(content), HolderKind::ThisNode) => {
                 let loss_written_at = self
                     .renewed_at
-                    .filter(|_| self.observed.as_ref().is_some_and(|it| content.has_lost_group(it)))
+                    .filter(|_| self.observed.as_ref().is_some_and(|observed| content.has_lost_group(observed)))
                     .map(|sent| sent + settings.retry_period);
                 let at = loss_written_at.into_iter().chain([self.next_renewal_at]).min()?;
                 Some((at, LeaseRequestKind::Renew))
@@ -315,7 +321,7 @@ impl TrackedLease {
             // Other nodes start counting after our write was sent; ours has to end a little earlier than theirs.
             HolderKind::ThisNode => self.renewed_at.map_or(self.changed_at, |sent| {
                 let written =
-                    self.observed.as_ref().map_or(settings.duration, |it| it.record.duration);
+                    self.observed.as_ref().map_or(settings.duration, |observed| observed.record.duration);
                 let shortened = written.saturating_sub(settings.retry_period);
                 sent + shortened.max(settings.renew_deadline)
             }),
@@ -333,8 +339,9 @@ impl TrackedLease {
         lease: ObjectKey,
         settings: &LeaseSettings,
         request_kind: LeaseRequestKind,
-        (goal, duration): (Goal<'_>, Duration),
+        wanted: WantedRecord<'_>,
     ) -> Output {
+        let WantedRecord { goal, duration } = wanted;
         self.request_sent_at = Some(now);
         if matches!(request_kind, LeaseRequestKind::Read | LeaseRequestKind::Check) {
             return Output::Read(lease);
@@ -345,7 +352,7 @@ impl TrackedLease {
             Goal::Hold(content) => content.annotations(self.observed.as_ref()),
             _ if self.kind == LeaseKind::Node => LeaseAnnotations::Owned(String::new()),
             _ => LeaseAnnotations::Epoch(
-                self.observed.as_ref().and_then(|it| it.epoch).unwrap_or_default(),
+                self.observed.as_ref().and_then(|observed| observed.epoch).unwrap_or_default(),
             ),
         };
         let Some(observed) = &self.observed else {
@@ -393,7 +400,8 @@ impl TrackedLease {
         now: Time,
         observed: ObservedLease,
         settings: &LeaseSettings,
-        (content, renewal_interval): (Option<&LeaseContent>, Duration),
+        content: Option<&LeaseContent>,
+        renewal_interval: Duration,
     ) -> LeaseChange {
         let sent = self.request_sent_at.take().unwrap_or(now);
         let change = self.observe(now, observed);
@@ -469,8 +477,6 @@ impl TrackedLease {
     }
 }
 
-// Parsed content of a Lease.
-
 /// Parsed content of a Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ObservedLease {
@@ -537,8 +543,6 @@ impl ObservedLease {
     }
 }
 
-// Annotations for the Leases that this node holds.
-
 /// Wanted content of a Lease that this node holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum LeaseContent {
@@ -564,7 +568,7 @@ impl LeaseContent {
 
     /// Returns whether it differs from `observed` without a higher epoch: only the holder of the Lease may write that.
     fn differs(&self, observed: &ObservedLease) -> bool {
-        matches!(self, Self::ControlPlane(_, format_vips) if observed.address.as_ref() != Some(format_vips))
+        matches!(self, Self::ControlPlane(_, addresses) if observed.address.as_ref() != Some(addresses))
     }
 
     /// Returns whether `observed` lists a group that this node has lost since.
@@ -583,9 +587,9 @@ impl LeaseContent {
         let recorded = observed.and_then(|observed| observed.epoch).unwrap_or_default();
         match self {
             Self::Epoch(epoch) => LeaseAnnotations::Epoch(recorded.max(*epoch)),
-            Self::ControlPlane(epoch, format_vips) => LeaseAnnotations::ControlPlane {
+            Self::ControlPlane(epoch, addresses) => LeaseAnnotations::ControlPlane {
                 epoch: recorded.max(*epoch),
-                address: format_vips.clone(),
+                address: addresses.clone(),
             },
             Self::Owned(groups, group_list) => LeaseAnnotations::Owned(
                 match observed.and_then(|observed| observed.owned.as_ref()) {
@@ -605,15 +609,15 @@ pub(super) fn lease_contents(
     services_lease: &ObjectKey,
     own_lease: &ObjectKey,
 ) -> BTreeMap<ObjectKey, LeaseContent> {
-    let mut lease_contents = BTreeMap::new();
+    let mut contents = BTreeMap::new();
     let mut groups_without_lease = BTreeMap::new();
     for (name, epoch) in &groups.owned {
         let control_plane = groups.control_plane.get(name);
         match (dedicated_lease(name, services_lease), control_plane) {
-            (Some(lease), None) => drop(lease_contents.insert(lease, LeaseContent::Epoch(*epoch))),
+            (Some(lease), None) => drop(contents.insert(lease, LeaseContent::Epoch(*epoch))),
             (Some(lease), Some(vips)) => {
                 drop(
-                    lease_contents
+                    contents
                         .insert(lease, LeaseContent::ControlPlane(*epoch, format_vips(vips))),
                 );
             }
@@ -625,10 +629,10 @@ pub(super) fn lease_contents(
             name_epoch_pairs(&groups_without_lease),
             &OwnedGroupList::default(),
         );
-        lease_contents
+        contents
             .insert(own_lease.clone(), LeaseContent::Owned(groups_without_lease, group_list));
     }
-    lease_contents
+    contents
 }
 
 /// Formats addresses for [`types::annotations::CONTROL_PLANE_ADDRESS`].
@@ -642,13 +646,12 @@ fn name_epoch_pairs(
     groups.iter().map(|(name, epoch)| (name, *epoch))
 }
 
-// List of the groups a node owns, in the annotation of its Lease: `vip:198.51.100.8=3 vip:2001:db8::8=1`.
-
 /// Longest text in octets. All annotations of an object together are limited to 256 KiB; groups that do not fit are not
 /// recorded.
 const MAX_ANNOTATION_LEN: usize = 200 * 1024;
 
-/// Owned groups with their epochs, and as text. Two lists are equal if their texts are.
+/// Owned groups with their epochs, and as the text in the Lease of their node: `vip:198.51.100.8=3 vip:2001:db8::8=1`.
+/// Two lists are equal if their texts are.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct OwnedGroupList {
     text: String,
@@ -709,7 +712,7 @@ impl OwnedGroupList {
         self.text != other.text
             && self
                 .iter()
-                .any(|(group_id, epoch)| other.epoch(group_id).is_none_or(|it| it < epoch))
+                .any(|(group_id, epoch)| other.epoch(group_id).is_none_or(|known| known < epoch))
     }
 }
 
@@ -728,13 +731,13 @@ mod tests {
     }
 
     #[test]
-    fn the_text_is_readable() {
+    fn group_list_text_is_readable() {
         let owned = group_list(&[("vip:198.51.100.8", 3), ("lease:kube-system/a@eth1", 1)]);
         assert_eq!(owned.text(), "vip:198.51.100.8=3 lease:kube-system/a@eth1=1");
     }
 
     #[test]
-    fn ten_thousand_addresses_fit_and_no_more_is_written_than_fits() {
+    fn group_list_fits_ten_thousand_and_is_capped() {
         let names: Vec<_> =
             (0..20_000).map(|n| GroupName(format!("vip:10.1.{}.{}", n / 256, n % 256))).collect();
         let all = OwnedGroupList::from_groups(
@@ -746,7 +749,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_never_goes_back() {
+    fn listed_epoch_never_decreases() {
         let previous = group_list(&[("a", 5), ("b", 2)]);
         let groups = [(GroupName("a".to_owned()), Epoch(4)), (GroupName("b".to_owned()), Epoch(3))];
         let now = OwnedGroupList::from_groups(
@@ -757,7 +760,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_group_or_a_higher_epoch_is_newer_and_less_is_not() {
+    fn list_is_newer_only_with_new_group_or_higher_epoch() {
         let previous = group_list(&[("a", 5), ("b", 2)]);
         assert!(group_list(&[("a", 6)]).has_newer_epoch(&previous));
         assert!(group_list(&[("c", 1)]).has_newer_epoch(&previous));
@@ -767,14 +770,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_is_read(groups in prop::collection::btree_map("[a-z:@/.=0-9]{1,20}", any::<u64>(), 0..20)) {
+        fn group_list_round_trips(groups in prop::collection::btree_map("[a-z:@/.=0-9]{1,20}", any::<u64>(), 0..20)) {
             let groups: Vec<_> = groups.into_iter().map(|(name, epoch)| (GroupName(name), Epoch(epoch))).collect();
             let written = OwnedGroupList::from_groups(groups.iter().map(|(name, epoch)| (name, *epoch)), &OwnedGroupList::default());
             prop_assert_eq!(OwnedGroupList::parse(written.text().to_owned()), written);
         }
 
         #[test]
-        fn any_text_can_be_read(text in ".{0,200}") {
+        fn group_list_parses_any_text(text in ".{0,200}") {
             OwnedGroupList::parse(text);
         }
     }

@@ -75,104 +75,6 @@ pub(super) fn legacy_lease(group_name: &GroupName) -> Option<ObjectKey> {
     Some(ObjectKey::new(namespace, lease_object))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::hello::GroupId;
-    use crate::model::vip_groups::{EligibleNodes, OwnedGroup, TakeoverReason, VipGroup};
-    use std::sync::Arc;
-    use types::state_machine::Time;
-
-    fn name(text: &str) -> GroupName {
-        GroupName(text.to_owned())
-    }
-
-    fn vip_groups(names: &[&str]) -> VipGroups {
-        let each = names.iter().map(|text| {
-            let services = BTreeSet::from([ServiceKey::new("default", *text)]);
-            let vips = BTreeSet::new();
-            let vip_group = VipGroup {
-                name: name(text),
-                vips,
-                nodes: EligibleNodes::All,
-                services,
-                role: Role::Services,
-                routed: false,
-            };
-            (GroupId::from(&name(text)), Arc::new(vip_group))
-        });
-        each.collect()
-    }
-
-    fn owning(text: &str, epoch: u64) -> Ownership {
-        let owned = OwnedGroup {
-            name: name(text),
-            epoch: Epoch(epoch),
-            since: Time::START,
-            owner_lost_at: None,
-            reason: TakeoverReason::Unowned,
-            vips: BTreeSet::new(),
-            announce_generation: 0,
-        };
-        let node_groups = BTreeMap::from([(GroupId::from(&name(text)), owned)]);
-        Ownership { groups: node_groups, settled: true, ..Ownership::default() }
-    }
-
-    #[test]
-    fn a_group_where_it_usually_is_has_a_lease_of_its_own() {
-        let dedicated_lease =
-            |name: &_| dedicated_lease(name, &ObjectKey::new("kube-system", "plndr-svcs-lock"));
-        assert_eq!(dedicated_lease(&name("lease:kube-system/kube-scheduler")), None);
-        let lease = dedicated_lease(&name("lease:kube-system/plndr-svcs-lock"));
-        assert_eq!(lease, Some(ObjectKey::new("kube-system", "plndr-svcs-lock")));
-        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock@eth1")), None);
-        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock@10.0.0.0/8")), None);
-        assert_eq!(dedicated_lease(&name("vip:198.51.100.8")), None);
-        let elsewhere = legacy_lease(&name("lease:kube-system/plndr-svcs-lock@10.0.0.0/8"));
-        assert_eq!(elsewhere, lease, "peers know nothing of links");
-        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock#1a2b3c4d")), lease);
-        let plane =
-            dedicated_lease(&name("control-plane:kube-system/plndr-cp-lock#api.example.com"));
-        assert_eq!(plane, Some(ObjectKey::new("kube-system", "plndr-cp-lock")));
-    }
-
-    #[test]
-    fn of_the_control_planes_claim_the_addresses_are_known_and_of_no_other() {
-        let vips: BTreeSet<Vip> =
-            ["192.0.2.40", "2001:db8::40"].map(|it| it.parse().unwrap()).into();
-        let mut both = vip_groups(&["a", "control-plane:kube-system/plndr-cp-lock"]);
-        for vip_group in both.values_mut().map(Arc::make_mut) {
-            vip_group.vips = vips.clone();
-            if vip_group.name.0 != "a" {
-                vip_group.role = Role::ControlPlane;
-            }
-        }
-        let node_groups = NodeGroups::from_interfaces([(&both, &Ownership::default())]);
-        let expected = BTreeMap::from([(name("control-plane:kube-system/plndr-cp-lock"), vips)]);
-        assert_eq!(node_groups.control_plane, expected);
-        assert_eq!(node_groups.candidates.len(), 2);
-    }
-
-    #[test]
-    fn links_are_put_together_and_settled_when_all_are() {
-        let (candidates, other) = (vip_groups(&["a", "b"]), vip_groups(&["b", "c"]));
-        let unsettled = Ownership::default();
-        let node_groups =
-            NodeGroups::from_interfaces([(&candidates, &owning("b", 3)), (&other, &unsettled)]);
-        assert_eq!(
-            node_groups.candidates.keys().map(|it| it.0.as_str()).collect::<String>(),
-            "abc"
-        );
-        assert_eq!(node_groups.owned, BTreeMap::from([(name("b"), Epoch(3))]));
-        assert!(!node_groups.settled);
-        assert!(NodeGroups::from_interfaces([(&candidates, &owning("b", 3))]).settled);
-        assert!(!NodeGroups::from_interfaces([]).settled, "nothing is known of no link");
-    }
-}
-
-// Watched Leases that this node never writes: those of other nodes, and those by which legacy kube-vip nodes elect an
-// owner for a single Service.
-
 /// Prefix of the Lease by which legacy kube-vip nodes elect the owner of a Service, in the namespace of the Service;
 /// the name of the Service follows.
 const LEGACY_LEASE_PREFIX: &str = "kubevip-";
@@ -197,7 +99,8 @@ pub(crate) struct WatchedLease {
     changed_at: Time,
 }
 
-/// All watched Leases.
+/// Watched Leases, which this node never writes: those of other nodes, and those by which legacy kube-vip nodes elect an
+/// owner for a single Service.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WatchedLeases {
     nodes: BTreeMap<ObjectKey, WatchedLease>,
@@ -221,8 +124,8 @@ impl WatchedLeases {
         let watch_change =
             if self.services.is_empty() { LeaseChange::Unchanged } else { LeaseChange::Renewed };
         watch_change.max(match event {
-            LeaseWatchEvent::Updated(key, on_updated) if key != *own_lease => {
-                self.on_updated(now, key, on_updated, config)
+            LeaseWatchEvent::Updated(key, snapshot) if key != *own_lease => {
+                self.on_updated(now, key, snapshot, config)
             }
             LeaseWatchEvent::Updated(..) => LeaseChange::Unchanged,
             LeaseWatchEvent::Deleted(key) => self.on_deleted(&key),
@@ -237,10 +140,10 @@ impl WatchedLeases {
         &mut self,
         now: Time,
         key: ObjectKey,
-        on_updated: LeaseSnapshot,
+        snapshot: LeaseSnapshot,
         config: &ElectionConfig,
     ) -> LeaseChange {
-        let observed = ObservedLease::from(on_updated);
+        let observed = ObservedLease::from(snapshot);
         if is_node_lease(&key, &config.lease) {
             return match observed.owned {
                 Some(_) => record_change(&mut self.nodes, now, key, observed),
@@ -312,7 +215,7 @@ fn record_change<K: Ord>(
     key: K,
     observed: ObservedLease,
 ) -> LeaseChange {
-    let known = watched_leases.get(&key).map(|it| &it.observed);
+    let known = watched_leases.get(&key).map(|watched| &watched.observed);
     let change = match known {
         Some(known) if known.record.version == observed.record.version => {
             return LeaseChange::Unchanged;
@@ -324,9 +227,7 @@ fn record_change<K: Ord>(
     change
 }
 
-// Merges all Leases into one view of the owners.
-
-/// All known Leases.
+/// All known Leases, from which one view of the owners is merged.
 pub(super) struct LeaseSources<'a> {
     /// The watch is paused: hellos decide, and what is recorded of other nodes may be old.
     pub(super) is_paused: bool,
@@ -351,12 +252,12 @@ impl LeaseSources<'_> {
                 .filter(|_| !self.node_groups.control_plane.contains_key(name));
             let new_record = default_group.or_else(|| match legacy_lease(name) {
                 Some(group) => self.owner_of_group(&group),
-                None => services.iter().find_map(|it| self.legacy_owner(it)),
+                None => services.iter().find_map(|service| self.legacy_owner(service)),
             });
             let is_dedicated = dedicated_lease(name, &self.config.lease).is_some();
             // Releases up to 0.2.0 record a group in the Lease that its Services name.
             let is_named = !name.0.contains('@') && legacy_lease(name).is_some();
-            let listed = owners.get(&GroupId::from(name)).and_then(|it| it.holder.epoch());
+            let listed = owners.get(&GroupId::from(name)).and_then(|owner| owner.holder.epoch());
             let is_relevant = |by_lease: &RecordedOwner| {
                 is_dedicated
                     || by_lease.is_held_by_legacy_node()
@@ -365,7 +266,7 @@ impl LeaseSources<'_> {
             owners.extend(
                 new_record
                     .filter(is_relevant)
-                    .map(|owner_by_lease| (GroupId::from(name), owner_by_lease)),
+                    .map(|owner| (GroupId::from(name), owner)),
             );
         }
         self.add_orphaned_groups(&mut owners);
@@ -382,8 +283,8 @@ impl LeaseSources<'_> {
         let other_groups = self
             .watched_leases
             .nodes()
-            .map(|it| (&it.observed, it.observed.expiry(it.changed_at, settings.duration)))
-            .map(|(it, expiry)| (it, if self.is_paused { NEVER_EXPIRES } else { expiry }));
+            .map(|watched| (&watched.observed, watched.observed.expiry(watched.changed_at, settings.duration)))
+            .map(|(observed, expiry)| (observed, if self.is_paused { NEVER_EXPIRES } else { expiry }));
         for (observed, expires_at) in own_groups.into_iter().chain(other_groups) {
             let node = match observed.holder_kind(&settings.identity) {
                 HolderKind::ThisNode => &settings.identity,
@@ -392,12 +293,12 @@ impl LeaseSources<'_> {
             };
             for (group_id, epoch) in observed.owned.iter().flat_map(|listing| listing.iter()) {
                 let holder = GroupHolder::HelloNode { node: NodeName(node.to_owned()), epoch };
-                let owner_by_lease = RecordedOwner { holder, expires_at };
+                let owner = RecordedOwner { holder, expires_at };
                 match owners.get(&group_id) {
-                    Some(tracked)
-                        if (tracked.holder.epoch(), tracked.expires_at)
+                    Some(known)
+                        if (known.holder.epoch(), known.expires_at)
                             >= (Some(epoch), expires_at) => {}
-                    _ => drop(owners.insert(group_id, owner_by_lease)),
+                    _ => drop(owners.insert(group_id, owner)),
                 }
             }
         }
@@ -406,13 +307,13 @@ impl LeaseSources<'_> {
     /// Adds groups that are not wanted any more, as long as this node holds their Leases.
     fn add_orphaned_groups(&self, owners: &mut RecordedOwners) {
         for (lease, tracked) in
-            self.leases.iter().filter(|(lease, it)| *lease != self.own_lease && !it.is_read_only())
+            self.leases.iter().filter(|(lease, tracked)| *lease != self.own_lease && !tracked.is_read_only())
         {
             let id = GroupId::from(&GroupName(format!("lease:{lease}")));
-            if let (false, Some(owner_by_lease)) =
+            if let (false, Some(owner)) =
                 (owners.contains_key(&id), self.owner_by_lease(tracked))
             {
-                owners.insert(id, owner_by_lease);
+                owners.insert(id, owner);
             }
         }
     }
@@ -447,5 +348,100 @@ impl LeaseSources<'_> {
             holder: GroupHolder::LegacyKubeVip(peer.to_owned()),
             expires_at: NEVER_EXPIRES,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::hello::GroupId;
+    use crate::model::vip_groups::{EligibleNodes, OwnedGroup, TakeoverReason, VipGroup};
+    use std::sync::Arc;
+    use types::state_machine::Time;
+
+    fn name(text: &str) -> GroupName {
+        GroupName(text.to_owned())
+    }
+
+    fn vip_groups(names: &[&str]) -> VipGroups {
+        let each = names.iter().map(|text| {
+            let services = BTreeSet::from([ServiceKey::new("default", *text)]);
+            let vips = BTreeSet::new();
+            let vip_group = VipGroup {
+                name: name(text),
+                vips,
+                nodes: EligibleNodes::All,
+                services,
+                role: Role::Services,
+                routed: false,
+            };
+            (GroupId::from(&name(text)), Arc::new(vip_group))
+        });
+        each.collect()
+    }
+
+    fn owning(text: &str, epoch: u64) -> Ownership {
+        let owned = OwnedGroup {
+            name: name(text),
+            epoch: Epoch(epoch),
+            since: Time::START,
+            owner_lost_at: None,
+            reason: TakeoverReason::Unowned,
+            vips: BTreeSet::new(),
+            announce_generation: 0,
+        };
+        let groups = BTreeMap::from([(GroupId::from(&name(text)), owned)]);
+        Ownership { groups, settled: true, ..Ownership::default() }
+    }
+
+    #[test]
+    fn default_and_control_plane_groups_have_dedicated_lease() {
+        let dedicated_lease =
+            |name: &_| dedicated_lease(name, &ObjectKey::new("kube-system", "plndr-svcs-lock"));
+        assert_eq!(dedicated_lease(&name("lease:kube-system/kube-scheduler")), None);
+        let lease = dedicated_lease(&name("lease:kube-system/plndr-svcs-lock"));
+        assert_eq!(lease, Some(ObjectKey::new("kube-system", "plndr-svcs-lock")));
+        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock@eth1")), None);
+        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock@10.0.0.0/8")), None);
+        assert_eq!(dedicated_lease(&name("vip:198.51.100.8")), None);
+        let elsewhere = legacy_lease(&name("lease:kube-system/plndr-svcs-lock@10.0.0.0/8"));
+        assert_eq!(elsewhere, lease, "peers know nothing of links");
+        assert_eq!(dedicated_lease(&name("lease:kube-system/plndr-svcs-lock#1a2b3c4d")), lease);
+        let plane =
+            dedicated_lease(&name("control-plane:kube-system/plndr-cp-lock#api.example.com"));
+        assert_eq!(plane, Some(ObjectKey::new("kube-system", "plndr-cp-lock")));
+    }
+
+    #[test]
+    fn only_control_plane_group_records_addresses() {
+        let vips: BTreeSet<Vip> =
+            ["192.0.2.40", "2001:db8::40"].map(|text| text.parse().unwrap()).into();
+        let mut both = vip_groups(&["a", "control-plane:kube-system/plndr-cp-lock"]);
+        for vip_group in both.values_mut().map(Arc::make_mut) {
+            vip_group.vips = vips.clone();
+            if vip_group.name.0 != "a" {
+                vip_group.role = Role::ControlPlane;
+            }
+        }
+        let node_groups = NodeGroups::from_interfaces([(&both, &Ownership::default())]);
+        let expected = BTreeMap::from([(name("control-plane:kube-system/plndr-cp-lock"), vips)]);
+        assert_eq!(node_groups.control_plane, expected);
+        assert_eq!(node_groups.candidates.len(), 2);
+    }
+
+    #[test]
+    fn interfaces_are_merged_and_settled_when_all_are() {
+        let (candidates, other) = (vip_groups(&["a", "b"]), vip_groups(&["b", "c"]));
+        let unsettled = Ownership::default();
+        let node_groups =
+            NodeGroups::from_interfaces([(&candidates, &owning("b", 3)), (&other, &unsettled)]);
+        assert_eq!(
+            node_groups.candidates.keys().map(|name| name.0.as_str()).collect::<String>(),
+            "abc"
+        );
+        assert_eq!(node_groups.owned, BTreeMap::from([(name("b"), Epoch(3))]));
+        assert!(!node_groups.settled);
+        assert!(NodeGroups::from_interfaces([(&candidates, &owning("b", 3))]).settled);
+        assert!(!NodeGroups::from_interfaces([]).settled, "nothing is known of no link");
     }
 }

@@ -15,7 +15,7 @@ const MAX_TAG_LEN: usize = 128;
 /// `text` is not a valid image reference.
 pub fn image_reference(text: &str, tag: &str) -> Result<String, String> {
     let (without_digest, digest) =
-        text.split_once('@').map_or((text, None), |(it, end)| (it, Some(end)));
+        text.split_once('@').map_or((text, None), |(name, end)| (name, Some(end)));
     // A colon before the last slash separates the port of the registry.
     let (name, existing_tag) = match without_digest.rsplit_once(':') {
         Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
@@ -44,7 +44,7 @@ fn is_registry(text: &str) -> bool {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (text, None),
     };
-    let digits = |port: &str| !port.is_empty() && port.bytes().all(|it| it.is_ascii_digit());
+    let digits = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let label = |label: &str| {
         let plain = |octet: u8| octet.is_ascii_alphanumeric() || octet == b'-';
         !label.is_empty()
@@ -52,8 +52,8 @@ fn is_registry(text: &str) -> bool {
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
-    let ipv6 = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    let is_ipv6 = ipv6.is_some_and(|it| it.parse::<std::net::Ipv6Addr>().is_ok());
+    let ipv6 = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let is_ipv6 = ipv6.is_some_and(|address| address.parse::<std::net::Ipv6Addr>().is_ok());
     let is_distinct = port.is_some() || is_ipv6 || host.contains('.') || host == "localhost";
     is_distinct && port.is_none_or(digits) && (is_ipv6 || host.split('.').all(label))
 }
@@ -63,7 +63,7 @@ fn is_path_component(text: &str) -> bool {
     let plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let separators = text.split(plain).filter(|separators| !separators.is_empty());
     let mut separators =
-        separators.map(|it| matches!(it, "." | "_" | "__") || it.bytes().all(|it| it == b'-'));
+        separators.map(|separator| matches!(separator, "." | "_" | "__") || separator.bytes().all(|byte| byte == b'-'));
     text.starts_with(plain) && text.ends_with(plain) && separators.all(|fits| fits)
 }
 
@@ -77,9 +77,9 @@ fn is_tag(text: &str) -> bool {
 fn is_digest(text: &str) -> bool {
     text.split_once(':').is_some_and(|(algorithm, hex)| {
         algorithm.starts_with(|letter: char| letter.is_ascii_alphabetic())
-            && algorithm.bytes().all(|it| it.is_ascii_alphanumeric() || b"+._-".contains(&it))
+            && algorithm.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+._-".contains(&byte))
             && hex.len() >= 32
-            && hex.bytes().all(|it| it.is_ascii_hexdigit())
+            && hex.bytes().all(|byte| byte.is_ascii_hexdigit())
     })
 }
 
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_without_a_tag_gets_one() {
+    fn image_without_a_tag_gets_one() {
         for text in [
             "kube-vip",
             "registry.example/kube-vip",
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_with_a_tag_or_a_digest_stays_as_it_is() {
+    fn image_with_tag_or_digest_is_unchanged() {
         let digest = format!("@sha256:{}", "0a".repeat(32));
         for text in ["kube-vip:latest", "localhost:5000/kube-vip:v1.0-rc_1"] {
             assert_eq!(image_reference(text, "v1").as_deref(), Ok(text));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_reference_is_rejected() {
+    fn invalid_reference_is_rejected() {
         let long = "x".repeat(256);
         for text in [
             "",

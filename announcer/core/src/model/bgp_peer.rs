@@ -25,7 +25,7 @@ impl fmt::Display for RouterId {
 pub enum PeerName {
     /// IP address of the peer.
     Address(IpAddr),
-    /// Interface with the peer as the only neighbour; its link-local address is discovered (BGP unnumbered).
+    /// Interface with the peer as the only neighbor; its link-local address is discovered (BGP unnumbered).
     Interface(String),
 }
 
@@ -112,7 +112,7 @@ pub enum PeerDistance {
     /// At most this many hops away; sets the TTL of sent packets.
     Multihop(u8),
     /// At most this many hops away, checked by the TTL of received packets (GTSM, RFC 5082); 1 is a direct
-    /// neighbour.
+    /// neighbor.
     #[serde(rename = "Secured")]
     TtlSecurity(u8),
 }

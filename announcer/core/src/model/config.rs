@@ -208,8 +208,6 @@ pub struct HelloConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ArpInterval(pub Duration);
 
-// BGP settings.
-
 /// Settings of BGP mode.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BgpConfig {
@@ -265,8 +263,8 @@ impl Aggregates {
     /// Returns the prefix to announce for `vip`: the longest aggregate that contains it, otherwise its /32 or /128.
     #[must_use]
     pub fn prefix_for(&self, vip: Vip) -> IpNet {
-        let containing = self.0.iter().filter(|it| it.contains(&vip.ip()));
-        containing.max_by_key(|it| it.prefix_len()).copied().unwrap_or_else(|| vip.ip().into())
+        let containing = self.0.iter().filter(|aggregate| aggregate.contains(&vip.ip()));
+        containing.max_by_key(|aggregate| aggregate.prefix_len()).copied().unwrap_or_else(|| vip.ip().into())
     }
 }
 
@@ -289,29 +287,7 @@ impl Default for DhcpConfig {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_vip_has_a_host_route_unless_an_aggregate_contains_it() {
-        let prefix_for = |aggregates: &Aggregates, vip: &str| {
-            aggregates.prefix_for(vip.parse().unwrap()).to_string()
-        };
-        let none = Aggregates::default();
-        assert_eq!(prefix_for(&none, "192.0.2.7"), "192.0.2.7/32");
-        assert_eq!(prefix_for(&none, "2001:db8::7"), "2001:db8::7/128");
-        let aggregates =
-            Aggregates(["192.0.2.0/24", "192.0.2.0/28"].map(|it| it.parse().unwrap()).into());
-        assert_eq!(prefix_for(&aggregates, "192.0.2.7"), "192.0.2.0/28");
-        assert_eq!(prefix_for(&aggregates, "192.0.2.70"), "192.0.2.0/24");
-        assert_eq!(prefix_for(&aggregates, "198.51.100.9"), "198.51.100.9/32");
-    }
-}
-
-// Kernel routing table that routing daemons on this host (BIRD, FRR) export to their routers.
-
-/// Settings of the routing table and of our routes in it.
+/// Settings of the kernel routing table that routing daemons on this host (BIRD, FRR) export, and of our routes in it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RoutingTable {
     /// Table ID (`vip_routingtableid`).
@@ -344,5 +320,25 @@ impl RouteType {
     #[must_use]
     pub const fn has_interface(self) -> bool {
         self.0 < Self::BLACKHOLE.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vip_has_host_route_unless_aggregated() {
+        let prefix_for = |aggregates: &Aggregates, vip: &str| {
+            aggregates.prefix_for(vip.parse().unwrap()).to_string()
+        };
+        let none = Aggregates::default();
+        assert_eq!(prefix_for(&none, "192.0.2.7"), "192.0.2.7/32");
+        assert_eq!(prefix_for(&none, "2001:db8::7"), "2001:db8::7/128");
+        let aggregates =
+            Aggregates(["192.0.2.0/24", "192.0.2.0/28"].map(|text| text.parse().unwrap()).into());
+        assert_eq!(prefix_for(&aggregates, "192.0.2.7"), "192.0.2.0/28");
+        assert_eq!(prefix_for(&aggregates, "192.0.2.70"), "192.0.2.0/24");
+        assert_eq!(prefix_for(&aggregates, "198.51.100.9"), "198.51.100.9/32");
     }
 }

@@ -1,6 +1,6 @@
 //! Hello messages, by which nodes on a segment agree on the owner of each VIP group.
 //!
-//! The wire format is in the protocols package, the rules are in the hello election.
+//! The wire format and the rules are in `election`.
 
 use crate::model::forwarding_advert::ForwardingAdvert;
 use serde::{Deserialize, Serialize};
@@ -188,8 +188,6 @@ impl ReportedState {
         matches!(self, Self::Acquiring | Self::Owned | Self::HandingOver(_))
     }
 }
-
-// VIP groups: addresses that move between nodes together.
 
 /// Name of a VIP group: `lease:NAMESPACE/NAME` for Services that share a Lease, `vip:ADDRESS` for a Service on
 /// its own and those that share an address with it; ADDRESS is the lowest one.

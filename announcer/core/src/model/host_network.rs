@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn host_prefix_affects_its_service_only_if_another_program_has_or_had_it() {
+    fn only_foreign_host_prefix_affects_its_service() {
         let mut network = Arc::default();
         let mut update =
             |prefix_len, owner| HostNetwork::update(&mut network, address(prefix_len, owner));

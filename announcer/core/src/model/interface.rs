@@ -113,8 +113,6 @@ impl HostAddress {
     }
 }
 
-// Difference between the wanted and the installed addresses.
-
 /// An address to add or remove, with the parameters the kernel needs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InterfaceAddress {

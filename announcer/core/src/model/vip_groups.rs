@@ -219,14 +219,14 @@ mod tests {
     const TERM: LeadershipTerm = LeadershipTerm { number: 3, since: Time::START };
 
     #[test]
-    fn the_leader_owns_all_that_it_may_have() {
-        let ownership_of_leader = of(Some(TERM), false);
-        let owned: Vec<_> = ownership_of_leader.groups.values().collect();
+    fn leader_owns_all_eligible_groups() {
+        let ownership = of(Some(TERM), false);
+        let owned: Vec<_> = ownership.groups.values().collect();
         assert_eq!(owned.len(), 1);
         assert_eq!((owned[0].name.0.as_str(), owned[0].epoch), ("everywhere", Epoch(3)));
         assert_eq!(owned[0].vips.len(), 1);
-        assert!(ownership_of_leader.settled);
-        assert_eq!(ownership_of_leader.shutdown, ShutdownProgress::Unfinished);
+        assert!(ownership.settled);
+        assert_eq!(ownership.shutdown, ShutdownProgress::Unfinished);
     }
 
     #[test]
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn without_leadership_or_during_shutdown_nothing_is_owned() {
+    fn follower_or_leaving_leader_owns_nothing() {
         let nothing = Ownership { settled: true, ..Ownership::default() };
         assert_eq!(of(None, false), nothing);
         assert_eq!(

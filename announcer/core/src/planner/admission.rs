@@ -49,7 +49,7 @@ pub(super) fn admitted_vips(
     check_scope(service, config)?;
     state.cluster.tenant_rules.check_features(service)?;
     let interface =
-        service.interface.as_deref().map(str::trim).filter(|it| config.arp && !it.is_empty());
+        service.interface.as_deref().map(str::trim).filter(|name| config.arp && !name.is_empty());
     if let Some(Err(error)) = interface.map(str::parse::<InterfaceName>) {
         return Err(NotAnnouncedReason::InterfaceInvalid(format!("{SERVICE_INTERFACE}: {error}")));
     }
@@ -77,13 +77,13 @@ fn check_address(
     state: &State,
 ) -> Result<(), NotAnnouncedReason> {
     let detail = |purpose| format!("{vip} is {purpose}, use another address");
-    let is_control_plane = state.control_plane.as_ref().is_some_and(|it| it.contains(&vip));
+    let is_control_plane = state.control_plane.as_ref().is_some_and(|vips| vips.contains(&vip));
     let in_cluster = is_control_plane.then_some("the control-plane address");
     if let Some(purpose) = in_cluster.or_else(|| state.cluster.addresses.purpose(vip, service)) {
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
-    host.purpose(vip, service).map_or(Ok(()), |it| Err(NotAnnouncedReason::HostAddress(detail(it))))
+    host.purpose(vip, service).map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
 }
 
 /// Addresses that have another purpose on this host or its networks. Other nodes may not know them.
@@ -100,7 +100,7 @@ impl HostAddresses {
         let interface = config.services_interface.as_ref().or(state.network.default_interface());
         let interface = interface.filter(|_| config.arp && config.update_status);
         for address in
-            state.network.addresses().iter().filter(|it| it.owner == AddressOwner::OtherProgram)
+            state.network.addresses().iter().filter(|address| address.owner == AddressOwner::OtherProgram)
         {
             if address.is_host_prefix() {
                 // Addresses of another instance have another mark, and are deprecated.

@@ -112,8 +112,8 @@ pub(super) const fn health(state: &State, config: &Config) -> NodeHealth {
 /// Returns `true` if `vip` is a regular address of this host. Those have a subnet; VIPs are host addresses.
 pub(super) fn is_own_address(vip: Vip, state: &State) -> bool {
     let host_prefix_len = if vip.family() == Family::V4 { 32 } else { 128 };
-    let mut matching = state.network.addresses().iter().filter(|it| it.ip == vip.ip());
-    matching.any(|it| it.owner == AddressOwner::OtherProgram && it.prefix_len < host_prefix_len)
+    let mut matching = state.network.addresses().iter().filter(|address| address.ip == vip.ip());
+    matching.any(|address| address.owner == AddressOwner::OtherProgram && address.prefix_len < host_prefix_len)
 }
 
 /// Returns the name of the group. It includes the lowest address, because other clusters on the segment use the same

@@ -104,15 +104,13 @@ pub(super) fn without_interface<'a>(
     if config.ownership_mode == OwnershipMode::AllNodes {
         return BTreeMap::new();
     }
-    let error = |it: &EligibleService<'a>| {
-        Some((&it.service.key, resolver.interface(&it.placement.group.0).err()?))
+    let error = |eligible: &EligibleService<'a>| {
+        Some((&eligible.service.key, resolver.interface(&eligible.placement.group.0).err()?))
     };
     classified.announced.iter().filter_map(error).collect()
 }
 
-// Groups are kept between plans, so that a changed Service does not cost a look at all others.
-
-/// VIP groups of Services.
+/// VIP groups of Services. They are kept between plans, so that a changed Service does not cost a look at all others.
 #[derive(Debug, Default)]
 pub(super) struct ServiceGroups {
     by_choice: BTreeMap<InterfaceChoice, Arc<VipGroups>>,
@@ -139,8 +137,9 @@ struct PlacedGroup {
 
 impl PlacedGroup {
     fn new(key: GroupKey, state: &State) -> Self {
-        let name = group_name(&key, state);
-        Self { choice: key.0, id: GroupId::from(&name), name }
+        let (choice, identity) = key;
+        let name = group_name(&choice, &identity, state);
+        Self { choice, id: GroupId::from(&name), name }
     }
 }
 
@@ -272,7 +271,7 @@ impl ServiceGroups {
         resolver: &InterfaceResolver<'_>,
     ) -> Option<Option<(InterfaceName, GroupId)>> {
         let group = &self.members.get(service)?.group;
-        Some(resolver.interface(&group.choice).ok().map(|it| (it.name.clone(), group.id)))
+        Some(resolver.interface(&group.choice).ok().map(|interface| (interface.name.clone(), group.id)))
     }
 
     /// Returns all groups that have a usable interface.
@@ -301,9 +300,9 @@ impl ServiceGroups {
 
 /// Returns the name of a group. It includes the interface unless that is the default one, and the cluster, because
 /// other clusters on the segment use the same Lease names. An address is unique in both respects.
-fn group_name((choice, group): &GroupKey, state: &State) -> GroupName {
+fn group_name(choice: &InterfaceChoice, identity: &GroupIdentity, state: &State) -> GroupName {
     let cluster = group_name_suffix(state.cluster.uid());
-    GroupName(match group {
+    GroupName(match identity {
         GroupIdentity::Lease(lease) => format!("lease:{lease}{choice}{cluster}"),
         GroupIdentity::DnsName(name) => format!("dns:{name}"),
         GroupIdentity::Address(vip) => format!("vip:{vip}"),
@@ -316,17 +315,17 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
     let mut any: BTreeMap<NodeName, NodeHealth> = BTreeMap::new();
     for member_nodes in all {
         let EligibleNodes::Only(member_nodes) = member_nodes else { continue };
-        for (node, standing) in &member_nodes {
+        for (node, health) in &member_nodes {
             any.entry(node.clone())
-                .and_modify(|it| *it = (*it).min(*standing))
-                .or_insert(*standing);
+                .and_modify(|best| *best = (*best).min(*health))
+                .or_insert(*health);
         }
         common = Some(match common {
             None => member_nodes,
             Some(mut common) => {
-                common.retain(|node, standing| {
+                common.retain(|node, health| {
                     member_nodes.get(node).is_some_and(|other| {
-                        *standing = (*standing).max(*other);
+                        *health = (*health).max(*other);
                         true
                     })
                 });

@@ -70,9 +70,9 @@ fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
         .network
         .addresses()
         .iter()
-        .filter(|it| it.interface == *interface && it.owner != AddressOwner::ThisProgram);
-    let ipv4 = host_addresses.filter_map(|it| match it.ip {
-        IpAddr::V4(ip) => Some((it.is_host_prefix(), ip)),
+        .filter(|address| address.interface == *interface && address.owner != AddressOwner::ThisProgram);
+    let ipv4 = host_addresses.filter_map(|address| match address.ip {
+        IpAddr::V4(ip) => Some((address.is_host_prefix(), ip)),
         IpAddr::V6(_) => None,
     });
     ipv4.min().map(|(_, ip)| ip)
@@ -84,7 +84,7 @@ fn next_hop_ipv6(state: &State, interface: &InterfaceName) -> Option<Ipv6Addr> {
         .network
         .addresses()
         .iter()
-        .filter(|it| !it.is_host_prefix() && !it.is_temporary && it.interface == *interface);
-    let ipv6 = stable.filter_map(|it| if let IpAddr::V6(ip) = it.ip { Some(ip) } else { None });
+        .filter(|address| !address.is_host_prefix() && !address.is_temporary && address.interface == *interface);
+    let ipv6 = stable.filter_map(|address| if let IpAddr::V6(ip) = address.ip { Some(ip) } else { None });
     ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
 }

@@ -60,18 +60,18 @@ pub(super) fn label_changes(
             expected.insert(format!("{SERVICE_PROVIDED_LABEL}/{name}"), value);
         }
     }
-    let mut label_changes = LabelChanges::new();
+    let mut changes = LabelChanges::new();
     // Labels of a previous process may still be right: keep them until ownership is known.
     if state.ownership.is_settled() || state.shutting_down {
         let stale = node.service_labels.keys().filter(|label| !expected.contains_key(*label));
         let stale = stale.filter(|label| *label != HAS_IP_LABEL);
-        label_changes.extend(stale.map(|label| (label.clone(), None)));
+        changes.extend(stale.map(|label| (label.clone(), None)));
     }
     let wrong = expected
         .into_iter()
         .filter(|(label, value)| node.service_labels.get(label) != Some(*value));
-    label_changes.extend(wrong.map(|(label, value)| (label, Some(value.clone()))));
-    label_changes
+    changes.extend(wrong.map(|(label, value)| (label, Some(value.clone()))));
+    changes
 }
 
 /// Returns the change of the label for the control-plane address; none while it is right. Without Services, Nodes are not
@@ -98,16 +98,16 @@ pub(super) fn control_plane_label(
 
 /// Encodes addresses as a label value: IPv6 without colons, `_` as separator, as many as fit.
 fn label_value(vips: impl Iterator<Item = Vip>) -> String {
-    let mut label_value = String::new();
+    let mut value = String::new();
     for vip in vips {
         let text = match vip.ip() {
             IpAddr::V4(four) => four.to_string(),
             IpAddr::V6(six) => format!("{:032x}", u128::from(six)),
         };
-        let separator = if label_value.is_empty() { "" } else { "_" };
-        if label_value.len() + separator.len() + text.len() <= MAX_LABEL_LEN {
-            label_value = label_value + separator + &text;
+        let separator = if value.is_empty() { "" } else { "_" };
+        if value.len() + separator.len() + text.len() <= MAX_LABEL_LEN {
+            value = value + separator + &text;
         }
     }
-    label_value
+    value
 }

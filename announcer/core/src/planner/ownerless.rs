@@ -21,20 +21,20 @@ pub(super) fn by_group<'a>(
     state: &State,
     config: &Config,
 ) -> BTreeMap<&'a GroupKey, String> {
-    let decides = |it: &&EligibleService<'_>| {
-        let is_owned = it
+    let decides = |eligible: &&EligibleService<'_>| {
+        let is_owned = eligible
             .group
             .as_ref()
             .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
         let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
         is_elected
             && !is_owned
-            && it.placement.restricts_nodes
-            && matches!(it.eligible_nodes, EligibleNodes::Only(_))
+            && eligible.placement.restricts_nodes
+            && matches!(eligible.eligible_nodes, EligibleNodes::Only(_))
     };
-    let reasons = announced.iter().filter(decides).filter_map(|it| {
-        let reason = reason(it, owns_default_group, resolver, state, config)?;
-        Some((&it.placement.group, format!("it moves with Service {}: {reason}", it.service.key)))
+    let reasons = announced.iter().filter(decides).filter_map(|eligible| {
+        let reason = reason(eligible, owns_default_group, resolver, state, config)?;
+        Some((&eligible.placement.group, format!("it moves with Service {}: {reason}", eligible.service.key)))
     });
     reasons.collect()
 }
@@ -62,7 +62,7 @@ pub(super) fn reason(
         let is_on_link = state
             .cluster
             .node(name)
-            .is_some_and(|it| it.addresses.iter().any(|ip| resolver.is_on_link(*ip)));
+            .is_some_and(|node| node.addresses.iter().any(|ip| resolver.is_on_link(*ip)));
         records_owner && recorded != Some(&name.0) || is_on_link && (config.arp || !records_owner)
     };
     if let EligibleNodes::Only(nodes) = &eligible.eligible_nodes
@@ -71,7 +71,7 @@ pub(super) fn reason(
         && nodes.keys().all(has_no_process)
     {
         let names: Vec<&str> =
-            nodes.keys().take(MAX_LISTED_NODES).map(|it| it.0.as_str()).collect();
+            nodes.keys().take(MAX_LISTED_NODES).map(|node| node.0.as_str()).collect();
         let (state, remedy) = match config.hellos {
             true => ("no hellos of kube-vip arrive from", "run kube-vip there"),
             false => {

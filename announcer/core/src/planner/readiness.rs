@@ -21,10 +21,10 @@ pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
     if plan.candidate_for.contains_key(&Role::ControlPlane) && state.control_plane.is_none() {
         return Some("resolving the DNS name of the control plane".to_owned());
     }
-    let errors = plan.node_errors.iter().filter(|it| it.is_blocking()).map(ToString::to_string);
+    let errors = plan.node_errors.iter().filter(|error| error.is_blocking()).map(ToString::to_string);
     // Groups reached by routes need no election on a segment.
     let needs_election =
-        |groups: &VipGroups| groups.is_empty() || groups.values().any(|it| !it.routed);
+        |groups: &VipGroups| groups.is_empty() || groups.values().any(|group| !group.routed);
     let interfaces = plan
         .vip_groups
         .iter()
@@ -33,7 +33,7 @@ pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
         })
         .map(|(interface, _)| interface);
     let unsettled = interfaces.filter(|interface| {
-        state.ownership.by_interface.get(*interface).is_none_or(|it| !it.settled)
+        state.ownership.by_interface.get(*interface).is_none_or(|ownership| !ownership.settled)
     });
     let unsettled = unsettled.map(|interface| format!("still discovering nodes on {interface}"));
     let missing: Vec<_> = errors.chain(unsettled).chain(missing_vips(state, plan)).collect();

@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn routes_to_services_wait_once_and_the_route_to_the_control_plane_stays() {
+    fn service_routes_wait_once_and_control_plane_route_stays() {
         let mut delay = FirstRouteDelay::new(Some(Duration::from_secs(1)));
         let mut announced = |seconds, incomplete, count: u8| {
             let route = |n| (format!("192.0.2.{n}/32").parse().unwrap(), Default::default());

@@ -93,7 +93,7 @@ mod tests {
         draining: &[&str],
         seconds: u64,
     ) -> (Vec<String>, Option<Time>) {
-        let prefixes: BTreeSet<IpNet> = draining.iter().map(|it| it.parse().unwrap()).collect();
+        let prefixes: BTreeSet<IpNet> = draining.iter().map(|prefix| prefix.parse().unwrap()).collect();
         let routes = prefixes.iter().map(|prefix| (*prefix, Default::default())).collect();
         let mut plan = Plan { routes, draining_routes: prefixes, ..Plan::default() };
         drain.withdraw_drained(&mut plan, at(seconds));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_drain_takes_two_seconds_each_time() {
+    fn drain_takes_two_seconds_each_time() {
         let one = "192.0.2.1/32";
         let (kept, withdrawn) = (vec![one.to_owned()], Vec::new());
         let mut drain = RouteDrain::default();
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn each_route_has_its_own_two_seconds() {
+    fn routes_drain_independently() {
         let (one, other) = ("192.0.2.1/32", "192.0.2.2/32");
         let mut drain = RouteDrain::default();
         left(&mut drain, &[one], 0);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn stale_routes_are_withdrawn_a_second_after_the_state_has_settled() {
+    fn stale_routes_are_withdrawn_a_second_after_settling() {
         let [partial, unsettled, settled] =
             [plan(true, true), plan(false, true), plan(false, false)];
         let plans =
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_never_settles_is_waited_for_five_seconds() {
+    fn unsettled_state_holds_stale_routes_for_five_seconds() {
         assert_eq!(first_withdrawing_plan(&vec![plan(false, true); 9]), Some(5));
         assert_eq!(
             first_withdrawing_plan(&vec![plan(true, true); 9]),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hold_does_not_start_again() {
+    fn stale_route_hold_does_not_restart() {
         let mut hold = StaleRouteHold::default();
         assert!(!hold.may_withdraw_stale_routes(&plan(false, false), at(0)));
         assert_eq!(hold.next_timeout(), Some(at(1)));

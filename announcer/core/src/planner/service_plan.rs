@@ -181,10 +181,10 @@ impl AddressIndex {
         let left = service
             .ingress
             .iter()
-            .flat_map(|it| Vip::new(it.ip))
+            .flat_map(|ingress| Vip::new(ingress.ip))
             .map(|vip| (Claim::Vip(vip), false));
         let requested = all.vips_of(service).into_iter().map(Claim::Vip).chain(name);
-        let claims: BTreeMap<Claim, bool> = left.chain(requested.map(|it| (it, true))).collect();
+        let claims: BTreeMap<Claim, bool> = left.chain(requested.map(|claim| (claim, true))).collect();
         self.by_claim.extend(
             claims
                 .iter()
@@ -220,7 +220,7 @@ impl AddressIndex {
             {
                 if services.insert(service.clone()) {
                     let others = self.by_service.get(service).into_iter().flatten();
-                    next.extend(others.filter(|it| claims.insert((*it).clone())).cloned());
+                    next.extend(others.filter(|other| claims.insert((*other).clone())).cloned());
                 }
             }
         }

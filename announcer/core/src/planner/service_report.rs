@@ -37,7 +37,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         by_vip: all.services_by_vip(),
         services: state.cluster.services().map(status).collect(),
         routed: routed_addresses(all, config),
-        notes: unknown_node.map(|it| it.to_string()).into_iter().collect(),
+        notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
         ..ServiceReport::default()
     };
     all.features.report(&mut report);
@@ -132,7 +132,7 @@ fn not_announced_reasons<'a>(
     let pending: Vec<_> = state.pending_lists().collect();
     if !pending.is_empty() {
         let why = format!("not known yet: waiting for the list of {}", pending.join(", "));
-        return state.cluster.services().map(|it| (&it.key, ("starting", why.clone()))).collect();
+        return state.cluster.services().map(|service| (&service.key, ("starting", why.clone()))).collect();
     }
     let resolver = InterfaceResolver::new(state, config);
     let classified =
@@ -141,7 +141,7 @@ fn not_announced_reasons<'a>(
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
     let without_endpoints =
-        classified.without_endpoints.iter().map(|it| (it.service, NotAnnouncedReason::NoEndpoints));
+        classified.without_endpoints.iter().map(|eligible| (eligible.service, NotAnnouncedReason::NoEndpoints));
     let not_announced =
         classified.not_announced.into_iter().chain(without_endpoints).map(|(service, reason)| {
             (&service.key, (reason.label(), reason.explanation(service, &config.class)))

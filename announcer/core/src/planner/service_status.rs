@@ -36,8 +36,8 @@ pub(super) fn status_updates(
         is_free.then(|| unannounced_status(eligible)).or_else(|| is_in_use.then(kept))
     };
     let mut add = |service: &Service, update: Option<StatusUpdate>| {
-        let update = update.filter(|it| *it != StatusUpdate::unchanged(service));
-        updates.extend(update.map(|it| (service.key.clone(), it)));
+        let update = update.filter(|update| *update != StatusUpdate::unchanged(service));
+        updates.extend(update.map(|update| (service.key.clone(), update)));
     };
     let by_group =
         ownerless::by_group(&classified.announced, owns_default_group, resolver, state, config);
@@ -54,7 +54,7 @@ pub(super) fn status_updates(
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
             let is_ownerless = reason
-                .is_some_and(|it| it.is_some() || by_group.contains_key(&eligible.placement.group));
+                .is_some_and(|reason| reason.is_some() || by_group.contains_key(&eligible.placement.group));
             is_ownerless.then(|| after_probes(eligible)).flatten()
         };
         add(eligible.service, update);
@@ -68,7 +68,7 @@ pub(super) fn status_updates(
                 || matches!(reason, NotAnnouncedReason::AddressMissing(missing) if missing.empties_status);
             add(service, is_empty.then(|| with_ingress(service, Vec::new(), None)));
         }
-        for (service, update) in superseded(classified) {
+        for (service, update) in superseded_updates(classified) {
             updates.entry(service.key.clone()).or_insert(update);
         }
     }
@@ -77,7 +77,7 @@ pub(super) fn status_updates(
 
 /// Returns the updates of Services that are not served, and still have in their status the group of a DNS name, or an address
 /// that another namespace now has. They would otherwise come back as the first, and decide where it is.
-fn superseded<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Service, StatusUpdate)> {
+fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Service, StatusUpdate)> {
     let ours = classified.not_announced.iter().filter(|(service, reason)| {
         !service.ingress.is_empty()
             && !matches!(reason, NotAnnouncedReason::ForeignClass | NotAnnouncedReason::Deleting)
@@ -87,16 +87,16 @@ fn superseded<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Service, Stat
         return Vec::new();
     }
     let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-    let firsts = admitted.flat_map(|it| {
-        it.vips()
-            .filter(|vip| !it.placement.shared.contains(vip))
-            .map(|vip| (vip, &it.service.key.namespace))
+    let firsts = admitted.flat_map(|eligible| {
+        eligible.vips()
+            .filter(|vip| !eligible.placement.shared.contains(vip))
+            .map(|vip| (vip, &eligible.service.key.namespace))
     });
     let namespace_of: BTreeMap<_, _> = firsts.collect();
     let update = |service: &'a Service| {
         let is_taken =
-            |vip: &Vip| namespace_of.get(vip).is_some_and(|it| **it != service.key.namespace);
-        let in_status = service.ingress.iter().flat_map(|it| Vip::new(it.ip));
+            |vip: &Vip| namespace_of.get(vip).is_some_and(|namespace| **namespace != service.key.namespace);
+        let in_status = service.ingress.iter().flat_map(|ingress| Vip::new(ingress.ip));
         let taken = in_status.filter(|vip| service.had_first(*vip) && is_taken(vip));
         let shared = service.shared_addresses().iter().copied().chain(taken).collect();
         let conditions = Some(changed_conditions(service, shared, None)?);
@@ -197,9 +197,9 @@ fn with_ingress(
     placement: Option<&Placement>,
 ) -> StatusUpdate {
     let placement = placement.filter(|_| !ingress.is_empty());
-    let shared = placement.iter().flat_map(|it| &it.shared).copied();
-    let shared = shared.filter(|vip| ingress.iter().any(|it| it.ip == vip.ip())).collect();
-    let dns_group = placement.filter(|it| it.restricts_nodes).and_then(|it| match &it.group {
+    let shared = placement.iter().flat_map(|placement| &placement.shared).copied();
+    let shared = shared.filter(|vip| ingress.iter().any(|entry| entry.ip == vip.ip())).collect();
+    let dns_group = placement.filter(|placement| placement.restricts_nodes).and_then(|placement| match &placement.group {
         (_, GroupIdentity::DnsName(name)) => Some(name.clone()),
         _ => None,
     });
@@ -220,6 +220,6 @@ fn changed_conditions(
 ) -> Option<StatusConditions> {
     let is_changed =
         shared != service.shared_addresses() || dns_group.as_ref() != service.dns_group();
-    let others = || service.conditions.as_ref().map(|it| it.others.clone()).unwrap_or_default();
+    let others = || service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default();
     is_changed.then(|| StatusConditions { shared, dns_group, others: others() })
 }

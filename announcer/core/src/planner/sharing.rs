@@ -69,17 +69,17 @@ impl<'a> Requester<'a> {
 /// Returns which of `users` had `vip` first. A namespace that has it in a status keeps it, also if that Service came later than
 /// one that is gone or still waits.
 fn first_user<'a, 'b>(vip: Vip, users: &[&'b Requester<'a>]) -> Option<&'b Requester<'a>> {
-    let holder = users.iter().min_by_key(|it| (!it.service.has_in_status(vip), it.rank(vip)))?;
-    users.iter().copied().filter(|it| it.is_in_namespace_of(holder)).min_by_key(|it| it.rank(vip))
+    let holder = users.iter().min_by_key(|user| (!user.service.has_in_status(vip), user.rank(vip)))?;
+    users.iter().copied().filter(|user| user.is_in_namespace_of(holder)).min_by_key(|user| user.rank(vip))
 }
 
 /// Returns the addresses that several Services request, with these Services.
 fn shared_addresses<'a, 'b>(requesters: &'b [Requester<'a>]) -> Vec<(Vip, Vec<&'b Requester<'a>>)> {
     let mut all: Vec<_> =
-        requesters.iter().flat_map(|it| it.vips.iter().map(move |vip| (*vip, it))).collect();
+        requesters.iter().flat_map(|requester| requester.vips.iter().map(move |vip| (*vip, requester))).collect();
     all.sort_by_key(|(vip, _)| *vip);
     let shared = all.chunk_by(|one, other| one.0 == other.0).filter_map(|same| match same {
-        [(vip, _), _, ..] => Some((*vip, same.iter().map(|(_, it)| *it).collect())),
+        [(vip, _), _, ..] => Some((*vip, same.iter().map(|(_, requester)| *requester).collect())),
         _ => None,
     });
     shared.collect()
@@ -93,14 +93,14 @@ pub(super) fn conflicts<'a>(
 ) -> BTreeMap<&'a ServiceKey, String> {
     let mut shared = shared_addresses(requesters);
     for (vip, rivals) in &mut shared {
-        rivals.sort_by_cached_key(|it| {
+        rivals.sort_by_cached_key(|rival| {
             // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
-            let is_reported = it.service.has_in_status(*vip);
-            let has_ports = it.has_ports_on(*vip);
-            (!has_ports, !is_reported, has_ports && it.nodes.is_none(), it.rank(*vip))
+            let is_reported = rival.service.has_in_status(*vip);
+            let has_ports = rival.has_ports_on(*vip);
+            (!has_ports, !is_reported, has_ports && rival.nodes.is_none(), rival.rank(*vip))
         });
         if let Some(first) = first_user(*vip, rivals).filter(|_| is_isolated) {
-            rivals.sort_by_key(|it| !it.is_in_namespace_of(first));
+            rivals.sort_by_key(|rival| !rival.is_in_namespace_of(first));
         }
     }
     let mut refused = BTreeMap::new();
@@ -186,7 +186,7 @@ pub(super) fn placements(
         let unit = units.entry(sharing.unit_of.find(&requester.key())).or_default();
         unit.members.push(requester);
         unit.host =
-            unit.host.or_else(|| sharing.hosts(requester).next().map(|(_, it)| it.requester.key()));
+            unit.host.or_else(|| sharing.hosts(requester).next().map(|(_, first)| first.requester.key()));
     }
     let mut groups = sharing.own_groups(&units, resolver, config);
     for _ in 0..MAX_CHAIN_LEN {
@@ -233,7 +233,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         for (vip, users) in shared_addresses(requesters) {
             let Some(requester) = first_user(vip, &users) else { continue };
             let mut is_announced = false;
-            for user in users.iter().filter(|it| it.is_in_namespace_of(requester)) {
+            for user in users.iter().filter(|user| user.is_in_namespace_of(requester)) {
                 sharing.unit_of.union(&user.key(), &requester.key());
                 is_announced |= user.nodes.is_some();
             }
@@ -262,14 +262,14 @@ impl<'a, 'b> Sharing<'a, 'b> {
         config: &Config,
     ) -> BTreeMap<&'a ServiceKey, GroupKey> {
         let led = units.iter().filter_map(|(key, unit)| {
-            let rank = |it: &&&Requester<'a>| {
-                (self.shared(it).next().is_some(), it.service.created, it.key())
+            let rank = |member: &&&Requester<'a>| {
+                (self.shared(member).next().is_some(), member.service.created, member.key())
             };
             Some((*key, unit, *unit.members.iter().min_by_key(rank)?))
         });
         // The pods of a Local Service decide the node, so it cannot be in a group with others.
         let is_local = |unit: &Unit<'_, '_>| {
-            unit.members.iter().any(|it| it.service.traffic_policy == TrafficPolicy::Local)
+            unit.members.iter().any(|member| member.service.traffic_policy == TrafficPolicy::Local)
         };
         let moves_alone = |unit: &Unit<'_, '_>, leader: &Requester<'_>| {
             let asks = config.ownership_mode == OwnershipMode::PerService
@@ -282,11 +282,11 @@ impl<'a, 'b> Sharing<'a, 'b> {
             led.clone().filter(|(_, unit, leader)| unit.host.is_none() && moves_alone(unit, leader))
         {
             let Some(name) = leader.dns_name else { continue };
-            let services = || unit.members.iter().map(|it| it.service);
-            let has_group = services().any(|it| it.dns_group() == Some(name));
+            let services = || unit.members.iter().map(|member| member.service);
+            let has_group = services().any(|service| service.dns_group() == Some(name));
             let rank = (
                 !has_group,
-                services().all(|it| it.ingress.is_empty()),
+                services().all(|service| service.ingress.is_empty()),
                 leader.service.created,
                 leader.key(),
             );
@@ -294,9 +294,9 @@ impl<'a, 'b> Sharing<'a, 'b> {
         }
         let group = |unit: &Unit<'a, 'b>, leader: &Requester<'a>| {
             let is_own = |vip: &&Vip| {
-                self.firsts.get(vip).is_none_or(|it| it.requester.is_in_namespace_of(leader))
+                self.firsts.get(vip).is_none_or(|first| first.requester.is_in_namespace_of(leader))
             };
-            let lowest = unit.members.iter().flat_map(|it| &it.vips).filter(is_own).min();
+            let lowest = unit.members.iter().flat_map(|member| &member.vips).filter(is_own).min();
             let name = leader.dns_name.filter(|name| {
                 by_name
                     .get(name)
@@ -326,17 +326,18 @@ impl<'a, 'b> Sharing<'a, 'b> {
 /// Returns the group that the annotation of `service` names, if that can be used.
 fn named_group(service: &Service, config: &Config) -> Option<GroupIdentity> {
     let lease = requested_lease(service).ok()??;
-    let is_control_plane = config.control_plane.as_ref().is_some_and(|it| it.lease == lease);
+    let is_control_plane = config.control_plane.as_ref().is_some_and(|control_plane| control_plane.lease == lease);
     (!is_control_plane).then_some(GroupIdentity::Lease(lease))
 }
 
 /// Returns the annotation by which `requester` asks for another place than `group`.
 fn ignored_annotation(
     requester: &Requester<'_>,
-    (interface, identity): &GroupKey,
+    group: &GroupKey,
     resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> Option<&'static str> {
+    let (interface, identity) = group;
     let requested = resolver.requested_interface(requester.service, &requester.vips);
     if matches!(requested, InterfaceChoice::Named(_)) && requested != *interface {
         return Some(SERVICE_INTERFACE);
@@ -368,7 +369,7 @@ impl<K: Ord + Clone> UnionFind<K> {
 
     /// Like [`Self::find`]; quick for an element that was found since the last union.
     fn root(&self, key: K) -> K {
-        std::iter::successors(Some(&key), |it| self.0.get(it)).last().unwrap_or(&key).clone()
+        std::iter::successors(Some(&key), |child| self.0.get(child)).last().unwrap_or(&key).clone()
     }
 
     /// Returns the lowest element of the set that contains `key`.

@@ -98,7 +98,7 @@ impl RewriteLimiter {
     pub(super) fn next_timeout(&self) -> Option<Time> {
         self.recent
             .values()
-            .filter(|(_, it)| it.len() > MAX_REWRITES)
+            .filter(|(_, writes)| writes.len() > MAX_REWRITES)
             .map(|(until, _)| *until)
             .min()
     }
@@ -127,7 +127,7 @@ impl RemovalLimiter {
         now: Time,
     ) {
         let removes = |update: &StatusUpdate| update.ingress.is_some();
-        let planned = updates.iter().filter(|(key, it)| removes(it) && refused.contains(key));
+        let planned = updates.iter().filter(|(key, update)| removes(update) && refused.contains(key));
         let planned: BTreeSet<ServiceKey> = planned.map(|(key, _)| key.clone()).collect();
         self.removed.extend(
             self.started.difference(&planned).map(|key| (key.clone(), now + REMOVAL_PERIOD)),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_that_another_node_keeps_removing_are_written_ten_times_in_ten_seconds() {
+    fn contested_status_is_rewritten_ten_times_in_ten_seconds() {
         let mut limiter = RewriteLimiter::default();
         let mut written = |version: u32, now| {
             let version = ResourceVersion(version.to_string());
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_an_earlier_release_writes_back_is_left_alone_for_ten_minutes() {
+    fn status_restored_by_old_release_stays_for_ten_minutes() {
         let (mut limiter, key) = (RemovalLimiter::default(), ServiceKey::new("shop", "web"));
         let mut is_removed = |has_status: bool, now| {
             let removal = StatusUpdate { ingress: Some(Vec::new()), ..StatusUpdate::default() };
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn updates_of_the_node_alone_are_limited_and_addresses_are_not() {
+    fn host_updates_are_limited_and_address_updates_are_not() {
         let vip_host = Some(VipHost { node: NodeName("n1".to_owned()), epoch: Epoch(2) });
         let update = StatusUpdate {
             version: ResourceVersion::default(),

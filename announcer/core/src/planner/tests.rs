@@ -14,7 +14,7 @@ use crate::model::interface::InterfaceName;
 use crate::model::state::health::HealthEvent;
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::state::Event;
-use crate::planner::state::tests::facts::{events, start};
+use crate::planner::state::tests::generators::{events, start};
 use proptest::prelude::*;
 use std::time::Duration;
 use types::address::Vip;
@@ -117,8 +117,8 @@ fn owned_vips(plan: &Plan, state: &PlannerState) -> BTreeSet<Vip> {
     let mut owned_vips = BTreeSet::new();
     for (interface, vip_groups) in &plan.vip_groups {
         for (id, group) in &**vip_groups {
-            let Some(it) = state.common.ownership.owned_group(interface, *id) else { continue };
-            let both = group.vips.intersection(&it.vips).copied();
+            let Some(owned) = state.common.ownership.owned_group(interface, *id) else { continue };
+            let both = group.vips.intersection(&owned.vips).copied();
             owned_vips
                 .extend(both.filter(|vip| state.common.ownership.is_announced(interface, *vip)));
         }
@@ -130,20 +130,20 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn only_announced_vips_are_written_to_a_status_unless_no_node_announces_them(events in events()) {
+    fn status_has_only_announced_vips_unless_ownerless(events in events()) {
         let state = state_after(events);
         let plan = plan(&state, &config());
         for (key, update) in &plan.status_updates {
-            let service = state.common.cluster.services().find(|it| it.key == *key).unwrap();
+            let service = state.common.cluster.services().find(|service| service.key == *key).unwrap();
             prop_assert_eq!(&update.version, &service.version);
             prop_assert_ne!(update, &StatusUpdate::unchanged(service));
             let Some(ingress) = &update.ingress else { continue };
             prop_assert_ne!(ingress, &service.ingress);
             let requested: Vec<_> = state.vips_of(service);
-            prop_assert!(ingress.is_empty() || ingress.iter().map(|it| it.ip).eq(requested.iter().map(|it| it.ip())));
+            prop_assert!(ingress.is_empty() || ingress.iter().map(|entry| entry.ip).eq(requested.iter().map(|vip| vip.ip())));
             let is_announced = requested.iter().all(|vip| owned_vips(&plan, &state).contains(vip));
-            let mut warnings = plan.warnings.get(key).into_iter().flat_map(|it| &it.warnings);
-            let has_no_owner = warnings.any(|it| ["NoEndpoints", "NotAnnounced"].contains(&it.reason()));
+            let mut warnings = plan.warnings.get(key).into_iter().flat_map(|entry| &entry.warnings);
+            let has_no_owner = warnings.any(|warning| ["NoEndpoints", "NotAnnounced"].contains(&warning.reason()));
             prop_assert!(ingress.is_empty() || is_announced || has_no_owner);
         }
     }
@@ -155,16 +155,16 @@ proptest! {
         for (key, update) in &plan.status_updates {
             let Some(host) = &update.vip_host else { continue };
             prop_assert_eq!(&host.node, &config().node);
-            let service = state.common.cluster.services().find(|it| it.key == *key).unwrap();
+            let service = state.common.cluster.services().find(|service| service.key == *key).unwrap();
             prop_assert_ne!(service.options.vip_host.as_deref(), Some("n1"));
             let owned_vips = owned_vips(&plan, &state);
-            let mut vips = service.requested_addresses().unwrap().into_iter().filter_map(|it| it.vip());
+            let mut vips = service.requested_addresses().unwrap().into_iter().filter_map(|request| request.vip());
             prop_assert!(vips.all(|vip| owned_vips.contains(&vip)));
         }
     }
 
     #[test]
-    fn an_applied_status_update_is_not_repeated(events in events()) {
+    fn applied_status_update_is_not_repeated(events in events()) {
         let mut state = state_after(events);
         let before = plan(&state, &config());
         let services: Vec<_> = state.common.cluster.services().cloned().collect();
@@ -178,7 +178,7 @@ proptest! {
         // and is looked up before others.
         prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
         let was_emptied = |key: &_| {
-            before.status_updates.get(key).is_some_and(|it| it.ingress == Some(Vec::new()))
+            before.status_updates.get(key).is_some_and(|update| update.ingress == Some(Vec::new()))
         };
         let [after, expected] = [after, before.clone()].map(|mut plan| {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
@@ -189,7 +189,7 @@ proptest! {
     }
 
     #[test]
-    fn a_vip_is_in_one_group_on_one_interface(events in events()) {
+    fn vip_is_in_one_group_on_one_interface(events in events()) {
         let plan = plan(&state_after(events), &config());
         let mut seen = BTreeSet::new();
         let mut by_id = plan.vip_groups.values().flat_map(|groups| groups.iter());
@@ -236,7 +236,7 @@ proptest! {
 }
 
 #[test]
-fn a_configured_interface_needs_no_default_route() {
+fn configured_interface_needs_no_default_route() {
     let named = InterfaceName("eth0".to_owned());
     let start = start()
         .into_iter()

@@ -74,11 +74,11 @@ fn difference<'a>(
         while others.next_if(|(other, _)| *other < key).is_some() {}
         let theirs = others.next_if(|(other, _)| *other == key).map(|(_, theirs)| theirs);
         let is_known = move |warning| {
-            theirs.is_some_and(|it: &Arc<ServiceWarnings>| {
-                Arc::ptr_eq(it, ours) || it.uid == ours.uid && it.warnings.contains(warning)
+            theirs.is_some_and(|known: &Arc<ServiceWarnings>| {
+                Arc::ptr_eq(known, ours) || known.uid == ours.uid && known.warnings.contains(warning)
             })
         };
-        ours.warnings.iter().filter(move |it| !is_known(it)).map(move |it| (key, it))
+        ours.warnings.iter().filter(move |warning| !is_known(warning)).map(move |warning| (key, warning))
     })
 }
 
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn each_warning_is_reported_once_and_a_usual_one_after_ten_seconds() {
+    fn warning_is_reported_once_and_transient_one_is_delayed() {
         let (schedule, all) =
             (&mut WarningSchedule::default(), [ignored("a"), ignored("b"), WAITING]);
         assert_eq!(reported(schedule, 0, "1", &all), [ignored("a"), ignored("b")]);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_begins_again_after_a_pause_and_for_a_new_service_of_the_same_name() {
+    fn delay_restarts_after_pause_and_for_recreated_service() {
         let schedule = &mut WarningSchedule::default();
         for (seconds, uid, warnings) in
             [(0, "1", &[WAITING][..]), (5, "1", &[]), (6, "1", &[WAITING]), (15, "2", &[WAITING])]

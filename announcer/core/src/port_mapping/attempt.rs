@@ -40,7 +40,7 @@ pub(super) struct Task {
 impl Task {
     fn external_port(&self) -> u16 {
         let keeps_port = self.spec.allow_other_port || self.goal == Goal::Remove;
-        self.previous.filter(|_| keeps_port).map_or(self.key.port.port, |it| it.external_port)
+        self.previous.filter(|_| keeps_port).map_or(self.key.port.port, |grant| grant.external_port)
     }
 
     const fn limited_lease(&self) -> u32 {

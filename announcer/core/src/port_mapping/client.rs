@@ -63,7 +63,7 @@ impl Client {
         let outcomes = self.mappings.iter().filter_map(|(key, mapping)| {
             let mut outcome = mapping.outcome?;
             outcome.external_address =
-                outcome.grant.and_then(|it| self.routers.get(&it.method)?.external_address);
+                outcome.grant.and_then(|grant| self.routers.get(&grant.method)?.external_address);
             if outcome.external_address.is_some_and(|ip| !is_public(ip)) {
                 outcome.problem.get_or_insert(Problem::NoPublicAddress);
             }
@@ -94,8 +94,8 @@ impl Client {
         // A search may take seconds, and a VIP is kept only briefly for its removal.
         let removal = self
             .next_due(now)
-            .filter(|(_, it)| it.goal() == Goal::Remove)
-            .map(|(_, it)| it.next_method());
+            .filter(|(_, mapping)| mapping.goal() == Goal::Remove)
+            .map(|(_, mapping)| mapping.next_method());
         let cancelled = self.job.take_if(|job| {
             let delays_removal = matches!(job.kind, JobKind::Discovery(_))
                 && removal.is_some_and(|method| method != Some(job.method));
@@ -106,14 +106,14 @@ impl Client {
 
     /// Returns the mapping that has waited longest. Removals come first: they free external ports.
     fn next_due(&self, now: Time) -> Option<(&MappingKey, &Mapping)> {
-        let due = self.mappings.iter().filter(|(_, it)| it.due_at().is_some_and(|at| at <= now));
-        due.min_by_key(|(_, it)| (it.goal() != Goal::Remove, it.due_at()))
+        let due = self.mappings.iter().filter(|(_, mapping)| mapping.due_at().is_some_and(|at| at <= now));
+        due.min_by_key(|(_, mapping)| (mapping.goal() != Goal::Remove, mapping.due_at()))
     }
 
     /// Returns the next search for a router that has mappings, with one of them.
     fn next_search(&self) -> Option<(Time, Method, MappingKey)> {
         let searches = self.routers.iter().filter_map(|(method, router)| {
-            let (key, _) = self.mappings.iter().find(|(_, it)| it.is_granted_by(*method))?;
+            let (key, _) = self.mappings.iter().find(|(_, mapping)| mapping.is_granted_by(*method))?;
             Some((router.search_at, *method, *key))
         });
         searches.min()
@@ -174,9 +174,9 @@ impl Client {
     fn finish_discovery(&mut self, method: Method, discovery: &mut Discovery, now: Time) {
         if self.routers.entry(method).or_default().set_found(discovery.found.take(), now) {
             // Those that have failed keep their delay, or a router whose epoch never advances would be asked without pause.
-            let granted = self.mappings.values_mut().filter(|it| it.is_granted_by(method));
-            granted.for_each(|it| {
-                if it.failed_rounds == 0 { it.renew(now) } else { it.is_confirmed = false }
+            let granted = self.mappings.values_mut().filter(|mapping| mapping.is_granted_by(method));
+            granted.for_each(|mapping| {
+                if mapping.failed_rounds == 0 { mapping.renew(now) } else { mapping.is_confirmed = false }
             });
         }
     }
@@ -200,10 +200,10 @@ impl Client {
             Finished::Mapped { external_address, grant, .. } => {
                 router.set_external_address(*external_address);
                 // A router that has restarted unnoticed gives the same IDs again.
-                let same_id = |it: &&mut Mapping| {
-                    grant.pinhole.is_some() && it.grant.and_then(|it| it.pinhole) == grant.pinhole
+                let same_id = |mapping: &&mut Mapping| {
+                    grant.pinhole.is_some() && mapping.grant.and_then(|other| other.pinhole) == grant.pinhole
                 };
-                self.mappings.values_mut().filter(same_id).for_each(|it| it.is_confirmed = false);
+                self.mappings.values_mut().filter(same_id).for_each(|mapping| mapping.is_confirmed = false);
             }
             Finished::Failed(problem) => {
                 router.set_failed();
@@ -218,7 +218,7 @@ impl Client {
         }
         let [random, ..] = hash64(format!("{} {now:?}", task.key).as_bytes()).to_be_bytes();
         if let Some(mapping) = self.mappings.get_mut(&task.key) {
-            mapping.finish_attempt((method, task), finished, now, random);
+            mapping.finish_attempt(method, task, finished, now, random);
         }
     }
 }

@@ -127,9 +127,9 @@ impl Discovery {
         self.step = match std::mem::replace(&mut self.step, Step::Done) {
             Step::Announce(gateway) => {
                 let response = pcp::Response::decode(reply.data())
-                    .filter(|it| it.result != pcp::UNSUPP_VERSION);
-                self.found = response.map(|it| Router {
-                    epoch: Some(it.epoch),
+                    .filter(|response| response.result != pcp::UNSUPP_VERSION);
+                self.found = response.map(|response| Router {
+                    epoch: Some(response.epoch),
                     ..Router::new(Server::Pcp(gateway))
                 });
                 self.neighbor()
@@ -158,7 +158,7 @@ impl Discovery {
                     let answer = Answer::decode(reply.data());
                     let text = answer.text("NewExternalIPAddress");
                     router.external_address =
-                        text.map(|it| it.parse().unwrap_or(Ipv4Addr::UNSPECIFIED));
+                        text.map(|text| text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED));
                 }
                 self.neighbor()
             }

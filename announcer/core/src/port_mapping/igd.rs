@@ -37,7 +37,7 @@ impl Url {
     /// Parses an absolute URL; `None` for other schemes and for host names.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let uri = Uri::from_str(text).ok().filter(|it| it.scheme_str() == Some("http"))?;
+        let uri = Uri::from_str(text).ok().filter(|uri| uri.scheme_str() == Some("http"))?;
         let ip = uri.host()?.trim_matches(['[', ']']).parse().ok()?;
         let server = SocketAddr::new(ip, uri.port_u16().unwrap_or(80));
         Some(Self { server, path: uri.path_and_query()?.to_string() })
@@ -45,7 +45,7 @@ impl Url {
 
     /// Resolves `reference`. The result is on the same host: of a URL that names another one, only the path counts.
     fn join(&self, reference: &str) -> Option<Self> {
-        let same_host = Self::parse(reference).filter(|it| it.server.ip() == self.server.ip());
+        let same_host = Self::parse(reference).filter(|url| url.server.ip() == self.server.ip());
         let uri = if reference.starts_with('/') || reference.contains("://") {
             Uri::from_str(reference)
         } else {
@@ -72,14 +72,14 @@ pub fn services(description: &[u8], location: &Url, family: Family) -> Vec<Contr
     let text = String::from_utf8_lossy(description);
     let Some(document) = parse_xml(&text) else { return Vec::new() };
     let base = text_of(document.root(), "URLBase").and_then(Url::parse);
-    let base = base.filter(|it| it.server.ip() == location.server.ip());
+    let base = base.filter(|url| url.server.ip() == location.server.ip());
     let types: &[_] = if family == Family::V4 { &CONNECTION_SERVICES } else { &[FIREWALL_SERVICE] };
     let mut services = Vec::new();
     for &service_type in types {
-        let named = document.descendants().filter(|it| {
-            it.has_tag_name("serviceType") && it.text().map(str::trim) == Some(service_type)
+        let named = document.descendants().filter(|node| {
+            node.has_tag_name("serviceType") && node.text().map(str::trim) == Some(service_type)
         });
-        for control in named.take(MAX_SERVICES).filter_map(|it| text_of(it.parent()?, "controlURL"))
+        for control in named.take(MAX_SERVICES).filter_map(|node| text_of(node.parent()?, "controlURL"))
         {
             // URLBase may be wrong, so the location is tried as well.
             let urls = base.iter().chain([location]).filter_map(|base| base.join(control));
@@ -103,7 +103,7 @@ fn parse_xml(text: &str) -> Option<Document<'_>> {
 }
 
 fn text_of<'a>(parent: Node<'a, '_>, name: &str) -> Option<&'a str> {
-    parent.descendants().find(|it| it.has_tag_name(name))?.text().map(str::trim)
+    parent.descendants().find(|node| node.has_tag_name(name))?.text().map(str::trim)
 }
 
 /// A SOAP request.
@@ -155,12 +155,12 @@ impl Answer {
         if let Some(code) = text_of(document.root(), "errorCode") {
             return code.parse().map_or(Self::Missing, Self::Error);
         }
-        let value = |it: Node<'_, '_>| {
-            (it.tag_name().name().to_owned(), it.text().unwrap_or_default().trim().to_owned())
+        let value = |node: Node<'_, '_>| {
+            (node.tag_name().name().to_owned(), node.text().unwrap_or_default().trim().to_owned())
         };
-        let response = document.descendants().find(|it| it.tag_name().name().ends_with("Response"));
-        response.map_or(Self::Missing, |it| {
-            Self::Values(it.children().filter(Node::is_element).map(value).collect())
+        let response = document.descendants().find(|node| node.tag_name().name().ends_with("Response"));
+        response.map_or(Self::Missing, |response| {
+            Self::Values(response.children().filter(Node::is_element).map(value).collect())
         })
     }
 

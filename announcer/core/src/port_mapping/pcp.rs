@@ -96,7 +96,7 @@ impl Response {
         else {
             return None;
         };
-        let ip = octets::<16>(message, 44).map(|it| Ipv6Addr::from(it).to_canonical());
+        let ip = octets::<16>(message, 44).map(|bytes| Ipv6Addr::from(bytes).to_canonical());
         Some(Self {
             result,
             lifetime: u32::from_be_bytes(octets(message, 4)?),

@@ -56,18 +56,18 @@ pub(crate) fn statuses(
     }
     let status = |key: MappingKey| {
         let outcome = outcomes.get(&key);
-        let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |it| it.grant);
-        let told = outcome.and_then(|it| it.external_address).map(IpAddr::V4);
+        let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |outcome| outcome.grant);
+        let reported = outcome.and_then(|outcome| outcome.external_address).map(IpAddr::V4);
         let external_address = match key.vip.ip() {
-            IpAddr::V4(_) => told.or_else(|| service.proxy_ingress.first().map(|it| it.ip)),
+            IpAddr::V4(_) => reported.or_else(|| service.proxy_ingress.first().map(|ingress| ingress.ip)),
             ip @ IpAddr::V6(_) => Some(ip),
         };
         PortMappingStatus {
             internal: key.to_string(),
             external_address: grant.and(external_address),
-            external_port: grant.map(|it| it.external_port),
-            method: grant.map(|it| it.method.name().to_owned()),
-            problem: outcome.and_then(|it| it.problem).map(|it| it.to_string()),
+            external_port: grant.map(|grant| grant.external_port),
+            method: grant.map(|grant| grant.method.name().to_owned()),
+            problem: outcome.and_then(|outcome| outcome.problem).map(|problem| problem.to_string()),
         }
     };
     keys.into_iter().map(status).collect()

@@ -25,7 +25,7 @@ fn forwardable(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKe
 }
 
 fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
-    let requested = eligible.service.options.port_mapping.as_ref().is_some_and(|it| it.requested);
+    let requested = eligible.service.options.port_mapping.as_ref().is_some_and(|options| options.requested);
     if !(requested && config.port_mapping && config.arp) {
         return BTreeSet::new();
     }
@@ -35,7 +35,7 @@ fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKe
 /// Returns the record of a Service without entries for other addresses, as in a copied manifest.
 fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
     let options = eligible.service.options.port_mapping.as_ref().filter(|_| config.arp);
-    let mut recorded = options.map(|it| parse_record(&it.record)).unwrap_or_default();
+    let mut recorded = options.map(|options| parse_record(&options.record)).unwrap_or_default();
     recorded.retain(|key, _| eligible.vips().any(|vip| vip == key.vip));
     recorded
 }
@@ -142,7 +142,7 @@ fn status(
 ) -> (Option<Ingress>, Option<String>) {
     let Some(options) = &eligible.service.options.port_mapping else { return (None, None) };
     let (wanted, mut grants) = (wanted(eligible, config), recorded(eligible, config));
-    grants.retain(|key, _| outcomes.get(key).is_none_or(|it| it.grant.is_some()));
+    grants.retain(|key, _| outcomes.get(key).is_none_or(|outcome| outcome.grant.is_some()));
     grants.extend(wanted.iter().filter_map(|key| Some((*key, outcomes.get(key)?.grant?))));
     let mut address = eligible.service.proxy_ingress.first().map(|entry| entry.ip);
     let mut ports = Vec::new();
@@ -150,9 +150,9 @@ fn status(
         grants.iter().filter(|(key, _)| key.vip.ip().is_ipv4() && wanted.contains(key))
     {
         ports.push(ServicePort { port: grant.external_port, ..key.port });
-        if let Some(told) = outcomes.get(key).and_then(|it| it.external_address) {
+        if let Some(reported) = outcomes.get(key).and_then(|outcome| outcome.external_address) {
             // A firewall without NAT tells the VIP itself.
-            address = (is_public(told) && told != key.vip.ip()).then_some(told.into());
+            address = (is_public(reported) && reported != key.vip.ip()).then_some(reported.into());
         }
     }
     // Without `ipMode`, kube-proxy and this program would take the router's address for one of the Service. Only an entry that
@@ -183,7 +183,7 @@ fn failure(eligible: &EligibleService<'_>, outcomes: &Outcomes, config: &Config)
 
 /// Describes what is wrong with the request for port mappings.
 fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
-    let options = eligible.service.options.port_mapping.as_ref().filter(|it| it.requested)?;
+    let options = eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))
     } else if !config.arp {

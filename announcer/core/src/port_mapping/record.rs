@@ -79,10 +79,10 @@ impl MappingKey {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (address, name) = text.split_once('/')?;
-        let address = address.parse::<SocketAddr>().ok().filter(|it| it.port() != 0)?;
+        let address = address.parse::<SocketAddr>().ok().filter(|address| address.port() != 0)?;
         let protocol = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp]
             .into_iter()
-            .find(|it| it.to_string() == name)?;
+            .find(|protocol| protocol.to_string() == name)?;
         Some(Self {
             vip: Vip::new(address.ip()).ok()?,
             port: ServicePort { protocol, port: address.port() },
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_is_read_as_written_without_invalid_entries() {
+    fn record_round_trips_without_invalid_entries() {
         let valid = "192.0.2.1:80/TCP UPnP 81 permanent, 192.0.2.1:53/UDP NAT-PMP 53, [2001:db8::1]:8443/TCP UPnP 8443 pinhole=7";
         let record = format!("192.0.2.1:0/TCP PCP 1,,192.0.2.1:1/TCP PCP 0, text, {valid} later=1");
         assert_eq!(format_record(&parse_record(&record)), valid);

@@ -1,5 +1,5 @@
-mod bench;
-mod conversations;
+mod harness;
+mod requests;
 mod router;
 mod simulation;
 mod wire;

@@ -72,12 +72,12 @@ impl SimulatedDrain {
     /// [`UnknownNodeError`]: no interface and no list of nodes has it, so that nothing can be said.
     pub fn new(status: &Status, node: &str) -> Result<Self, UnknownNodeError> {
         let members = status.members.iter().map(|member| member.node.as_str());
-        let routed = status.routed.iter().flat_map(|it| it.nodes.iter().map(|it| it.node.as_str()));
-        let owners = status.claims.iter().filter_map(|claim| claim.owner.as_deref());
+        let routed = status.routed.iter().flat_map(|address| address.nodes.iter().map(|announcer| announcer.node.as_str()));
+        let owners = status.claims.iter().filter_map(|group| group.owner.as_deref());
         let known: BTreeSet<&str> =
             members.chain(routed).chain(owners).chain([status.node.as_str()]).collect();
         // Of many nodes that announce an address only the first are listed.
-        let all_listed = status.routed.iter().all(|it| it.nodes.len() == it.node_count);
+        let all_listed = status.routed.iter().all(|address| address.nodes.len() == address.node_count);
         if !known.contains(node) && all_listed {
             return Err(UnknownNodeError {
                 node: node.to_owned(),
@@ -85,8 +85,8 @@ impl SimulatedDrain {
                 known: known.into_iter().collect::<Vec<_>>().join(", "),
             });
         }
-        let owned = status.claims.iter().filter(|claim| claim.owner.as_deref() == Some(node));
-        let owned = owned.flat_map(|claim| owned_addresses(claim, node));
+        let owned = status.claims.iter().filter(|group| group.owner.as_deref() == Some(node));
+        let owned = owned.flat_map(|group| owned_addresses(group, node));
         let routed = status.routed.iter().filter_map(|address| routed_address(address, node));
         Ok(Self {
             drained: node.to_owned(),
@@ -99,58 +99,58 @@ impl SimulatedDrain {
 
 /// Returns the addresses of a VIP group that `node` owns.
 fn owned_addresses<'a>(
-    claim: &'a VipGroupStatus,
+    group: &'a VipGroupStatus,
     node: &'a str,
 ) -> impl Iterator<Item = DrainedAddress> {
-    let when = claim.next.as_ref().map(|_| move_time(claim));
+    let when = group.next.as_ref().map(|_| move_time(group));
     let why = match when {
         Some(MoveTime::Cordoned) => format!("as soon as {node} is cordoned"),
-        Some(MoveTime::Stopped) => stopped_reason(claim, node),
-        None => no_next_reason(claim, node),
+        Some(MoveTime::Stopped) => stopped_reason(group, node),
+        None => no_next_reason(group, node),
     };
-    claim.addresses.iter().map(move |address| DrainedAddress {
+    group.addresses.iter().map(move |address| DrainedAddress {
         address: address.address,
         services: address.services.clone(),
-        role: claim.role,
-        link: Some(claim.link.clone()),
-        claim: Some(claim.claim.clone()),
-        next: claim.next.clone(),
+        role: group.role,
+        link: Some(group.link.clone()),
+        claim: Some(group.claim.clone()),
+        next: group.next.clone(),
         when,
         why: why.clone(),
     })
 }
 
 /// Returns when the group moves to its next owner: a cordoned node hands Services over to a healthy one at once.
-fn move_time(claim: &VipGroupStatus) -> MoveTime {
-    let healthy = claim.role.health_word(NodeHealth::HEALTHY);
-    match claim.role {
-        Role::Services if claim.next_standing.as_deref() == Some(healthy) => MoveTime::Cordoned,
+fn move_time(group: &VipGroupStatus) -> MoveTime {
+    let healthy = group.role.health_word(NodeHealth::HEALTHY);
+    match group.role {
+        Role::Services if group.next_standing.as_deref() == Some(healthy) => MoveTime::Cordoned,
         Role::Services | Role::ControlPlane => MoveTime::Stopped,
     }
 }
 
-fn stopped_reason(claim: &VipGroupStatus, node: &str) -> String {
+fn stopped_reason(group: &VipGroupStatus, node: &str) -> String {
     let stops = format!("when kube-vip on {node} stops");
-    match (claim.role, &claim.next, &claim.next_standing) {
-        (Role::Services, Some(next), Some(standing)) => {
-            format!("{stops}: {next} is {standing}, so a cordon alone does not move it")
+    match (group.role, &group.next, &group.next_standing) {
+        (Role::Services, Some(next), Some(health)) => {
+            format!("{stops}: {next} is {health}, so a cordon alone does not move it")
         }
         (Role::ControlPlane, ..) => format!("{stops}: a cordon does not move the control plane"),
         _ => stops,
     }
 }
 
-fn no_next_reason(claim: &VipGroupStatus, node: &str) -> String {
-    let reason = claim.no_next.as_deref();
+fn no_next_reason(group: &VipGroupStatus, node: &str) -> String {
+    let reason = group.no_next.as_deref();
     let is = |expected: NoSuccessorReason| reason == Some(expected.label());
     if is(NoSuccessorReason::NoMember) {
-        format!("no other node is heard on {}", claim.link)
+        format!("no other node is heard on {}", group.link)
     } else if is(NoSuccessorReason::NoCandidate) {
         format!(
             "the other nodes on {} announce other addresses: they have another cluster, instance_name or Lease name",
-            claim.link
+            group.link
         )
-    } else if is(NoSuccessorReason::NoEndpoint) && claim.role == Role::Services {
+    } else if is(NoSuccessorReason::NoEndpoint) && group.role == Role::Services {
         format!(
             "no node but {node} has a ready pod of it, which externalTrafficPolicy Local needs; it follows the pods when \
              they start elsewhere"
@@ -165,13 +165,13 @@ fn no_next_reason(claim: &VipGroupStatus, node: &str) -> String {
 
 /// Returns a routed address that `node` announces, with the healthiest of the others; `None` if it does not announce it.
 fn routed_address(routed: &RoutedAddressStatus, node: &str) -> Option<DrainedAddress> {
-    let is_listed = routed.nodes.iter().any(|it| it.node == node);
+    let is_listed = routed.nodes.iter().any(|announcer| announcer.node == node);
     let all_listed = routed.nodes.len() == routed.node_count;
     if routed.node_count > 0 && all_listed && !is_listed {
         return None;
     }
     let others: Vec<&str> =
-        routed.nodes.iter().map(|it| it.node.as_str()).filter(|other| *other != node).collect();
+        routed.nodes.iter().map(|announcer| announcer.node.as_str()).filter(|other| *other != node).collect();
     let unlisted = routed.node_count.saturating_sub(1).saturating_sub(others.len());
     let why = match (others.as_slice(), unlisted) {
         ([], _) if routed.node_count == 0 => {
@@ -199,8 +199,8 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    /// What n1 answers: `claims` and `routed`, and hellos of n2 and n3.
-    fn status(claims: &[Value], routed: &[Value]) -> Status {
+    /// What n1 answers: `groups` and `routed`, and hellos of n2 and n3.
+    fn status(groups: &[Value], routed: &[Value]) -> Status {
         let member = |node: &str| {
             json!({
                 "node": node, "instance": "svc", "link": "eth0", "heardSeconds": 0.1, "intervalSeconds": 1.0,
@@ -208,42 +208,42 @@ mod tests {
             })
         };
         let answer = json!({
-            "node": "n1", "instance": "svc", "links": [], "claims": claims, "members": [member("n2"), member("n3")],
+            "node": "n1", "instance": "svc", "links": [], "claims": groups, "members": [member("n2"), member("n3")],
             "services": [], "routed": routed, "notes": [],
         });
         serde_json::from_value(answer).unwrap()
     }
 
     /// A group that n1 owns, with the fields of `more` beside or instead of the usual ones.
-    fn claim(address: &str, more: &Value) -> Value {
-        let mut claim = json!({
+    fn group(address: &str, more: &Value) -> Value {
+        let mut group = json!({
             "claim": format!("vip:{address}"), "link": "eth0", "role": "services", "owner": "n1", "ours": true,
             "addresses": [{"address": address, "services": ["default/web"], "here": true}], "ownerSilent": false,
             "sinceSeconds": 1.0, "cause": null, "why": null, "next": null, "epoch": 1,
         });
-        let (Some(fields), Some(more)) = (claim.as_object_mut(), more.as_object()) else {
+        let (Some(fields), Some(more)) = (group.as_object_mut(), more.as_object()) else {
             panic!("not an object")
         };
         fields.extend(more.clone());
-        claim
+        group
     }
 
-    fn drained(claims: &[Value], routed: &[Value], node: &str) -> Vec<DrainedAddress> {
-        SimulatedDrain::new(&status(claims, routed), node).unwrap().addresses
+    fn drained(groups: &[Value], routed: &[Value], node: &str) -> Vec<DrainedAddress> {
+        SimulatedDrain::new(&status(groups, routed), node).unwrap().addresses
     }
 
     #[test]
-    fn services_move_with_the_cordon_only_to_a_healthy_node() {
-        let to = |standing: &str| json!({"next": "n2", "nextStanding": standing});
+    fn cordon_moves_services_only_to_healthy_node() {
+        let to = |health: &str| json!({"next": "n2", "nextStanding": health});
         let control_plane = json!({"role": "controlPlane", "next": "n3", "nextStanding": "fit"});
-        let claims = [
-            claim("192.0.2.1", &to("fit")),
-            claim("192.0.2.2", &to("spared")),
-            claim("192.0.2.3", &control_plane),
-            claim("192.0.2.4", &json!({"owner": "n2", "ours": false, "next": "n3"})),
+        let groups = [
+            group("192.0.2.1", &to("fit")),
+            group("192.0.2.2", &to("spared")),
+            group("192.0.2.3", &control_plane),
+            group("192.0.2.4", &json!({"owner": "n2", "ours": false, "next": "n3"})),
         ];
-        let found = drained(&claims, &[], "n1");
-        let moves: Vec<_> = found.iter().map(|it| (it.next.as_deref(), it.when)).collect();
+        let found = drained(&groups, &[], "n1");
+        let moves: Vec<_> = found.iter().map(|moved| (moved.next.as_deref(), moved.when)).collect();
         let expected = [
             (Some("n2"), Some(MoveTime::Cordoned)),
             (Some("n2"), Some(MoveTime::Stopped)),
@@ -251,11 +251,11 @@ mod tests {
         ];
         assert_eq!(moves, expected);
         assert!(found[1].why.contains("n2 is spared"), "{found:?}");
-        assert_eq!(drained(&claims, &[], "n3"), []);
+        assert_eq!(drained(&groups, &[], "n3"), []);
     }
 
     #[test]
-    fn an_address_that_goes_nowhere_has_the_reason() {
+    fn address_without_successor_has_reason() {
         for (label, part) in [
             ("noNode", "no other node is heard on eth0"),
             ("noCandidate", "announce other addresses"),
@@ -263,14 +263,14 @@ mod tests {
             ("lease", "the node that acquires the Lease"),
             ("of a later version", "no other node can take it"),
         ] {
-            let found = drained(&[claim("192.0.2.1", &json!({"noNext": label}))], &[], "n1");
+            let found = drained(&[group("192.0.2.1", &json!({"noNext": label}))], &[], "n1");
             assert_eq!((found[0].next.as_deref(), found[0].when), (None, None));
             assert!(found[0].why.contains(part), "{found:?}");
         }
     }
 
     #[test]
-    fn a_routed_address_stays_with_the_other_nodes() {
+    fn routed_address_stays_with_the_other_nodes() {
         let routed = |names: &[&str], count: usize| {
             let nodes: Vec<_> =
                 names.iter().map(|node| json!({"node": node, "standing": "fit"})).collect();
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_node_is_an_error_that_names_the_known_ones() {
+    fn unknown_node_error_lists_known_nodes() {
         let error = SimulatedDrain::new(&status(&[], &[]), "n9").unwrap_err().to_string();
         assert!(error.contains("\"n9\"") && error.contains("n1, n2, n3"), "{error}");
     }

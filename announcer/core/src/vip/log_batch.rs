@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_single_item_is_logged_soon_with_its_name() {
+    fn single_item_is_logged_soon_with_its_name() {
         let mut batcher = LogBatcher::default();
         log(&mut batcher, 10_000, "taken", "vip:192.0.2.1");
         assert_eq!(logged(&mut batcher, 20_000), [(10_050, "1 taken: vip:192.0.2.1".to_owned())]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_a_thousand_is_one_line_for_each_kind() {
+    fn burst_of_a_thousand_is_one_line_for_each_kind() {
         let mut batcher = LogBatcher::default();
         for number in 0..1_000 {
             log(&mut batcher, 10_000 + number / 50, "taken", &format!("c{number}"));
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_sums_addresses_up_and_has_the_longest_time() {
+    fn line_sums_addresses_and_has_longest_duration() {
         let mut batcher = LogBatcher::default();
         for duration in [0, 120, 80] {
             let duration = Duration::from_millis(duration);

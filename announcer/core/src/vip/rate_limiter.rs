@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permits_a_burst_and_then_the_sustained_rate() {
+    fn limiter_permits_burst_then_sustained_rate() {
         let mut rate_limiter = RateLimiter::default();
         let now = Time::at(Duration::from_secs(7));
         assert_eq!(

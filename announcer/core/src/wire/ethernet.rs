@@ -92,7 +92,7 @@ mod tests {
         [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02, 0, 0, 0, 0, 0x0a, 0x08, 0x06, 0xde, 0xad];
 
     #[test]
-    fn a_header_is_read_and_written_as_it_stands_on_the_wire() {
+    fn header_encoding_round_trips() {
         let (header, payload) = Header::decode(&FRAME).unwrap();
         assert_eq!(header.destination, MacAddress::BROADCAST);
         assert_eq!(header.source, MacAddress::new([2, 0, 0, 0, 0, 0x0a]));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_ends_inside_its_header_is_refused() {
+    fn truncated_header_is_rejected() {
         for length in 0..HEADER_LENGTH {
             assert_eq!(Header::decode(&FRAME[..length]), Err(DecodeHeaderError::Short { length }));
         }

@@ -1,6 +1,9 @@
 //! Neighbor Discovery for IPv6 over Ethernet (RFC 4861): the unsolicited advertisement that moves an address, the
 //! solicitation that asks who has it, and a decoder for both.
 //!
+//! Packets with IPv6 extension headers are rejected: hosts must drop fragments (RFC 6980 section 5), and no host needs
+//! another extension header for these messages.
+//!
 //! Both messages, RFC 4861 sections 4.3 and 4.4; only an advertisement has the flags:
 //!
 //! ```text
@@ -69,8 +72,6 @@ pub(crate) const fn multicast_mac(group: Ipv6Addr) -> MacAddress {
     let [.., a, b, c, d] = group.octets();
     MacAddress::new([0x33, 0x33, a, b, c, d])
 }
-
-// Neighbor advertisements (RFC 4861 section 4.4).
 
 /// Length in bytes of the frame of an unsolicited advertisement: Ethernet, IPv6, ICMPv6 and one option of 8.
 pub const ADVERTISEMENT_FRAME_LENGTH: usize =
@@ -162,11 +163,7 @@ impl NeighborAdvertisement {
     }
 }
 
-// Common parts of neighbor solicitations and advertisements: IPv6 header (RFC 8200 section 3), checksum and options.
-//
-// Packets with extension headers are rejected: hosts must drop fragments (RFC 6980 section 5), and no host needs
-// another extension header for these messages.
-
+/// Length of the IPv6 header in bytes (RFC 8200 section 3).
 const IPV6_HEADER_LENGTH: usize = 40;
 /// Length of the ICMPv6 message in bytes, without options.
 const NDP_MESSAGE_LENGTH: usize = 24;
@@ -255,7 +252,7 @@ impl<'a> ParsedPacket<'a> {
         Ok(Self { source, destination, icmpv6_type, flags, target, options })
     }
 
-    /// Validates all options and returns the link-layer address in the first option of type `wanted` that has the
+    /// Validates all options and returns the link-layer address in the first option of `wanted_type` that has the
     /// length of an Ethernet address.
     fn link_layer(&self, wanted_type: u8) -> Result<Option<MacAddress>, DecodeNdpError> {
         let mut found = None;
@@ -345,26 +342,24 @@ fn expect_field(
     if found == valid { Ok(()) } else { Err(DecodeNdpError::Field { field, offset, found }) }
 }
 
-// Router solicitations and advertisements (RFC 4861 sections 4.1 and 4.2), as far as BGP peers on a link discover each
-// other by them. Without IPv6 header and checksum: an ICMPv6 socket adds both.
-//
-// ```text
-//  solicitation                                                       advertisement
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |  Type (133)   |   Code (0)    |          Checksum             |  |  Type (134)   |   Code (0)    |          Checksum             |
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |                            Reserved                           |  | Cur Hop Limit |M|O|  Reserved |       Router Lifetime         |
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//                                                                    |                         Reachable Time                        |
-//                                                                    +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//                                                                    |                          Retrans Timer                        |
-//                                                                    +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// ```
-
 /// Link-local all-routers multicast address (RFC 4291 section 2.7.1).
 pub const ALL_ROUTERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 2);
 
-/// Router solicitation.
+/// Router solicitation. BGP peers on a link discover each other by it and by the advertisement (RFC 4861 sections 4.1
+/// and 4.2). Without IPv6 header and checksum: an ICMPv6 socket adds both.
+///
+/// ```text
+///  solicitation                                                       advertisement
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |  Type (133)   |   Code (0)    |          Checksum             |  |  Type (134)   |   Code (0)    |          Checksum             |
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |                            Reserved                           |  | Cur Hop Limit |M|O|  Reserved |       Router Lifetime         |
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+  +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+///                                                                    |                         Reachable Time                        |
+///                                                                    +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+///                                                                    |                          Retrans Timer                        |
+///                                                                    +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// ```
 pub const ROUTER_SOLICITATION: [u8; 8] = [133, 0, 0, 0, 0, 0, 0, 0];
 /// Router advertisement with a lifetime of zero, so that hosts do not use this node as their default router.
 pub const ROUTER_ADVERTISEMENT: [u8; 16] = [134, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
@@ -389,8 +384,6 @@ pub const fn classify_sender(message: &[u8]) -> Option<SenderKind> {
         _ => None,
     }
 }
-
-// Neighbor solicitations (RFC 4861 section 4.3).
 
 /// Neighbor solicitation with the addresses of its IPv6 header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -75,8 +75,6 @@ pub(crate) const fn nfgenmsg(family: u8) -> [u8; NFGENMSG_LENGTH] {
     [family, 0, 0, 0]
 }
 
-// Encoder and decoder for netlink attributes (`struct nlattr`).
-
 /// Type bit for nested attributes (`NLA_F_NESTED`).
 const NLA_F_NESTED: u16 = 0x8000;
 /// Bits of the type field without flags (`NLA_TYPE_MASK`).
@@ -188,18 +186,16 @@ pub(crate) fn parse_string(value: &[u8]) -> String {
     String::from_utf8_lossy(&octets).into_owned()
 }
 
-// Decoder for netlink datagrams from the kernel.
-//
-// An acknowledgement or error (`struct nlmsgerr`, netlink(7)) follows the 16 bytes of `nlmsghdr`:
-//
-// ```text
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |    0, or the negative error number, in host order             |
-// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-// |    the request that it answers, complete in case of an error ...
-// ```
-
-/// One netlink message.
+/// One netlink message from the kernel.
+///
+/// An acknowledgement or error (`struct nlmsgerr`, netlink(7)) follows the 16 bytes of `nlmsghdr`:
+///
+/// ```text
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |    0, or the negative error number, in host order             |
+/// +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
+/// |    the request that it answers, complete in case of an error ...
+/// ```
 #[derive(Debug, Clone, Copy)]
 pub struct RawMessage<'a> {
     /// `nlmsg_type`.

@@ -13,25 +13,25 @@ fn at(seconds: u64) -> Time {
 }
 
 /// A pool whose backends are all up, and its open connections.
-struct Bench {
+struct Harness {
     pool: BackendPool,
     open: Vec<(SocketAddr, Time)>,
 }
 
-impl Bench {
+impl Harness {
     fn new(weights: &[u16], change: impl FnOnce(&mut LoadBalancerConfig)) -> Self {
         let frontend = Frontend { protocol: Protocol::Tcp, port: 8443 };
         let mut config =
             LoadBalancerConfig::new("lb".to_owned(), frontend, Backends::Configured(Vec::new()));
         change(&mut config);
-        let mut bench = Self { pool: BackendPool::new(config), open: Vec::new() };
-        bench.set_weights(at(0), weights);
-        (0..weights.len()).for_each(|number| bench.set_health(at(0), number, true));
-        bench
+        let mut harness = Self { pool: BackendPool::new(config), open: Vec::new() };
+        harness.set_weights(at(0), weights);
+        (0..weights.len()).for_each(|number| harness.set_health(at(0), number, true));
+        harness
     }
 
     fn set_weights(&mut self, now: Time, weights: &[u16]) {
-        let weights = weights.iter().enumerate().map(|(number, it)| (backend(number), *it));
+        let weights = weights.iter().enumerate().map(|(number, weight)| (backend(number), *weight));
         self.pool.update(now, self.pool.config().clone(), &weights.collect());
     }
 
@@ -66,7 +66,7 @@ impl Bench {
     }
 
     fn counts(&self) -> Vec<u32> {
-        self.pool.backend_statuses().iter().map(|it| it.connections).collect()
+        self.pool.backend_statuses().iter().map(|status| status.connections).collect()
     }
 
     /// Returns how many of `count` short connections each backend gets.
@@ -75,7 +75,7 @@ impl Bench {
         for _ in 0..count {
             let address = self.pool.choose(now, &[]).unwrap();
             self.pool.release_backend(address);
-            let number = (0..got.len()).find(|it| backend(*it) == address).unwrap();
+            let number = (0..got.len()).find(|index| backend(*index) == address).unwrap();
             got[number] += 1;
         }
         got
@@ -83,152 +83,152 @@ impl Bench {
 }
 
 #[test]
-fn both_algorithms_follow_the_weights_with_long_and_short_connections() {
+fn both_algorithms_follow_weights() {
     for algorithm in [Algorithm::LeastConnections, Algorithm::RoundRobin] {
-        let mut bench = Bench::new(&[1, 3, 0], |it| it.algorithm = algorithm);
-        assert_eq!(bench.short_connections(at(1), 400), [100, 300, 0], "{algorithm:?}");
-        bench.connect(at(1), 400);
-        assert_eq!(bench.counts(), [100, 300, 0], "{algorithm:?}");
+        let mut harness = Harness::new(&[1, 3, 0], |config| config.algorithm = algorithm);
+        assert_eq!(harness.short_connections(at(1), 400), [100, 300, 0], "{algorithm:?}");
+        harness.connect(at(1), 400);
+        assert_eq!(harness.counts(), [100, 300, 0], "{algorithm:?}");
     }
 }
 
 #[test]
-fn only_least_connections_fills_a_backend_that_comes_back() {
+fn only_least_connections_refills_recovered_backend() {
     for (algorithm, expected) in
         [(Algorithm::LeastConnections, [10, 10]), (Algorithm::RoundRobin, [15, 5])]
     {
-        let mut bench = Bench::new(&[1, 1], |it| it.algorithm = algorithm);
-        bench.set_health(at(1), 1, false);
-        bench.connect(at(1), 10);
-        bench.set_health(at(2), 1, true);
-        bench.connect(at(2), 10);
-        assert_eq!(bench.counts(), expected, "{algorithm:?}");
+        let mut harness = Harness::new(&[1, 1], |config| config.algorithm = algorithm);
+        harness.set_health(at(1), 1, false);
+        harness.connect(at(1), 10);
+        harness.set_health(at(2), 1, true);
+        harness.connect(at(2), 10);
+        assert_eq!(harness.counts(), expected, "{algorithm:?}");
     }
 }
 
 #[test]
-fn the_first_check_decides_and_later_ones_count_in_a_row() {
-    let mut bench = Bench::new(&[], |it| (it.health_check.rise, it.health_check.fall) = (3, 2));
-    bench.set_weights(at(0), &[1]);
-    assert!(bench.pool.has_usable_backend());
+fn first_check_decides_then_rise_and_fall_apply() {
+    let mut harness = Harness::new(&[], |config| (config.health_check.rise, config.health_check.fall) = (3, 2));
+    harness.set_weights(at(0), &[1]);
+    assert!(harness.pool.has_usable_backend());
     let changes =
         [false, true, true, false, true, true, true, false, true, false, false].map(|ok| {
-            bench.pool.record_check(at(1), backend(0), ok.then_some(()).ok_or_else(String::new))
+            harness.pool.record_check(at(1), backend(0), ok.then_some(()).ok_or_else(String::new))
         });
-    let changed: Vec<_> = (0..).zip(changes).filter_map(|(at, it)| Some((at, it?))).collect();
+    let changed: Vec<_> = (0..).zip(changes).filter_map(|(at, change)| Some((at, change?))).collect();
     assert_eq!(changed, [(0, BackendState::Down), (6, BackendState::Up), (10, BackendState::Down)]);
-    assert_eq!((bench.pool.has_usable_backend(), bench.pool.choose(at(1), &[])), (false, None));
+    assert_eq!((harness.pool.has_usable_backend(), harness.pool.choose(at(1), &[])), (false, None));
 }
 
 #[test]
-fn an_unchecked_backend_and_one_that_has_just_failed_are_the_last_choice() {
-    let mut bench = Bench::new(&[1, 1], |_| {});
-    bench.set_weights(at(1), &[1, 1, 1]);
-    bench.pool.record_connect_failure(at(1), backend(0));
-    assert_eq!(bench.short_connections(at(1), 10), [0, 10, 0]);
-    assert_eq!(bench.short_connections(at(2), 10), [5, 5, 0]);
-    assert_eq!(bench.pool.choose(at(1), &[backend(1)]), Some(backend(2)));
-    assert_eq!(bench.pool.choose(at(1), &[backend(1), backend(2)]), Some(backend(0)));
-    assert_eq!(bench.pool.choose(at(1), &[0, 1, 2].map(backend)), None);
+fn unchecked_or_just_failed_backend_is_chosen_last() {
+    let mut harness = Harness::new(&[1, 1], |_| {});
+    harness.set_weights(at(1), &[1, 1, 1]);
+    harness.pool.record_connect_failure(at(1), backend(0));
+    assert_eq!(harness.short_connections(at(1), 10), [0, 10, 0]);
+    assert_eq!(harness.short_connections(at(2), 10), [5, 5, 0]);
+    assert_eq!(harness.pool.choose(at(1), &[backend(1)]), Some(backend(2)));
+    assert_eq!(harness.pool.choose(at(1), &[backend(1), backend(2)]), Some(backend(0)));
+    assert_eq!(harness.pool.choose(at(1), &[0, 1, 2].map(backend)), None);
 }
 
 #[test]
-fn the_weight_of_a_backend_that_comes_back_grows_during_the_slow_start() {
-    let mut bench = Bench::new(&[1, 1], |it| it.slow_start = Duration::from_secs(40));
-    bench.set_health(at(100), 1, false);
-    bench.set_health(at(100), 1, true);
-    assert_eq!(bench.short_connections(at(110), 500), [400, 100]);
-    assert_eq!(bench.short_connections(at(140), 500), [250, 250]);
+fn slow_start_grows_weight_of_recovered_backend() {
+    let mut harness = Harness::new(&[1, 1], |config| config.slow_start = Duration::from_secs(40));
+    harness.set_health(at(100), 1, false);
+    harness.set_health(at(100), 1, true);
+    assert_eq!(harness.short_connections(at(110), 500), [400, 100]);
+    assert_eq!(harness.short_connections(at(140), 500), [250, 250]);
 }
 
 #[test]
-fn a_flooding_client_leaves_room_for_others() {
+fn flooding_client_leaves_room_for_others() {
     let flood = |pool: &mut BackendPool, last: u8| {
         let client = IpAddr::from([198, 51, 100, last]);
         (0..)
             .map(|count| (count, pool.admit(client)))
-            .find_map(|(count, it)| Some((count, it.err()?)))
+            .find_map(|(count, admission)| Some((count, admission.err()?)))
     };
-    let mut pool = Bench::new(&[1], |it| it.max_connections = 64).pool;
+    let mut pool = Harness::new(&[1], |config| config.max_connections = 64).pool;
     let admitted = [1, 2, 3].map(|last| flood(&mut pool, last).unwrap());
     assert_eq!(admitted, [32, 16, 8].map(|count| (count, Refusal::ClientLimit)));
-    let limits = |it: &mut LoadBalancerConfig| {
-        (it.max_connections, it.max_connections_per_client) = (64, Some(40));
+    let limits = |config: &mut LoadBalancerConfig| {
+        (config.max_connections, config.max_connections_per_client) = (64, Some(40));
     };
-    let mut pool = Bench::new(&[1], limits).pool;
+    let mut pool = Harness::new(&[1], limits).pool;
     assert_eq!(flood(&mut pool, 1), Some((40, Refusal::ClientLimit)));
     assert_eq!(flood(&mut pool, 2), Some((24, Refusal::Limit)));
     pool.release_client(CLIENT);
     assert_eq!(pool.admit(CLIENT), Ok(()));
 }
 
-fn draining(weights: &[u16]) -> Bench {
-    Bench::new(weights, |it| it.drain_time = Some(Duration::from_secs(10)))
+fn draining(weights: &[u16]) -> Harness {
+    Harness::new(weights, |config| config.drain_time = Some(Duration::from_secs(10)))
 }
 
 #[test]
-fn a_backend_that_goes_loses_its_connections_evenly() {
+fn leaving_backend_is_drained_evenly() {
     for remove in [false, true] {
-        let mut bench = draining(&[1, 1, 1]);
-        bench.connect(at(1), 90);
+        let mut harness = draining(&[1, 1, 1]);
+        harness.connect(at(1), 90);
         if remove {
-            bench.set_weights(at(10), &[1, 1])
+            harness.set_weights(at(10), &[1, 1])
         } else {
-            bench.set_health(at(10), 2, false)
+            harness.set_health(at(10), 2, false)
         }
         for second in 11..=20 {
-            assert_eq!(bench.drain(at(second)), 3, "second {second}");
-            bench.connect(at(second), 3);
+            assert_eq!(harness.drain(at(second)), 3, "second {second}");
+            harness.connect(at(second), 3);
         }
-        assert_eq!(bench.counts()[..2], [45, 45]);
-        assert_eq!(bench.counts().len(), if remove { 2 } else { 3 });
-        assert!(!bench.pool.continue_drains(at(30)));
+        assert_eq!(harness.counts()[..2], [45, 45]);
+        assert_eq!(harness.counts().len(), if remove { 2 } else { 3 });
+        assert!(!harness.pool.continue_drains(at(30)));
     }
 }
 
 #[test]
-fn a_backend_that_comes_back_takes_its_share_evenly() {
-    let mut bench = draining(&[1, 1, 1]);
-    bench.set_health(at(1), 2, false);
-    bench.connect(at(1), 120);
-    bench.set_health(at(10), 2, true);
+fn recovered_backend_regains_share_evenly() {
+    let mut harness = draining(&[1, 1, 1]);
+    harness.set_health(at(1), 2, false);
+    harness.connect(at(1), 120);
+    harness.set_health(at(10), 2, true);
     for second in 11..=20 {
-        assert_eq!(bench.drain(at(second)), 4, "second {second}");
-        bench.connect(at(second), 4);
+        assert_eq!(harness.drain(at(second)), 4, "second {second}");
+        harness.connect(at(second), 4);
     }
-    assert_eq!((bench.counts(), bench.drain(at(21))), (vec![40, 40, 40], 0));
+    assert_eq!((harness.counts(), harness.drain(at(21))), (vec![40, 40, 40], 0));
 }
 
 #[test]
-fn a_backend_takes_its_share_after_its_slow_start() {
-    let times = |it: &mut LoadBalancerConfig| {
-        (it.slow_start, it.drain_time) = (Duration::from_secs(60), Some(Duration::from_secs(3)));
+fn recovered_backend_regains_share_after_slow_start() {
+    let times = |config: &mut LoadBalancerConfig| {
+        (config.slow_start, config.drain_time) = (Duration::from_secs(60), Some(Duration::from_secs(3)));
     };
-    let mut bench = Bench::new(&[1, 1], times);
-    bench.set_health(at(100), 1, false);
-    bench.connect(at(100), 60);
-    bench.set_health(at(100), 1, true);
+    let mut harness = Harness::new(&[1, 1], times);
+    harness.set_health(at(100), 1, false);
+    harness.connect(at(100), 60);
+    harness.set_health(at(100), 1, true);
     let closed = (101..170).map(|second| {
-        let closed = bench.drain(at(second));
-        bench.connect(at(second), closed);
+        let closed = harness.drain(at(second));
+        harness.connect(at(second), closed);
         closed
     });
     assert_eq!(closed.sum::<usize>(), 30);
-    assert_eq!(bench.counts(), [30, 30]);
+    assert_eq!(harness.counts(), [30, 30]);
 }
 
 #[test]
-fn clients_that_do_not_come_back_cause_no_further_closes() {
-    let mut bench = draining(&[1, 1]);
-    bench.set_health(at(1), 1, false);
-    bench.connect(at(1), 100);
-    bench.set_health(at(10), 1, true);
-    assert_eq!((11..30).map(|second| bench.drain(at(second))).sum::<usize>(), 50);
+fn clients_that_stay_away_cause_no_further_closes() {
+    let mut harness = draining(&[1, 1]);
+    harness.set_health(at(1), 1, false);
+    harness.connect(at(1), 100);
+    harness.set_health(at(10), 1, true);
+    assert_eq!((11..30).map(|second| harness.drain(at(second))).sum::<usize>(), 50);
 }
 
 #[test]
-fn nothing_is_closed_without_a_drain_time_or_without_a_healthy_backend() {
-    let mut without_time = Bench::new(&[1, 1], |_| {});
+fn draining_needs_drain_time_and_healthy_backend() {
+    let mut without_time = Harness::new(&[1, 1], |_| {});
     without_time.connect(at(1), 10);
     without_time.set_weights(at(2), &[1]);
     assert_eq!((without_time.drain(at(1_000)), without_time.counts()), (0, vec![5, 5]));
@@ -240,22 +240,22 @@ fn nothing_is_closed_without_a_drain_time_or_without_a_healthy_backend() {
 
 proptest! {
     #[test]
-    fn counts_stay_true_whatever_happens(steps in prop::collection::vec((0..5_u8, 0..4_usize), 0..200)) {
-        let mut bench = draining(&[1, 2, 3, 1]);
+    fn connection_counts_stay_correct_for_any_steps(steps in prop::collection::vec((0..5_u8, 0..4_usize), 0..200)) {
+        let mut harness = draining(&[1, 2, 3, 1]);
         for (second, (step, number)) in (1..).zip(steps) {
             let now = at(second);
             match step {
-                0 => bench.set_health(now, number, false),
-                1 => bench.set_health(now, number, true),
-                2 => bench.set_weights(now, &[2, 0, 1, 5][..=number]),
-                3 if bench.pool.has_usable_backend() => bench.connect(now, 7),
-                _ => drop(bench.drain(now)),
+                0 => harness.set_health(now, number, false),
+                1 => harness.set_health(now, number, true),
+                2 => harness.set_weights(now, &[2, 0, 1, 5][..=number]),
+                3 if harness.pool.has_usable_backend() => harness.connect(now, 7),
+                _ => drop(harness.drain(now)),
             }
-            for status in bench.pool.backend_statuses() {
-                let open = bench.open.iter().filter(|(address, _)| *address == status.address);
+            for status in harness.pool.backend_statuses() {
+                let open = harness.open.iter().filter(|(address, _)| *address == status.address);
                 prop_assert_eq!(open.count(), status.connections as usize);
             }
-            prop_assert_eq!(bench.counts().iter().sum::<u32>(), bench.pool.connections());
+            prop_assert_eq!(harness.counts().iter().sum::<u32>(), harness.pool.connections());
         }
     }
 }

@@ -17,7 +17,7 @@ const INIT: [u8; PACKET_LENGTH] = [
 ];
 
 #[test]
-fn a_packet_stands_on_the_wire_as_rfc_5880_draws_it() {
+fn packet_encoding_matches_rfc_5880() {
     let packet = BfdPacket {
         diagnostic: Diagnostic::NONE,
         state: BfdState::Init,
@@ -34,7 +34,7 @@ fn a_packet_stands_on_the_wire_as_rfc_5880_draws_it() {
 }
 
 #[test]
-fn every_truncation_is_refused_and_so_is_a_length_that_is_not_there() {
+fn truncated_packet_or_wrong_length_is_rejected() {
     for octets in 0..PACKET_LENGTH {
         let said = if octets > 3 { 24 } else { 0 };
         let short = DecodeBfdError::Length { octets, length_field: said };
@@ -51,7 +51,7 @@ fn every_truncation_is_refused_and_so_is_a_length_that_is_not_there() {
 }
 
 #[test]
-fn packets_that_rfc_5880_discards_are_refused() {
+fn invalid_packets_are_rejected_per_rfc_5880() {
     let changed = |place: usize, octet: u8| {
         let mut octets = INIT;
         octets[place] = octet;
@@ -73,7 +73,7 @@ fn packets_that_rfc_5880_discards_are_refused() {
 
 proptest! {
     #[test]
-    fn what_is_read_is_written_the_same(mut octets in prop::array::uniform24(any::<u8>())) {
+    fn decoded_packet_round_trips(mut octets in prop::array::uniform24(any::<u8>())) {
         octets[0] = VERSION << 5 | octets[0] & 0x1f;
         octets[3] = 24;
         if let Ok(packet) = BfdPacket::decode(&octets) {
@@ -85,7 +85,7 @@ proptest! {
     }
 
     #[test]
-    fn packet_decoder_takes_any_octets(octets in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn random_bytes_cause_no_panic(octets in prop::collection::vec(any::<u8>(), 0..64)) {
         let _ = BfdPacket::decode(&octets);
     }
 }

@@ -60,20 +60,20 @@ impl SimulatedLink {
         pair
     }
 
-    fn handle_input(&mut self, place: usize, input: BfdInput) {
-        let outputs = self.sessions[place].handle_input(self.now, input);
-        self.apply_outputs(place, outputs);
+    fn handle_input(&mut self, end: usize, input: BfdInput) {
+        let outputs = self.sessions[end].handle_input(self.now, input);
+        self.apply_outputs(end, outputs);
     }
 
-    fn apply_outputs(&mut self, place: usize, outputs: Vec<BfdOutput>) {
+    fn apply_outputs(&mut self, end: usize, outputs: Vec<BfdOutput>) {
         for output in outputs {
             match output {
-                BfdOutput::PathChanged(path) => self.path_changes[place].push((self.now, path)),
+                BfdOutput::PathChanged(path) => self.path_changes[end].push((self.now, path)),
                 BfdOutput::Send(packet) => {
-                    self.sent.push((self.now, place, packet));
-                    if !(self.drops_packet)(place, &packet) {
+                    self.sent.push((self.now, end, packet));
+                    if !(self.drops_packet)(end, &packet) {
                         let order = u64::try_from(self.sent.len()).unwrap();
-                        self.in_flight.insert((self.now + LATENCY, order), (1 - place, packet));
+                        self.in_flight.insert((self.now + LATENCY, order), (1 - end, packet));
                     }
                 }
             }
@@ -90,35 +90,35 @@ impl SimulatedLink {
             self.now = self.now.max(next);
             // Packets that have arrived are processed before timeouts.
             if arrives == Some(next) {
-                let (_, (place, packet)) = self.in_flight.pop_first().unwrap();
-                self.handle_input(place, BfdInput::Received(packet));
+                let (_, (end, packet)) = self.in_flight.pop_first().unwrap();
+                self.handle_input(end, BfdInput::Received(packet));
                 continue;
             }
-            for place in 0..2 {
-                let outputs = self.sessions[place].handle_timeout(self.now);
-                self.apply_outputs(place, outputs);
+            for end in 0..2 {
+                let outputs = self.sessions[end].handle_timeout(self.now);
+                self.apply_outputs(end, outputs);
             }
         }
         self.now = until;
     }
 
     fn paths(&self) -> [PathState; 2] {
-        [0, 1].map(|place| {
-            self.path_changes[place].last().map_or(PathState::Unknown, |(_, path)| *path)
+        [0, 1].map(|end| {
+            self.path_changes[end].last().map_or(PathState::Unknown, |(_, path)| *path)
         })
     }
 
     /// Returns the intervals between packets that one end has sent since `from`.
-    fn intervals(&self, place: usize, from: Time) -> Vec<Duration> {
+    fn intervals(&self, end: usize, from: Time) -> Vec<Duration> {
         let sent =
-            self.sent.iter().filter(|(at, new_session, _)| *new_session == place && *at >= from);
+            self.sent.iter().filter(|(at, new_session, _)| *new_session == end && *at >= from);
         let times: Vec<_> = sent.map(|(at, ..)| *at).collect();
         times.windows(2).map(|pair| pair[1].since(pair[0])).collect()
     }
 }
 
 #[test]
-fn two_ends_that_hear_each_other_come_up_and_stay_up() {
+fn connected_sessions_come_up_and_stay_up() {
     for seed in 0..200 {
         let mut pair = SimulatedLink::up(seed);
         assert!(pair.path_changes[0][0].0.since_start() < ms(5), "what is new is said at once");
@@ -128,35 +128,35 @@ fn two_ends_that_hear_each_other_come_up_and_stay_up() {
 }
 
 #[test]
-fn without_replies_one_packet_per_second_is_sent() {
+fn unanswered_session_sends_one_packet_per_second() {
     let mut pair = SimulatedLink::disconnected(7);
     pair.run(ms(60_000));
     let intervals = pair.intervals(0, Time::START);
-    assert!(intervals.len() >= 59 && intervals.iter().all(|it| (ms(750)..=ms(1000)).contains(it)));
+    assert!(intervals.len() >= 59 && intervals.iter().all(|interval| (ms(750)..=ms(1000)).contains(interval)));
     assert!(pair.path_changes[0].is_empty(), "nothing is known of the path");
 }
 
 #[test]
-fn packets_are_sent_with_jitter_at_the_interval_that_both_ends_support() {
+fn packets_use_negotiated_interval_with_jitter() {
     let slow = Bfd { receive: ms(120), ..FAST };
     let mut pair = SimulatedLink::new([FAST, slow], 1);
     pair.run(SETTLE_TIME);
     let from = pair.now;
     pair.run(SETTLE_TIME);
     let (to_slow, to_fast) = (pair.intervals(0, from), pair.intervals(1, from));
-    assert!(to_slow.iter().all(|it| (ms(90)..=ms(120)).contains(it)), "{to_slow:?}");
-    assert!(to_fast.iter().all(|it| (Duration::from_micros(37_500)..=ms(50)).contains(it)));
+    assert!(to_slow.iter().all(|interval| (ms(90)..=ms(120)).contains(interval)), "{to_slow:?}");
+    assert!(to_fast.iter().all(|interval| (Duration::from_micros(37_500)..=ms(50)).contains(interval)));
     assert!(to_fast.windows(2).any(|pair| pair[0] != pair[1]));
 }
 
 #[test]
-fn with_a_multiplier_of_one_intervals_are_at_least_a_tenth_shorter() {
+fn multiplier_of_one_shortens_intervals_by_a_tenth() {
     let strict = Bfd { multiplier: NonZeroU8::MIN, ..FAST };
     let mut pair = SimulatedLink::new([strict; 2], 1);
     pair.run(SETTLE_TIME);
     let from = pair.now;
     pair.run(SETTLE_TIME);
-    assert!(pair.intervals(0, from).iter().all(|it| *it <= ms(45)));
+    assert!(pair.intervals(0, from).iter().all(|interval| *interval <= ms(45)));
     assert_eq!(pair.path_changes[0].len(), 1);
 }
 
@@ -164,7 +164,7 @@ fn with_a_multiplier_of_one_intervals_are_at_least_a_tenth_shorter() {
 fn silence_is_detected_after_the_detection_time() {
     for seed in 0..200 {
         let mut pair = SimulatedLink::up(seed);
-        pair.drops_packet = Box::new(|place, _| place == 1);
+        pair.drops_packet = Box::new(|end, _| end == 1);
         let cut = pair.now;
         pair.run(ms(1_000));
         let (at, path) = pair.path_changes[0][1];
@@ -183,9 +183,9 @@ fn silence_is_detected_after_the_detection_time() {
 fn two_lost_packets_in_a_row_do_not_end_a_session() {
     let mut pair = SimulatedLink::up(3);
     let mut count = [0, 0];
-    pair.drops_packet = Box::new(move |place, _| {
-        count[place] += 1;
-        count[place] % 3 != 0
+    pair.drops_packet = Box::new(move |end, _| {
+        count[end] += 1;
+        count[end] % 3 != 0
     });
     pair.run(ms(60_000));
     assert_eq!(pair.paths(), [PathState::Up; 2]);
@@ -193,7 +193,7 @@ fn two_lost_packets_in_a_row_do_not_end_a_session() {
 }
 
 #[test]
-fn after_any_packet_loss_both_ends_come_up_again() {
+fn sessions_come_up_again_after_packet_loss() {
     let mut falls = 0;
     for seed in 0..300_u64 {
         let mut pair = SimulatedLink::new([FAST; 2], seed);
@@ -212,7 +212,7 @@ fn after_any_packet_loss_both_ends_come_up_again() {
 }
 
 #[test]
-fn after_an_administrative_shutdown_of_the_peer_the_path_is_unknown() {
+fn peer_admin_down_makes_path_unknown() {
     let mut pair = SimulatedLink::up(5);
     pair.handle_input(1, BfdInput::Shutdown);
     pair.run(SETTLE_TIME);
@@ -227,7 +227,7 @@ fn after_an_administrative_shutdown_of_the_peer_the_path_is_unknown() {
 }
 
 #[test]
-fn a_shutdown_is_not_sent_to_a_peer_that_never_sent_a_packet() {
+fn shutdown_is_not_sent_to_silent_peer() {
     let mut pair = SimulatedLink::disconnected(5);
     pair.run(SETTLE_TIME);
     let before = pair.sent.len();
@@ -236,7 +236,7 @@ fn a_shutdown_is_not_sent_to_a_peer_that_never_sent_a_packet() {
 }
 
 #[test]
-fn a_poll_goes_on_until_it_is_answered() {
+fn poll_is_repeated_until_answered() {
     let mut pair = SimulatedLink::new([FAST; 2], 9);
     pair.drops_packet = Box::new(|_, packet| packet.poll_flag == PollFlag::Final);
     pair.run(SETTLE_TIME);
@@ -253,7 +253,7 @@ fn a_poll_goes_on_until_it_is_answered() {
 }
 
 #[test]
-fn a_peer_in_demand_mode_only_gets_replies_to_its_polls() {
+fn demand_mode_peer_gets_only_poll_replies() {
     let mut pair = SimulatedLink::up(2);
     let theirs = pair.sent.iter().rev().find(|(_, new_session, _)| *new_session == 1).unwrap().2;
     let demand = BfdPacket { demand: true, ..theirs };
@@ -275,7 +275,7 @@ fn a_peer_in_demand_mode_only_gets_replies_to_its_polls() {
 
 proptest! {
     #[test]
-    fn any_packets_cause_a_bounded_number_of_outputs_and_timeouts(
+    fn random_packets_cause_bounded_outputs_and_timeouts(
         said in prop::collection::vec((0..1_000_u64, prop::array::uniform24(any::<u8>())), 0..100),
     ) {
         let mut session = new_session(FAST, 1, 1);

@@ -24,10 +24,10 @@ fn wanted(routes: Routes) -> DesiredRoutes {
 }
 
 /// Decodes the UPDATE messages of a batch.
-fn read(portion: &MessageBatch) -> Vec<ReceivedUpdate> {
-    let (mut framer, mut octets) = (MessageReader::default(), portion.octets.as_slice());
+fn read(batch: &MessageBatch) -> Vec<ReceivedUpdate> {
+    let (mut reader, mut octets) = (MessageReader::default(), batch.octets.as_slice());
     let mut updates = Vec::new();
-    while let Some(message) = framer.next_message(&mut octets).unwrap() {
+    while let Some(message) = reader.next_message(&mut octets).unwrap() {
         match message {
             BgpMessage::Update(update) => updates.push(update),
             other => panic!("{other:?}"),
@@ -41,7 +41,7 @@ fn numbered(number: u32) -> IpNet {
 }
 
 #[test]
-fn ten_thousand_prefixes_are_one_portion_of_few_messages() {
+fn ten_thousand_prefixes_fit_one_batch_of_few_messages() {
     let each = (0..10_000).map(|number| (numbered(number), Attributes::default()));
     let (mut adj_rib_out, wanted) = (new_adj_rib_out(), wanted(collect_routes(each)));
     let updates = read(&adj_rib_out.next_batch(Time::START, &wanted));
@@ -52,38 +52,38 @@ fn ten_thousand_prefixes_are_one_portion_of_few_messages() {
 }
 
 #[test]
-fn what_does_not_fit_into_one_portion_follows_in_the_next() {
+fn excess_changes_follow_in_next_batch() {
     let each = (0..40_000).map(|number| (numbered(number), Attributes::default()));
     let (mut adj_rib_out, wanted) = (new_adj_rib_out(), wanted(collect_routes(each)));
-    let portions = std::iter::from_fn(|| {
-        let portion = adj_rib_out.next_batch(Time::START, &wanted);
-        (!portion.octets.is_empty()).then_some(portion)
+    let batches = std::iter::from_fn(|| {
+        let batch = adj_rib_out.next_batch(Time::START, &wanted);
+        (!batch.octets.is_empty()).then_some(batch)
     });
-    let portions: Vec<_> = portions.map(|portion| read(&portion)).collect();
-    let counts = portions.iter().map(|it| it.iter().map(|update| update.advertised.len()).sum());
+    let batches: Vec<_> = batches.map(|batch| read(&batch)).collect();
+    let counts = batches.iter().map(|batch| batch.iter().map(|update| update.advertised.len()).sum());
     assert_eq!(
         counts.collect::<Vec<usize>>(),
         [MAX_CHANGES_PER_BATCH, MAX_CHANGES_PER_BATCH, 40_000 - 2 * MAX_CHANGES_PER_BATCH]
     );
     let ends =
         |updates: &Vec<ReceivedUpdate>| updates.iter().any(|update| update.end_of_rib.is_some());
-    assert_eq!(portions.iter().map(ends).collect::<Vec<_>>(), [false, false, true]);
+    assert_eq!(batches.iter().map(ends).collect::<Vec<_>>(), [false, false, true]);
 }
 
 #[test]
-fn a_route_is_advertised_before_those_that_it_replaces_are_withdrawn() {
+fn new_route_is_advertised_before_old_is_withdrawn() {
     let narrow = collect_routes([(numbered(1), Attributes::default())]);
     let wide = collect_routes([("10.0.0.0/8".parse().unwrap(), Attributes::default())]);
     let mut adj_rib_out = new_adj_rib_out();
     adj_rib_out.next_batch(Time::START, &wanted(narrow));
     adj_rib_out.mark_changed();
     let updates = read(&adj_rib_out.next_batch(Time::START, &wanted(wide)));
-    assert_eq!(updates.iter().map(|it| it.advertised.len()).collect::<Vec<_>>(), [1, 0]);
-    assert_eq!(updates.iter().map(|it| it.withdrawn.len()).collect::<Vec<_>>(), [0, 1]);
+    assert_eq!(updates.iter().map(|update| update.advertised.len()).collect::<Vec<_>>(), [1, 0]);
+    assert_eq!(updates.iter().map(|update| update.withdrawn.len()).collect::<Vec<_>>(), [0, 1]);
 }
 
 #[test]
-fn a_route_that_cannot_be_advertised_any_more_is_withdrawn_once() {
+fn unadvertisable_route_is_withdrawn_once() {
     let prefix = numbered(1);
     let by = |next_hop| Attributes { next_hop, ..Attributes::default() };
     let mut adj_rib_out = new_adj_rib_out();
@@ -91,7 +91,7 @@ fn a_route_that_cannot_be_advertised_any_more_is_withdrawn_once() {
     let elsewhere = wanted(collect_routes([(prefix, by(Some("2001:db8::1".parse().unwrap())))]));
     adj_rib_out.mark_changed();
     let updates = read(&adj_rib_out.next_batch(Time::START, &elsewhere));
-    assert_eq!(updates.first().map(|it| it.withdrawn.clone()), Some(vec![prefix]));
+    assert_eq!(updates.first().map(|update| update.withdrawn.clone()), Some(vec![prefix]));
     assert_eq!((adj_rib_out.count(), adj_rib_out.not_advertised().len()), (0, 1));
     adj_rib_out.mark_changed();
     assert_eq!(adj_rib_out.next_batch(Time::START, &elsewhere).octets, [0_u8; 0]);
@@ -99,7 +99,7 @@ fn a_route_that_cannot_be_advertised_any_more_is_withdrawn_once() {
 
 proptest! {
     #[test]
-    fn after_any_changes_the_router_has_the_desired_routes(
+    fn router_has_desired_routes_after_any_changes(
         steps in prop::collection::vec(prop::collection::btree_map(0_u32..20, 0_u32..3, 0..20), 1..8),
     ) {
         let mut adj_rib_out = new_adj_rib_out();
@@ -114,7 +114,7 @@ proptest! {
                 table.extend(update.advertised);
             }
             prop_assert!(table.iter().eq(routes.keys()));
-            let known = crate::bgp::routes::collect_routes(adj_rib_out.routes().map(|(prefix, it)| (prefix, it.clone())));
+            let known = crate::bgp::routes::collect_routes(adj_rib_out.routes().map(|(prefix, attributes)| (prefix, attributes.clone())));
             prop_assert_eq!(known, routes);
         }
     }

@@ -1,9 +1,9 @@
 //! Tests of a session with a simulated router and clock.
 
-mod bench;
+mod advertising;
 mod connecting;
-mod leaving;
-mod listening;
-mod restarting;
-mod telling;
-mod timing;
+mod graceful_restart;
+mod harness;
+mod receiving;
+mod shutdown;
+mod timers;

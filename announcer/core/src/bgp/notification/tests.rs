@@ -18,7 +18,7 @@ fn read(octets: &[u8]) -> Notification {
 }
 
 #[test]
-fn a_shutdown_brings_its_text() {
+fn shutdown_notification_carries_text() {
     let shutdown = Notification::with_text(ErrorCode::ADMINISTRATIVE_SHUTDOWN, "TICKET-1");
     assert_eq!(shutdown.encode(), GOLDEN);
     assert_eq!(read(&GOLDEN), shutdown);
@@ -27,14 +27,14 @@ fn a_shutdown_brings_its_text() {
 }
 
 #[test]
-fn a_long_text_is_cut_between_characters() {
+fn long_text_is_cut_between_characters() {
     let shutdown = Notification::with_text(ErrorCode::ADMINISTRATIVE_RESET, &"ö".repeat(200));
     assert_eq!(shutdown.text(), Some("ö".repeat(127)));
     assert_eq!(read(&shutdown.encode()), shutdown);
 }
 
 #[test]
-fn a_text_stays_on_its_line_whatever_is_in_it() {
+fn logged_text_stays_on_one_line() {
     let data = [&[8], b"a\nb\x1b[2J\xff".as_slice()].concat();
     let strange = Notification { error_code: ErrorCode::ADMINISTRATIVE_SHUTDOWN, data };
     assert_eq!(
@@ -44,19 +44,19 @@ fn a_text_stays_on_its_line_whatever_is_in_it() {
 }
 
 #[test]
-fn only_what_has_a_text_is_read_as_one() {
-    for (cause, data) in [
+fn text_is_read_only_from_valid_shutdown_message() {
+    for (error_code, data) in [
         (ErrorCode::ADMINISTRATIVE_SHUTDOWN, vec![]),
         (ErrorCode::ADMINISTRATIVE_SHUTDOWN, vec![0]),
         (ErrorCode::ADMINISTRATIVE_SHUTDOWN, vec![3, b'a']),
         (ErrorCode::BAD_MESSAGE_LENGTH, vec![1, b'a']),
     ] {
-        assert_eq!(Notification { error_code: cause, data }.text(), None);
+        assert_eq!(Notification { error_code, data }.text(), None);
     }
 }
 
 #[test]
-fn a_hard_reset_says_what_it_is_for() {
+fn hard_reset_carries_its_cause() {
     let shutdown = Notification::with_text(ErrorCode::ADMINISTRATIVE_SHUTDOWN, "bye");
     let hard = shutdown.clone().into_hard_reset();
     assert_eq!((hard.error_code, &hard.data[..]), (ErrorCode::HARD_RESET, &b"\x06\x02\x03bye"[..]));
@@ -69,7 +69,7 @@ fn a_hard_reset_says_what_it_is_for() {
 }
 
 #[test]
-fn data_that_is_too_long_is_cut() {
+fn oversized_data_is_truncated() {
     let long =
         Notification { error_code: ErrorCode::INVALID_ROUTE_REFRESH_LENGTH, data: vec![7; 5000] };
     assert_eq!(long.encode().len(), 4096);
@@ -77,12 +77,12 @@ fn data_that_is_too_long_is_cut() {
 }
 
 #[test]
-fn every_cause_has_a_name_or_at_least_its_numbers() {
-    let said = |code, subcode| ErrorCode { code, subcode }.to_string();
-    assert_eq!(said(4, 0), "hold timer expired (4/0)");
-    assert_eq!(said(2, 6), "OPEN message error, unacceptable hold time (2/6)");
-    assert_eq!(said(2, 5), "OPEN message error (2/5)");
-    assert_eq!(said(6, 200), "cease (6/200)");
-    assert_eq!(said(0, 1), "unknown error (0/1)");
-    assert_eq!(said(255, 255), "unknown error (255/255)");
+fn error_codes_display_as_name_or_numbers() {
+    let describe = |code, subcode| ErrorCode { code, subcode }.to_string();
+    assert_eq!(describe(4, 0), "hold timer expired (4/0)");
+    assert_eq!(describe(2, 6), "OPEN message error, unacceptable hold time (2/6)");
+    assert_eq!(describe(2, 5), "OPEN message error (2/5)");
+    assert_eq!(describe(6, 200), "cease (6/200)");
+    assert_eq!(describe(0, 1), "unknown error (0/1)");
+    assert_eq!(describe(255, 255), "unknown error (255/255)");
 }

@@ -47,14 +47,14 @@ fn read(rest: &[u8]) -> Result<Open, ErrorCode> {
 }
 
 #[test]
-fn an_open_stands_on_the_wire_as_its_rfcs_have_it() {
+fn open_encoding_matches_rfcs() {
     assert_eq!(open().encode(), GOLDEN);
     let read = MessageReader::default().next_message(&mut GOLDEN.as_slice());
     assert_eq!(read, Ok(Some(BgpMessage::Open(open()))));
 }
 
 #[test]
-fn without_multiprotocol_capability_the_family_is_ipv4() {
+fn family_defaults_to_ipv4_without_multiprotocol() {
     assert_eq!(read(&[0]).unwrap().families, [Family::V4].into());
     assert_eq!(read(&[4, 2, 2, 2, 0]).unwrap().families, [Family::V4].into());
     let only_multicast = [8, 2, 6, 1, 4, 0, 1, 0, 2];
@@ -62,7 +62,7 @@ fn without_multiprotocol_capability_the_family_is_ipv4() {
 }
 
 #[test]
-fn capabilities_may_stand_in_one_parameter_or_in_many() {
+fn capabilities_are_read_from_one_or_many_parameters() {
     let many = read(&[12, 2, 2, 2, 0, 2, 6, 1, 4, 0, 2, 0, 1]).unwrap();
     assert_eq!(many.capabilities, [Capability::RouteRefresh].into());
     assert_eq!(many.families, [Family::V6].into());
@@ -74,14 +74,14 @@ fn capabilities_may_stand_in_one_parameter_or_in_many() {
 }
 
 #[test]
-fn unknown_and_broken_capabilities_are_passed_over() {
+fn unknown_and_malformed_capabilities_are_ignored() {
     let strange = [73, 3, 1, b'a', 0, 65, 2, 0, 1, 64, 1, 0, 2, 1, 0];
     let parameters = [&[17, 2, 15], &strange[..]].concat();
     assert_eq!(read(&parameters), read(&[0]));
 }
 
 #[test]
-fn an_unacceptable_open_is_refused_with_its_error_code() {
+fn unacceptable_open_is_refused_with_its_error_code() {
     for (body, cause, data) in [
         (&[3, 0, 1, 0, 90, 1, 1, 1, 1, 0][..], ErrorCode::UNSUPPORTED_VERSION, &[0, 4][..]),
         (&[4, 0, 0, 0, 90, 1, 1, 1, 1, 0], ErrorCode::BAD_PEER_AS, &[]),
@@ -96,7 +96,7 @@ fn an_unacceptable_open_is_refused_with_its_error_code() {
 }
 
 #[test]
-fn lengths_that_contradict_each_other_are_refused() {
+fn inconsistent_lengths_are_rejected() {
     for rest in [
         &[][..],
         &[1],

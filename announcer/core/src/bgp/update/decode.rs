@@ -161,8 +161,6 @@ fn parse_prefixes(mut octets: &[u8], family: Family, prefixes: &mut Vec<IpNet>) 
     Some(())
 }
 
-// Validation of path attributes (RFC 7606 section 7).
-
 /// Malformed path attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("attribute {code} of an UPDATE {wrong}")]
@@ -195,7 +193,8 @@ const fn missing_attribute(code: u8) -> AttributeError {
     AttributeError { code, wrong: "is missing", handling: ErrorHandling::TreatAsWithdraw }
 }
 
-/// Returns the error of `attribute`, if there is one. With `four_octet_as`, AS numbers in `AS_PATH` have four bytes.
+/// Returns the error of `attribute`, if there is one (RFC 7606 section 7).
+/// With `four_octet_as`, AS numbers in `AS_PATH` have four bytes.
 fn validate_attribute(
     attribute: &PathAttribute<'_>,
     four_octet_as: bool,
@@ -236,7 +235,7 @@ fn validate_attribute(
     if is_valid { None } else { error("has an invalid value", handling) }
 }
 
-/// Returns whether the path consists of known, non-empty segments: type, number of ASes, and the AS numbers of `each`
+/// Returns whether the path consists of known, non-empty segments: type, number of ASes, and the AS numbers of `element_length`
 /// bytes.
 fn is_valid_as_path(mut value: &[u8], element_length: usize) -> bool {
     while let [1..=4, count @ 1..=255, rest @ ..] = value {

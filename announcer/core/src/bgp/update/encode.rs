@@ -96,7 +96,8 @@ pub fn end_of_rib(family: Family) -> Vec<u8> {
 }
 
 /// Returns the key by which prefixes are grouped into messages.
-const fn grouping_key<'a>((attributes, prefix): &AdvertisedPrefix<'a>) -> (Family, &'a Attributes) {
+const fn grouping_key<'a>(advertised: &AdvertisedPrefix<'a>) -> (Family, &'a Attributes) {
+    let (attributes, prefix) = advertised;
     (family_of(prefix), attributes)
 }
 
@@ -114,7 +115,7 @@ fn encode_advertisements(
     let mp_reach_nlri = mp_reach_nlri(family, &next_hop);
     let used = UPDATE_OVERHEAD
         + attributes.len()
-        + mp_reach_nlri.as_ref().map_or(0, |it| MAX_ATTRIBUTE_HEADER + it.len());
+        + mp_reach_nlri.as_ref().map_or(0, |value| MAX_ATTRIBUTE_HEADER + value.len());
     let available =
         MAX_MESSAGE_LENGTH.checked_sub(used).filter(|available| *available >= MAX_ENCODED_PREFIX);
     let prefixes = group.iter().map(|(_, prefix)| *prefix);
@@ -190,7 +191,7 @@ fn encode_withdrawal(family: Family, prefixes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Encodes `prefixes` and passes them to `write` in chunks of at most `room` bytes.
+/// Encodes `prefixes` and passes them to `write` in chunks of at most `available` bytes.
 fn chunk_prefixes<'a>(
     prefixes: impl Iterator<Item = &'a IpNet>,
     available: usize,
@@ -215,8 +216,6 @@ fn chunk_prefixes<'a>(
     }
 }
 
-// Encodes path attributes in the order of their type codes.
-
 /// ORIGIN value: the route originates in our AS (RFC 4271 section 5.1.1).
 const ORIGIN_IGP: u8 = 0;
 /// Default LOCAL_PREF, the same as in other implementations.
@@ -224,7 +223,7 @@ const DEFAULT_LOCAL_PREF: u32 = 100;
 /// Maximum number of ASes in a path segment.
 const MAX_SEGMENT_LENGTH: usize = 255;
 
-/// Encodes all attributes except `MP_REACH_NLRI`.
+/// Encodes all attributes except `MP_REACH_NLRI`, in the order of their type codes.
 fn encode_attributes(
     route_attributes: &Attributes,
     next_hop: &NextHop,
@@ -252,15 +251,15 @@ fn encode_attributes(
     };
     add_list(
         COMMUNITIES,
-        route_attributes.communities.iter().flat_map(|it| it.0.to_be_bytes()).collect(),
+        route_attributes.communities.iter().flat_map(|community| community.0.to_be_bytes()).collect(),
     );
     add_list(
         EXTENDED_COMMUNITIES,
-        route_attributes.extended_communities.iter().flat_map(|it| it.0).collect(),
+        route_attributes.extended_communities.iter().flat_map(|community| community.0).collect(),
     );
     add_list(AS4_PATH, as4_path);
     let large =
-        route_attributes.large_communities.iter().flat_map(|it| it.0).flat_map(u32::to_be_bytes);
+        route_attributes.large_communities.iter().flat_map(|community| community.0).flat_map(u32::to_be_bytes);
     add_list(LARGE_COMMUNITY, large.collect());
     octets
 }
@@ -282,7 +281,7 @@ fn as_paths(prepend: u8, negotiated: &Negotiated) -> (Vec<u8>, Vec<u8>) {
     (path, if u32::from(two_octet_asn) == four_octet_asn { Vec::new() } else { as4_path })
 }
 
-/// Repeats `system`, in segments of at most 255 ASes.
+/// Repeats `asn`, in segments of at most 255 ASes.
 fn repeat_asn(asn: &[u8], times: usize) -> Vec<u8> {
     let mut path = Vec::new();
     let mut remaining = times;
@@ -294,8 +293,6 @@ fn repeat_asn(asn: &[u8], times: usize) -> Vec<u8> {
     }
     path
 }
-
-// Next hop of advertised routes.
 
 /// Addresses of this node towards a peer: next hops of all routes that do not specify another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -103,7 +103,7 @@ impl Parser {
         key: &str,
         read: fn(&mut Self, Entry<'_>) -> Option<T>,
     ) -> Option<T> {
-        let value = object.fields.get(key).filter(|it| !it.is_null())?;
+        let value = object.fields.get(key).filter(|value| !value.is_null())?;
         read(self, Entry { path: &object.path_of(key), value })
     }
 
@@ -186,7 +186,7 @@ impl Parser {
 
     fn requests(&mut self, entry: Entry<'_>, keys: &[&str]) -> Option<Vec<RequestTemplate>> {
         let Some(items) =
-            entry.value.as_array().filter(|it| (1..=MAX_REQUESTS).contains(&it.len()))
+            entry.value.as_array().filter(|items| (1..=MAX_REQUESTS).contains(&items.len()))
         else {
             return self.error(
                 entry.path,
@@ -199,7 +199,7 @@ impl Parser {
         for (index, value) in items.iter().enumerate() {
             let path = format!("{}[{index}]", entry.path);
             let object = self.object(Entry { path: &path, value }, &[&REQUEST_KEYS, keys].concat());
-            requests.extend(object.and_then(|it| self.request(&it, keys == MOVE_KEYS)));
+            requests.extend(object.and_then(|object| self.request(&object, keys == MOVE_KEYS)));
         }
         Some(requests)
     }
@@ -228,8 +228,8 @@ impl Parser {
         );
         let save = self.optional(object, "save", Self::save).unwrap_or_default();
         let (url, is_below_base) = url?;
-        let has_page = template::placeholders(&url).any(|it| it == "page");
-        if has_page != select.as_ref().is_some_and(|it| it.page_size.is_some()) {
+        let has_page = template::placeholders(&url).any(|name| name == "page");
+        if has_page != select.as_ref().is_some_and(|select| select.page_size.is_some()) {
             self.error::<()>(object.path, "{page} in url and select.pageSize need each other");
         }
         // A request with a URL of its own may go to another host, which must not get the key of the API.
@@ -279,10 +279,10 @@ impl Parser {
                 }
                 Some(secret) => {
                     self.secrets
-                        .extend(Some(secret.to_owned()).filter(|it| !self.secrets.contains(it)));
+                        .extend(Some(secret.to_owned()).filter(|secret| !self.secrets.contains(secret)));
                     continue;
                 }
-                None if self.known.iter().any(|it| it == name) => continue,
+                None if self.known.iter().any(|known| known == name) => continue,
                 None if name.ends_with(NUMBER_SUFFIX) => {
                     "a number has to be a whole value in a body".to_owned()
                 }
@@ -311,7 +311,7 @@ impl Parser {
     fn name(&mut self, entry: Entry<'_>) -> Option<String> {
         let name = self.text(entry)?;
         let is_valid = (1..=63).contains(&name.len())
-            && name.chars().all(|it| it.is_ascii_alphanumeric() || " -_.".contains(it));
+            && name.chars().all(|character| character.is_ascii_alphanumeric() || " -_.".contains(character));
         if is_valid {
             Some(name)
         } else {
@@ -321,7 +321,7 @@ impl Parser {
 
     fn method(&mut self, entry: Entry<'_>) -> Option<Method> {
         let text = self.text(entry)?;
-        let method = Method::ALL.into_iter().find(|it| it.name().eq_ignore_ascii_case(&text));
+        let method = Method::ALL.into_iter().find(|method| method.name().eq_ignore_ascii_case(&text));
         method.or_else(|| {
             self.error(
                 entry.path,
@@ -376,8 +376,8 @@ impl Parser {
                 continue;
             };
             let is_name = !name.is_empty()
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || "-_".contains(it));
-            if !is_name || !text.chars().all(|it| it.is_ascii_graphic() || it == ' ') {
+                && name.chars().all(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
+            if !is_name || !text.chars().all(|character| character.is_ascii_graphic() || character == ' ') {
                 self.error::<()>(
                     &path,
                     "the name or the value has a character that a header cannot have",
@@ -422,7 +422,7 @@ impl Parser {
                     let name = key.strip_suffix(NUMBER_SUFFIX).unwrap_or(key);
                     if fields.len() == 1
                         && value.is_null()
-                        && self.known.iter().any(|it| it == name)
+                        && self.known.iter().any(|known| known == name)
                     {
                         self.error::<()>(path, &format!("put the placeholder {{{key}}} in quotes"));
                     }
@@ -491,7 +491,7 @@ impl Parser {
             self.required(&object, "where", Self::condition),
         );
         let page_size = self.optional(&object, "pageSize", |parser, entry| {
-            let size = parser.text(entry)?.parse().ok().filter(|it| *it > 0);
+            let size = parser.text(entry)?.parse().ok().filter(|size| *size > 0);
             size.or_else(|| parser.error(entry.path, "expected a positive number"))
         });
         Some(Selection {
@@ -506,8 +506,8 @@ impl Parser {
         let mut saved = Vec::new();
         for (name, value) in object.fields {
             let path = object.path_of(name);
-            let is_name = name.starts_with(|it: char| it.is_ascii_alphabetic())
-                && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+            let is_name = name.starts_with(|character: char| character.is_ascii_alphabetic())
+                && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_');
             if !is_name || name == "address" || self.known.contains(name) {
                 self.error::<()>(
                     &path,

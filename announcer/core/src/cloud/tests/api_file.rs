@@ -30,7 +30,7 @@ fn values_are_escaped_for_urls_and_for_json() {
 }
 
 #[test]
-fn the_provider_id_is_awaited_and_may_be_a_number() {
+fn provider_id_is_awaited_and_may_be_a_number() {
     let mut cloud =
         cloud_of(&with("/move/1/body", json!(r#"{"server": "{providerID:number}"}"#)), "n1");
     assert!(cloud.prepare().unwrap_err().contains("no spec.providerID"));
@@ -45,7 +45,7 @@ fn the_provider_id_is_awaited_and_may_be_a_number() {
 }
 
 #[test]
-fn a_request_with_a_url_of_its_own_gets_no_common_headers() {
+fn request_with_own_url_gets_no_common_headers() {
     let prepare =
         json!([{"name": "metadata", "url": "https://metadata.example/id", "save": {"server": ""}}]);
     let mut file = with("/prepare", prepare);
@@ -61,7 +61,7 @@ fn a_request_with_a_url_of_its_own_gets_no_common_headers() {
 }
 
 #[test]
-fn pages_are_followed_while_they_are_full_up_to_a_limit() {
+fn full_pages_are_followed_up_to_limit() {
     let mut file = with("/look/url", json!("/ips?page={page}"));
     file["look"]["select"]["pageSize"] = json!(2);
     let (cloud, full) = (cloud_of(&file, "n1"), json!({"ips": [{}, {}]}));

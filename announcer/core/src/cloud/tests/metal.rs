@@ -20,7 +20,7 @@ fn moves(assignments: &Value) -> Result<Vec<String>, String> {
     Ok(match node.read_look(vip(1), 1, &json!({"ip_addresses": [vrf, block]}))? {
         Observation::NotAssigned(requests) => requests
             .iter()
-            .map(|it| it.url.replace("https://metal.example", it.method.name()))
+            .map(|request| request.url.replace("https://metal.example", request.method.name()))
             .collect(),
         other => vec![format!("{other:?}")],
     })
@@ -32,7 +32,7 @@ fn assignment(last: u8, cidr: u8, device: &str, state: &str) -> Value {
 }
 
 #[test]
-fn the_device_has_the_whole_host_name_and_still_exists() {
+fn device_must_match_whole_host_name_and_exist() {
     let device = |id, name, state| json!({"id": id, "hostname": name, "state": state});
     let found = node_after(&json!([
         device("a", "n10", "active"),
@@ -50,7 +50,7 @@ fn the_device_has_the_whole_host_name_and_still_exists() {
 }
 
 #[test]
-fn only_the_assignments_of_this_address_on_other_devices_are_removed() {
+fn move_removes_only_own_address_from_other_devices() {
     let (neighbor, here, elsewhere) = (
         assignment(2, 32, "x", "active"),
         assignment(1, 32, "ours", "active"),
@@ -68,7 +68,7 @@ fn only_the_assignments_of_this_address_on_other_devices_are_removed() {
 }
 
 #[test]
-fn an_address_is_not_taken_from_a_device_that_needs_it() {
+fn address_is_not_taken_from_a_device_that_needs_it() {
     let mut own_address = assignment(1, 32, "y", "active");
     own_address["management"] = json!(true);
     for assignment in [own_address, assignment(0, 30, "y", "active")] {

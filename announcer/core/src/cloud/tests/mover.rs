@@ -44,14 +44,14 @@ fn next_look(mover: &mut Mover) -> (Time, RequestId) {
 }
 
 #[test]
-fn a_takeover_is_followed_at_once_by_one_look_for_all_addresses() {
+fn takeover_sends_one_look_for_all_addresses() {
     let mut mover = mover();
     assert_eq!(mover.handle_timeout(at(0)), []);
     assert_eq!(mover.next_timeout(), None, "a node that owns nothing asks nothing");
     let sent = mover.handle_input(at(5), Input::ClaimsChanged(claims_of(1..50)));
     assert_eq!(names(&sent), ["list"]);
     assert_eq!(reply(&mut mover, at(5), sent[0].0, 200, &list(Some("n1"), "")), []);
-    assert!(mover.assignments().values().all(|it| it.is_assigned));
+    assert!(mover.assignments().values().all(|assignment| assignment.is_assigned));
     let mut times = Vec::new();
     for _ in 0..9 {
         let (now, id) = next_look(&mut mover);
@@ -62,7 +62,7 @@ fn a_takeover_is_followed_at_once_by_one_look_for_all_addresses() {
 }
 
 #[test]
-fn eight_moves_are_open_at_most_and_the_control_plane_does_not_wait() {
+fn open_moves_are_limited_to_eight_except_control_plane() {
     let mut mover = mover();
     let look = mover.handle_input(at(0), Input::ClaimsChanged(claims_of(1..50)));
     let moves = reply(&mut mover, at(1), look[0].0, 200, &list(Some("n2"), ""));
@@ -74,7 +74,7 @@ fn eight_moves_are_open_at_most_and_the_control_plane_does_not_wait() {
 }
 
 #[test]
-fn a_failed_request_is_followed_by_a_look_and_a_lost_address_by_nothing() {
+fn failed_request_leads_to_look_and_lost_address_to_none() {
     let mut mover = mover();
     let look = mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1, 2])));
     let moves = reply(&mut mover, at(1), look[0].0, 200, &list(Some("n2"), ""));
@@ -90,7 +90,7 @@ fn a_failed_request_is_followed_by_a_look_and_a_lost_address_by_nothing() {
 }
 
 #[test]
-fn a_rate_limit_pauses_all_requests() {
+fn rate_limit_pauses_all_requests() {
     let mut mover = mover();
     let look = mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1])));
     reply(&mut mover, at(0), look[0].0, 429, &json!({}));
@@ -99,7 +99,7 @@ fn a_rate_limit_pauses_all_requests() {
 }
 
 #[test]
-fn a_move_in_progress_is_not_repeated_and_is_reported_after_its_time_limit() {
+fn pending_move_is_not_repeated_and_times_out() {
     let mut mover = mover();
     let mut look = (at(0), mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1])))[0].0);
     while mover.assignments()[&vip(1)].problem.is_none() {
@@ -110,7 +110,7 @@ fn a_move_in_progress_is_not_repeated_and_is_reported_after_its_time_limit() {
 }
 
 #[test]
-fn an_accepted_move_without_effect_is_reported_before_it_is_repeated() {
+fn ineffective_move_is_reported_before_retry() {
     let mut mover = mover();
     let look = mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1])));
     let attach = reply(&mut mover, at(0), look[0].0, 200, &list(None, ""));
@@ -126,12 +126,12 @@ fn an_accepted_move_without_effect_is_reported_before_it_is_repeated() {
         mover.assignments()[&vip(1)]
             .problem
             .as_ref()
-            .is_some_and(|it| it.contains("has accepted the move"))
+            .is_some_and(|problem| problem.contains("has accepted the move"))
     );
 }
 
 #[test]
-fn an_owner_whose_lease_has_expired_does_not_take_the_address_back() {
+fn owner_with_expired_lease_does_not_take_address_back() {
     let recorded = |until| {
         Input::ClaimsChanged([(vip(1), Claim { recorded_until: Some(at(until)), ..CLAIM })].into())
     };
@@ -139,7 +139,7 @@ fn an_owner_whose_lease_has_expired_does_not_take_the_address_back() {
     // A takeover by hellos does not wait for the record.
     let look = mover.handle_input(at(1), recorded(0));
     reply(&mut mover, at(1), look[0].0, 200, &list(Some("n1"), ""));
-    while let Some(now) = mover.next_timeout().filter(|it| *it < at(300_000)) {
+    while let Some(now) = mover.next_timeout().filter(|due| *due < at(300_000)) {
         assert_eq!(mover.handle_timeout(now), []);
     }
     let (now, elsewhere) = (at(300_000), list(Some("n2"), ""));
@@ -148,14 +148,14 @@ fn an_owner_whose_lease_has_expired_does_not_take_the_address_back() {
 }
 
 #[test]
-fn a_takeover_without_hellos_waits_for_the_lease_and_goes_on_at_once() {
+fn takeover_without_hellos_waits_for_lease() {
     let claims = |until| {
         let claim = Claim { recorded_until: Some(at(until)), needs_record: true, ..CLAIM };
         Input::ClaimsChanged([(vip(1), claim)].into())
     };
     let mut mover = mover();
     assert_eq!(mover.handle_input(at(1), claims(0)), []);
-    while let Some(now) = mover.next_timeout().filter(|it| *it < at(20_000)) {
+    while let Some(now) = mover.next_timeout().filter(|due| *due < at(20_000)) {
         assert_eq!(mover.handle_timeout(now), []);
     }
     assert!(mover.assignments()[&vip(1)].problem.as_ref().unwrap().contains("does not confirm"));
@@ -163,7 +163,7 @@ fn a_takeover_without_hellos_waits_for_the_lease_and_goes_on_at_once() {
 }
 
 #[test]
-fn an_address_that_is_moved_away_again_and_again_is_reported_and_taken_back_slowly() {
+fn contested_address_is_reported_and_taken_back_slowly() {
     let mut mover = mover();
     let mut look = (at(0), mover.handle_input(at(0), Input::ClaimsChanged(claims_of([1])))[0].0);
     let mut moves = 0;

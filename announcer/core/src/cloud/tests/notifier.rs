@@ -5,7 +5,7 @@ use types::state_machine::StateMachine;
 const MASTER: NotifyState = NotifyState::Master(Epoch(1));
 
 #[test]
-fn commands_for_one_address_do_not_overlap_and_end_with_the_current_state() {
+fn commands_for_one_address_are_serial_and_end_current() {
     let mut notifier = Notifier::default();
     assert_eq!(
         notifier.handle_input(at(0), Input::ClaimsChanged(claims_of([1]))),
@@ -24,14 +24,14 @@ fn commands_for_one_address_do_not_overlap_and_end_with_the_current_state() {
 }
 
 #[test]
-fn four_commands_run_at_most() {
+fn running_commands_are_limited_to_four() {
     let mut notifier = Notifier::default();
     assert_eq!(notifier.handle_input(at(0), Input::ClaimsChanged(claims_of(1..9))).len(), 4);
     assert_eq!(notifier.handle_input(at(1), Input::Ended(vip(2), Ok(()))), [(vip(5), MASTER)]);
 }
 
 #[test]
-fn master_is_repeated_without_end_and_backup_twice() {
+fn master_is_retried_forever_and_backup_twice() {
     let mut notifier = Notifier::default();
     let count_runs = |notifier: &mut Notifier, claims| {
         let (mut now, mut runs) = (at(0), 0);

@@ -16,7 +16,7 @@ fn address(family: Family) -> Vip {
 }
 
 fn ack(family: Family) -> Reply {
-    Reply::ack(address(family), 1_600, (0, 0), (800, 1_400))
+    Reply::ack(address(family), 1_600, 0, 0, 800, 1_400)
 }
 
 /// A client with what it has sent, and when in seconds.
@@ -47,7 +47,7 @@ impl Fixture {
     }
 
     fn note(&mut self, frames: Vec<Outgoing>) {
-        self.sent.extend(frames.into_iter().map(|it| (self.now.since_start().as_secs_f64(), it)));
+        self.sent.extend(frames.into_iter().map(|frame| (self.now.since_start().as_secs_f64(), frame)));
     }
 
     fn step(&mut self) {
@@ -57,7 +57,7 @@ impl Fixture {
     }
 
     fn run_until(&mut self, seconds: u64) {
-        while self.client.next_timeout().is_some_and(|it| it <= at(seconds)) {
+        while self.client.next_timeout().is_some_and(|due| due <= at(seconds)) {
             self.step();
         }
     }
@@ -77,10 +77,10 @@ impl Fixture {
     }
 
     fn messages(&self, kind: MessageKind) -> Vec<(f64, &ClientMessage)> {
-        let messages = self.sent.iter().filter_map(|(at, it)| {
-            if let Outgoing::Message(it) = it { Some((*at, it)) } else { None }
+        let messages = self.sent.iter().filter_map(|(at, frame)| {
+            if let Outgoing::Message(frame) = frame { Some((*at, frame)) } else { None }
         });
-        messages.filter(|(_, it)| it.kind == kind).collect()
+        messages.filter(|(_, message)| message.kind == kind).collect()
     }
 
     fn times(&self, kind: MessageKind) -> Vec<f64> {
@@ -100,16 +100,16 @@ impl Fixture {
 }
 
 #[test]
-fn discover_is_repeated_with_one_transaction_id_and_reported_with_the_third() {
-    let mut it = Fixture::new(Family::V4, Start::New(None));
-    it.step();
-    assert_eq!(it.client.problem(), None);
-    it.step();
-    assert_eq!(it.client.problem(), Some(&Problem::NoAnswer));
-    it.run_until(300);
-    it.assert_pauses(Discover, &[4., 8., 16., 32., 64., 64.], |_| 1.);
-    it.grant();
-    let all = [it.messages(Discover), it.messages(Request)].concat();
+fn discover_keeps_xid_and_third_attempt_is_reported() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
+    fixture.step();
+    assert_eq!(fixture.client.problem(), None);
+    fixture.step();
+    assert_eq!(fixture.client.problem(), Some(&Problem::NoAnswer));
+    fixture.run_until(300);
+    fixture.assert_pauses(Discover, &[4., 8., 16., 32., 64., 64.], |_| 1.);
+    fixture.grant();
+    let all = [fixture.messages(Discover), fixture.messages(Request)].concat();
     assert!(
         all.iter().all(
             |(at, message)| message.xid == all[0].1.xid && message.elapsed.as_secs_f64() == *at
@@ -118,118 +118,118 @@ fn discover_is_repeated_with_one_transaction_id_and_reported_with_the_third() {
 }
 
 #[test]
-fn a_lease_of_another_node_is_used_to_its_end_without_any_answer() {
-    let mut it = Fixture::running(Family::V4);
-    it.run_until(1_599);
-    assert_eq!(it.times(Confirm).len(), 2);
-    assert_eq!(it.times(Renew), [800., 1_100., 1_250., 1_325., 1_385.]);
-    assert_eq!(it.times(Rebind), [1_400., 1_500., 1_560.]);
-    assert!(it.client.lease().is_some() && it.times(Discover).is_empty());
-    it.run_until(1_600);
-    assert_eq!(it.client.lease(), None);
-    it.step();
-    assert_eq!(it.messages(Discover)[0].1.address, Some(address(Family::V4)));
+fn inherited_lease_lasts_to_its_end_without_replies() {
+    let mut fixture = Fixture::running(Family::V4);
+    fixture.run_until(1_599);
+    assert_eq!(fixture.times(Confirm).len(), 2);
+    assert_eq!(fixture.times(Renew), [800., 1_100., 1_250., 1_325., 1_385.]);
+    assert_eq!(fixture.times(Rebind), [1_400., 1_500., 1_560.]);
+    assert!(fixture.client.lease().is_some() && fixture.times(Discover).is_empty());
+    fixture.run_until(1_600);
+    assert_eq!(fixture.client.lease(), None);
+    fixture.step();
+    assert_eq!(fixture.messages(Discover)[0].1.address, Some(address(Family::V4)));
 }
 
 #[test]
 fn dhcpv6_has_the_timers_of_rfc_8415() {
-    let mut it = Fixture::running(Family::V6);
-    it.run_until(20_000);
+    let mut fixture = Fixture::running(Family::V6);
+    fixture.run_until(20_000);
     let tenth = |pause| pause / 10.;
-    it.assert_pauses(Confirm, &[1., 2., 4.], tenth);
-    it.assert_pauses(Renew, &[10., 20., 40., 80., 160.], tenth);
-    it.assert_pauses(Rebind, &[10., 20., 40., 80.], tenth);
-    it.assert_pauses(
+    fixture.assert_pauses(Confirm, &[1., 2., 4.], tenth);
+    fixture.assert_pauses(Renew, &[10., 20., 40., 80., 160.], tenth);
+    fixture.assert_pauses(Rebind, &[10., 20., 40., 80.], tenth);
+    fixture.assert_pauses(
         Discover,
         &(0..14).map(|n| f64::from(1 << n).min(3_600.)).collect::<Vec<_>>(),
         tenth,
     );
-    it.reply(Reply::Offer { address: address(Family::V6), preference: 0 });
-    it.run_until(21_000);
-    it.assert_pauses(Request, &[1., 2., 4., 8., 16., 30., 30.], tenth);
-    assert_eq!(it.times(Request).len(), 10);
-    it.grant();
-    it.input(Input::Removed);
-    it.run_until(30_000);
-    assert_eq!((it.times(Release).len(), it.client.next_timeout()), (4, None));
+    fixture.reply(Reply::Offer { address: address(Family::V6), preference: 0 });
+    fixture.run_until(21_000);
+    fixture.assert_pauses(Request, &[1., 2., 4., 8., 16., 30., 30.], tenth);
+    assert_eq!(fixture.times(Request).len(), 10);
+    fixture.grant();
+    fixture.input(Input::Removed);
+    fixture.run_until(30_000);
+    assert_eq!((fixture.times(Release).len(), fixture.client.next_timeout()), (4, None));
 }
 
 #[test]
-fn the_advertisement_with_the_highest_preference_is_requested() {
-    let mut it = Fixture::new(Family::V6, Start::New(None));
+fn advertisement_with_highest_preference_is_requested() {
+    let mut fixture = Fixture::new(Family::V6, Start::New(None));
     for preference in [1, 9, 5] {
-        it.input(Input::Replied(
+        fixture.input(Input::Replied(
             server(preference),
             Reply::Offer { address: address(Family::V6), preference },
             None,
         ));
     }
-    it.step();
-    assert_eq!(it.messages(Request)[0].1.server, Some(server(9)));
+    fixture.step();
+    assert_eq!(fixture.messages(Request)[0].1.server, Some(server(9)));
 }
 
 #[test]
-fn no_binding_leads_to_a_request_while_the_address_stays() {
-    let mut it = Fixture::running(Family::V6);
-    it.run_until(800);
-    it.reply(Reply::NoBinding);
-    assert_eq!((it.times(Request), it.client.lease().is_some()), (vec![800.], true));
+fn no_binding_reply_causes_request_and_keeps_address() {
+    let mut fixture = Fixture::running(Family::V6);
+    fixture.run_until(800);
+    fixture.reply(Reply::NoBinding);
+    assert_eq!((fixture.times(Request), fixture.client.lease().is_some()), (vec![800.], true));
 }
 
 #[test]
-fn a_server_that_never_finds_the_binding_is_not_flooded() {
-    let mut it = Fixture::running(Family::V6);
-    it.run_until(800);
-    (0..5).for_each(|_| it.reply(Reply::NoBinding));
-    assert_eq!(it.times(Request).len(), 1);
+fn repeated_no_binding_does_not_flood_server() {
+    let mut fixture = Fixture::running(Family::V6);
+    fixture.run_until(800);
+    (0..5).for_each(|_| fixture.reply(Reply::NoBinding));
+    assert_eq!(fixture.times(Request).len(), 1);
 }
 
 #[test]
-fn only_the_nak_of_its_own_server_ends_a_lease() {
-    let mut it = Fixture::running(Family::V4);
-    it.input(Input::Replied(server(2), Reply::nak(b""), None));
-    assert!(it.client.lease().is_some());
-    it.reply(Reply::nak(b""));
-    assert_eq!(it.client.lease(), None);
+fn only_nak_of_own_server_ends_lease() {
+    let mut fixture = Fixture::running(Family::V4);
+    fixture.input(Input::Replied(server(2), Reply::nak(b""), None));
+    assert!(fixture.client.lease().is_some());
+    fixture.reply(Reply::nak(b""));
+    assert_eq!(fixture.client.lease(), None);
 }
 
 #[test]
-fn a_new_address_is_probed_three_times_before_it_is_used() {
-    let mut it = Fixture::new(Family::V4, Start::New(None));
-    it.grant();
-    while it.client.lease().is_none() {
-        it.step();
+fn new_address_is_probed_three_times_before_use() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
+    fixture.grant();
+    while fixture.client.lease().is_none() {
+        fixture.step();
     }
     let [.., (a, Outgoing::Probe(_)), (b, Outgoing::Probe(_)), (c, Outgoing::Probe(_))] =
-        it.sent[..]
+        fixture.sent[..]
     else {
-        panic!("{:?}", it.sent)
+        panic!("{:?}", fixture.sent)
     };
     assert!(a <= 1. && [b - a, c - b].iter().all(|pause| (1.0..=2.0).contains(pause)));
-    assert!((it.now.since_start().as_secs_f64() - c - 2.).abs() < 1e-6);
+    assert!((fixture.now.since_start().as_secs_f64() - c - 2.).abs() < 1e-6);
 }
 
 #[test]
-fn conflicts_are_declined_with_a_pause_that_grows_after_ten() {
-    let mut it = Fixture::new(Family::V4, Start::New(None));
+fn conflicts_are_declined_with_longer_pause_after_ten() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
     for round in 1..=11 {
-        it.grant();
-        it.input(Input::ProbeAnswered(HOST));
-        while it.times(Discover).len() == round {
-            it.step();
-            assert_eq!(it.client.lease(), None);
+        fixture.grant();
+        fixture.input(Input::ProbeAnswered(HOST));
+        while fixture.times(Discover).len() == round {
+            fixture.step();
+            assert_eq!(fixture.client.lease(), None);
         }
-        let pause = it.times(Discover)[round] - it.times(Decline)[round - 1];
+        let pause = fixture.times(Discover)[round] - fixture.times(Decline)[round - 1];
         assert_eq!(pause.round(), if round < 10 { 10. } else { 60. });
     }
 }
 
 #[test]
-fn an_address_that_another_node_serves_for_this_client_is_not_declined() {
-    let mut it = Fixture::new(Family::V4, Start::New(None));
-    it.grant();
-    it.input(Input::ProbeAnswered(HOST));
-    it.input(Input::AnnouncedByPeer);
-    it.run_until(100);
-    assert!(it.client.lease().is_some() && it.times(Decline).is_empty());
+fn address_announced_by_peer_is_not_declined() {
+    let mut fixture = Fixture::new(Family::V4, Start::New(None));
+    fixture.grant();
+    fixture.input(Input::ProbeAnswered(HOST));
+    fixture.input(Input::AnnouncedByPeer);
+    fixture.run_until(100);
+    assert!(fixture.client.lease().is_some() && fixture.times(Decline).is_empty());
 }

@@ -44,7 +44,7 @@ fn addresses(names: &ServiceNames, service: &Service) -> String {
 const ANSWER: &[&str] = &["192.0.2.1", "192.0.2.2", "2001:db8::1"];
 
 #[test]
-fn dns_mode_and_the_families_of_a_service_select_addresses() {
+fn dns_mode_and_service_families_select_addresses() {
     let (v4, v6) = (Family::V4, Family::V6);
     for (mode, families, expected) in [
         (DnsMode::First, vec![], "192.0.2.1"),
@@ -60,14 +60,14 @@ fn dns_mode_and_the_families_of_a_service_select_addresses() {
 }
 
 #[test]
-fn an_address_in_the_status_stays_as_long_as_the_name_has_it() {
+fn status_address_stays_while_name_resolves_to_it() {
     let names = names(DnsMode::First, &[("web.example", ANSWER)]);
     assert_eq!(addresses(&names, &requesting("web.example", &["192.0.2.2"])), "192.0.2.2");
     assert_eq!(addresses(&names, &requesting("web.example", &["192.0.2.9"])), "192.0.2.1");
 }
 
 #[test]
-fn names_and_addresses_of_one_list_all_count() {
+fn mixed_list_uses_names_and_addresses() {
     let names = names(DnsMode::First, &[("a.example", ANSWER), ("b.example", &["192.0.2.1"])]);
     for (list, reported, expected) in [
         ("192.0.2.9,a.example", &[][..], "192.0.2.9 192.0.2.1"),
@@ -81,7 +81,7 @@ fn names_and_addresses_of_one_list_all_count() {
 }
 
 #[test]
-fn as_long_as_a_name_gives_nothing_the_addresses_in_the_status_stay() {
+fn status_addresses_stay_while_name_is_unresolved() {
     let names = names(DnsMode::First, &[("gone.example", &[]), ("web.example", &["192.0.2.1"])]);
     for (list, expected) in [
         ("gone.example", "192.0.2.8 192.0.2.9"),
@@ -98,7 +98,7 @@ fn as_long_as_a_name_gives_nothing_the_addresses_in_the_status_stay() {
 }
 
 #[test]
-fn the_first_name_without_an_address_is_told_with_the_reason() {
+fn first_unresolved_name_is_reported_with_reason() {
     let mut names = names(DnsMode::First, &[("gone.example", &[]), ("web.example", ANSWER)]);
     let mut unresolved = |list: &str, families: &[Family]| {
         let service = Service { families: families.to_vec(), ..requesting(list, &[]) };
@@ -115,5 +115,5 @@ fn the_first_name_without_an_address_is_told_with_the_reason() {
     let service = Service { families: vec![Family::V6], ..requesting("web.example", &[]) };
     names.update_service(&service.key, Some(&service));
     let family = "cannot resolve web.example: no IPv6 address, as required by spec.ipFamilies";
-    assert_eq!(names.unresolved(&service).map(|it| it.to_string()).as_deref(), Some(family));
+    assert_eq!(names.unresolved(&service).map(|reason| reason.to_string()).as_deref(), Some(family));
 }

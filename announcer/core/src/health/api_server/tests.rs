@@ -64,7 +64,7 @@ fn healthy() -> MonitoredServer {
 }
 
 #[test]
-fn it_is_probed_at_the_start_and_every_200_ms() {
+fn server_is_probed_at_start_and_every_200_ms() {
     let mut server = MonitoredServer::default();
     let mut probe_actions = Vec::new();
     for _ in 0..3 {
@@ -75,14 +75,14 @@ fn it_is_probed_at_the_start_and_every_200_ms() {
 }
 
 #[test]
-fn the_next_probe_follows_a_slow_answer_at_once() {
+fn next_probe_follows_a_slow_answer_at_once() {
     let mut server = MonitoredServer::default();
     server.probe(GOOD, Duration::from_millis(300));
     assert_eq!(server.monitor.handle_timeout(server.now), [Output::SendProbe]);
 }
 
 #[test]
-fn the_first_good_answer_makes_it_healthy_however_long_it_took_to_come() {
+fn first_good_answer_is_healthy_however_late() {
     let mut server = MonitoredServer::default();
     assert_eq!(server.probe_each(&[Input::Failed, Input::Failed, BAD, Input::Failed]), [None; 4]);
     assert_eq!(server.probe_each(&[GOOD, GOOD]), [Some(ServerHealth::Healthy), None]);
@@ -99,7 +99,7 @@ fn only_the_second_failure_in_a_row_is_reported() {
 }
 
 #[test]
-fn a_server_that_does_not_answer_is_slow_and_then_unresponsive() {
+fn silent_server_becomes_slow_then_unresponsive() {
     let mut server = healthy();
     let actions = [
         (250, Output::Report(ServerHealth::Slow)),
@@ -117,7 +117,7 @@ fn a_server_that_does_not_answer_is_slow_and_then_unresponsive() {
 }
 
 #[test]
-fn an_answer_to_a_canceled_probe_is_ignored() {
+fn answer_to_a_canceled_probe_is_ignored() {
     let mut server = healthy();
     server.probe_without_answer();
     assert_eq!(server.monitor.handle_input(server.now, GOOD), []);
@@ -125,7 +125,7 @@ fn an_answer_to_a_canceled_probe_is_ignored() {
 }
 
 #[test]
-fn a_server_without_an_answer_for_ten_seconds_is_down() {
+fn server_silent_for_ten_seconds_is_down() {
     let mut server = healthy();
     let since = server.now;
     while !server
@@ -137,7 +137,7 @@ fn a_server_without_an_answer_for_ten_seconds_is_down() {
 }
 
 #[test]
-fn a_slow_server_is_healthy_after_its_next_answer_in_time() {
+fn slow_server_is_healthy_after_timely_answer() {
     let mut server = healthy();
     server.now = server.monitor.next_timeout().unwrap();
     assert_eq!(server.monitor.handle_timeout(server.now), [Output::SendProbe]);
@@ -147,7 +147,7 @@ fn a_slow_server_is_healthy_after_its_next_answer_in_time() {
 }
 
 #[test]
-fn a_server_that_always_answers_too_late_is_unresponsive_and_not_down() {
+fn always_late_server_is_unresponsive_not_down() {
     let mut server = healthy();
     let mut reported = Vec::new();
     for _ in 0..50 {
@@ -167,7 +167,7 @@ fn a_server_that_always_answers_too_late_is_unresponsive_and_not_down() {
 }
 
 #[test]
-fn an_unresponsive_server_is_down_after_two_failures() {
+fn unresponsive_server_is_down_after_two_failures() {
     let mut server = healthy();
     server.now = server.monitor.next_timeout().unwrap();
     server.monitor.handle_timeout(server.now);
@@ -181,7 +181,7 @@ fn an_unresponsive_server_is_down_after_two_failures() {
 }
 
 #[test]
-fn an_unhealthy_server_needs_three_good_answers_in_a_row() {
+fn unhealthy_server_needs_three_good_answers_in_a_row() {
     let mut server = healthy();
     server.probe_each(&[BAD, BAD]);
     assert_eq!(server.probe_each(&[GOOD, GOOD, BAD, GOOD, GOOD]), [None; 5]);
@@ -189,7 +189,7 @@ fn an_unhealthy_server_needs_three_good_answers_in_a_row() {
 }
 
 #[test]
-fn a_server_that_fails_every_other_time_does_not_flap() {
+fn alternating_failures_do_not_flap() {
     let mut server = healthy();
     server.probe_each(&[BAD, BAD]);
     let answers: Vec<_> = [GOOD, GOOD, BAD].into_iter().cycle().take(300).collect();
@@ -207,7 +207,7 @@ fn refusals_do_not_make_a_healthy_server_unhealthy() {
 }
 
 #[test]
-fn a_server_that_refuses_is_healthy_only_after_the_time_that_it_needs_to_start() {
+fn refusing_server_is_healthy_after_startup_grace() {
     let mut server = MonitoredServer::default();
     let reported = server.probe_each(&[REFUSED; 30]);
     let at = reported.iter().position(Option::is_some);
@@ -218,7 +218,7 @@ fn a_server_that_refuses_is_healthy_only_after_the_time_that_it_needs_to_start()
 }
 
 #[test]
-fn a_server_is_healthy_right_after_each_recovery() {
+fn server_is_healthy_right_after_each_recovery() {
     let mut server = healthy();
     for _ in 0..9 {
         assert_eq!(
@@ -230,7 +230,7 @@ fn a_server_is_healthy_right_after_each_recovery() {
 }
 
 #[test]
-fn a_delayed_monitor_waits_for_an_answer_that_may_have_arrived() {
+fn delayed_monitor_waits_for_pending_answer() {
     let mut server = healthy();
     server.now = server.monitor.next_timeout().unwrap();
     assert_eq!(server.monitor.handle_timeout(server.now), [Output::SendProbe]);
@@ -242,7 +242,7 @@ fn a_delayed_monitor_waits_for_an_answer_that_may_have_arrived() {
 }
 
 #[test]
-fn a_delayed_monitor_extends_the_timeout_once_by_its_delay() {
+fn delayed_monitor_extends_the_timeout_once_by_its_delay() {
     let mut server = healthy();
     server.now = server.monitor.next_timeout().unwrap();
     assert_eq!(server.monitor.handle_timeout(server.now), [Output::SendProbe]);
@@ -255,7 +255,7 @@ fn a_delayed_monitor_extends_the_timeout_once_by_its_delay() {
 }
 
 #[test]
-fn a_hint_is_logged_once_if_the_server_was_not_healthy_for_half_a_minute() {
+fn hint_is_logged_once_after_30_unhealthy_seconds() {
     let mut server = MonitoredServer::default();
     let mut explained = Vec::new();
     for _ in 0..300 {
@@ -272,15 +272,15 @@ fn a_hint_is_logged_once_if_the_server_was_not_healthy_for_half_a_minute() {
 }
 
 #[test]
-fn a_hint_is_logged_for_a_server_that_never_answers() {
+fn hint_is_logged_for_a_server_that_never_answers() {
     let mut server = MonitoredServer::default();
     let actions = (0..20).flat_map(|_| server.probe_without_answer()).map(|(_, output)| output);
-    let other: Vec<_> = actions.filter(|it| *it != Output::CancelProbe).collect();
+    let other: Vec<_> = actions.filter(|output| *output != Output::CancelProbe).collect();
     assert_eq!(other, [Output::LogHint]);
 }
 
 #[test]
-fn no_hint_is_logged_for_a_server_that_was_healthy_once() {
+fn hint_is_not_logged_for_once_healthy_server() {
     let mut server = healthy();
     let reported = server.probe_each(&[Input::Failed; 300]);
     assert_eq!(reported.iter().flatten().count(), 1);

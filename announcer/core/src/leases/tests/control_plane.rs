@@ -23,7 +23,7 @@ fn address(simulation: &LeaseSimulation) -> Option<&str> {
 }
 
 #[test]
-fn its_addresses_are_written_with_the_epoch_and_again_at_once_when_they_change() {
+fn addresses_are_written_with_epoch_and_on_change() {
     let one = groups_with_control_plane(&["192.0.2.40"], &[(CONTROL_PLANE_GROUP, 3)]);
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default()).with_groups(one);
     assert_eq!(address(&simulation), Some("192.0.2.40"));
@@ -59,7 +59,7 @@ fn only_the_holder_corrects_the_addresses() {
 }
 
 #[test]
-fn the_addresses_stay_on_a_released_lease() {
+fn addresses_stay_on_a_released_lease() {
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default())
         .with_groups(groups_with_control_plane(&["192.0.2.40"], &[(CONTROL_PLANE_GROUP, 3)]));
     simulation.handle_input(Input::ShutdownRequested);
@@ -84,7 +84,7 @@ fn other_leases_of_the_same_node_have_no_address() {
 }
 
 #[test]
-fn a_legacy_node_with_all_services_does_not_own_the_control_plane() {
+fn legacy_services_holder_does_not_own_control_plane() {
     let mut store = SimulatedLeases::default();
     store.write_as_other(default_lease(), lease_held_by("go", 5));
     let mut simulation = LeaseSimulation::new("n1", store)
@@ -100,14 +100,14 @@ fn a_legacy_node_with_all_services_does_not_own_the_control_plane() {
 }
 
 #[test]
-fn annotations_removed_by_a_webhook_are_written_once_in_a_retry_period() {
+fn stripped_annotations_are_rewritten_once_per_period() {
     let one = groups_with_control_plane(&["192.0.2.40"], &[(CONTROL_PLANE_GROUP, 3)]);
     for (epoch, address) in [(false, true), (true, true)] {
         let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default());
         simulation.store.removed_annotations = RemovedAnnotations { epoch, address };
         simulation.set_groups(one.clone());
         simulation.run(at(10_500));
-        let times: Vec<_> = simulation.store.writes.iter().map(|it| it.at).collect();
+        let times: Vec<_> = simulation.store.writes.iter().map(|write| write.at).collect();
         let each_second: Vec<_> = (0..=10).map(|second| at(second * 1000)).collect();
         assert_eq!(times, each_second);
         simulation

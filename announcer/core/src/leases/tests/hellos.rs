@@ -1,4 +1,4 @@
-//! Requests at rest: hellos tell who owns what, and the Leases hardly have to.
+//! Reads and renewals of Leases while hellos name the owners.
 
 use super::*;
 use crate::model::heard_members::HeardMembers;
@@ -22,7 +22,7 @@ fn expiry(simulation: &LeaseSimulation, name: &str) -> Time {
 }
 
 #[test]
-fn while_the_owners_are_heard_one_lease_is_read_in_15_seconds() {
+fn heard_owners_limit_reads_to_one_in_15_seconds() {
     let names: Vec<String> = (0..5).map(|n| format!("lease:shop/group-{n}")).collect();
     let mut store = store_with_holder("n1", 3);
     for name in &names {
@@ -39,7 +39,7 @@ fn while_the_owners_are_heard_one_lease_is_read_in_15_seconds() {
 }
 
 #[test]
-fn the_lease_of_an_owner_that_falls_silent_expires_after_its_duration_unless_it_is_renewed() {
+fn silent_owner_lease_expires_unless_renewed() {
     let mut simulation = LeaseSimulation::new("n2", store_with_holder("n1", 3))
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     hear(&mut simulation, heard(&[DEFAULT_GROUP]));
@@ -59,7 +59,7 @@ fn the_lease_of_an_owner_that_falls_silent_expires_after_its_duration_unless_it_
 }
 
 #[test]
-fn a_lease_of_a_legacy_node_is_read_each_retry_period_whatever_is_heard() {
+fn legacy_lease_is_read_each_period_despite_hellos() {
     let mut store = SimulatedLeases::default();
     store.write_as_other(default_lease(), lease_held_by("go", 5));
     let mut simulation =
@@ -71,7 +71,7 @@ fn a_lease_of_a_legacy_node_is_read_each_retry_period_whatever_is_heard() {
 }
 
 #[test]
-fn a_denied_lease_is_tried_again_each_minute() {
+fn denied_lease_is_tried_again_each_minute() {
     let group = "control-plane:elsewhere/tills";
     let mut simulation = LeaseSimulation::new("n1", store_with_holder("n2", 3));
     simulation.forbidden = Some(ObjectKey::new("elsewhere", "tills"));
@@ -85,8 +85,8 @@ fn a_denied_lease_is_tried_again_each_minute() {
     assert!((8..=10).contains(&(simulation.denials - denials)), "{}", simulation.denials);
     simulation.forbidden = None;
     simulation.run(at(710_000));
-    let tills = &simulation.store.leases[&ObjectKey::new("elsewhere", "tills")];
-    assert_eq!(tills.record.holder.as_deref(), Some("n1"));
+    let expiries = &simulation.store.leases[&ObjectKey::new("elsewhere", "tills")];
+    assert_eq!(expiries.record.holder.as_deref(), Some("n1"));
 }
 
 /// Returns a node among others that owns an address, after the search for legacy nodes.
@@ -100,19 +100,19 @@ fn owner_at_rest() -> LeaseSimulation {
 }
 
 #[test]
-fn the_lease_of_a_node_that_is_heard_is_renewed_every_ten_seconds_and_never_expires() {
+fn heard_node_lease_is_renewed_slowly_and_never_expires() {
     let mut simulation = owner_at_rest();
     simulation.run(at(200_000));
     let writes = simulation.writes(at(20_000));
     assert!((18..=19).contains(&writes.len()), "{writes:?}");
     let duration = simulation.store.leases[&node_lease("n1")].record.duration;
-    let longest = writes.windows(2).map(|it| it[1].at.since(it[0].at)).max().unwrap();
+    let longest = writes.windows(2).map(|pair| pair[1].at.since(pair[0].at)).max().unwrap();
     // Nodes of version 0.1.0 and people see a Lease that is valid, even if some renewals fail.
     assert!(duration >= longest + Duration::from_secs(4), "{duration:?}");
 }
 
 #[test]
-fn its_content_is_written_at_once_after_a_gain_and_in_a_retry_period_after_a_loss() {
+fn node_lease_shows_gain_at_once_and_loss_within_period() {
     const OTHER: &str = "vip:198.51.100.9";
     let mut simulation = owner_at_rest();
     let start = simulation.writes(at(0)).last().unwrap().at + Duration::from_secs(3);
@@ -122,14 +122,14 @@ fn its_content_is_written_at_once_after_a_gain_and_in_a_retry_period_after_a_los
     simulation.run(start + Duration::from_millis(500));
     simulation.set_groups(node_groups(&[VIP, OTHER], &[(OTHER, 1)]));
     simulation.run(start + Duration::from_secs(5));
-    let times: Vec<_> = simulation.writes(start).iter().map(|it| it.at).collect();
+    let times: Vec<_> = simulation.writes(start).iter().map(|write| write.at).collect();
     assert_eq!(times, [start, start + Duration::from_secs(1)]);
     let listed = simulation.store.leases[&node_lease("n1")].owned.clone();
     assert_eq!(listed.as_deref(), Some("vip:198.51.100.9=1"));
 }
 
 #[test]
-fn without_witnesses_the_lease_of_a_node_is_renewed_each_retry_period_at_once() {
+fn node_lease_without_witnesses_is_renewed_each_period() {
     let mut simulation = owner_at_rest();
     let start = simulation.writes(at(0)).last().unwrap().at + Duration::from_secs(3);
     simulation.run(start);
@@ -142,7 +142,7 @@ fn without_witnesses_the_lease_of_a_node_is_renewed_each_retry_period_at_once() 
 }
 
 #[test]
-fn leases_are_watched_at_first_and_then_only_where_hellos_do_not_suffice() {
+fn watch_continues_only_where_hellos_do_not_suffice() {
     let mut simulation = owner_at_rest();
     assert_eq!(simulation.sync.watch_scope(), WatchScope::Nothing);
     hear(&mut simulation, HeardMembers::default());
@@ -155,7 +155,7 @@ fn leases_are_watched_at_first_and_then_only_where_hellos_do_not_suffice() {
 }
 
 #[test]
-fn an_address_conflict_starts_a_search_for_legacy_nodes() {
+fn address_conflict_starts_a_search_for_legacy_nodes() {
     let mut simulation = owner_at_rest();
     hear(&mut simulation, HeardMembers { address_conflicts: 1, ..heard(&[]) });
     assert_eq!(simulation.sync.watch_scope(), WatchScope::AllNamespaces);
@@ -164,7 +164,7 @@ fn an_address_conflict_starts_a_search_for_legacy_nodes() {
 }
 
 #[test]
-fn a_record_of_another_node_never_expires_unnoticed() {
+fn record_of_another_node_never_expires_unnoticed() {
     const OTHER: &str = "vip:198.51.100.9";
     let mut simulation = LeaseSimulation::new("n1", SimulatedLeases::default());
     hear(&mut simulation, heard(&[]));

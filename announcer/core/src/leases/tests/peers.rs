@@ -20,7 +20,7 @@ fn store_with_legacy_holder() -> SimulatedLeases {
 }
 
 #[test]
-fn the_lease_of_a_legacy_node_is_not_written_before_it_has_expired() {
+fn legacy_lease_is_not_written_before_expiry() {
     let mut simulation = LeaseSimulation::new("n1", store_with_legacy_holder())
         .with_groups(node_groups(&[DEFAULT_GROUP], &[(DEFAULT_GROUP, 9)]));
     assert_eq!(holder(&simulation, DEFAULT_GROUP), legacy_node("go"));
@@ -33,7 +33,7 @@ fn the_lease_of_a_legacy_node_is_not_written_before_it_has_expired() {
 }
 
 #[test]
-fn the_lease_of_a_legacy_node_expires_only_after_a_later_read() {
+fn legacy_lease_expires_only_after_later_read() {
     let mut simulation = LeaseSimulation::new("n1", store_with_legacy_holder())
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     simulation.run(at(4_500));
@@ -46,7 +46,7 @@ fn the_lease_of_a_legacy_node_expires_only_after_a_later_read() {
 }
 
 #[test]
-fn the_lease_is_read_when_it_expires() {
+fn lease_is_read_when_it_expires() {
     let mut simulation = LeaseSimulation::new("n1", store_with_legacy_holder())
         .with_groups(node_groups(&[DEFAULT_GROUP], &[]));
     simulation.run(at(4_999));
@@ -56,7 +56,7 @@ fn the_lease_is_read_when_it_expires() {
 }
 
 #[test]
-fn a_legacy_node_that_took_our_lease_is_recognized_despite_our_annotations() {
+fn legacy_takeover_is_detected_despite_own_annotations() {
     let mut store = store_with_holder("n1", 3);
     let taken =
         crate::leases::LeaseSnapshot { epoch: Some("3".to_owned()), ..lease_held_by("go", 5) };
@@ -69,7 +69,7 @@ fn a_legacy_node_that_took_our_lease_is_recognized_despite_our_annotations() {
 }
 
 #[test]
-fn a_lease_of_a_legacy_process_on_this_node_is_taken_over() {
+fn legacy_lease_of_this_node_is_taken_over() {
     let mut store = SimulatedLeases::default();
     store.write_as_other(default_lease(), lease_held_by("n1", 5));
     let simulation = LeaseSimulation::new("n1", store)
@@ -78,7 +78,7 @@ fn a_lease_of_a_legacy_process_on_this_node_is_taken_over() {
 }
 
 #[test]
-fn a_legacy_node_with_the_lease_for_services_owns_all_of_them() {
+fn legacy_holder_of_services_lease_owns_all_services() {
     let known = [DEFAULT_GROUP, VIP, "lease:kube-system/plndr-svcs-lock@eth1", "lease:shop/tills"];
     let mut simulation = LeaseSimulation::new("n1", store_with_legacy_holder())
         .with_groups(node_groups(&known, &[]));
@@ -104,7 +104,7 @@ fn legacy_election(version: u32) -> Input {
 }
 
 #[test]
-fn the_lease_of_a_single_service_is_respected_and_not_written() {
+fn per_service_lease_is_respected_and_not_written() {
     let mut simulation =
         LeaseSimulation::new("n1", SimulatedLeases::default()).with_groups(groups_with_web());
     simulation.handle_input(legacy_election(1));
@@ -124,7 +124,7 @@ fn the_lease_of_a_single_service_is_respected_and_not_written() {
 }
 
 #[test]
-fn a_released_or_deleted_lease_of_a_service_has_no_effect() {
+fn released_or_deleted_service_lease_has_no_effect() {
     for gone in [
         LeaseWatchEvent::Deleted(ObjectKey::new("shop", "kubevip-web")),
         LeaseWatchEvent::Updated(ObjectKey::new("shop", "kubevip-web"), lease_held_by("", 1)),

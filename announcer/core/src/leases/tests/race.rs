@@ -100,7 +100,7 @@ impl Race {
     fn pass(&mut self, time: Duration) {
         let until = self.now + time;
         while let Some(next) =
-            self.nodes.iter().filter_map(|it| it.0.next_timeout()).min().filter(|it| *it <= until)
+            self.nodes.iter().filter_map(|node| node.0.next_timeout()).min().filter(|due| *due <= until)
         {
             self.now = self.now.max(next);
             for (sync, _, requests) in &mut self.nodes {
@@ -118,7 +118,7 @@ impl Race {
         let output = requests.remove(0);
         let lease = lease_of(&output).clone();
         let before = self.store.writes.len();
-        let execute_request = if done {
+        let answer = if done {
             self.store.execute(self.now, NODES[node], output)
         } else {
             Input::Failed(lease.clone())
@@ -131,8 +131,8 @@ impl Race {
             "a peer's Lease was written: {:?}",
             self.store.writes.last()
         );
-        let execute_request = if answered { execute_request } else { Input::Failed(lease) };
-        requests.extend(sync.handle_input(self.now, execute_request));
+        let answer = if answered { answer } else { Input::Failed(lease) };
+        requests.extend(sync.handle_input(self.now, answer));
         if self.store.writes.len() > before {
             self.legacy_write_at = None;
         }
@@ -159,11 +159,11 @@ impl Race {
 
     /// Like client-go, it keeps all annotations.
     fn legacy_write(&mut self, version: Option<types::kubernetes::ResourceVersion>) -> LeaseInput {
-        let there = self.store.leases.get(&default_lease());
-        if there.map(|it| &it.record.version) != version.as_ref() {
+        let current = self.store.leases.get(&default_lease());
+        if current.map(|stored| &stored.record.version) != version.as_ref() {
             return LeaseInput::Conflict;
         }
-        let epoch = there.and_then(|it| it.epoch.clone());
+        let epoch = current.and_then(|stored| stored.epoch.clone());
         self.store.write_as_other(
             default_lease(),
             crate::leases::LeaseSnapshot { epoch, ..lease_held_by("go", 5) },
@@ -174,7 +174,7 @@ impl Race {
 
     /// Returns the node that owns the group with the highest epoch.
     fn highest(&self) -> Option<usize> {
-        let owners = self.nodes.iter().enumerate().filter_map(|(node, it)| Some((it.1?, node)));
+        let owners = self.nodes.iter().enumerate().filter_map(|(node, entry)| Some((entry.1?, node)));
         owners.max().map(|(_, node)| node)
     }
 
@@ -210,17 +210,17 @@ proptest! {
 
     #[test]
     fn epochs_never_decrease_and_a_legacy_node_is_respected(
-        happenings in prop::collection::vec(race_step(), 0..80)
+        steps in prop::collection::vec(race_step(), 0..80)
     ) {
         let mut race = Race::new();
-        for race_step in &happenings {
-            race.apply(race_step);
+        for step in &steps {
+            race.apply(step);
         }
         race.settle();
         let epochs = epochs(&race.store.writes);
         prop_assert!(epochs.is_sorted(), "{epochs:?}");
         let highest = race.highest().map(|node| NODES[node]);
-        let holder = race.store.leases.get(&default_lease()).and_then(|it| it.record.holder.clone());
+        let holder = race.store.leases.get(&default_lease()).and_then(|lease| lease.record.holder.clone());
         let node = holder.as_deref().filter(|holder| NODES.contains(holder));
         prop_assert_eq!(node, highest);
     }

@@ -211,7 +211,7 @@ impl LeaseSimulation {
             let outputs = self.sync.handle_timeout(self.now);
             self.execute_all(outputs);
             assert!(
-                self.sync.next_timeout().is_none_or(|it| it > self.now),
+                self.sync.next_timeout().is_none_or(|due| due > self.now),
                 "woken, it has nothing more to do now"
             );
         }

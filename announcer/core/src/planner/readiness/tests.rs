@@ -32,8 +32,8 @@ fn ownership(settled: bool, vips: BTreeSet<Vip>) -> Event {
         vips,
         announce_generation: 0,
     };
-    let claims = BTreeMap::from([(id, owned)]);
-    let ownership = Ownership { groups: claims, settled, ..Ownership::default() };
+    let groups = BTreeMap::from([(id, owned)]);
+    let ownership = Ownership { groups, settled, ..Ownership::default() };
     Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(interface(), ownership)])))
 }
 
@@ -60,60 +60,60 @@ fn wanted() -> Plan {
     Plan { vip_groups: BTreeMap::from([(interface(), Arc::default())]), ..Plan::default() }
 }
 
-fn said(state: &PlannerState, plan: &Plan) -> String {
+fn readiness(state: &PlannerState, plan: &Plan) -> String {
     not_ready_reason(&state.common, plan).unwrap_or_else(|| "ready".to_owned())
 }
 
 #[test]
-fn the_lists_that_have_not_arrived_are_named() {
+fn pending_lists_are_named() {
     let mut state = PlannerState::default();
     state.apply(Event::Cluster(ClusterEvent::ServicesSynced));
     state.apply(Event::Network(NetworkEvent::InterfacesSynced));
-    let said = said(&state, &Plan::default());
-    assert_eq!(said, "initial sync not finished: EndpointSlices, Nodes");
+    let reason = readiness(&state, &Plan::default());
+    assert_eq!(reason, "initial sync not finished: EndpointSlices, Nodes");
 }
 
 #[test]
-fn a_link_on_which_not_enough_was_heard_is_named() {
+fn unsettled_interface_is_named() {
     let mut state = listed();
     let sentence = "still discovering nodes on eth0";
-    assert_eq!(said(&state, &wanted()), sentence, "nothing was heard of it at all");
+    assert_eq!(readiness(&state, &wanted()), sentence, "nothing was heard of it at all");
     state.apply(ownership(false, BTreeSet::new()));
-    assert_eq!(said(&state, &wanted()), sentence);
+    assert_eq!(readiness(&state, &wanted()), sentence);
     state.apply(ownership(true, BTreeSet::new()));
-    assert_eq!(said(&state, &wanted()), "ready");
+    assert_eq!(readiness(&state, &wanted()), "ready");
 }
 
 #[test]
-fn a_name_that_was_never_looked_up_is_waited_for() {
+fn pending_dns_lookup_blocks_readiness() {
     let mut state = listed();
     let name = GroupName("control-plane:kube-system/plndr-cp-lock#api.example".to_owned());
     let takes = BTreeMap::from([(Role::ControlPlane, name)]);
     let plan = Plan { candidate_for: takes, ..Plan::default() };
-    assert_eq!(said(&state, &plan), "resolving the DNS name of the control plane");
+    assert_eq!(readiness(&state, &plan), "resolving the DNS name of the control plane");
     state.apply(Event::ControlPlaneAddressesResolved(BTreeSet::new()));
-    assert_eq!(said(&state, &plan), "ready");
+    assert_eq!(readiness(&state, &plan), "ready");
 }
 
 #[test]
-fn every_owned_address_has_to_be_on_its_link() {
+fn uninstalled_owned_address_blocks_readiness() {
     let mut state = listed();
     state.apply(ownership(true, vips(5)));
     state.apply(placed(vips(1)));
     assert_eq!(
-        said(&state, &wanted()),
+        readiness(&state, &wanted()),
         "VIPs not configured yet: 192.0.2.2 on eth0, 192.0.2.3 on eth0, 192.0.2.4 on eth0, and 1 more"
     );
     state.apply(placed(vips(5)));
-    assert_eq!(said(&state, &wanted()), "ready");
+    assert_eq!(readiness(&state, &wanted()), "ready");
 }
 
 #[test]
-fn a_link_that_cannot_carry_anything_is_a_hindrance_and_a_label_is_not() {
+fn interface_error_blocks_readiness_but_label_error_does_not() {
     let state = listed();
     let complain = |complaint| Plan { node_errors: BTreeSet::from([complaint]), ..Plan::default() };
-    let said = said(&state, &complain(NodeError::InterfaceMissing("eth7".to_owned())));
-    assert!(said.contains("eth7 not found"), "{said}");
+    let reason = readiness(&state, &complain(NodeError::InterfaceMissing("eth7".to_owned())));
+    assert!(reason.contains("eth7 not found"), "{reason}");
     for harmless in [
         NodeError::LabelTooLong("default/web".to_owned()),
         NodeError::RequestedInterfaceMissing("eth7".to_owned()),

@@ -1,6 +1,6 @@
 use super::*;
 use crate::model::config::{Aggregates, BgpConfig, OwnershipMode, RouteType, RoutingTable};
-use crate::planner::state::tests::facts::{event, events};
+use crate::planner::state::tests::generators::{event, events};
 use crate::planner::tests::bgp::config_for_all_nodes;
 use crate::planner::tests::config;
 use crate::planner::tests::control_plane::control_plane_config;
@@ -33,7 +33,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn planning_changes_only_leads_to_the_plan_from_scratch(
+    fn incremental_plan_equals_plan_from_scratch(
         before in events(),
         after in proptest::collection::vec((event(), any::<bool>()), 0..60),
     ) {

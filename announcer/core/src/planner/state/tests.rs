@@ -1,10 +1,10 @@
 //! The state depends only on the latest event about each object, in any order of objects.
 
-pub(crate) mod facts;
+pub(crate) mod generators;
 
 use super::*;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
-use crate::planner::state::tests::facts::{Subject, event, events, subject};
+use crate::planner::state::tests::generators::{Subject, event, events, subject};
 use crate::planner::tests::{config, service};
 use crate::planner::{Plan, plan};
 use proptest::prelude::*;
@@ -22,7 +22,7 @@ fn plan_after(events: impl IntoIterator<Item = Event>) -> Plan {
 }
 
 #[test]
-fn other_nodes_on_a_link_are_those_in_its_subnets() {
+fn nodes_on_link_are_those_in_its_subnets() {
     let eth0 = InterfaceName("eth0".to_owned());
     let address = |ip: &str, prefix_len| {
         Event::Network(NetworkEvent::AddressUpdated(HostAddress {
@@ -79,7 +79,7 @@ fn interleaved(events: &[Event], shuffled: &[usize]) -> Vec<Event> {
 fn latest(events: &[Event]) -> Vec<Event> {
     let replaced = |index: usize, event: &Event| {
         let subject = subject(event);
-        let later = events.iter().skip(index + 1).any(|later| facts::subject(later) == subject);
+        let later = events.iter().skip(index + 1).any(|later| generators::subject(later) == subject);
         later && matches!(subject, Subject::Service(_) | Subject::Slice(_))
     };
     let kept = events.iter().enumerate().filter(|(index, event)| !replaced(*index, event));
@@ -107,7 +107,7 @@ proptest! {
     }
 
     #[test]
-    fn a_plan_is_left_out_only_if_it_would_be_the_same(events in events(), next in event()) {
+    fn plan_is_skipped_only_if_unchanged(events in events(), next in event()) {
         let mut state = state_after(events);
         let before = plan(&state, &config());
         let may_change = state.apply(next.clone()) != Affected::Nothing;
@@ -118,31 +118,31 @@ proptest! {
     }
 
     #[test]
-    fn a_repeated_event_changes_nothing(events in events()) {
+    fn repeated_event_changes_nothing(events in events()) {
         let twice = events.iter().flat_map(|event| [event.clone(), event.clone()]);
         prop_assert_eq!(plan_after(twice), plan_after(events.clone()));
     }
 
     #[test]
-    fn a_repeated_sequence_changes_nothing(events in events()) {
+    fn repeated_sequence_changes_nothing(events in events()) {
         let twice = events.iter().chain(&events).cloned();
         prop_assert_eq!(plan_after(twice), plan_after(events.clone()));
     }
 
     #[test]
-    fn only_the_order_of_facts_about_one_object_matters((events, order) in events_and_order()) {
+    fn event_order_matters_only_within_one_object((events, order) in events_and_order()) {
         let shuffled = interleaved(&events, &order);
         prop_assert_eq!(shuffled.len(), events.len());
         prop_assert_eq!(plan_after(shuffled), plan_after(events));
     }
 
     #[test]
-    fn only_the_last_fact_about_an_object_matters(events in events()) {
+    fn only_last_event_about_an_object_matters(events in events()) {
         prop_assert_eq!(plan_after(latest(&events)), plan_after(events));
     }
 
     #[test]
-    fn the_slices_of_a_service_are_those_updated_and_not_deleted(events in events()) {
+    fn service_has_slices_that_were_updated_and_not_deleted(events in events()) {
         let state = state_after(events.clone());
         let mut expected = BTreeMap::new();
         for event in events {
@@ -173,7 +173,7 @@ fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
 }
 
 #[test]
-fn endpoints_make_a_plan_only_where_an_address_depends_on_them() {
+fn endpoints_trigger_plan_only_if_address_depends_on_them() {
     let mut local = service("local", "192.0.2.2");
     local.traffic_policy = TrafficPolicy::Local;
     let state = state_after([
@@ -229,7 +229,7 @@ fn removing_an_interface_removes_only_its_addresses() {
 }
 
 #[test]
-fn an_address_has_one_owner_and_is_removed_for_any_owner() {
+fn address_has_one_owner_and_is_removed_for_any_owner() {
     let other = address("eth0", "192.0.2.1", AddressOwner::OtherProgram);
     let us = address("eth0", "192.0.2.1", AddressOwner::ThisProgram);
     let mut state = state_after([
@@ -243,9 +243,9 @@ fn an_address_has_one_owner_and_is_removed_for_any_owner() {
 
 #[test]
 fn shutdown_is_final() {
-    let mut state = state_after(facts::start());
+    let mut state = state_after(generators::start());
     assert!(!state.common.shutting_down);
     state.apply(Event::ShutdownRequested);
-    facts::start().into_iter().for_each(|event| drop(state.apply(event)));
+    generators::start().into_iter().for_each(|event| drop(state.apply(event)));
     assert!(state.common.is_synced() && state.common.shutting_down);
 }

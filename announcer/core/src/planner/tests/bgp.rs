@@ -81,7 +81,7 @@ fn session(
 }
 
 #[test]
-fn the_source_address_is_used_for_peers_of_its_family() {
+fn source_address_is_used_for_peers_of_its_family() {
     let state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
     let source_of =
         |peer| session(&state, peer, NextHopMode::Auto, Some("192.0.2.11")).update_source.address;
@@ -90,7 +90,7 @@ fn the_source_address_is_used_for_peers_of_its_family() {
 }
 
 #[test]
-fn explicit_next_hops_also_apply_to_the_family_of_the_session() {
+fn explicit_next_hops_also_apply_to_session_family() {
     let state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
     let requested = NextHops { v4: "192.0.2.9".parse().ok(), v6: None };
     let next_hops =
@@ -99,7 +99,7 @@ fn explicit_next_hops_also_apply_to_the_family_of_the_session() {
 }
 
 #[test]
-fn a_temporary_address_is_no_next_hop() {
+fn temporary_address_is_no_next_hop() {
     let state = state_with_addresses(&[
         ("192.0.2.11", false),
         ("2001:db8::1", true),
@@ -110,7 +110,7 @@ fn a_temporary_address_is_no_next_hop() {
 }
 
 #[test]
-fn a_missing_default_route_changes_no_session() {
+fn missing_default_route_changes_no_session() {
     let mut state = state_with_addresses(&[("192.0.2.11", false), ("2001:db8::11", false)]);
     let remote_session =
         |state: &PlannerState| session(state, "198.51.100.1", NextHopMode::Auto, None);
@@ -121,7 +121,7 @@ fn a_missing_default_route_changes_no_session() {
 }
 
 #[test]
-fn a_router_id_made_from_a_name_is_a_unicast_address() {
+fn router_id_made_from_a_name_is_a_unicast_address() {
     for number in 0..2_000 {
         let id = router_id_from_name(&NodeName(format!("node{number}")));
         let [first, ..] = id.octets();
@@ -143,13 +143,13 @@ proptest! {
             groups(&elected).flat_map(|group| group.vips.iter().copied()).collect()
         };
         let mut announced = BTreeSet::new();
-        for state_with_addresses in ["n1", "n2"] {
-            let here = Config { node: NodeName(state_with_addresses.to_owned()), ..config_for_all_nodes() };
+        for node in ["n1", "n2"] {
+            let here = Config { node: NodeName(node.to_owned()), ..config_for_all_nodes() };
             announced.extend(prefixes(&plan(&state, &here)));
         }
         // Other nodes may have endpoints that these two lack; only requested VIPs are announced.
         let host_routes: BTreeSet<_> = requested_vips.iter().map(|vip| Aggregates::default().prefix_for(*vip)).collect();
-        if state.common.network.default_interface().is_some_and(|link| state.common.network.interface(link).is_some_and(|it| it.mac.is_some())) {
+        if state.common.network.default_interface().is_some_and(|name| state.common.network.interface(name).is_some_and(|interface| interface.mac.is_some())) {
             prop_assert_eq!(announced, host_routes);
         }
     }
@@ -182,8 +182,8 @@ proptest! {
         let better = BTreeSet::from([better]);
         let healthier_nodes = BTreeMap::from([(Role::Services, better)]);
         let here = Ownership { healthier_nodes, ..Ownership::default() };
-        let link = InterfaceName("eth0".to_owned());
-        let healthier = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(link, here)])));
+        let interface = InterfaceName("eth0".to_owned());
+        let healthier = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(interface, here)])));
         let draining = plan_after(&mut planner, 10, [healthier]);
         prop_assert_eq!(&prefixes(&draining), &before);
         let is_draining = |prefix| draining.routes.get(prefix).is_some_and(|route| **route == route.with_graceful_shutdown());

@@ -46,11 +46,11 @@ fn addresses_resolved(text: &str) -> Event {
 
 /// Returns the VIPs of `role`.
 fn addresses(plan: &Plan, role: Role) -> BTreeSet<Vip> {
-    groups(plan).filter(|it| it.role == role).flat_map(|it| it.vips.iter().copied()).collect()
+    groups(plan).filter(|group| group.role == role).flat_map(|group| group.vips.iter().copied()).collect()
 }
 
 #[test]
-fn the_address_does_not_wait_for_the_cluster() {
+fn address_does_not_wait_for_cluster() {
     let mut state = state_after(interface_events());
     state.apply(addresses_resolved("192.0.2.40"));
     let plan = plan(&state, &control_plane_config());
@@ -62,7 +62,7 @@ fn the_address_does_not_wait_for_the_cluster() {
 }
 
 #[test]
-fn without_services_only_interfaces_are_required() {
+fn control_plane_alone_requires_only_interfaces() {
     let config = Config { services: false, ..control_plane_config() };
     let mut state = PlannerState::new(&Config { services: false, ..super::config() });
     interface_events()
@@ -94,7 +94,7 @@ fn all_resolved_addresses_are_one_group() {
 }
 
 #[test]
-fn an_address_of_this_host_is_an_error_and_not_announced() {
+fn host_address_is_rejected_and_not_announced() {
     let mut state = state_after(interface_events());
     let found = BTreeSet::from([vip("192.0.2.11"), vip("192.0.2.40")]);
     state.apply(Event::ControlPlaneAddressesResolved(found));
@@ -118,7 +118,7 @@ fn an_address_of_this_host_is_an_error_and_not_announced() {
 }
 
 #[test]
-fn the_order_of_addresses_does_not_change_the_group_name() {
+fn group_name_ignores_address_order() {
     let names = ["192.0.2.40", "192.0.2.41"].map(|ip| ControlPlaneAddress::Vip(vip(ip)));
     let group_name_for = |names: &[ControlPlaneAddress]| {
         let mut config = control_plane_config();
@@ -151,7 +151,7 @@ proptest! {
         let (services, control_plane) =
             (addresses(&plan, Role::Services), addresses(&plan, Role::ControlPlane));
         prop_assert!(services.is_disjoint(&control_plane));
-        prop_assert!(!plan.status_updates.values().filter_map(|it| it.ingress.as_ref()).flatten().any(
+        prop_assert!(!plan.status_updates.values().filter_map(|update| update.ingress.as_ref()).flatten().any(
             |entry| entry.ip == vip("192.0.2.10").ip()
         ));
     }
@@ -161,7 +161,7 @@ proptest! {
         let state = state_after(events);
         let mut both = plan(&state, &control_plane_config());
         for groups in both.vip_groups.values_mut() {
-            Arc::make_mut(groups).retain(|_, it| it.role == Role::Services);
+            Arc::make_mut(groups).retain(|_, group| group.role == Role::Services);
         }
         both.vip_groups.retain(|_, groups| !groups.is_empty());
         prop_assert_eq!(both.vip_groups, plan(&state, &config()).vip_groups);

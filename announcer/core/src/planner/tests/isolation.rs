@@ -11,7 +11,7 @@ use crate::model::traffic_rules::OpenPorts;
 use crate::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use crate::planner::features::FeatureEvent;
 use crate::planner::readiness::not_ready_reason;
-use crate::planner::state::tests::facts;
+use crate::planner::state::tests::generators;
 use proptest::collection::vec;
 use proptest::sample::select;
 use types::address::MacAddress;
@@ -40,7 +40,7 @@ impl Node {
         let interface = |name: &str, mac: Option<u8>, carrier| Interface {
             name: InterfaceName(name.to_owned()),
             index: 3,
-            mac: mac.map(|it| MacAddress::new([2, 0, 0, 0, 0, it])),
+            mac: mac.map(|last_octet| MacAddress::new([2, 0, 0, 0, 0, last_octet])),
             carrier,
         };
         let address = HostAddress {
@@ -66,8 +66,8 @@ impl Node {
     /// Creates or edits a Service, as a user can: without a status. `nodes` have its pods.
     fn apply(&mut self, service: Service, nodes: &[&str]) {
         let known = self.state.common.cluster.service(&service.key);
-        let ingress = known.map(|it| it.ingress.clone()).unwrap_or_default();
-        let conditions = known.and_then(|it| it.conditions.clone());
+        let ingress = known.map(|service| service.ingress.clone()).unwrap_or_default();
+        let conditions = known.and_then(|service| service.conditions.clone());
         let nodes: Box<[String]> = nodes.iter().map(ToString::to_string).collect();
         self.state.apply(Event::Cluster(ClusterEvent::EndpointSliceUpdated(EndpointSlice {
             key: service.key.clone(),
@@ -91,7 +91,7 @@ impl Node {
             let has_carrier = self.state.common.network.interface(name).unwrap().carrier;
             let eligible = groups
                 .iter()
-                .filter(|(_, it)| has_carrier && it.nodes.health_of(&self.config.node).is_some());
+                .filter(|(_, group)| has_carrier && group.nodes.health_of(&self.config.node).is_some());
             let owned = |group: &VipGroup| OwnedGroup {
                 name: group.name.clone(),
                 epoch: Epoch(1),
@@ -102,7 +102,7 @@ impl Node {
                 announce_generation: 0,
             };
             let groups: BTreeMap<_, _> = eligible.map(|(id, group)| (*id, owned(group))).collect();
-            let vips = groups.values().flat_map(|it| &it.vips);
+            let vips = groups.values().flat_map(|group| &group.vips);
             announced.extend(
                 vips.filter(|vip| vip.ip().is_ipv4() || self.state.common.network.has_ipv6(name))
                     .map(|vip| (name.clone(), *vip)),
@@ -134,20 +134,20 @@ impl Node {
     fn served(&self, plan: &Plan) -> BTreeMap<ServiceKey, Served> {
         let report = super::super::service_report::service_report(&self.state, &self.config);
         let announced: Vec<_> =
-            report.services.iter().filter(|it| it.announced).map(|it| &it.service).collect();
+            report.services.iter().filter(|entry| entry.announced).map(|entry| &entry.service).collect();
         let of_shop = self
             .state
             .common
             .cluster
             .services()
-            .filter(|it| &*it.key.namespace == "shop" && !it.ingress.is_empty());
+            .filter(|service| &*service.key.namespace == "shop" && !service.ingress.is_empty());
         let served = |service: &Service| {
             let mut all = plan
                 .vip_groups
                 .iter()
-                .flat_map(|(name, groups)| groups.values().map(move |it| (name, it)));
+                .flat_map(|(name, groups)| groups.values().map(move |group| (name, group)));
             let group = all.find(|(_, group)| group.services.contains(&service.key));
-            let vips = service.ingress.iter().map(|it| Vip::new(it.ip).unwrap());
+            let vips = service.ingress.iter().map(|ingress| Vip::new(ingress.ip).unwrap());
             let vips = vips.filter(|_| announced.contains(&&service.key.to_string()));
             let rules = &plan.traffic_rules;
             Served {
@@ -183,13 +183,13 @@ fn any_service(namespace: &'static str) -> impl Strategy<Value = (Service, Vec<&
         Just(BTreeMap::from([("bgp.kube-vip.io/med".to_owned(), namespace.len().to_string())])),
     );
     let nodes = proptest::sample::subsequence(vec!["n1", "n2"], 0..=2);
-    (facts::service(), interface, proptest::option::weighted(0.3, lease), med, nodes).prop_map(
+    (generators::service(), interface, proptest::option::weighted(0.3, lease), med, nodes).prop_map(
         move |(mut service, interface, lease, med, nodes)| {
             service.key = ServiceKey::new(namespace, service.key.name.clone());
             service.interface = interface.map(str::to_owned);
             service.options.lease_name = lease.map(str::to_owned);
             service.options.bgp_attributes =
-                med.and_then(|it| ServiceBgpAttributes::parse(&it)).map(Box::new);
+                med.and_then(|text| ServiceBgpAttributes::parse(&text)).map(Box::new);
             (service, nodes)
         },
     )
@@ -206,9 +206,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn services_of_a_tenant_take_nothing_from_those_of_another_or_from_the_node(
+    fn tenant_services_take_nothing_from_others_or_node(
         config in select(configs()),
-        names in facts::resolved_names(),
+        names in generators::resolved_names(),
         of_shop in vec(any_service("shop"), 1..4),
         of_tenant in vec((any_service("a-tenant"), any::<bool>()), 1..6),
     ) {

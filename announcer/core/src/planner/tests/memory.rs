@@ -14,7 +14,7 @@ fn at(millis: u64) -> Time {
 }
 
 #[test]
-fn a_burst_of_events_is_planned_once_and_at_once() {
+fn burst_of_events_is_planned_once_and_at_once() {
     let mut planner = Planner::new(config());
     assert_eq!(planner.next_timeout(), None);
     for event in start() {
@@ -56,14 +56,14 @@ fn owned(web: &Service, epoch: u64) -> [Event; 4] {
 }
 
 #[test]
-fn the_node_is_written_once_per_epoch_and_the_address_whenever_it_is_wrong() {
+fn vip_host_is_written_once_per_epoch_and_address_if_wrong() {
     let mut planner = Planner::new(config());
     plan_after(&mut planner, 0, start());
     let web = service("web", "192.0.2.1");
     let mut update = |events: Vec<Event>| {
         let mut plan = plan_after(&mut planner, 1, events);
         let update = plan.status_updates.remove(&web.key);
-        update.map(|it| (it.ingress.is_some(), it.vip_host.map(|host| host.epoch.0)))
+        update.map(|update| (update.ingress.is_some(), update.vip_host.map(|host| host.epoch.0)))
     };
     assert_eq!(update(owned(&web, 7).into()), Some((true, Some(7))));
     assert_eq!(update(vec![unrelated()]), Some((true, Some(7))), "until it is written");
@@ -76,7 +76,7 @@ fn the_node_is_written_once_per_epoch_and_the_address_whenever_it_is_wrong() {
 }
 
 #[test]
-fn the_bgp_identifier_stays_when_its_address_goes() {
+fn bgp_identifier_stays_when_its_address_goes() {
     let mut planner = Planner::new(config_for_all_nodes());
     let address = HostAddress {
         interface: InterfaceName("eth0".to_owned()),
@@ -95,7 +95,7 @@ fn the_bgp_identifier_stays_when_its_address_goes() {
 }
 
 #[test]
-fn reports_written_to_services_wait_for_a_common_plan_and_a_change_does_not() {
+fn status_reports_are_planned_late_and_changes_at_once() {
     let mut planner = Planner::new(config());
     let services = [service("a", "192.0.2.10"), service("b", "192.0.2.11")];
     let known = services.clone().map(ClusterEvent::ServiceUpdated).map(Event::Cluster);

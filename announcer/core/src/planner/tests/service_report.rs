@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn each_service_that_is_not_announced_has_a_reason() {
+fn unannounced_service_has_a_reason() {
     let foreign = Some("example.com/lb".to_owned());
     let services = [
         (None, service("a", "192.0.2.1")),
@@ -32,7 +32,7 @@ fn each_service_that_is_not_announced_has_a_reason() {
         planner.handle_input(Time::START, endpoint);
     }
     let causes = |planner: &Planner| -> Vec<_> {
-        planner.service_report().services.into_iter().map(|it| it.cause).collect()
+        planner.service_report().services.into_iter().map(|entry| entry.cause).collect()
     };
     assert_eq!(causes(&planner), vec![Some("starting".to_owned()); services.len()]);
     start().into_iter().for_each(|event| drop(planner.handle_input(Time::START, event)));
@@ -41,7 +41,7 @@ fn each_service_that_is_not_announced_has_a_reason() {
 }
 
 #[test]
-fn nothing_is_announced_if_the_only_mode_is_not_supported() {
+fn unsupported_only_mode_announces_nothing() {
     let config = Config {
         arp: false,
         unsupported_mode: Some(crate::model::config::UnusableMode::Unsupported("WireGuard")),
@@ -65,10 +65,10 @@ proptest! {
         let mut planner = Planner::new(config());
         events.into_iter().for_each(|event| drop(planner.handle_input(Time::START, event)));
         let plan = plan(planner.state(), &config());
-        let planned: BTreeSet<_> = groups(&plan).flat_map(|it| &it.services).map(|it| it.to_string()).collect();
+        let planned: BTreeSet<_> = groups(&plan).flat_map(|group| &group.services).map(|key| key.to_string()).collect();
         let (announced, others): (Vec<_>, Vec<_>) =
-            planner.service_report().services.into_iter().partition(|it| it.announced);
-        prop_assert_eq!(announced.into_iter().map(|it| it.service).collect::<BTreeSet<_>>(), planned);
-        prop_assert!(others.iter().all(|it| it.cause.is_some() && it.why.is_some()));
+            planner.service_report().services.into_iter().partition(|entry| entry.announced);
+        prop_assert_eq!(announced.into_iter().map(|entry| entry.service).collect::<BTreeSet<_>>(), planned);
+        prop_assert!(others.iter().all(|entry| entry.cause.is_some() && entry.why.is_some()));
     }
 }

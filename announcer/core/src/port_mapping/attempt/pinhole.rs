@@ -43,7 +43,7 @@ impl PinholeCalls {
     }
 
     fn handle_status(&mut self, status: &Answer) -> Option<Finished> {
-        self.step = match (self.task.goal, self.task.previous.and_then(|it| it.pinhole)) {
+        self.step = match (self.task.goal, self.task.previous.and_then(|grant| grant.pinhole)) {
             (Goal::Remove, Some(id)) => Step::Delete(id),
             (Goal::Remove, None) => return Some(Finished::Removed),
             _ if status.is_false("FirewallEnabled") => return Some(self.open(None)),

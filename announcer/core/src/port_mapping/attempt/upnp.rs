@@ -48,7 +48,7 @@ impl MappingCalls {
                 Goal::Remove => Step::ReadBeforeDelete,
             },
             external_port: task.external_port(),
-            lease: if task.previous.is_some_and(|it| it.permanent) {
+            lease: if task.previous.is_some_and(|grant| grant.permanent) {
                 0
             } else {
                 task.spec.lease_seconds
@@ -127,7 +127,7 @@ impl MappingCalls {
     fn handle_conflict(&mut self, entry: &Answer) -> Option<Finished> {
         let is_same_service = entry
             .text("NewPortMappingDescription")
-            .is_some_and(|it| it.starts_with(&identity(&self.task.spec)));
+            .is_some_and(|description| description.starts_with(&identity(&self.task.spec)));
         match entry {
             Answer::Missing => Some(Finished::Failed(Problem::NoAnswer)),
             Answer::Error(NO_SUCH_ENTRY) => Some(Finished::Failed(Problem::NotAllowed)),
@@ -228,5 +228,5 @@ fn identity(spec: &MappingSpec) -> String {
 
 fn description(spec: &MappingSpec) -> String {
     let text = format!("{} {}", identity(spec), spec.service);
-    text.chars().filter(|it| (' '..='~').contains(it)).take(MAX_DESCRIPTION_LEN).collect()
+    text.chars().filter(|character| (' '..='~').contains(character)).take(MAX_DESCRIPTION_LEN).collect()
 }

@@ -52,11 +52,11 @@ impl KnownRouter {
     }
 
     /// Keeps the known address through errors, and through one answer without an address, as during a reconnect.
-    pub(super) fn set_external_address(&mut self, told: Option<Ipv4Addr>) {
-        let Some(told) = told else { return };
-        let is_repeated = std::mem::replace(&mut self.told_no_address, told.is_unspecified());
-        if !told.is_unspecified() || is_repeated || self.external_address.is_none() {
-            self.external_address = Some(told);
+    pub(super) fn set_external_address(&mut self, reported: Option<Ipv4Addr>) {
+        let Some(reported) = reported else { return };
+        let is_repeated = std::mem::replace(&mut self.told_no_address, reported.is_unspecified());
+        if !reported.is_unspecified() || is_repeated || self.external_address.is_none() {
+            self.external_address = Some(reported);
         }
     }
 

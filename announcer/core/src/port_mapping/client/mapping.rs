@@ -46,8 +46,8 @@ impl Mapping {
             key,
             outcome: None,
             grant,
-            expires_at: grant.filter(|it| !it.permanent).and(expiry(now, spec.lease_seconds)),
-            tried: grant.map(|it| [(it.method, grant)].into()),
+            expires_at: grant.filter(|grant| !grant.permanent).and(expiry(now, spec.lease_seconds)),
+            tried: grant.map(|granted| [(granted.method, grant)].into()),
             is_confirmed: false,
             round: VecDeque::new(),
             problem: None,
@@ -65,7 +65,7 @@ impl Mapping {
         let spec = MappingSpec { recorded: self.spec.recorded, ..spec };
         if spec != self.spec {
             self.spec = spec;
-            self.outcome.take_if(|it| it.removed);
+            self.outcome.take_if(|outcome| outcome.removed);
             self.failed_rounds = 0;
             self.schedule(now);
         }
@@ -99,11 +99,11 @@ impl Mapping {
     }
 
     pub(super) fn is_granted_by(&self, method: Method) -> bool {
-        self.grant.is_some_and(|it| it.method == method)
+        self.grant.is_some_and(|grant| grant.method == method)
     }
 
     pub(super) fn goal(&self) -> Goal {
-        let has_other_port = self.grant.is_some_and(|it| it.external_port != self.key.port.port);
+        let has_other_port = self.grant.is_some_and(|grant| grant.external_port != self.key.port.port);
         if self.spec.remove || (has_other_port && !self.spec.allow_other_port) {
             Goal::Remove
         } else if self.check_at.is_some() {
@@ -129,7 +129,7 @@ impl Mapping {
             self.tried.get_or_insert_default().entry(method).or_default();
             // Adding a pinhole that exists renews it and tells its ID.
             previous = previous
-                .map(|it| Grant { pinhole: it.pinhole.filter(|_| self.is_confirmed), ..it });
+                .map(|grant| Grant { pinhole: grant.pinhole.filter(|_| self.is_confirmed), ..grant });
         }
         Task {
             goal,
@@ -154,7 +154,8 @@ impl Mapping {
     /// Takes the result of the attempt for `task`. `random` is uniformly distributed.
     pub(super) fn finish_attempt(
         &mut self,
-        (method, task): (Method, &Task),
+        method: Method,
+        task: &Task,
         finished: Finished,
         now: Time,
         random: u8,
@@ -162,7 +163,7 @@ impl Mapping {
         match finished {
             Finished::Mapped { grant, lease, .. } => self.set_mapped(grant, lease, now, random),
             Finished::Unchanged => self.check_at = None,
-            Finished::Removed => self.round.retain(|it| *it != method),
+            Finished::Removed => self.round.retain(|other| *other != method),
             Finished::Failed(problem) => self.set_failed(method, problem, now),
         }
         if task.spec != self.spec {
@@ -187,16 +188,16 @@ impl Mapping {
 
     fn set_failed(&mut self, method: Method, problem: Problem, now: Time) {
         (self.round_at, self.check_at) = (Some(now), None);
-        self.round.retain(|it| *it != method);
+        self.round.retain(|other| *other != method);
         if problem == Problem::NoAnswer {
             self.problem.get_or_insert(problem);
         } else if self.goal() != Goal::Remove {
             self.problem = Some(problem);
             let is_taken = matches!(problem, Problem::PortTaken(_));
             self.grant
-                .take_if(|it| it.method == method && (is_taken || problem == Problem::NotKept));
+                .take_if(|grant| grant.method == method && (is_taken || problem == Problem::NotKept));
             // NAT-PMP cannot refuse: it would open another port for a moment.
-            self.round.retain(|it| !(is_taken && *it == Method::NatPmp));
+            self.round.retain(|other| !(is_taken && *other == Method::NatPmp));
         } else if self.is_granted_by(method) {
             self.problem = Some(problem);
         }

@@ -136,16 +136,17 @@ impl Router {
         u32::try_from(self.now - self.booted_at).unwrap().to_be_bytes()
     }
 
-    fn free_port(&self, from: u16, internal: (IpAddr, u16)) -> u16 {
+    fn free_port(&self, from: u16, client: IpAddr, port: u16) -> u16 {
         (from..u16::MAX)
-            .find(|port| self.table.get(port).is_none_or(|it| (it.client, it.port) == internal))
+            .find(|external| self.table.get(external).is_none_or(|entry| (entry.client, entry.port) == (client, port)))
             .unwrap()
     }
 
     fn add(
         &mut self,
         external: u16,
-        (client, port): (IpAddr, u16),
+        client: IpAddr,
+        port: u16,
         lease: Option<u32>,
         description: &str,
     ) {
@@ -161,21 +162,22 @@ impl Router {
         &mut self,
         name: &str,
         client: IpAddr,
-        (ports, lease): (&[u8], &[u8]),
+        ports: &[u8],
+        lease: &[u8],
         exact: bool,
     ) -> Option<[u8; 2]> {
         let [port, suggested] = [0, 2].map(|at| u16::from_be_bytes(octets(ports, at).unwrap()));
         let lease = u32::from_be_bytes(octets(lease, 0).unwrap());
         self.log.push(format!("{name} {lease}"));
         if lease == 0 {
-            self.table.retain(|_, it| {
-                (it.client, it.port, it.description.as_str()) != (client, port, name)
+            self.table.retain(|_, entry| {
+                (entry.client, entry.port, entry.description.as_str()) != (client, port, name)
             });
             return Some([0, 0]);
         }
-        let external = Some(self.free_port(suggested, (client, port)))
-            .filter(|it| !exact || *it == suggested)?;
-        self.add(external, (client, port), Some(lease), name);
+        let external = Some(self.free_port(suggested, client, port))
+            .filter(|free| !exact || *free == suggested)?;
+        self.add(external, client, port, Some(lease), name);
         Some(external.to_be_bytes())
     }
 
@@ -184,7 +186,7 @@ impl Router {
         answer[1] |= 128;
         answer[8..12].copy_from_slice(&self.epoch());
         if request[1] == 1 {
-            match self.map("PCP", client, (&request[40..], &request[4..]), request.len() > 60) {
+            match self.map("PCP", client, &request[40..], &request[4..], request.len() > 60) {
                 Some(port) => answer[42..44].copy_from_slice(&port),
                 None => answer[3] = 11,
             }
@@ -198,7 +200,7 @@ impl Router {
         if request[1] == 0 {
             return [&header[..], &self.external_address.unwrap().octets()].concat();
         }
-        let port = self.map("NAT-PMP", client, (&request[4..], &request[8..]), false).unwrap();
+        let port = self.map("NAT-PMP", client, &request[4..], &request[8..], false).unwrap();
         [&header, &request[4..6], &port, &request[8..]].concat()
     }
 
@@ -244,13 +246,13 @@ impl Router {
                     (Leases::OnlyPermanent, _) => return Err(725),
                     (Leases::DropsLimited(seconds), _) | (_, seconds) => Some(seconds),
                 };
-                let internal =
-                    (text("NewInternalClient").unwrap().parse().unwrap(), port("NewInternalPort"));
-                let external = self.free_port(port("NewExternalPort"), internal);
+                let client: IpAddr = text("NewInternalClient").unwrap().parse().unwrap();
+                let internal_port = port("NewInternalPort");
+                let external = self.free_port(port("NewExternalPort"), client, internal_port);
                 if action == "AddPortMapping" && external != port("NewExternalPort") {
                     return Err(718);
                 }
-                self.add(external, internal, lease, text("NewPortMappingDescription").unwrap());
+                self.add(external, client, internal_port, lease, text("NewPortMappingDescription").unwrap());
                 Ok(format!("<NewReservedPort>{external}</NewReservedPort>"))
             }
             "AddPinhole" => Ok("<UniqueID>7</UniqueID>".to_owned()),

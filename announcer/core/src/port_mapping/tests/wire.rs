@@ -7,7 +7,7 @@ use crate::port_mapping::{is_answer, pcp, ssdp};
 use types::address::Family;
 
 #[test]
-fn a_pcp_request_has_a_stable_nonce_that_its_answer_must_repeat() {
+fn pcp_answer_must_repeat_stable_nonce() {
     let request = pcp::map("uid", MappingKey::parse("192.0.2.10:80/TCP").unwrap(), 81, 3600, true);
     let hex: String = request.iter().map(|octet| format!("{octet:02x}")).collect();
     let expected = "0201000000000e1000000000000000000000ffffc000020a\
@@ -28,11 +28,11 @@ fn found(answers: &[(&str, &str, &str)]) -> Vec<String> {
     for (sender, location, uuid) in answers {
         search.add(sender.parse().unwrap(), &search_answer(location, uuid, 1), &link());
     }
-    search.finish().iter().map(|it| it.location.server.to_string()).collect()
+    search.finish().iter().map(|device| device.location.server.to_string()).collect()
 }
 
 #[test]
-fn descriptions_are_read_only_from_the_local_host_that_has_answered() {
+fn description_is_read_only_from_answering_local_host() {
     let refused = [
         ("192.0.2.2", "http://192.0.2.3/", "a"),
         ("192.0.2.2", "http://192.0.2.2@192.0.2.3/", "b"),
@@ -45,14 +45,14 @@ fn descriptions_are_read_only_from_the_local_host_that_has_answered() {
 }
 
 #[test]
-fn a_device_counts_once_and_the_default_gateway_replaces_all_others() {
+fn device_counts_once_and_default_gateway_wins() {
     let first = ("192.0.2.2", "http://192.0.2.2/2", "a");
     assert_eq!(found(&[first, ("192.0.2.2", "http://192.0.2.2/1", "a")]), ["192.0.2.2:80"]);
     assert_eq!(found(&[first, ("192.0.2.1", "http://192.0.2.1:81/", "b")]), ["192.0.2.1:81"]);
 }
 
 #[test]
-fn an_answer_to_a_search_may_lack_the_empty_line() {
+fn answer_to_a_search_may_lack_the_empty_line() {
     let answer = search_answer("http://192.0.2.1/", "a", 1);
     assert!(ssdp::Search::default().add(GATEWAY, &answer[..answer.len() - 2], &link()));
 }
@@ -61,11 +61,11 @@ fn control_urls(content: &str) -> Vec<String> {
     let location = Url::parse("http://192.0.2.1:5000/igd/root.xml").unwrap();
     let description = format!("<root xmlns=\"urn:schemas-upnp-org:device-1-0\">{content}</root>");
     let services = igd::services(description.as_bytes(), &location, Family::V4);
-    services.iter().map(|it| format!("{}{}", it.url.server, it.url.path)).collect()
+    services.iter().map(|service| format!("{}{}", service.url.server, service.url.path)).collect()
 }
 
 #[test]
-fn control_urls_stay_on_the_router_whatever_the_description_says() {
+fn control_urls_stay_on_router() {
     let urls = |base: &str, control| {
         control_urls(&format!("<URLBase>{base}</URLBase>{}", service(IP_CONNECTION_2, control)))
     };
@@ -77,13 +77,13 @@ fn control_urls_stay_on_the_router_whatever_the_description_says() {
 }
 
 #[test]
-fn version_2_is_preferred() {
+fn igd_version_2_is_preferred() {
     let both = service(CONNECTION_SERVICES[2], "/ppp") + &service(IP_CONNECTION_2, "/2");
     assert_eq!(control_urls(&both), ["192.0.2.1:5000/2", "192.0.2.1:5000/ppp"]);
 }
 
 #[test]
-fn entities_and_deep_nesting_are_no_answer() {
+fn xml_entities_and_deep_nesting_are_rejected() {
     let entity = "<!DOCTYPE a [<!ENTITY b \"1\">]><errorCode>&b;</errorCode>";
     for body in [entity, &"<a>".repeat(20_000), "<html>moved</html>", ""] {
         assert_eq!(Answer::decode(body.as_bytes()), Answer::Missing);
@@ -91,7 +91,7 @@ fn entities_and_deep_nesting_are_no_answer() {
 }
 
 #[test]
-fn arguments_stay_text() {
+fn soap_arguments_are_escaped() {
     let text = "</A><B>&amp;]]>";
     let call = Call::new(IP_CONNECTION_2, "AResponse", &[("A", &text)]);
     assert_eq!(

@@ -52,7 +52,7 @@ fn run(schedule: &mut AnnounceSchedule, sent: &mut Sent, end: Time) {
 }
 
 #[test]
-fn a_new_claim_is_announced_at_once_then_at_50_ms_1_s_and_5_s() {
+fn new_vip_is_announced_at_0_ms_50_ms_1_s_and_5_s() {
     use FrameKind::{Reply, Request, RouterArpRequest};
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
@@ -66,7 +66,7 @@ fn a_new_claim_is_announced_at_once_then_at_50_ms_1_s_and_5_s() {
 }
 
 #[test]
-fn the_router_is_asked_once_for_each_address_and_after_the_first_frames_of_all() {
+fn router_is_asked_once_per_vip_after_first_frames() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     record(
@@ -84,7 +84,7 @@ fn the_router_is_asked_once_for_each_address_and_after_the_first_frames_of_all()
 }
 
 #[test]
-fn an_ipv6_claim_is_advertised_at_the_same_moments() {
+fn ipv6_vip_is_advertised_on_same_schedule() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed([ipv6_vip(0)])));
@@ -118,7 +118,7 @@ fn periodic_announcements_keep_their_interval() {
 }
 
 #[test]
-fn a_removed_vip_is_not_announced_any_more() {
+fn removed_vip_is_not_announced_any_more() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0), ipv4_vip(1)]));
@@ -136,7 +136,7 @@ fn a_removed_vip_is_not_announced_any_more() {
 }
 
 #[test]
-fn a_claim_that_comes_back_is_announced_at_once_again() {
+fn returning_vip_is_announced_at_once() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     schedule.handle_input(at(10), vips_changed([]));
@@ -144,7 +144,7 @@ fn a_claim_that_comes_back_is_announced_at_once_again() {
 }
 
 #[test]
-fn a_set_that_did_not_change_sends_nothing() {
+fn unchanged_set_sends_nothing() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     assert_eq!(schedule.handle_input(at(10), vips_changed([ipv4_vip(0)])), []);
@@ -160,7 +160,7 @@ fn waking_before_the_deadline_changes_nothing() {
 }
 
 #[test]
-fn first_frames_of_all_claims_go_before_any_second_frame() {
+fn first_frames_of_all_vips_precede_second_frames() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed((0..600).map(ipv4_vip))));
@@ -172,7 +172,7 @@ fn first_frames_of_all_claims_go_before_any_second_frame() {
 }
 
 #[test]
-fn a_new_claim_goes_before_the_slow_rounds_of_ten_thousand() {
+fn new_vip_precedes_periodic_frames_of_ten_thousand() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
@@ -185,7 +185,7 @@ fn a_new_claim_goes_before_the_slow_rounds_of_ten_thousand() {
 }
 
 #[test]
-fn no_second_has_more_than_five_thousand_frames_and_slow_rounds_are_spread() {
+fn frames_stay_under_5000_per_second_and_are_spread() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     let announced_vips = (0..3_000).map(ipv4_vip).chain((0..1_000).map(ipv6_vip));
@@ -205,7 +205,7 @@ fn no_second_has_more_than_five_thousand_frames_and_slow_rounds_are_spread() {
 }
 
 #[test]
-fn the_period_stretches_when_slow_rounds_would_take_more_than_a_hundred_frames_a_second() {
+fn period_stretches_above_100_frames_per_second() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
@@ -215,7 +215,7 @@ fn the_period_stretches_when_slow_rounds_would_take_more_than_a_hundred_frames_a
 }
 
 #[test]
-fn slow_frames_wake_the_segment_five_times_a_second_and_not_once_for_each() {
+fn periodic_frames_are_batched_five_times_a_second() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..1_000).map(ipv4_vip)));
@@ -240,7 +240,7 @@ fn batching_skips_no_announcement_of_a_short_interval() {
 }
 
 #[test]
-fn rounds_that_were_missed_are_not_made_up_for() {
+fn missed_rounds_are_skipped() {
     let mut schedule = AnnounceSchedule::new(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv6_vip(0)]));
@@ -250,7 +250,7 @@ fn rounds_that_were_missed_are_not_made_up_for() {
 }
 
 #[test]
-fn an_interval_of_zero_does_not_loop() {
+fn interval_of_zero_does_not_loop() {
     let mut schedule = AnnounceSchedule::new(Duration::ZERO);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));

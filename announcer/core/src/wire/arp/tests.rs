@@ -21,7 +21,7 @@ const REPLY: [u8; 42] = [
 ];
 
 #[test]
-fn gratuitous_request_stands_on_the_wire_as_rfc_5227_says() {
+fn gratuitous_request_encoding_matches_rfc_5227() {
     let message = ArpMessage::gratuitous_request(VIP, MAC);
     assert_eq!(message.frame(MacAddress::BROADCAST), REQUEST);
     assert_eq!(ArpMessage::decode(&REQUEST[HEADER_LENGTH..]), Ok(message));
@@ -43,7 +43,7 @@ const PROBE: [u8; 42] = [
 ];
 
 #[test]
-fn a_probe_has_no_sender_address_and_goes_to_one_host_or_all() {
+fn probe_has_no_sender_address_and_goes_to_one_or_all() {
     let message = ArpMessage::probe(VIP, MAC);
     assert_eq!(message.frame(MacAddress::new([2, 0, 0, 0, 0, 0x0b])), PROBE);
     assert_eq!(message.frame(MacAddress::BROADCAST)[..6], [0xff; 6]);
@@ -51,7 +51,7 @@ fn a_probe_has_no_sender_address_and_goes_to_one_host_or_all() {
 }
 
 #[test]
-fn only_messages_with_the_sender_as_target_are_gratuitous() {
+fn message_is_gratuitous_only_if_sender_is_target() {
     assert!(ArpMessage::gratuitous_request(VIP, MAC).is_gratuitous());
     assert!(ArpMessage::gratuitous_reply(VIP, MAC).is_gratuitous());
     assert!(!ArpMessage::probe(VIP, MAC).is_gratuitous());
@@ -63,7 +63,7 @@ fn only_messages_with_the_sender_as_target_are_gratuitous() {
 }
 
 #[test]
-fn padding_after_the_message_is_passed_over() {
+fn trailing_padding_is_ignored() {
     let mut padded = REPLY[HEADER_LENGTH..].to_vec();
     padded.extend([0; 18]);
     assert_eq!(ArpMessage::decode(&padded), Ok(ArpMessage::gratuitous_reply(VIP, MAC)));
@@ -109,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn arp_decoder_takes_any_octets(octets in prop::collection::vec(any::<u8>(), 0..64)) {
+    fn random_bytes_cause_no_panic(octets in prop::collection::vec(any::<u8>(), 0..64)) {
         if let Ok(message) = ArpMessage::decode(&octets) {
             prop_assert_eq!(&message.frame(MacAddress::BROADCAST)[HEADER_LENGTH..], &octets[..MESSAGE_LENGTH]);
         }

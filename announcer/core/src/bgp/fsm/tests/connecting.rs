@@ -1,4 +1,4 @@
-use crate::bgp::fsm::tests::bench::{SessionHarness, routers_open, secs, settings};
+use crate::bgp::fsm::tests::harness::{SessionHarness, routers_open, secs, settings};
 use crate::bgp::fsm::{ConnectionId, PeerInput, PeerOutput, SessionEvent};
 use crate::bgp::message::{BgpMessage, KEEPALIVE};
 use crate::bgp::notification::{ErrorCode, Notification};
@@ -12,11 +12,11 @@ use types::address::Family;
 use types::bgp::AsNumber;
 
 /// Returns the start times of all attempts in the next minutes, in milliseconds.
-fn attempts(bench: &mut SessionHarness, minutes: u64) -> Vec<u128> {
+fn attempts(harness: &mut SessionHarness, minutes: u64) -> Vec<u128> {
     let mut begun = Vec::new();
     for millisecond in 0..u128::from(minutes) * 60_000 {
-        bench.advance(Duration::from_millis(1));
-        if bench.outputs.drain(..).any(|output| matches!(output, PeerOutput::Connect(_))) {
+        harness.advance(Duration::from_millis(1));
+        if harness.outputs.drain(..).any(|output| matches!(output, PeerOutput::Connect(_))) {
             begun.push(millisecond);
         }
     }
@@ -24,20 +24,20 @@ fn attempts(bench: &mut SessionHarness, minutes: u64) -> Vec<u128> {
 }
 
 #[test]
-fn a_connection_attempt_times_out_after_three_seconds() {
-    let mut bench = SessionHarness::new(settings());
-    bench.advance(Duration::from_millis(2999));
-    assert_eq!(bench.outputs, [PeerOutput::Connect(ConnectionId::Outgoing(1))]);
-    bench.advance(Duration::from_millis(1));
+fn connection_attempt_times_out_after_three_seconds() {
+    let mut harness = SessionHarness::new(settings());
+    harness.advance(Duration::from_millis(2999));
+    assert_eq!(harness.outputs, [PeerOutput::Connect(ConnectionId::Outgoing(1))]);
+    harness.advance(Duration::from_millis(1));
     let closed = PeerOutput::Close { connection: ConnectionId::Outgoing(1), last_message: None };
     let told = PeerOutput::Event(SessionEvent::NotEstablished(CloseReason::ConnectTimeout));
-    assert_eq!(bench.outputs.get(1..), Some([closed, told].as_slice()));
+    assert_eq!(harness.outputs.get(1..), Some([closed, told].as_slice()));
 }
 
 #[test]
-fn attempts_come_after_one_second_and_then_ever_less_often_up_to_ten() {
-    let mut bench = SessionHarness::new(settings());
-    let begun = attempts(&mut bench, 3);
+fn connect_retry_backs_off_from_one_to_ten_seconds() {
+    let mut harness = SessionHarness::new(settings());
+    let begun = attempts(&mut harness, 3);
     let pauses: Vec<_> = begun.windows(2).map(|pair| pair[1] - pair[0] - 3_000).collect();
     for (pause, longest) in pauses.iter().zip([1_000, 2_000, 4_000, 8_000, 10_000, 10_000]) {
         assert!((longest * 3 / 4..=longest + 1).contains(pause), "{pauses:?}");
@@ -46,42 +46,42 @@ fn attempts_come_after_one_second_and_then_ever_less_often_up_to_ten() {
 }
 
 #[test]
-fn two_sessions_do_not_try_at_the_same_moments() {
+fn connect_retries_of_two_sessions_are_jittered() {
     let begun = |seed| {
-        let mut bench =
+        let mut harness =
             SessionHarness::new(crate::bgp::fsm::SessionSettings { seed, ..settings() });
-        attempts(&mut bench, 1)
+        attempts(&mut harness, 1)
     };
     assert_ne!(begun(1), begun(2));
     assert_eq!(begun(1), begun(1));
 }
 
 #[test]
-fn the_reason_for_failed_attempts_is_reported_once() {
-    let mut bench = SessionHarness::new(settings());
-    bench.advance(secs(120));
-    assert_eq!(bench.events(), [&SessionEvent::NotEstablished(CloseReason::ConnectTimeout)]);
-    assert!(bench.session.status().last_error.is_some_and(|(at, _)| at.since_start() > secs(100)));
+fn connect_failure_reason_is_reported_once() {
+    let mut harness = SessionHarness::new(settings());
+    harness.advance(secs(120));
+    assert_eq!(harness.events(), [&SessionEvent::NotEstablished(CloseReason::ConnectTimeout)]);
+    assert!(harness.session.status().last_error.is_some_and(|(at, _)| at.since_start() > secs(100)));
 }
 
 #[test]
-fn the_session_is_established_after_open_and_keepalive_of_both_sides() {
-    let mut bench = SessionHarness::new(settings());
-    let connection = bench.connect();
-    let said = bench.written_messages(connection);
+fn session_is_established_after_open_and_keepalive() {
+    let mut harness = SessionHarness::new(settings());
+    let connection = harness.connect();
+    let said = harness.written_messages(connection);
     let [BgpMessage::Open(open)] = said.as_slice() else { panic!("{said:?}") };
     assert_eq!((open.asn, open.router_id), (AsNumber(65000), settings().peer.router_id));
     assert_eq!(open.families, BTreeSet::from([Family::V4, Family::V6]));
-    bench.handle_input(PeerInput::Written(connection));
-    bench.send(connection, &routers_open().encode());
-    assert_eq!(bench.session.status().current_state, SessionState::OpenConfirm);
-    assert_eq!(bench.written_messages(connection), [BgpMessage::Keepalive]);
-    bench.send(connection, &KEEPALIVE);
-    let report = bench.session.status();
+    harness.handle_input(PeerInput::Written(connection));
+    harness.send(connection, &routers_open().encode());
+    assert_eq!(harness.session.status().current_state, SessionState::OpenConfirm);
+    assert_eq!(harness.written_messages(connection), [BgpMessage::Keepalive]);
+    harness.send(connection, &KEEPALIVE);
+    let report = harness.session.status();
     assert_eq!((report.current_state, report.established_count), (SessionState::Established, 1));
     let agreed = report.params.unwrap();
     assert_eq!((agreed.peer_as, agreed.hold_time), (AsNumber(65001), secs(30)));
-    assert_eq!(bench.events(), [&SessionEvent::Established(agreed)]);
+    assert_eq!(harness.events(), [&SessionEvent::Established(agreed)]);
 }
 
 /// Returns the reply of the session to this OPEN: the session parameters, or the error.
@@ -89,15 +89,15 @@ fn negotiate(
     settings: crate::bgp::fsm::SessionSettings,
     open: &Open,
 ) -> Result<crate::bgp::session_status::SessionParams, ErrorCode> {
-    let mut bench = SessionHarness::new(settings);
-    let connection = bench.connect();
-    bench.establish(connection, open);
-    let agreed = bench.session.status().params;
-    agreed.ok_or_else(|| bench.closing_notification(connection).unwrap().error_code)
+    let mut harness = SessionHarness::new(settings);
+    let connection = harness.connect();
+    harness.establish(connection, open);
+    let agreed = harness.session.status().params;
+    agreed.ok_or_else(|| harness.closing_notification(connection).unwrap().error_code)
 }
 
 #[test]
-fn a_router_of_another_as_is_refused_unless_any_will_do() {
+fn unexpected_peer_as_is_rejected_unless_any_is_allowed() {
     let open = Open { asn: AsNumber(4_200_000_001), ..routers_open() };
     assert_eq!(negotiate(settings(), &open), Err(ErrorCode::BAD_PEER_AS));
     let mut any = settings();
@@ -106,7 +106,7 @@ fn a_router_of_another_as_is_refused_unless_any_will_do() {
 }
 
 #[test]
-fn a_router_with_an_unexpected_role_is_refused() {
+fn unexpected_peer_role_is_rejected() {
     let mut customer = settings();
     customer.peer.options.role = Some(BgpRole::CUSTOMER);
     let router = |roles: &[BgpRole]| {
@@ -123,7 +123,7 @@ fn a_router_with_an_unexpected_role_is_refused() {
 }
 
 #[test]
-fn our_own_identifier_is_refused_within_our_as_and_nowhere_else() {
+fn own_identifier_is_rejected_only_within_own_as() {
     let ours = settings().peer.router_id;
     let open = Open { router_id: ours, ..routers_open() };
     assert_eq!(negotiate(settings(), &open).unwrap().router_id, ours);
@@ -134,7 +134,7 @@ fn our_own_identifier_is_refused_within_our_as_and_nowhere_else() {
 }
 
 #[test]
-fn a_family_is_exchanged_only_where_both_have_it() {
+fn only_common_families_are_negotiated() {
     let open = Open { families: BTreeSet::from([Family::V6]), ..routers_open() };
     assert_eq!(negotiate(settings(), &open).unwrap().families, BTreeSet::from([Family::V6]));
     let mut old = settings();
@@ -149,27 +149,27 @@ fn plain() -> Open {
 }
 
 #[test]
-fn a_router_without_capabilities_gets_ipv4() {
+fn router_without_capabilities_gets_ipv4() {
     assert_eq!(negotiate(settings(), &plain()).unwrap().families, BTreeSet::from([Family::V4]));
 }
 
 #[test]
-fn a_router_that_refuses_capabilities_is_tried_again_without() {
-    let mut bench = SessionHarness::new(settings());
-    let connection = bench.connect();
+fn rejected_capabilities_are_omitted_on_retry() {
+    let mut harness = SessionHarness::new(settings());
+    let connection = harness.connect();
     let refusal = Notification::from(ErrorCode::UNSUPPORTED_OPTIONAL_PARAMETER);
-    bench.send(connection, &refusal.encode());
-    bench.outputs.clear();
-    bench.advance(secs(1));
-    let connection = bench.connect();
+    harness.send(connection, &refusal.encode());
+    harness.outputs.clear();
+    harness.advance(secs(1));
+    let connection = harness.connect();
     let header_and_fixed_part = 29;
-    let said = bench.outputs.iter().find_map(|output| match output {
+    let said = harness.outputs.iter().find_map(|output| match output {
         PeerOutput::Write { octets, .. } => Some(octets.len()),
         _ => None,
     });
     assert_eq!(said, Some(header_and_fixed_part));
-    bench.establish(connection, &plain());
-    assert_eq!(bench.session.status().params.unwrap().families, BTreeSet::from([Family::V4]));
+    harness.establish(connection, &plain());
+    assert_eq!(harness.session.status().params.unwrap().families, BTreeSet::from([Family::V4]));
 }
 
 /// Returns the connection that is kept after a collision, in which the router's OPEN arrives first on the one that the
@@ -177,30 +177,30 @@ fn a_router_that_refuses_capabilities_is_tried_again_without() {
 fn collision_winner(identifier: RouterId, asn: AsNumber) -> ConnectionId {
     let mut settings = settings();
     settings.peer.options.peer_as = None;
-    let mut bench = SessionHarness::new(settings);
-    let (ours, theirs) = (bench.connect(), ConnectionId::Incoming(7));
-    bench.accept(theirs);
+    let mut harness = SessionHarness::new(settings);
+    let (ours, theirs) = (harness.connect(), ConnectionId::Incoming(7));
+    harness.accept(theirs);
     let open = Open { router_id: identifier, asn, ..routers_open() };
-    bench.send(ours, &open.encode());
-    bench.send(theirs, &open.encode());
+    harness.send(ours, &open.encode());
+    harness.send(theirs, &open.encode());
     let (stays, goes) =
-        match bench.outputs.iter().any(
+        match harness.outputs.iter().any(
             |output| matches!(output, PeerOutput::Close { connection, .. } if *connection == ours),
         ) {
             true => (theirs, ours),
             false => (ours, theirs),
         };
     assert_eq!(
-        bench.closing_notification(goes).unwrap().error_code,
+        harness.closing_notification(goes).unwrap().error_code,
         ErrorCode::COLLISION_RESOLUTION
     );
-    bench.send(stays, &KEEPALIVE);
-    assert_eq!(bench.session.status().current_state, SessionState::Established);
+    harness.send(stays, &KEEPALIVE);
+    assert_eq!(harness.session.status().current_state, SessionState::Established);
     stays
 }
 
 #[test]
-fn of_two_connections_the_one_that_the_higher_identifier_made_stays() {
+fn collision_keeps_connection_of_higher_identifier() {
     let id = |last| RouterId(Ipv4Addr::new(10, 0, 0, last));
     assert_eq!(collision_winner(id(1), AsNumber(65001)), ConnectionId::Outgoing(1));
     assert_eq!(collision_winner(id(3), AsNumber(65001)), ConnectionId::Incoming(7));
@@ -210,57 +210,57 @@ fn of_two_connections_the_one_that_the_higher_identifier_made_stays() {
 }
 
 #[test]
-fn a_connection_that_is_not_needed_any_more_is_closed() {
-    let mut bench = SessionHarness::new(settings());
+fn redundant_connection_is_closed() {
+    let mut harness = SessionHarness::new(settings());
     let theirs = ConnectionId::Incoming(1);
-    bench.advance(Duration::ZERO);
-    bench.accept(theirs);
-    bench.establish(theirs, &routers_open());
-    assert!(bench.outputs.contains(&PeerOutput::Close {
+    harness.advance(Duration::ZERO);
+    harness.accept(theirs);
+    harness.establish(theirs, &routers_open());
+    assert!(harness.outputs.contains(&PeerOutput::Close {
         connection: ConnectionId::Outgoing(1),
         last_message: None
     }));
-    bench.outputs.clear();
-    bench.advance(secs(20));
-    assert!(!bench.outputs.iter().any(|output| matches!(output, PeerOutput::Connect(_))));
+    harness.outputs.clear();
+    harness.advance(secs(20));
+    assert!(!harness.outputs.iter().any(|output| matches!(output, PeerOutput::Connect(_))));
 }
 
 #[test]
-fn a_second_connection_does_not_end_a_session_that_stands() {
-    let (mut bench, _) = SessionHarness::established(settings(), &routers_open(), &[]);
-    bench.advance(secs(5));
+fn second_connection_keeps_established_session() {
+    let (mut harness, _) = SessionHarness::established(settings(), &routers_open(), &[]);
+    harness.advance(secs(5));
     let second = ConnectionId::Incoming(1);
-    bench.accept(second);
-    bench.send(second, &routers_open().encode());
+    harness.accept(second);
+    harness.send(second, &routers_open().encode());
     assert_eq!(
-        bench.closing_notification(second).unwrap().error_code,
+        harness.closing_notification(second).unwrap().error_code,
         ErrorCode::COLLISION_RESOLUTION
     );
-    assert_eq!(bench.session.status().current_state, SessionState::Established);
+    assert_eq!(harness.session.status().current_state, SessionState::Established);
 }
 
 #[test]
-fn an_unexpected_message_closes_the_connection() {
-    let mut bench = SessionHarness::new(settings());
-    let connection = bench.connect();
-    bench.send(connection, &KEEPALIVE);
-    let last = bench.closing_notification(connection).unwrap();
+fn unexpected_message_closes_the_connection() {
+    let mut harness = SessionHarness::new(settings());
+    let connection = harness.connect();
+    harness.send(connection, &KEEPALIVE);
+    let last = harness.closing_notification(connection).unwrap();
     assert_eq!((last.error_code, last.data), (ErrorCode::UNEXPECTED_IN_OPEN_SENT, vec![4]));
 }
 
 #[test]
-fn capabilities_are_agreed_on_only_where_both_have_them() {
+fn only_common_capabilities_are_negotiated() {
     let open = Open { capabilities: BTreeSet::from([Capability::FourOctetAs]), ..routers_open() };
-    let (mut bench, connection) =
+    let (mut harness, connection) =
         SessionHarness::established(settings(), &open, &["198.51.100.1/32"]);
     let request = crate::bgp::message::RouteRefresh {
         family: Family::V4,
         subtype: crate::bgp::message::RefreshSubtype::Request,
     };
-    bench.send(connection, &request.encode());
-    let negotiate = bench.read_all(connection);
+    harness.send(connection, &request.encode());
+    let messages = harness.read_all(connection);
     assert!(
-        !negotiate.iter().any(|message| matches!(message, BgpMessage::RouteRefresh(_))),
-        "{negotiate:?}"
+        !messages.iter().any(|message| matches!(message, BgpMessage::RouteRefresh(_))),
+        "{messages:?}"
     );
 }

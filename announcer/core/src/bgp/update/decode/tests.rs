@@ -35,7 +35,7 @@ fn nets(texts: &[&str]) -> Vec<IpNet> {
 }
 
 #[test]
-fn prefixes_of_both_families_are_named() {
+fn prefixes_of_both_families_are_decoded() {
     let withdrawn = [&[0, 32, 192, 0, 2, 7], PREFIX].concat();
     let update = read(&withdrawn, &[REACH_V6, ORIGIN, AS_PATH, NEXT_HOP], &[9, 10, 0xff]).unwrap();
     assert_eq!(update.advertised, nets(&["10.128.0.0/9", "2001:db8::/32"]));
@@ -55,7 +55,7 @@ fn end_of_rib_is_an_update_without_any_routes() {
 }
 
 #[test]
-fn an_update_that_cannot_be_parsed_closes_the_session() {
+fn unparsable_update_closes_session() {
     let two = &[0x80, 15, 3, 0, 2, 1];
     for (update, cause) in [
         (read(&[], &[two, two], &[]), ErrorCode::MALFORMED_ATTRIBUTE_LIST),
@@ -75,7 +75,7 @@ fn an_update_that_cannot_be_parsed_closes_the_session() {
 }
 
 #[test]
-fn a_malformed_attribute_is_ignored_or_withdraws_the_prefixes() {
+fn malformed_attribute_is_ignored_or_withdraws_the_prefixes() {
     for (attribute, code, effect) in [
         (&[0x40, 1, 1, 3][..], 1, TreatAsWithdraw),
         (&[0x40, 1, 0], 1, TreatAsWithdraw),
@@ -115,7 +115,7 @@ fn a_malformed_attribute_is_ignored_or_withdraws_the_prefixes() {
 }
 
 #[test]
-fn a_truncated_attribute_withdraws_the_prefixes() {
+fn truncated_attribute_withdraws_the_prefixes() {
     for (cut, code) in [(&[0x40][..], 0), (&[0x40, 5], 5), (&[0x50, 5, 0], 5), (&[0x40, 5, 1], 5)] {
         let update = read(&[], &[ORIGIN, AS_PATH, NEXT_HOP, cut], PREFIX).unwrap();
         assert_eq!(update.error.unwrap().code, code);
@@ -124,7 +124,7 @@ fn a_truncated_attribute_withdraws_the_prefixes() {
 }
 
 #[test]
-fn an_unknown_optional_attribute_is_let_be() {
+fn unknown_optional_attribute_is_ignored() {
     for flags in [0x80, 0xc0, 0xe0] {
         let all = [&[flags, 200, 1, 7], ORIGIN, AS_PATH, NEXT_HOP];
         assert_eq!(read(&[], &all, PREFIX).unwrap().error, None);
@@ -147,14 +147,14 @@ fn advertised_prefixes_need_an_origin_a_path_and_a_next_hop() {
 }
 
 #[test]
-fn of_several_errors_the_worst_is_reported() {
+fn worst_of_several_errors_is_reported() {
     let all = [&[0x40, 6, 1, 0], &[0x80, 4, 0][..], &[0xc0, 8, 0], ORIGIN, AS_PATH, NEXT_HOP];
     let error = read(&[], &all, PREFIX).unwrap().error.unwrap();
     assert_eq!(error.to_string(), "attribute 4 of an UPDATE has an invalid value");
 }
 
 #[test]
-fn paths_have_numbers_of_the_length_that_was_agreed_on() {
+fn as_path_uses_negotiated_asn_length() {
     let body = body(&[], &[ORIGIN, &[0x40, 2, 4, 2, 1, 0xfd, 0xe9], NEXT_HOP], PREFIX);
     assert_eq!(decode_update(&body, false).unwrap().error, None);
     assert_eq!(decode_update(&body, true).unwrap().error.unwrap().code, 2);

@@ -44,11 +44,11 @@ fn net(text: &str) -> IpNet {
 /// Encodes the UPDATE that advertises `prefix`, and returns its body.
 fn announced(
     prefix: &str,
-    told: &Attributes,
+    attributes: &Attributes,
     negotiated: &Negotiated,
     local: &LocalAddresses,
 ) -> Result<Vec<u8>, NotAdvertisedReason> {
-    let updates = encode_updates([(&net(prefix), Some(told))], negotiated, local);
+    let updates = encode_updates([(&net(prefix), Some(attributes))], negotiated, local);
     match (updates.messages.as_slice(), updates.not_advertised.as_slice()) {
         ([message], []) => Ok(message[HEADER_LENGTH..].to_vec()),
         (_, [(_, untold)]) => Err(*untold),
@@ -56,7 +56,7 @@ fn announced(
     }
 }
 
-/// Returns the value of the attribute with this code in the result of [`advertised`].
+/// Returns the value of the attribute with this code in the result of [`announced`].
 fn attribute(body: &[u8], code: u8) -> Option<Vec<u8>> {
     let length = usize::from(u16::from_be_bytes([body[2], body[3]]));
     let mut rest = &body[4..4 + length];
@@ -70,8 +70,8 @@ fn read(message: &[u8]) -> ReceivedUpdate {
 }
 
 #[test]
-fn an_ipv4_route_stands_on_the_wire_as_rfc_4271_has_it() {
-    let told = Attributes {
+fn ipv4_route_encoding_matches_rfc_4271() {
+    let attributes = Attributes {
         med: Some(7),
         communities: [Community(0xfde9_0064), Community::NO_EXPORT].into(),
         ..Attributes::default()
@@ -87,11 +87,11 @@ fn an_ipv4_route_stands_on_the_wire_as_rfc_4271_has_it() {
         0xc0, 8, 8, 0xfd, 0xe9, 0, 0x64, 0xff, 0xff, 0xff, 0x01,
         32, 198, 51, 100, 7,
     ];
-    assert_eq!(announced("198.51.100.7/32", &told, &external(), &local()), Ok(golden.to_vec()));
+    assert_eq!(announced("198.51.100.7/32", &attributes, &external(), &local()), Ok(golden.to_vec()));
 }
 
 #[test]
-fn an_ipv6_route_stands_on_the_wire_as_rfc_4760_has_it() {
+fn ipv6_route_encoding_matches_rfc_4760() {
     let with_link = LocalAddresses { link_local: Some(v6("fe80::1")), ..local() };
     #[rustfmt::skip]
     let golden = [
@@ -105,15 +105,15 @@ fn an_ipv6_route_stands_on_the_wire_as_rfc_4760_has_it() {
         0x40, 1, 1, 0,
         0x40, 2, 6, 2, 1, 0, 0, 0xfd, 0xe9,
     ];
-    let told = Attributes::default();
+    let attributes = Attributes::default();
     assert_eq!(
-        announced("2001:db8:7:8000::/49", &told, &external(), &with_link),
+        announced("2001:db8:7:8000::/49", &attributes, &external(), &with_link),
         Ok(golden.to_vec())
     );
 }
 
 #[test]
-fn withdrawals_and_ends_stand_on_the_wire_as_their_rfcs_have_them() {
+fn withdrawal_and_end_of_rib_encoding_match_rfcs() {
     let (v4, v6) = (net("198.51.100.0/24"), net("2001:db8::/32"));
     let updates = encode_updates([(&v6, None), (&v4, None)], &external(), &local());
     let bodies: Vec<_> = updates.messages.iter().map(|message| &message[HEADER_LENGTH..]).collect();
@@ -128,8 +128,8 @@ fn withdrawals_and_ends_stand_on_the_wire_as_their_rfcs_have_them() {
 }
 
 #[test]
-fn the_path_format_depends_on_the_capabilities_of_the_peer() {
-    let told = Attributes { prepend: 1, ..Attributes::default() };
+fn as_path_format_follows_peer_capabilities() {
+    let attributes = Attributes { prepend: 1, ..Attributes::default() };
     let large = 4_200_000_001;
     let four = [Capability::FourOctetAs];
     let octets = [0xfa, 0x56, 0xea, 0x01];
@@ -147,26 +147,26 @@ fn the_path_format_depends_on_the_capabilities_of_the_peer() {
         ),
     ] {
         let negotiated = negotiated(local_as, peer, capabilities);
-        let body = announced("198.51.100.7/32", &told, &negotiated, &local()).unwrap();
+        let body = announced("198.51.100.7/32", &attributes, &negotiated, &local()).unwrap();
         assert_eq!((attribute(&body, 2), attribute(&body, 17)), (Some(path), whole));
     }
 }
 
 #[test]
-fn a_path_that_is_longer_than_a_segment_has_two() {
-    let told = Attributes { prepend: 255, ..Attributes::default() };
+fn long_as_path_is_split_into_two_segments() {
+    let attributes = Attributes { prepend: 255, ..Attributes::default() };
     let negotiated = negotiated(OURS, THEIRS, &[]);
-    let body = announced("198.51.100.7/32", &told, &negotiated, &local()).unwrap();
+    let body = announced("198.51.100.7/32", &attributes, &negotiated, &local()).unwrap();
     let expected = [&[2, 255][..], &[0xfd, 0xe9].repeat(255), &[2, 1, 0xfd, 0xe9]].concat();
     assert_eq!(attribute(&body, 2), Some(expected));
 }
 
 #[test]
-fn local_preference_is_only_sent_within_our_as() {
+fn local_preference_is_sent_only_in_ibgp() {
     let asked = Attributes { local_preference: Some(7), ..Attributes::default() };
-    let preference = |told: &Attributes, peer| {
+    let preference = |attributes: &Attributes, peer| {
         let negotiated = negotiated(OURS, peer, &[Capability::FourOctetAs]);
-        attribute(&announced("198.51.100.7/32", told, &negotiated, &local()).unwrap(), 5)
+        attribute(&announced("198.51.100.7/32", attributes, &negotiated, &local()).unwrap(), 5)
     };
     assert_eq!(preference(&asked, OURS), Some(vec![0, 0, 0, 7]));
     assert_eq!(preference(&Attributes::default(), OURS), Some(vec![0, 0, 0, 100]));
@@ -174,7 +174,7 @@ fn local_preference_is_only_sent_within_our_as() {
 }
 
 #[test]
-fn a_next_hop_is_one_that_the_peer_understands() {
+fn next_hop_is_chosen_by_peer_support() {
     let (plain, extended) = (external(), negotiated(OURS, THEIRS, &[Capability::ExtendedNextHop]));
     let by = |next_hop: &str| Attributes {
         next_hop: Some(next_hop.parse().unwrap()),
@@ -186,7 +186,7 @@ fn a_next_hop_is_one_that_the_peer_understands() {
     let only_v6 = LocalAddresses { v4: None, ..local() };
     let (v4, v6_net) = ("198.51.100.7/32", "2001:db8::7/128");
     let octets = |text: &str| v6(text).octets().to_vec();
-    for (prefix, told, negotiated, local, next_hop) in [
+    for (prefix, attributes, negotiated, local, next_hop) in [
         (v4, &ours, &extended, &local(), Ok(vec![192, 0, 2, 1])),
         (v4, &by("192.0.2.9"), &plain, &unnumbered, Ok(vec![192, 0, 2, 9])),
         (v4, &ours, &extended, &only_v6, Ok(octets("2001:db8::1"))),
@@ -199,22 +199,22 @@ fn a_next_hop_is_one_that_the_peer_understands() {
         (v6_net, &by("192.0.2.9"), &extended, &local(), Err(NotAdvertisedReason::NextHop)),
         (v6_net, &ours, &plain, &LocalAddresses::default(), Err(NotAdvertisedReason::NextHop)),
     ] {
-        let written = announced(prefix, told, negotiated, local).map(|body| {
+        let written = announced(prefix, attributes, negotiated, local).map(|body| {
             let reach =
                 attribute(&body, 14).map(|reach| reach[4..4 + usize::from(reach[3])].to_vec());
             reach.or_else(|| attribute(&body, 3)).unwrap()
         });
-        assert_eq!(written, next_hop, "{prefix} {told:?} {local:?}");
+        assert_eq!(written, next_hop, "{prefix} {attributes:?} {local:?}");
     }
 }
 
 #[test]
-fn a_route_that_cannot_be_advertised_is_withdrawn() {
+fn unadvertisable_route_is_withdrawn() {
     let communities = (0..1020).map(Community).collect();
     let endless = Attributes { communities, ..Attributes::default() };
-    let told = Attributes::default();
+    let attributes = Attributes::default();
     let (known, narrow) = (net("198.51.100.7/32"), net("198.51.100.8/32"));
-    let changes = [(&known, Some(&endless)), (&narrow, Some(&told))];
+    let changes = [(&known, Some(&endless)), (&narrow, Some(&attributes))];
     let updates = encode_updates(changes, &external(), &local());
     assert_eq!(updates.not_advertised, [(known, NotAdvertisedReason::TooLong)]);
     let [first, second] = updates.messages.as_slice() else { panic!("{updates:?}") };
@@ -222,10 +222,10 @@ fn a_route_that_cannot_be_advertised_is_withdrawn() {
 }
 
 #[test]
-fn routes_of_a_family_that_was_not_negotiated_are_not_sent() {
+fn routes_of_unnegotiated_family_are_not_sent() {
     let only_v4 = Negotiated { families: [Family::V4].into(), ..external() };
-    let (one, other, told) = (net("2001:db8::/32"), net("2001:db9::/32"), Attributes::default());
-    let updates = encode_updates([(&one, Some(&told)), (&other, None)], &only_v4, &local());
+    let (one, other, attributes) = (net("2001:db8::/32"), net("2001:db9::/32"), Attributes::default());
+    let updates = encode_updates([(&one, Some(&attributes)), (&other, None)], &only_v4, &local());
     assert_eq!(
         updates,
         EncodedUpdates {
@@ -242,20 +242,20 @@ fn hosts(family: Family, count: u32) -> BTreeMap<IpNet, Attributes> {
         Family::V4 => IpNet::from(IpAddr::from((0x0a00_0000 + number).to_be_bytes())),
         Family::V6 => IpNet::from(IpAddr::V6((u128::from(number) << 64 | 1).into())),
     };
-    (0..count).zip(kinds.iter().cycle()).map(|(it, told)| (host(it), told.clone())).collect()
+    (0..count).zip(kinds.iter().cycle()).map(|(number, attributes)| (host(number), attributes.clone())).collect()
 }
 
 #[test]
-fn messages_are_filled_and_end_before_4097_octets() {
+fn messages_are_filled_up_to_4096_octets() {
     let with_link = LocalAddresses { link_local: Some(v6("fe80::1")), ..local() };
     for (family, at_least) in [(Family::V4, 700), (Family::V6, 200)] {
         let routes = hosts(family, 10_000);
-        let all: Vec<_> = routes.iter().map(|(prefix, told)| (prefix, Some(told))).collect();
-        let told = encode_updates(all.iter().copied(), &external(), &with_link).messages;
+        let all: Vec<_> = routes.iter().map(|(prefix, attributes)| (prefix, Some(attributes))).collect();
+        let attributes = encode_updates(all.iter().copied(), &external(), &with_link).messages;
         let gone = all.iter().map(|(prefix, _)| (*prefix, None));
         let gone = encode_updates(gone, &external(), &with_link).messages;
-        assert!(told.iter().chain(&gone).all(|message| message.len() <= 4096));
-        let announced: Vec<_> = told.iter().map(|message| read(message).advertised.len()).collect();
+        assert!(attributes.iter().chain(&gone).all(|message| message.len() <= 4096));
+        let announced: Vec<_> = attributes.iter().map(|message| read(message).advertised.len()).collect();
         let withdrawn: Vec<_> = gone.iter().map(|message| read(message).withdrawn.len()).collect();
         assert_eq!(announced.iter().sum::<usize>(), 10_000);
         assert_eq!(withdrawn.iter().sum::<usize>(), 10_000);

@@ -20,13 +20,13 @@ pub(super) const GOBGP: &str =
 /// Returns the OPEN of a recording, and the prefixes and End-of-RIB markers of its UPDATEs, which have no errors.
 fn read(recording: &str) -> (Open, Vec<IpNet>, Vec<Family>) {
     let octets = parse_recording(recording);
-    let (mut framer, mut rest) = (MessageReader::default(), octets.as_slice());
-    let Ok(Some(BgpMessage::Open(open))) = framer.next_message(&mut rest) else {
+    let (mut reader, mut rest) = (MessageReader::default(), octets.as_slice());
+    let Ok(Some(BgpMessage::Open(open))) = reader.next_message(&mut rest) else {
         panic!("no OPEN")
     };
-    assert_eq!(framer.next_message(&mut rest), Ok(Some(BgpMessage::Keepalive)));
+    assert_eq!(reader.next_message(&mut rest), Ok(Some(BgpMessage::Keepalive)));
     let (mut prefixes, mut ends) = (Vec::new(), Vec::new());
-    while let Some(message) = framer.next_message(&mut rest).unwrap() {
+    while let Some(message) = reader.next_message(&mut rest).unwrap() {
         let BgpMessage::Update(ReceivedUpdate {
             advertised: announced,
             withdrawn,
@@ -73,7 +73,7 @@ fn nets(texts: &[&str]) -> Vec<IpNet> {
 }
 
 #[test]
-fn bird_is_understood() {
+fn bird_recording_is_decoded() {
     use Capability::{EnhancedRouteRefresh, ExtendedNextHop, FourOctetAs, RouteRefresh};
     let capabilities = [RouteRefresh, EnhancedRouteRefresh, FourOctetAs, ExtendedNextHop];
     let prefixes = nets(&["192.0.2.0/24", "192.0.2.128/25", "2001:db8:b::/48"]);
@@ -83,7 +83,7 @@ fn bird_is_understood() {
 }
 
 #[test]
-fn frr_is_understood() {
+fn frr_recording_is_decoded() {
     use Capability::{EnhancedRouteRefresh, FourOctetAs, RouteRefresh};
     let capabilities = [RouteRefresh, EnhancedRouteRefresh, FourOctetAs];
     let prefixes = nets(&[
@@ -100,7 +100,7 @@ fn frr_is_understood() {
 }
 
 #[test]
-fn gobgp_is_understood() {
+fn gobgp_recording_is_decoded() {
     use Capability::{ExtendedNextHop, FourOctetAs, RouteRefresh};
     let capabilities = [RouteRefresh, FourOctetAs, ExtendedNextHop];
     let prefixes = nets(&["192.0.2.0/24"]);

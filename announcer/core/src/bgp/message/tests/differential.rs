@@ -2,8 +2,8 @@
 
 use super::{attributes, local, prefix};
 use crate::bgp::message::HEADER_LENGTH;
-use crate::bgp::message::tests::bgp::negotiated;
-use crate::bgp::message::tests::bgp::routers::{BIRD, FRR, GOBGP};
+use crate::bgp::message::tests::negotiated;
+use crate::bgp::message::tests::routers::{BIRD, FRR, GOBGP};
 use crate::bgp::open::Capability;
 use crate::bgp::routes::family_of;
 use crate::bgp::update::decode;
@@ -29,45 +29,45 @@ fn parse(message: &[u8], length: AsnLength) -> Option<BgpMessage> {
 
 /// Their prefixes keep the bits behind the prefix length.
 fn nets(prefixes: Vec<NetworkPrefix>) -> impl Iterator<Item = IpNet> {
-    prefixes.into_iter().map(|it| it.prefix.trunc())
+    prefixes.into_iter().map(|network| network.prefix.trunc())
 }
 
 /// Returns prefixes, attributes and AS path as the other decoder reads them in an UPDATE that advertises routes.
 fn announced(update: BgpUpdateMessage) -> (Vec<IpNet>, Attributes, Vec<u32>) {
     assert_eq!(update.attributes.validation_warnings(), []);
     let mut prefixes: Vec<IpNet> = nets(update.announced_prefixes).collect();
-    let (mut told, mut path, mut whole_path) = (Attributes::default(), None, None);
+    let (mut advertised, mut path, mut whole_path) = (Attributes::default(), None, None);
     for value in update.attributes.into_attributes_iter().map(|attribute| attribute.value) {
         match value {
             AttributeValue::Origin(origin) => assert_eq!(origin, Origin::IGP),
             AttributeValue::AsPath(read) => path = Some(read.to_u32_vec_opt(false)),
             AttributeValue::As4Path(read) => whole_path = Some(read.to_u32_vec_opt(false)),
-            AttributeValue::NextHop(address) => told.next_hop = Some(address),
-            AttributeValue::MultiExitDiscriminator(med) => told.med = Some(med),
-            AttributeValue::LocalPreference(it) => told.local_preference = Some(it),
+            AttributeValue::NextHop(address) => advertised.next_hop = Some(address),
+            AttributeValue::MultiExitDiscriminator(med) => advertised.med = Some(med),
+            AttributeValue::LocalPreference(preference) => advertised.local_preference = Some(preference),
             AttributeValue::Communities(all) => {
-                told.communities = all.iter().map(community).collect()
+                advertised.communities = all.iter().map(community).collect()
             }
             AttributeValue::ExtendedCommunities(all) => {
-                told.extended_communities = all.iter().map(extended_community).collect();
+                advertised.extended_communities = all.iter().map(extended_community).collect();
             }
             AttributeValue::LargeCommunities(all) => {
                 let large =
                     |[first, second]: [u32; 2], global| LargeCommunity([global, first, second]);
-                told.large_communities =
-                    all.iter().map(|it| large(it.local_data, it.global_admin)).collect();
+                advertised.large_communities =
+                    all.iter().map(|community| large(community.local_data, community.global_admin)).collect();
             }
             AttributeValue::MpReachNlri(Nlri { next_hop, prefixes: more, .. }) => {
                 prefixes.extend(nets(more));
                 let Some(NextHopAddress::Ipv6LinkLocal(global, _)) = next_hop else {
                     panic!("{next_hop:?}");
                 };
-                told.next_hop = Some(global.into());
+                advertised.next_hop = Some(global.into());
             }
             other => panic!("{other:?}"),
         }
     }
-    (prefixes, told, whole_path.or(path).flatten().unwrap_or_default())
+    (prefixes, advertised, whole_path.or(path).flatten().unwrap_or_default())
 }
 
 fn community(theirs: &TheirCommunity) -> Community {
@@ -83,11 +83,11 @@ fn community(theirs: &TheirCommunity) -> Community {
 
 fn extended_community(theirs: &TheirExtendedCommunity) -> ExtendedCommunity {
     let text = match theirs {
-        TheirExtendedCommunity::TransitiveTwoOctetAs(it) => {
-            format!("rt:{}:{}", it.global_admin, u32::from_be_bytes(it.local_admin))
+        TheirExtendedCommunity::TransitiveTwoOctetAs(target) => {
+            format!("rt:{}:{}", target.global_admin, u32::from_be_bytes(target.local_admin))
         }
-        TheirExtendedCommunity::TransitiveFourOctetAs(it) => {
-            format!("rt:{}:{}", it.global_admin, u16::from_be_bytes(it.local_admin))
+        TheirExtendedCommunity::TransitiveFourOctetAs(target) => {
+            format!("rt:{}:{}", target.global_admin, u16::from_be_bytes(target.local_admin))
         }
         other => panic!("{other:?}"),
     };
@@ -96,7 +96,7 @@ fn extended_community(theirs: &TheirExtendedCommunity) -> ExtendedCommunity {
 
 proptest! {
     #[test]
-    fn another_decoder_reads_the_routes_that_were_written(
+    fn reference_decoder_reads_encoded_routes(
         routes in btree_map(prefix(), attributes(), 0..20),
         targets in prop::collection::btree_set(any::<(u16, u32)>(), 0..3),
         local_as in prop_oneof![Just(65001_u32), Just(4_200_000_001)],
@@ -104,29 +104,29 @@ proptest! {
         capabilities in prop_oneof![Just(vec![]), Just(vec![Capability::FourOctetAs])],
     ) {
         let targets: Vec<ExtendedCommunity> =
-            targets.iter().map(|(global, it)| format!("rt:{global}:{it}").parse().unwrap()).collect();
-        let with_targets = |told: Attributes| Attributes { extended_communities: targets.iter().copied().collect(), ..told };
-        let routes: BTreeMap<_, _> = routes.into_iter().map(|(prefix, told)| (prefix, with_targets(told))).collect();
+            targets.iter().map(|(global, local)| format!("rt:{global}:{local}").parse().unwrap()).collect();
+        let with_targets = |advertised: Attributes| Attributes { extended_communities: targets.iter().copied().collect(), ..advertised };
+        let routes: BTreeMap<_, _> = routes.into_iter().map(|(prefix, advertised)| (prefix, with_targets(advertised))).collect();
         let length = if capabilities.is_empty() { AsnLength::Bits16 } else { AsnLength::Bits32 };
         let peer = if internal { local_as } else { 65002 };
         let negotiated = negotiated(local_as, peer, &capabilities);
-        let changes = routes.iter().map(|(prefix, told)| (prefix, Some(told)));
+        let changes = routes.iter().map(|(prefix, advertised)| (prefix, Some(advertised)));
         let mut read = BTreeMap::new();
         for message in encode_updates(changes, &negotiated, &local()).messages {
             let Some(BgpMessage::Update(update)) = parse(&message, length) else { panic!("{message:?}") };
-            let (prefixes, told, path) = announced(update);
+            let (prefixes, advertised, path) = announced(update);
             prop_assert!(path.iter().all(|system| *system == local_as));
             let prepend = path.len().saturating_sub(1).try_into().unwrap();
-            read.extend(prefixes.into_iter().map(|prefix| (prefix, Attributes { prepend, ..told.clone() })));
+            read.extend(prefixes.into_iter().map(|prefix| (prefix, Attributes { prepend, ..advertised.clone() })));
         }
-        let expected = |(prefix, told): (IpNet, Attributes)| {
+        let expected = |(prefix, advertised): (IpNet, Attributes)| {
             let next_hop: Option<IpAddr> = match family_of(&prefix) {
                 Family::V4 => local().v4.map(IpAddr::from),
                 Family::V6 => local().v6.map(IpAddr::from),
             };
-            let local_preference = internal.then(|| told.local_preference.unwrap_or(100));
-            let prepend = if internal { 0 } else { told.prepend };
-            (prefix, Attributes { next_hop, local_preference, prepend, ..told })
+            let local_preference = internal.then(|| advertised.local_preference.unwrap_or(100));
+            let prepend = if internal { 0 } else { advertised.prepend };
+            (prefix, Attributes { next_hop, local_preference, prepend, ..advertised })
         };
         prop_assert_eq!(read, routes.into_iter().map(expected).collect());
     }
@@ -167,9 +167,9 @@ fn their_prefixes(message: &[u8]) -> Option<BTreeSet<IpNet>> {
 /// The other decoder is less strict than RFC 7606, for example with truncated attributes; so only messages that both
 /// decoders consider valid are compared.
 #[test]
-fn another_decoder_reads_what_routers_say_as_we_do_with_every_octet_changed() {
+fn reference_decoder_agrees_on_mutated_recordings() {
     let recorded = [BIRD, FRR, GOBGP].map(parse_recording);
-    let updates = recorded.iter().flat_map(|stream| messages(stream)).filter(|it| it[18] == 2);
+    let updates = recorded.iter().flat_map(|stream| messages(stream)).filter(|message| message[18] == 2);
     let mut compared = 0;
     for message in updates {
         for at in HEADER_LENGTH..message.len() {

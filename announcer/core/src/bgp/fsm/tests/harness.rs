@@ -64,7 +64,7 @@ pub(super) fn open_with_graceful_restart() -> Open {
 }
 
 pub(super) fn routes(prefixes: &[&str]) -> Arc<Routes> {
-    let told = prefixes.iter().map(|it| (it.parse().unwrap(), Attributes::default()));
+    let told = prefixes.iter().map(|prefix| (prefix.parse().unwrap(), Attributes::default()));
     Arc::new(crate::bgp::routes::collect_routes(told))
 }
 
@@ -78,13 +78,13 @@ pub(super) struct SessionHarness {
     pub(super) now: Time,
     /// Outputs of the session that no test has read yet.
     pub(super) outputs: Vec<PeerOutput>,
-    framers: BTreeMap<ConnectionId, MessageReader>,
+    readers: BTreeMap<ConnectionId, MessageReader>,
 }
 
 impl SessionHarness {
     pub(super) fn new(settings: SessionSettings) -> Self {
         let session = PeerFsm::new(settings);
-        Self { session, now: Time::START, outputs: Vec::new(), framers: BTreeMap::new() }
+        Self { session, now: Time::START, outputs: Vec::new(), readers: BTreeMap::new() }
     }
 
     /// Creates an established session that has advertised `prefixes`.
@@ -93,13 +93,13 @@ impl SessionHarness {
         open: &Open,
         prefixes: &[&str],
     ) -> (Self, ConnectionId) {
-        let mut bench = Self::new(settings);
-        bench.set_routes(prefixes);
-        let connection = bench.connect();
-        bench.establish(connection, open);
-        assert_eq!(bench.session.status().current_state, SessionState::Established);
-        bench.outputs.clear();
-        (bench, connection)
+        let mut harness = Self::new(settings);
+        harness.set_routes(prefixes);
+        let connection = harness.connect();
+        harness.establish(connection, open);
+        assert_eq!(harness.session.status().current_state, SessionState::Established);
+        harness.outputs.clear();
+        (harness, connection)
     }
 
     /// Replaces the routes to be advertised.
@@ -167,14 +167,14 @@ impl SessionHarness {
         }
     }
 
-    /// Returns the messages that the session currently writes, and removes them from `done`.
+    /// Returns the messages that the session currently writes, and removes them from `outputs`.
     pub(super) fn written_messages(&mut self, on: ConnectionId) -> Vec<BgpMessage> {
-        let framer = self.framers.entry(on).or_default();
+        let reader = self.readers.entry(on).or_default();
         let mut messages = Vec::new();
         self.outputs.retain(|output| match output {
             PeerOutput::Write { connection, octets } if *connection == on => {
                 let mut octets = octets.as_slice();
-                while let Some(message) = framer.next_message(&mut octets).expect("no BGP") {
+                while let Some(message) = reader.next_message(&mut octets).expect("no BGP") {
                     messages.push(message);
                 }
                 false

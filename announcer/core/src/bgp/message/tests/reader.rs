@@ -21,7 +21,7 @@ fn other_protocols_are_detected_by_the_marker() {
 }
 
 #[test]
-fn a_header_is_refused_before_its_body_is_awaited() {
+fn invalid_header_is_rejected_before_body_arrives() {
     for (length, kind) in
         [(0, 4), (18, 4), (20, 4), (28, 1), (22, 2), (20, 3), (18, 5), (4097, 2), (u16::MAX, 3)]
     {
@@ -37,17 +37,17 @@ fn a_header_is_refused_before_its_body_is_awaited() {
 #[test]
 fn messages_are_returned_one_at_a_time_when_complete() {
     let stream = [KEEPALIVE, KEEPALIVE].concat();
-    let mut framer = MessageReader::default();
+    let mut reader = MessageReader::default();
     let mut rest = &stream[..30];
-    assert_eq!(framer.next_message(&mut rest), Ok(Some(BgpMessage::Keepalive)));
+    assert_eq!(reader.next_message(&mut rest), Ok(Some(BgpMessage::Keepalive)));
     assert_eq!(rest.len(), 11);
-    assert_eq!(framer.next_message(&mut rest), Ok(None));
+    assert_eq!(reader.next_message(&mut rest), Ok(None));
     assert!(rest.is_empty());
-    assert_eq!(framer.next_message(&mut &stream[30..]), Ok(Some(BgpMessage::Keepalive)));
+    assert_eq!(reader.next_message(&mut &stream[30..]), Ok(Some(BgpMessage::Keepalive)));
 }
 
 #[test]
-fn an_unknown_route_refresh_is_ignored() {
+fn unknown_route_refresh_is_ignored() {
     let unicast = message(23, 5, &[0, 2, 1, 1]);
     let expected = RouteRefresh { family: Family::V6, subtype: RefreshSubtype::Begin };
     assert_eq!(unicast, expected.encode());
@@ -58,7 +58,7 @@ fn an_unknown_route_refresh_is_ignored() {
 }
 
 #[test]
-fn a_refresh_of_another_length_is_sent_back() {
+fn route_refresh_of_wrong_length_is_echoed_in_error() {
     for body in [&[0, 1, 0][..], &[0, 1, 0, 1, 0]] {
         let octets = message(u16::try_from(19 + body.len()).unwrap(), 5, body);
         assert_eq!(read(&octets), Err((ErrorCode::INVALID_ROUTE_REFRESH_LENGTH, octets)));
@@ -66,7 +66,7 @@ fn a_refresh_of_another_length_is_sent_back() {
 }
 
 #[test]
-fn the_error_text_has_the_problem_and_the_reply() {
+fn error_text_has_the_problem_and_the_reply() {
     let error = MessageReader::default().next_message(&mut [0; 19].as_slice()).unwrap_err();
     assert_eq!(
         error.to_string(),

@@ -31,7 +31,7 @@ pub(super) fn foreign() -> Entry {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Bench {
+pub(super) struct Harness {
     pub(super) client: Client,
     pub(super) router: Router,
     pub(super) specs: BTreeMap<MappingKey, MappingSpec>,
@@ -41,7 +41,7 @@ pub(super) struct Bench {
     now: Time,
 }
 
-impl Bench {
+impl Harness {
     pub(super) fn new(methods: &[Method]) -> Self {
         let router = Router {
             methods: methods.to_vec(),

@@ -193,7 +193,7 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
 fn other_hosts() -> impl Strategy<Value = Event> {
     let ips = || {
         proptest::collection::btree_set(
-            select(IPS.to_vec()).prop_map(|it| it.parse().unwrap()),
+            select(IPS.to_vec()).prop_map(|text| text.parse().unwrap()),
             0..2,
         )
     };
@@ -230,7 +230,7 @@ fn other_hosts() -> impl Strategy<Value = Event> {
 
 fn cloud_assignments() -> impl Strategy<Value = Assignments> {
     let vip =
-        select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]).prop_map(|it| it.parse().unwrap());
+        select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]).prop_map(|text| text.parse().unwrap());
     let assignment = (any::<bool>(), proptest::option::of(Just("refused".to_owned())));
     let assignment =
         assignment.prop_map(|(is_assigned, problem)| Assignment { is_assigned, problem });
@@ -298,7 +298,7 @@ fn port_mappings() -> impl Strategy<Value = Outcomes> {
         ..Outcome::default()
     });
     proptest::collection::btree_map(
-        key.prop_map(|it| MappingKey::parse(it).unwrap()),
+        key.prop_map(|text| MappingKey::parse(text).unwrap()),
         outcome,
         0..2,
     )
@@ -420,7 +420,7 @@ fn slice() -> impl Strategy<Value = EndpointSlice> {
     let parts = (slice_key(), service_key(), 0..3_u32, nodes(), nodes());
     parts.prop_map(|(key, service, more, serving_on, ready_on)| {
         let [serving_on, ready_on] =
-            [serving_on, ready_on].map(|it| it.into_iter().collect::<Box<[_]>>());
+            [serving_on, ready_on].map(|nodes| nodes.into_iter().collect::<Box<[_]>>());
         let endpoints = u32::try_from(serving_on.len()).unwrap() + more;
         EndpointSlice {
             key,
@@ -438,9 +438,9 @@ fn node() -> impl Strategy<Value = Node> {
         select(vec!["192.0.2.1".to_owned(), "192.0.2.2".to_owned()]),
         0..2,
     );
-    (select(vec!["n1", "n2"]), 0..3_u8, provides).prop_map(|(name, standing, provides)| Node {
+    (select(vec!["n1", "n2"]), 0..3_u8, provides).prop_map(|(name, health, provides)| Node {
         name: NodeName(name.to_owned()),
-        health: NodeHealth(standing),
+        health: NodeHealth(health),
         service_labels: provides,
         addresses: Vec::new(),
     })
@@ -463,8 +463,8 @@ fn ownership() -> impl Strategy<Value = BTreeMap<InterfaceName, Ownership>> {
         announce_generation: 0,
     });
     let ownership = (proptest::option::of(owned), any::<bool>()).prop_map(|(owned, settled)| {
-        let claims = owned.into_iter().map(|owned| (GroupId::from(&owned.name), owned)).collect();
-        Ownership { groups: claims, settled, ..Ownership::default() }
+        let groups = owned.into_iter().map(|owned| (GroupId::from(&owned.name), owned)).collect();
+        Ownership { groups, settled, ..Ownership::default() }
     });
     proptest::collection::btree_map(interface_name(), ownership, 0..3)
 }
