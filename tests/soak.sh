@@ -85,7 +85,7 @@ run() {
     linux-5.10)
       "$BED" need
       build static
-      booted_tests standalone::failover:: older_kernels::a_kernel_without older_kernels::a_load_balancer
+      booted_tests standalone::failover:: older_kernels::kernel_without older_kernels::load_balancer
       ;;
     networks)
       "$BED" build

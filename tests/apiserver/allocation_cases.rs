@@ -19,7 +19,7 @@ const REFUSED: [(&str, &str); 1] =
     [("share-existing-without-ports-owns-address", "spec.ports: Required value")];
 
 #[tokio::test]
-async fn every_case_of_a_cluster_with_both_families_comes_out_as_it_is_written() -> Result<()> {
+async fn dual_stack_cases_allocate_as_expected() -> Result<()> {
     let refused = play_all(Stack::Dual, 197).await?;
     assert_eq!(refused.len(), REFUSED.len(), "{refused:?}");
     for (id, answer) in REFUSED {
@@ -30,13 +30,13 @@ async fn every_case_of_a_cluster_with_both_families_comes_out_as_it_is_written()
 }
 
 #[tokio::test]
-async fn every_case_of_a_cluster_of_ipv4_comes_out_as_it_is_written() -> Result<()> {
+async fn ipv4_cases_allocate_as_expected() -> Result<()> {
     assert_eq!(play_all(Stack::V4, 1).await?, BTreeMap::new());
     Ok(())
 }
 
 #[tokio::test]
-async fn every_case_of_a_cluster_of_ipv6_comes_out_as_it_is_written() -> Result<()> {
+async fn ipv6_cases_allocate_as_expected() -> Result<()> {
     assert_eq!(play_all(Stack::V6, 2).await?, BTreeMap::new());
     Ok(())
 }

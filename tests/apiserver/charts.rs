@@ -52,7 +52,7 @@ fn variables(container: &Value) -> Vec<(String, String)> {
         .to_owned()
     };
     let variables = container["env"].as_array().into_iter().flatten();
-    variables.map(|it| (it["name"].as_str().unwrap_or_default().to_owned(), text(it))).collect()
+    variables.map(|variable| (variable["name"].as_str().unwrap_or_default().to_owned(), text(variable))).collect()
 }
 
 /// Values as people have them, and variables that have to come of them.
@@ -93,7 +93,7 @@ fn common_values() -> Vec<(Value, Vec<(&'static str, &'static str)>)> {
 }
 
 #[tokio::test]
-async fn the_announcer_accepts_what_common_values_render() -> Result<()> {
+async fn announcer_accepts_settings_rendered_from_common_values() -> Result<()> {
     let helm = Helm::built().await?;
     for (values, expected) in common_values() {
         let rendered = helm.render(ANNOUNCER, ANNOUNCER, &values).await?;
@@ -101,7 +101,7 @@ async fn the_announcer_accepts_what_common_values_render() -> Result<()> {
         let container = container(object(&objects, "DaemonSet")?);
         let variables = variables(container);
         for (name, value) in expected {
-            let found: Vec<_> = variables.iter().filter(|(it, _)| it == name).collect();
+            let found: Vec<_> = variables.iter().filter(|(key, _)| key == name).collect();
             assert_eq!(found, [&(name.to_owned(), value.to_owned())], "{values}");
         }
         let around = Environment {
@@ -111,14 +111,14 @@ async fn the_announcer_accepts_what_common_values_render() -> Result<()> {
         };
         let arguments = arguments(container);
         let config = parse_config(arguments.get(1..).unwrap_or_default(), &around)?;
-        let unknown: Vec<_> = config.warnings.iter().filter(|it| it.contains("unknown")).collect();
+        let unknown: Vec<_> = config.warnings.iter().filter(|warning| warning.contains("unknown")).collect();
         ensure!(unknown.is_empty(), "{values}: {unknown:?}");
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn mistakes_in_values_are_named() -> Result<()> {
+async fn invalid_values_are_named() -> Result<()> {
     let helm = Helm::built().await?;
     for (chart, values, says) in [
         (ANNOUNCER, json!({"tolerationss": []}), "tolerationss"),
@@ -143,7 +143,7 @@ async fn mistakes_in_values_are_named() -> Result<()> {
 /// All rules of roles, each with the namespace where it counts.
 fn rules(objects: &[Value]) -> BTreeSet<String> {
     let roles =
-        objects.iter().filter(|it| ["Role", "ClusterRole"].iter().any(|kind| it["kind"] == *kind));
+        objects.iter().filter(|object| ["Role", "ClusterRole"].iter().any(|kind| object["kind"] == *kind));
     let rules = roles.flat_map(|role| {
         let rules = role["rules"].as_array().into_iter().flatten();
         rules.map(|rule| format!("{}: {rule}", role["metadata"]["namespace"]))
@@ -170,7 +170,7 @@ async fn charts_grant_what_the_manifests_grant() -> Result<()> {
 }
 
 #[tokio::test]
-async fn charts_have_the_resources_and_priority_of_the_manifests_unless_values_say_otherwise()
+async fn charts_default_to_resources_and_priority_of_manifests()
 -> Result<()> {
     let helm = Helm::built().await?;
     let settings = |objects: &[Value], kind: &str| -> Result<[Value; 2]> {
@@ -206,7 +206,7 @@ async fn charts_have_the_resources_and_priority_of_the_manifests_unless_values_s
 }
 
 #[tokio::test]
-async fn with_isolated_tenants_the_announcer_may_read_the_pools() -> Result<()> {
+async fn tenant_isolation_lets_announcer_read_pools() -> Result<()> {
     let values = json!({"env": {"tenant_isolation": true, "KUBEVIP_CONFIG_MAP": "pools"}});
     let objects = Helm::built()
         .await?
@@ -226,7 +226,7 @@ async fn with_isolated_tenants_the_announcer_may_read_the_pools() -> Result<()> 
 }
 
 #[tokio::test]
-async fn prometheus_finds_the_pods_as_it_finds_those_of_the_manifests() -> Result<()> {
+async fn prometheus_finds_chart_pods_like_manifest_pods() -> Result<()> {
     let helm = Helm::built().await?;
     let pod = |objects: &[Value], kind: &str| -> Result<Value> {
         Ok(object(objects, kind)?["spec"]["template"]["metadata"].clone())
@@ -263,9 +263,9 @@ async fn released(bare: &Bare) -> Result<BTreeMap<String, Value>> {
     let items = list["items"].as_array_mut().context("no list")?;
     let objects = items
         .drain(..)
-        .filter(|it| it.pointer("/metadata/annotations/meta.helm.sh~1release-name").is_some());
-    let name = |it: &Value| {
-        format!("{} {}/{}", it["kind"], it["metadata"]["namespace"], it["metadata"]["name"])
+        .filter(|item| item.pointer("/metadata/annotations/meta.helm.sh~1release-name").is_some());
+    let name = |object: &Value| {
+        format!("{} {}/{}", object["kind"], object["metadata"]["namespace"], object["metadata"]["name"])
     };
     Ok(objects.map(|object| (name(&object), object)).collect())
 }
@@ -285,7 +285,7 @@ async fn start_cloud_provider(bare: &Bare, deployment: &Value) -> Result<(Runnin
 }
 
 #[tokio::test]
-async fn releases_of_kube_vips_own_charts_are_upgraded() -> Result<()> {
+async fn upstream_chart_releases_can_be_upgraded() -> Result<()> {
     let helm = Helm::built().await?;
     let bare = Bare::start().await?;
     for (chart, value) in [
@@ -349,12 +349,12 @@ async fn check_own_kustomization(bare: &Bare) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_page_of_installation_is_typed_as_it_stands() -> Result<()> {
+async fn installation_page_commands_work() -> Result<()> {
     type_the_page_of_installation(Bare::start().await?).await
 }
 
 #[tokio::test]
-async fn the_page_of_installation_works_on_the_oldest_kubernetes() -> Result<()> {
+async fn installation_page_commands_work_on_oldest_kubernetes() -> Result<()> {
     type_the_page_of_installation(Bare::start_oldest().await?).await
 }
 

@@ -43,7 +43,7 @@ async fn given(service: &TestService, address: &str, provider: &Running) -> Resu
 }
 
 #[tokio::test]
-async fn each_of_three_providers_serves_its_class_and_leaves_the_others_alone() -> Result<()> {
+async fn providers_serve_only_their_own_class() -> Result<()> {
     let bare = Bare::start().await?;
     bare.set_pools(&json!({"cidr-global": "198.51.100.1"})).await?;
     let foreign = service(&bare, "foreign", Some("example.org/other")).await?;

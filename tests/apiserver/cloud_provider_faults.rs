@@ -60,8 +60,8 @@ impl Scenario {
         first.delete().await?;
         self.expose("third").await?.allocated(LATER).await?;
         second.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
-        let given_back = |it: &Service| {
-            (allocated(it).is_empty() && it.metadata.finalizers.as_ref().is_none_or(Vec::is_empty))
+        let given_back = |service: &Service| {
+            (allocated(service).is_empty() && service.metadata.finalizers.as_ref().is_none_or(Vec::is_empty))
                 .then_some(())
         };
         second.becomes("an address given back", LATER, given_back).await?;
@@ -135,7 +135,7 @@ async fn play_with_a_kill(scene: &Scenario, count: usize, moment: Moment) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn killed_between_any_two_of_its_writes_it_loses_and_doubles_nothing() -> Result<()> {
+async fn kill_between_writes_loses_and_duplicates_nothing() -> Result<()> {
     let scene = Scenario::set().await?;
     let mut undisturbed = scene.start()?;
     scene.play().await.with_context(|| undisturbed.last_lines())?;
@@ -208,22 +208,22 @@ async fn survives(wanted: fn(&ApiRequest) -> bool) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_writes_lose_and_double_nothing() -> Result<()> {
+async fn write_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives(ApiRequest::writes_service).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_renewals_lose_and_double_nothing() -> Result<()> {
+async fn renewal_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives(renews_lease).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_watches_lose_and_double_nothing() -> Result<()> {
+async fn watch_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives(lists_or_watches).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_knows_every_address_before_it_gives_any_away() -> Result<()> {
+async fn new_leader_reads_all_addresses_before_allocating() -> Result<()> {
     let scene = Scenario::set().await?;
     let mut first = scene.start()?;
     let old = scene.expose("old").await?;

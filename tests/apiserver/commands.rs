@@ -56,7 +56,7 @@ fn config_map(data: &Value) -> Result<ScratchFile> {
 }
 
 #[tokio::test]
-async fn pools_says_who_has_what_with_the_rights_of_the_providers_own_role() -> Result<()> {
+async fn pools_lists_allocations_with_provider_role() -> Result<()> {
     let bare = Bare::start().await?;
     make_node(&bare, "n1", "198.51.100.9").await?;
     make_control_plane(&bare, "198.51.100.10:6443", "198.51.100.11").await?;
@@ -101,7 +101,7 @@ default/late   Exhausted   cidr-global has 4 of 4 IPv4 addresses in use, 3 of th
 }
 
 #[tokio::test]
-async fn what_may_not_be_read_is_named_and_the_rest_counts() -> Result<()> {
+async fn forbidden_read_is_named_and_the_rest_is_used() -> Result<()> {
     let bare = Bare::start().await?;
     bare.set_pools(&json!({"cidr-global": "198.51.100.8/30"})).await?;
     let foreign = [("KUBEVIP_NAMESPACE", "default")];
@@ -124,7 +124,7 @@ async fn what_may_not_be_read_is_named_and_the_rest_counts() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_file_is_judged_by_what_it_would_mean_to_the_services_that_exist() -> Result<()> {
+async fn check_evaluates_file_against_existing_services() -> Result<()> {
     let bare = Bare::start().await?;
     make_node(&bare, "n1", "198.51.100.9").await?;
     let provider = cloud_provider(bare.provider())?;
@@ -154,7 +154,7 @@ async fn a_file_is_judged_by_what_it_would_mean_to_the_services_that_exist() -> 
             .as_array()
             .into_iter()
             .flatten()
-            .map(|it| it["rule"].clone())
+            .map(|finding| finding["rule"].clone())
             .collect();
         assert_eq!(
             (found, ended.status.success()),
@@ -166,7 +166,7 @@ async fn a_file_is_judged_by_what_it_would_mean_to_the_services_that_exist() -> 
 }
 
 #[tokio::test]
-async fn services_of_more_than_one_page_are_all_there() -> Result<()> {
+async fn service_list_includes_all_pages() -> Result<()> {
     const COUNT: usize = 510;
     let bare = Bare::start().await?;
     let services: Api<Service> = bare.services("default");
@@ -184,7 +184,7 @@ async fn services_of_more_than_one_page_are_all_there() -> Result<()> {
         .as_array()
         .into_iter()
         .flatten()
-        .filter_map(|it| it["address"].as_str());
+        .filter_map(|entry| entry["address"].as_str());
     assert_eq!(held.collect::<BTreeSet<_>>().len(), COUNT, "{}", ended.stderr);
     Ok(())
 }

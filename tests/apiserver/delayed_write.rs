@@ -18,7 +18,7 @@ use tests::local::cloud_provider;
 const UNDER_WAY: Duration = Duration::from_secs(10);
 
 #[tokio::test]
-async fn a_write_that_arrives_after_its_sender_was_replaced_gives_no_address_twice() -> Result<()> {
+async fn late_write_of_former_leader_duplicates_no_address() -> Result<()> {
     let bare = Bare::start().await?;
     let proxy =
         ApiProxy::start_on(client_of(bare.provider()).await?, Ipv4Addr::LOCALHOST.into()).await?;

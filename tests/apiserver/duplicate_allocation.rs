@@ -8,7 +8,7 @@ const ROUNDS: u64 = 12;
 const SEED: u64 = 1;
 
 #[tokio::test]
-async fn no_address_is_given_twice_or_lost_by_providers_that_are_killed_and_paused() -> Result<()> {
+async fn killed_and_paused_providers_duplicate_and_lose_no_address() -> Result<()> {
     let mut replicas = Replicas::start().await?;
     for number in 0..ROUNDS {
         let round = Round::of(SEED + number);

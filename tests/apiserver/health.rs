@@ -57,7 +57,7 @@ impl Asking {
 }
 
 #[tokio::test]
-async fn an_api_server_that_is_paused_is_unhealthy_until_it_goes_on() -> Result<()> {
+async fn paused_api_server_is_unhealthy_until_resumed() -> Result<()> {
     let bare = Bare::start().await?;
     let mut asking = Asking::of(&bare).await?;
     bare.api_server().signal("STOP").await?;
@@ -68,7 +68,7 @@ async fn an_api_server_that_is_paused_is_unhealthy_until_it_goes_on() -> Result<
 }
 
 #[tokio::test]
-async fn an_api_server_whose_etcd_is_away_is_healthy() -> Result<()> {
+async fn api_server_without_etcd_is_healthy() -> Result<()> {
     let bare = Bare::start().await?;
     let mut asking = Asking::of(&bare).await?;
     bare.etcd().signal("STOP").await?;

@@ -16,7 +16,7 @@ use tests::cluster::SYSTEM;
 use types::annotations::{CONTROL_PLANE_ADDRESS, EPOCH, OWNED};
 use types::kubernetes::ServiceKey;
 
-const HOUSE: &str = "lease:kube-system/plndr-svcs-lock";
+const SERVICES_GROUP: &str = "lease:kube-system/plndr-svcs-lock";
 const LEASE: &str = "plndr-svcs-lock";
 const WEB: &str = "vip:198.51.100.8";
 
@@ -80,15 +80,15 @@ fn is_peers(record: Option<&announcer_core::model::recorded_owners::RecordedOwne
 }
 
 #[tokio::test]
-async fn a_takeover_is_written_at_once_and_the_one_before_writes_no_more() -> Result<()> {
+async fn takeover_is_written_at_once_and_former_owner_stops_writing() -> Result<()> {
     let bare = Bare::start().await?;
     let mut history = history(&bare).await?;
-    let mut first = Recorder::start("n1", &bare, &[HOUSE]).await?;
-    let mut second = Recorder::start("n2", &bare, &[HOUSE]).await?;
+    let mut first = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
+    let mut second = Recorder::start("n2", &bare, &[SERVICES_GROUP]).await?;
     first.owns_all(3);
     let before = history.until("n1 as the holder", |lease| holder(lease) == "n1").await?;
     assert_eq!((epoch(&before), transitions(&before)), (3, 0));
-    second.sees(HOUSE, is_ours("n1", 3)).await?;
+    second.sees(SERVICES_GROUP, is_ours("n1", 3)).await?;
     second.owns_all(4);
     let taken = history.until("n2 as the holder", |lease| holder(lease) == "n2").await?;
     assert_eq!((epoch(&taken), transitions(&taken)), (4, 1));
@@ -96,21 +96,21 @@ async fn a_takeover_is_written_at_once_and_the_one_before_writes_no_more() -> Re
     let after = renewed(&taken).duration_since(renewed(last));
     ensure!(after < SignedDuration::from_secs(3), "it had five seconds to live; n2 waited {after}");
     // The one before still believes that it owns the claim, and leaves the Lease alone.
-    first.sees(HOUSE, is_ours("n2", 4)).await?;
+    first.sees(SERVICES_GROUP, is_ours("n2", 4)).await?;
     for renewal in 1..=3 {
         history.until(&format!("renewal {renewal}"), |lease| holder(lease) == "n2").await?;
     }
-    let after: Vec<_> = history.seen().iter().skip_while(|it| holder(it) != "n2").collect();
-    ensure!(after.iter().all(|it| (holder(it), transitions(it)) == ("n2", 1)), "{after:?}");
+    let after: Vec<_> = history.seen().iter().skip_while(|lease| holder(lease) != "n2").collect();
+    ensure!(after.iter().all(|lease| (holder(lease), transitions(lease)) == ("n2", 1)), "{after:?}");
     Ok(())
 }
 
 #[tokio::test]
-async fn the_epoch_never_goes_back_while_two_write_it_by_turns() -> Result<()> {
+async fn epoch_never_decreases_with_alternating_writers() -> Result<()> {
     let bare = Bare::start().await?;
     let mut history = history(&bare).await?;
-    let first = Recorder::start("n1", &bare, &[HOUSE]).await?;
-    let second = Recorder::start("n2", &bare, &[HOUSE]).await?;
+    let first = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
+    let second = Recorder::start("n2", &bare, &[SERVICES_GROUP]).await?;
     for round in 1..=10 {
         let (low, high) = (2 * round, 2 * round + 1);
         // Both believe that it is theirs; the one that is right is another one each time.
@@ -121,15 +121,15 @@ async fn the_epoch_never_goes_back_while_two_write_it_by_turns() -> Result<()> {
     }
     let epochs: Vec<_> = history.seen().iter().map(epoch).collect();
     ensure!(epochs.is_sorted(), "{epochs:?}");
-    assert_eq!(history.seen().last().map(|it| (holder(it), epoch(it))), Some(("n1", 21)));
+    assert_eq!(history.seen().last().map(|lease| (holder(lease), epoch(lease))), Some(("n1", 21)));
     Ok(())
 }
 
 #[tokio::test]
-async fn a_peer_without_hellos_is_respected_until_its_lease_has_run_out() -> Result<()> {
+async fn peer_without_hellos_is_respected_until_its_lease_expires() -> Result<()> {
     let bare = Bare::start().await?;
     let mut history = history(&bare).await?;
-    let before = Recorder::start("n1", &bare, &[HOUSE]).await?;
+    let before = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
     before.owns_all(3);
     let lease = history.until("n1 as the holder", |lease| holder(lease) == "n1").await?;
     before.kill();
@@ -137,20 +137,20 @@ async fn a_peer_without_hellos_is_respected_until_its_lease_has_run_out() -> Res
     let api = leases(&bare, SYSTEM);
     let taken = held_by("go", 3, Some(lease));
     api.replace(LEASE, &PostParams::default(), &taken).await?;
-    let mut node = Recorder::start("n2", &bare, &[HOUSE, WEB]).await?;
-    node.sees(HOUSE, is_peers).await?;
-    node.owns(&[(HOUSE, 9)]);
+    let mut node = Recorder::start("n2", &bare, &[SERVICES_GROUP, WEB]).await?;
+    node.sees(SERVICES_GROUP, is_peers).await?;
+    node.owns(&[(SERVICES_GROUP, 9)]);
     let renewal = held_by("go", 3, api.get_opt(LEASE).await?);
     let renewal = api.replace(LEASE, &PostParams::default(), &renewal).await?;
     let written = history.until("n2 as the holder", |lease| holder(lease) == "n2").await?;
     let waited = renewed(&written).duration_since(renewed(&renewal));
     ensure!(waited >= SignedDuration::from_secs(3), "written after {waited}");
     assert_eq!((epoch(&written), transitions(&written)), (9, transitions(&renewal) + 1));
-    node.sees(HOUSE, is_ours("n2", 9)).await
+    node.sees(SERVICES_GROUP, is_ours("n2", 9)).await
 }
 
 #[tokio::test]
-async fn the_lease_that_peers_elect_an_owner_of_a_service_by_is_respected_and_never_written()
+async fn per_service_lease_of_peers_is_respected_and_never_written()
 -> Result<()> {
     let bare = Bare::start().await?;
     bare.make_namespace("shop").await?;
@@ -170,11 +170,11 @@ async fn the_lease_that_peers_elect_an_owner_of_a_service_by_is_respected_and_ne
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_lets_go_of_all_that_it_holds() -> Result<()> {
+async fn leaving_node_releases_all_its_leases() -> Result<()> {
     let bare = Bare::start().await?;
-    let mut node = Recorder::start("n1", &bare, &[HOUSE, WEB]).await?;
+    let mut node = Recorder::start("n1", &bare, &[SERVICES_GROUP, WEB]).await?;
     node.owns_all(3);
-    node.sees(HOUSE, is_ours("n1", 3)).await?;
+    node.sees(SERVICES_GROUP, is_ours("n1", 3)).await?;
     node.sees(WEB, is_ours("n1", 3)).await?;
     node.owns(&[]);
     node.leave().await?;
@@ -186,19 +186,19 @@ async fn a_node_that_leaves_lets_go_of_all_that_it_holds() -> Result<()> {
     }
     assert_eq!((epoch(&group), annotation(&own, OWNED)), (3, Some("")));
     // Whoever comes next need not wait, and goes on from there.
-    let mut next = Recorder::start("n2", &bare, &[HOUSE]).await?;
+    let mut next = Recorder::start("n2", &bare, &[SERVICES_GROUP]).await?;
     next.owns_all(1);
-    next.sees(HOUSE, is_ours("n2", 3)).await
+    next.sees(SERVICES_GROUP, is_ours("n2", 3)).await
 }
 
 #[tokio::test]
-async fn the_lease_of_the_control_plane_says_its_addresses_and_what_people_want_to_read()
+async fn control_plane_lease_has_addresses_and_annotations()
 -> Result<()> {
     const PLANE: &str = "control-plane:kube-system/plndr-cp-lock";
     let bare = Bare::start().await?;
     let selected = watcher::Config::default().fields("metadata.name=plndr-cp-lock");
     let mut history = History::of(leases(&bare, SYSTEM), selected).await?;
-    let node = Recorder::start("n1", &bare, &[HOUSE]).await?;
+    let node = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
     node.control_plane(PLANE, &["192.0.2.40"])?;
     node.owns(&[(PLANE, 3)]);
     let first = history.until("n1 as the holder", |lease| holder(lease) == "n1").await?;
@@ -219,10 +219,10 @@ async fn the_lease_of_the_control_plane_says_its_addresses_and_what_people_want_
 }
 
 #[tokio::test]
-async fn a_lease_that_somebody_deletes_is_made_anew() -> Result<()> {
+async fn deleted_lease_is_recreated() -> Result<()> {
     let bare = Bare::start().await?;
     let mut history = history(&bare).await?;
-    let node = Recorder::start("n1", &bare, &[HOUSE]).await?;
+    let node = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
     node.owns_all(3);
     let first = history.until("n1 as the holder", |lease| holder(lease) == "n1").await?;
     leases(&bare, SYSTEM).delete(LEASE, &DeleteParams::default()).await?;
@@ -232,11 +232,11 @@ async fn a_lease_that_somebody_deletes_is_made_anew() -> Result<()> {
 }
 
 #[tokio::test]
-async fn at_rest_there_is_one_write_in_each_second_however_many_services_there_are() -> Result<()> {
+async fn idle_write_rate_is_one_per_second_for_any_service_count() -> Result<()> {
     let bare = Bare::start().await?;
     let vips: Vec<String> =
         (0..1000).map(|n| format!("vip:10.0.{}.{}", n / 250, n % 250)).collect();
-    let known: Vec<&str> = vips.iter().map(String::as_str).chain([HOUSE]).collect();
+    let known: Vec<&str> = vips.iter().map(String::as_str).chain([SERVICES_GROUP]).collect();
     let node = Recorder::start("n1", &bare, &known).await?;
     let mut other = Recorder::start("n2", &bare, &known).await?;
     node.owns_all(2);
@@ -265,7 +265,7 @@ async fn at_rest_there_is_one_write_in_each_second_however_many_services_there_a
     // the next one at once.
     let (writes, length) = (writes_since - writes, counted_at.elapsed());
     ensure!(writes <= length.as_secs() + 2, "{writes} writes within {length:?}");
-    let names: Vec<_> = history.seen().iter().rev().take(4).map(|it| it.name_any()).collect();
-    ensure!(names.iter().any(|it| it == LEASE) && names.iter().any(|it| it != LEASE), "{names:?}");
+    let names: Vec<_> = history.seen().iter().rev().take(4).map(|lease| lease.name_any()).collect();
+    ensure!(names.iter().any(|name| name == LEASE) && names.iter().any(|name| name != LEASE), "{names:?}");
     Ok(())
 }

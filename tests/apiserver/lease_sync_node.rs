@@ -92,7 +92,7 @@ impl Recorder {
         };
         let election =
             ElectionConfig { lease: ObjectKey::new(SYSTEM, "plndr-svcs-lock"), settings };
-        let inlets = LeaseSyncInputs {
+        let inputs = LeaseSyncInputs {
             interfaces_rx: links_rx,
             ownership_rx,
             heard_rx: watch::channel(Arc::default()).1,
@@ -103,7 +103,7 @@ impl Recorder {
         let rack = ("example.com/rack".to_owned(), "7".to_owned());
         let settings = LeaseSyncConfig { election, control_plane_annotations: [rack].into() };
         let keep =
-            leases::run_lease_sync(connection.client, settings, clock, metrics, inlets, records_tx);
+            leases::run_lease_sync(connection.client, settings, clock, metrics, inputs, records_tx);
         let task = tokio::spawn(keep);
         let recorder = Self { known, ownership_tx, leave_tx, records_rx, links_tx, registry, task };
         recorder.owns(&[]);
@@ -183,7 +183,7 @@ impl Recorder {
             Some((labels.contains("create") || labels.contains("update"), count.parse().ok()?))
         });
         let counted: Vec<(bool, u64)> = counted.collect();
-        let sum = |writes| counted.iter().filter(|it| it.0 == writes).map(|it| it.1).sum();
+        let sum = |writes| counted.iter().filter(|entry| entry.0 == writes).map(|entry| entry.1).sum();
         Ok((sum(false), sum(true)))
     }
 }

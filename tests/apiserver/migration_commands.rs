@@ -72,7 +72,7 @@ async fn check_image(bare: &Bare, command: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_commands_change_images_and_replace_the_manifests() -> Result<()> {
+async fn migration_commands_change_images_and_replace_manifests() -> Result<()> {
     let bare = Bare::start().await?;
     // The API server starts with our manifest, for its permissions.
     let ours = ["-n", SYSTEM, "delete", "statefulset", "kube-vip-cloud-provider"];

@@ -152,7 +152,7 @@ async fn written(bare: &Bare, wanted: &[String]) -> Result<Vec<String>> {
 }
 
 #[tokio::test]
-async fn our_provider_takes_over_without_moving_an_address_or_touching_what_is_right() -> Result<()>
+async fn provider_takes_over_without_moves_or_needless_writes() -> Result<()>
 {
     let bare = Bare::start().await?;
     let left = set_stage(&bare).await?;

@@ -66,7 +66,7 @@ fn refusal(answer: kube::Result<ConfigMap>) -> Result<Option<String>> {
 }
 
 #[tokio::test]
-async fn the_policy_refuses_what_the_parser_refuses_and_nothing_else() -> Result<()> {
+async fn policy_refuses_exactly_what_the_parser_refuses() -> Result<()> {
     let guarded = Guarded::start().await?;
     for value in READ {
         assert_eq!(guarded.says(&data("cidr-global", value)).await?, None, "{value:?}");
@@ -85,7 +85,7 @@ async fn the_policy_refuses_what_the_parser_refuses_and_nothing_else() -> Result
             None => assert_eq!(refusal, None, "{key}: {value:?}"),
             Some(says) => {
                 assert!(
-                    refusal.as_deref().is_some_and(|it| it.contains(says)),
+                    refusal.as_deref().is_some_and(|message| message.contains(says)),
                     "{key}: {refusal:?}"
                 )
             }
@@ -108,7 +108,7 @@ async fn the_policy_refuses_what_the_parser_refuses_and_nothing_else() -> Result
 }
 
 #[tokio::test]
-async fn an_edit_is_judged_by_the_keys_that_it_changes_and_nothing_else_is_judged() -> Result<()> {
+async fn policy_validates_only_changed_keys() -> Result<()> {
     let guarded = Guarded::start().await?;
     let malformed = data("cidr-global", "10.0.0.9-10.0.0.1");
     let default = PostParams::default();
@@ -137,7 +137,7 @@ async fn an_edit_is_judged_by_the_keys_that_it_changes_and_nothing_else_is_judge
     assert_eq!(guarded.says_to_edit(&another_key).await?, None);
     let refusal =
         guarded.says_to_edit(&json!({"data": {"cidr-global": "10.0.0.8-10.0.0.1"}})).await?;
-    assert!(refusal.is_some_and(|it| it.contains("ends before it starts")));
+    assert!(refusal.is_some_and(|message| message.contains("ends before it starts")));
     assert_eq!(
         guarded.says_to_edit(&json!({"data": {"cidr-global": "10.0.0.1-10.0.0.9"}})).await?,
         None
@@ -156,7 +156,7 @@ fn ranges(count: usize) -> String {
 }
 
 #[tokio::test]
-async fn a_thousand_elements_are_judged_and_what_is_too_much_to_judge_is_let_through() -> Result<()>
+async fn policy_validates_1000_elements_and_admits_oversized_values() -> Result<()>
 {
     let guarded = Guarded::start().await?;
     let long = ranges(1000);
@@ -177,6 +177,6 @@ async fn a_thousand_elements_are_judged_and_what_is_too_much_to_judge_is_let_thr
     assert_eq!(guarded.says(&data("cidr-global", &too_long)).await?, None);
     let many_faults = vec!["10.0.0.256"; 1000].join(",");
     let refusal = guarded.says(&data("cidr-global", &many_faults)).await?;
-    assert!(refusal.is_some_and(|it| it.contains("cannot be read")));
+    assert!(refusal.is_some_and(|message| message.contains("cannot be read")));
     Ok(())
 }

@@ -78,7 +78,7 @@ async fn given(service: &TestService, address: &str, provider: &Running) -> Resu
 }
 
 #[tokio::test]
-async fn nobody_gets_the_address_of_a_node_or_of_the_control_plane_until_it_is_theirs_no_more()
+async fn node_and_control_plane_addresses_are_reserved_while_in_use()
 -> Result<()> {
     let bare = Bare::start().await?;
     let nodes = make_node(&bare, "n1", OF_THE_NODE).await?;
@@ -107,7 +107,7 @@ async fn nobody_gets_the_address_of_a_node_or_of_the_control_plane_until_it_is_t
 }
 
 #[tokio::test]
-async fn a_service_keeps_its_address_when_a_node_comes_with_it_and_is_told() -> Result<()> {
+async fn service_keeps_address_of_new_node_and_is_warned() -> Result<()> {
     let bare = Bare::start().await?;
     bare.set_pools(&json!({"cidr-global": FREE})).await?;
     let provider = cloud_provider(bare.provider())?;
@@ -134,7 +134,7 @@ where
 }
 
 #[tokio::test]
-async fn what_may_not_be_read_is_named_once_and_holds_up_nothing() -> Result<()> {
+async fn forbidden_read_is_named_once_and_blocks_nothing() -> Result<()> {
     let bare = Bare::start().await?;
     make_node(&bare, "n1", FREE).await?;
     bare.set_pools(&json!({"cidr-global": FREE})).await?;

@@ -63,7 +63,7 @@ impl Scenario {
     /// Waits until `service` has exactly these addresses, in this order.
     async fn has(&self, service: &TestService, addresses: &[&str]) -> Result<()> {
         let wanted: Vec<IpAddr> =
-            addresses.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
+            addresses.iter().map(|address| address.parse()).collect::<Result<_, _>>()?;
         let found = |service: &Service| (allocated(service) == wanted).then_some(());
         let what = format!("{addresses:?} in the annotation");
         let words = || self.provider.as_ref().map(Running::last_lines).unwrap_or_default();
@@ -94,12 +94,12 @@ async fn changes_type_and_is_deleted_unseen(class: Option<&'static str>) -> Resu
 }
 
 #[tokio::test]
-async fn a_service_that_changed_its_type_and_was_deleted_while_nobody_looked_goes() -> Result<()> {
+async fn service_retyped_and_deleted_during_downtime_is_removed() -> Result<()> {
     changes_type_and_is_deleted_unseen(None).await
 }
 
 #[tokio::test]
-async fn a_service_of_our_class_that_lost_it_and_was_deleted_while_nobody_looked_goes() -> Result<()>
+async fn classed_service_retyped_and_deleted_in_downtime_is_removed() -> Result<()>
 {
     changes_type_and_is_deleted_unseen(Some(CLASS)).await
 }
@@ -130,17 +130,17 @@ async fn changes_type(class: Option<&'static str>) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_service_that_changes_its_type_bears_nothing_of_a_load_balancer_any_more() -> Result<()> {
+async fn type_change_removes_load_balancer_metadata() -> Result<()> {
     changes_type(None).await
 }
 
 #[tokio::test]
-async fn a_service_of_our_class_that_changes_its_type_bears_nothing_any_more() -> Result<()> {
+async fn type_change_of_classed_service_removes_metadata() -> Result<()> {
     changes_type(Some(CLASS)).await
 }
 
 #[tokio::test]
-async fn a_service_that_changes_its_type_and_back_is_served_again() -> Result<()> {
+async fn service_is_served_again_after_type_change_and_back() -> Result<()> {
     let scene = Scenario::set(&json!({"cidr-global": "198.51.100.8/31"}), None).await?;
     let web = scene.expose("web").await?;
     scene.has(&web, &["198.51.100.8"]).await?;
@@ -153,7 +153,7 @@ async fn a_service_that_changes_its_type_and_back_is_served_again() -> Result<()
 }
 
 #[tokio::test]
-async fn a_removed_annotation_comes_back_as_it_was() -> Result<()> {
+async fn removed_annotation_is_restored() -> Result<()> {
     let pools = json!({"cidr-global": "198.51.100.8/29,2001:db8:51::8/125"});
     let mut scene = Scenario::set(&pools, None).await?;
     let both = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
@@ -179,13 +179,13 @@ async fn a_removed_annotation_comes_back_as_it_was() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_edited_address_moves_and_the_old_one_can_be_had() -> Result<()> {
+async fn edited_address_moves_and_frees_the_old_one() -> Result<()> {
     let scene = Scenario::set(&json!({"cidr-global": "198.51.100.8/29"}), None).await?;
-    let asks =
+    let requesting =
         |name: &str, address: &str| NewService::called(name).annotated(LOADBALANCER_IPS, address);
-    let web = scene.create(asks("web", "198.51.100.12")).await?;
+    let web = scene.create(requesting("web", "198.51.100.12")).await?;
     scene.bare.await_passage(None).await?;
-    let other = scene.create(asks("other", "198.51.100.12")).await?;
+    let other = scene.create(requesting("other", "198.51.100.12")).await?;
     other.event("StaticConflict", SOON).await?;
     let moved = json!({"metadata": {"annotations": {LOADBALANCER_IPS: "198.51.100.13"}}});
     web.change(&moved).await?;
@@ -203,7 +203,7 @@ async fn an_edited_address_moves_and_the_old_one_can_be_had() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_edit_of_the_pools_reaches_those_who_wait() -> Result<()> {
+async fn pool_edit_serves_pending_services() -> Result<()> {
     let scene = Scenario::set(&Value::Null, None).await?;
     let [first, second] = [scene.expose("a-first").await?, scene.expose("b-second").await?];
     first.event("NoPool", SOON).await?;
@@ -217,7 +217,7 @@ async fn an_edit_of_the_pools_reaches_those_who_wait() -> Result<()> {
     scene.has(&second, &["198.51.100.9"]).await?;
     // A pool that is gone takes nothing away.
     scene.bare.await_no_pools(None).await?;
-    let versions = [first.now().await?, second.now().await?].map(|it| allocated(&it));
+    let versions = [first.now().await?, second.now().await?].map(|service| allocated(&service));
     assert_eq!(versions.concat().len(), 2);
     for service in [&first, &second] {
         for reason in ["NoPool", "Exhausted", "PoolSyntax"] {

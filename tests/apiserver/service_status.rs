@@ -41,14 +41,14 @@ async fn shows_both(service: &TestService) -> Result<()> {
     let now = service.now().await?;
     assert_eq!(now.annotations().get(VIP_HOST).map(String::as_str), Some("n1"));
     let ingress = now.status.unwrap_or_default().load_balancer.unwrap_or_default().ingress;
-    let addresses: Vec<_> = ingress.unwrap_or_default().into_iter().map(|it| it.ip).collect();
+    let addresses: Vec<_> = ingress.unwrap_or_default().into_iter().map(|entry| entry.ip).collect();
     assert_eq!(addresses, [Some("192.0.2.7".to_owned())]);
     assert_eq!(now.spec, service.made.spec);
     Ok(())
 }
 
 #[tokio::test]
-async fn address_and_node_are_told_with_the_rights_of_the_manifest() -> Result<()> {
+async fn address_and_node_are_reported_with_manifest_rbac() -> Result<()> {
     let bare = Bare::start().await?;
     bare.apply(&root().join("manifests/announcer.yaml")).await?;
     let web = bare.create("default", NewService::called("web")).await?;
@@ -59,7 +59,7 @@ async fn address_and_node_are_told_with_the_rights_of_the_manifest() -> Result<(
 }
 
 #[tokio::test]
-async fn address_and_node_are_told_with_the_rights_that_go_kube_vip_has() -> Result<()> {
+async fn address_and_node_are_reported_with_upstream_rbac() -> Result<()> {
     let bare = Bare::start().await?;
     let role = ["create", "clusterrole", "kube-vip", "--verb=get,list,watch,update"];
     let resources = ["--resource=services,services/status"];

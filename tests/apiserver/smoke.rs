@@ -9,7 +9,7 @@ use tests::cluster::service::NewService;
 use tests::local::cloud_provider;
 
 #[tokio::test]
-async fn a_service_gets_an_address_from_a_provider_with_the_rights_of_its_manifest() -> Result<()> {
+async fn provider_allocates_with_manifest_rbac() -> Result<()> {
     let bare = Bare::start().await?;
     let provider = cloud_provider(bare.provider())?;
     bare.set_pools(&json!({"cidr-global": "198.51.100.8/30"})).await?;

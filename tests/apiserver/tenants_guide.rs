@@ -10,7 +10,7 @@ use tests::process::output;
 use tokio::process::Command;
 
 #[tokio::test]
-async fn the_commands_turn_isolation_on_in_both_programs() -> Result<()> {
+async fn guide_commands_enable_isolation_in_both_programs() -> Result<()> {
     let bare = Bare::start().await?;
     bare.apply(&root().join("manifests/announcer.yaml")).await?;
     let mut path = std::env::var("PATH")?;

@@ -12,7 +12,7 @@ use tests::process::{kubectl, output};
 use tests::stats::now;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_made_through_raft_peers_survives_the_loss_of_the_owner() -> Result<()> {
+async fn raft_bootstrapped_cluster_survives_loss_of_owner() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let made_with =
@@ -24,7 +24,7 @@ async fn a_cluster_made_through_raft_peers_survives_the_loss_of_the_owner() -> R
     let watch = Watch::start(bed, &VIPS[..1]).await?;
     let (owner, writer) = (watch.owner().await?, Writer::start()?);
     for node in control_planes.members().await? {
-        let recorded = status(&node).await?.raft.and_then(|it| it.recorded_owner);
+        let recorded = status(&node).await?.raft.and_then(|raft| raft.recorded_owner);
         ensure!(
             recorded.as_ref() == Some(&owner),
             "{node} has {recorded:?} on record, not {owner}"

@@ -13,11 +13,11 @@ fn process_in(pod: &str) -> Result<String> {
     let variable = format!("\0HOSTNAME={pod}\0");
     let is_in_pod = |pid: &String| {
         let environment = std::fs::read_to_string(format!("/proc/{pid}/environ"));
-        environment.is_ok_and(|it| format!("\0{it}").contains(&variable))
+        environment.is_ok_and(|text| format!("\0{text}").contains(&variable))
     };
     let processes = std::fs::read_dir("/proc")?.flatten();
     processes
-        .filter_map(|it| it.file_name().into_string().ok())
+        .filter_map(|entry| entry.file_name().into_string().ok())
         .find(is_in_pod)
         .context("it has no process")
 }

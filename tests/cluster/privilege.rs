@@ -12,12 +12,12 @@ const PROGRAMS: [(&str, &str); 2] =
     [("announcer.yaml", "kube-vip"), ("cloud-provider.yaml", "kube-vip-cloud-controller")];
 
 #[tokio::test]
-async fn nothing_was_asked_that_no_role_grants() -> Result<()> {
+async fn every_request_is_granted_by_a_role() -> Result<()> {
     let bed = Bed::standing()?;
     for (file, service_account) in PROGRAMS {
         let asked: Vec<_> = entries(bed.audit_log())?
             .into_iter()
-            .filter(|it| it.is_from(service_account))
+            .filter(|entry| entry.is_from(service_account))
             .collect();
         ensure!(
             !asked.is_empty(),
@@ -46,12 +46,12 @@ async fn nothing_was_asked_that_no_role_grants() -> Result<()> {
 }
 
 #[tokio::test]
-async fn everything_that_a_role_grants_was_used() -> Result<()> {
+async fn every_granted_permission_is_used() -> Result<()> {
     let bed = Bed::standing()?;
     for (file, service_account) in PROGRAMS {
         let asked: Vec<_> = entries(bed.audit_log())?
             .into_iter()
-            .filter(|it| it.is_from(service_account))
+            .filter(|entry| entry.is_from(service_account))
             .collect();
         let granted = grants(file, service_account).await?;
         ensure!(!granted.is_empty(), "{file} grants nothing to {service_account}");

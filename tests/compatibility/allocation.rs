@@ -18,7 +18,7 @@ type Refused = (&'static str, &'static str, Value, &'static str);
 fn refused() -> [Refused; 8] {
     let both = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
     let v6 = json!({"spec": {"ipFamilies": ["IPv6"], "ipFamilyPolicy": "SingleStack"}});
-    let asks = |address: &str| json!({"metadata": {"annotations": {"kube-vip.io/loadbalancerIPs": address}}});
+    let requesting = |address: &str| json!({"metadata": {"annotations": {"kube-vip.io/loadbalancerIPs": address}}});
     [
         ("nowhere", "a", json!({}), "NoPool"),
         ("odd", "b", json!({}), "PoolSyntax"),
@@ -26,8 +26,8 @@ fn refused() -> [Refused; 8] {
         ("four", "d", v6, "FamilyUnavailable"),
         ("four", "e", both, "DualStackPoolMissing"),
         ("full", "f", json!({}), "Exhausted"),
-        ("shop", "g", asks("198.51.100.8"), "StaticConflict"),
-        ("shop", "h", asks("198.51.100.300"), "StaticInvalid"),
+        ("shop", "g", requesting("198.51.100.8"), "StaticConflict"),
+        ("shop", "h", requesting("198.51.100.300"), "StaticInvalid"),
     ]
 }
 
@@ -69,7 +69,7 @@ async fn service(bare: &Bare, namespace: &str, name: &str, change: &Value) -> Re
 }
 
 #[tokio::test]
-async fn a_provider_and_what_it_writes() -> Result<()> {
+async fn provider_writes_match_recording() -> Result<()> {
     let bare = Bare::start().await?;
     let pools: Value = POOLS.iter().map(|(key, value)| ((*key).to_owned(), json!(value))).collect();
     bare.set_pools(&pools).await?;

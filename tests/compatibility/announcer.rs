@@ -99,7 +99,7 @@ fn without_causes(mut status: Value) -> Value {
 }
 
 #[tokio::test]
-async fn announcers_of_services_on_a_segment() -> Result<()> {
+async fn service_announcers_match_recording() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     for node in segment.nodes() {
         on(&segment, node, "ip", "link add eth1 type veth peer name eth1-end").await?;
@@ -155,8 +155,8 @@ async fn announcers_of_services_on_a_segment() -> Result<()> {
         let claims = status["claims"].as_array().context("no claims")?;
         let is_here = |address: &Value| address["here"] == true;
         let installed =
-            |claim: &Value| claim["addresses"].as_array().is_some_and(|it| it.iter().all(is_here));
-        ensure!(claims.iter().all(|it| it["ours"] == true && installed(it)), "{claims:?}");
+            |claim: &Value| claim["addresses"].as_array().is_some_and(|addresses| addresses.iter().all(is_here));
+        ensure!(claims.iter().all(|claim| claim["ours"] == true && installed(claim)), "{claims:?}");
         Ok(())
     })
     .await?;

@@ -36,7 +36,7 @@ fn go_apart() -> Result<()> {
 /// Runs `program` to its end, where [`go_apart`] was called before.
 async fn run_apart(program: &str, words: &[&str], variables: &[(&str, &str)]) -> Result<Ended> {
     let [ours, machines] =
-        ["thread-self", "self"].map(|it| fs::read_link(format!("/proc/{it}/ns/net")));
+        ["thread-self", "self"].map(|task| fs::read_link(format!("/proc/{task}/ns/net")));
     ensure!(ours? != machines?, "{program} would run on the network of this machine");
     let mut command = self::program(program)?;
     command.args(words).envs(variables.iter().copied());
@@ -101,7 +101,7 @@ fn add_help(facts: &mut Facts, command: &str, help: &str) {
 }
 
 #[tokio::test]
-async fn flags_variables_and_defaults() -> Result<()> {
+async fn flags_variables_and_defaults_match_recording() -> Result<()> {
     let mut facts = facts_about("flags").await?;
     for words in [&["--help"][..], &["status", "--help"], &["bgp", "--help"]] {
         let name = ["kube-vip", words[0]].join(" ").replace(" --help", "");
@@ -147,10 +147,10 @@ pub(crate) fn settings(ended: &Ended) -> Result<Vec<Setting>> {
     let all = printed["settings"].as_array().context("no settings")?;
     Ok(all
         .iter()
-        .map(|it| Setting {
-            name: text(&it["setting"]),
-            value: text(&it["value"]),
-            said: it["name"].as_str().map(|name| (text(&it["from"]), name.to_owned())),
+        .map(|entry| Setting {
+            name: text(&entry["setting"]),
+            value: text(&entry["value"]),
+            said: entry["name"].as_str().map(|name| (text(&entry["from"]), name.to_owned())),
         })
         .collect())
 }
@@ -206,7 +206,7 @@ fn names() -> Result<BTreeSet<(Place, String)>> {
         let page = pages.iter().map(fs::read_to_string).collect::<Result<String, _>>()?;
         let rows = page.lines().filter(|line| line.starts_with("| `-") || line.starts_with("|  |"));
         let words = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
-        for word in words.filter(|it| !it.contains([' ', '/']) && !NO_SETTINGS.contains(it)) {
+        for word in words.filter(|word| !word.contains([' ', '/']) && !NO_SETTINGS.contains(word)) {
             let places = if word.starts_with('-') {
                 &[Place::Flag][..]
             } else {
@@ -241,10 +241,10 @@ async fn understood(place: Place, name: &str) -> Result<Option<String>> {
                 continue;
             }
             let all = settings(&ended)?;
-            let ours = |it: &&Setting| {
-                it.said.as_ref().is_some_and(|(kind, said)| {
+            let ours = |setting: &&Setting| {
+                setting.said.as_ref().is_some_and(|(kind, said)| {
                     kind == from && (said == name || place == Place::Flag)
-                }) && it.name != "config_file"
+                }) && setting.name != "config_file"
             };
             if let Some(setting) = all.iter().find(ours) {
                 let (taken, value) = (&setting.name, &setting.value);
@@ -290,7 +290,7 @@ async fn said(
 }
 
 #[tokio::test]
-async fn names_of_settings() -> Result<()> {
+async fn setting_names_match_recording() -> Result<()> {
     let mut facts = facts_about("names").await?;
     let all: Vec<_> = iter(names()?)
         .map(|(place, name)| async move { understood(place, &name).await })
@@ -341,7 +341,7 @@ const VALUES: [(&str, &[&str]); 21] = [
 ];
 
 #[tokio::test]
-async fn values_of_settings() -> Result<()> {
+async fn setting_values_match_recording() -> Result<()> {
     let mut facts = facts_about("values").await?;
     let around = [("svc_enable", "true"), ("bgp_enable", "true"), ("bgp_peers", "192.0.2.1:65001")];
     for (name, values) in VALUES {
@@ -352,7 +352,7 @@ async fn values_of_settings() -> Result<()> {
                 continue;
             }
             let all = settings(&ended)?;
-            let taken = all.iter().find(|it| it.name == name).context(name)?;
+            let taken = all.iter().find(|setting| setting.name == name).context(name)?;
             facts.add(format!("{name}={value:?} is {:?}", taken.value));
         }
     }
@@ -401,7 +401,7 @@ fn status(ended: &Ended) -> i32 {
 }
 
 #[tokio::test]
-async fn exit_statuses() -> Result<()> {
+async fn exit_statuses_match_recording() -> Result<()> {
     let mut facts = facts_about("statuses").await?;
     for (name, typed) in COMMANDS {
         let words: Vec<_> = typed.split(' ').collect();
@@ -460,7 +460,7 @@ const ENTRIES: [(&str, &str); 28] = [
 ];
 
 #[tokio::test]
-async fn keys_of_pools() -> Result<()> {
+async fn pool_keys_match_recording() -> Result<()> {
     let mut facts = facts_about("pools").await?;
     let config_map = |data: &Value| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "kubevip", "namespace": "kube-system"}, "data": data});
     let mut files = vec![
@@ -518,7 +518,7 @@ fn add_object(facts: &mut Facts, object: &Value) {
     let name =
         format!("{} {}/{}", text("/kind"), text("/metadata/namespace"), text("/metadata/name"));
     let mut rest = object.clone();
-    if let Some(rules) = rest.as_object_mut().and_then(|it| it.remove("rules")) {
+    if let Some(rules) = rest.as_object_mut().and_then(|fields| fields.remove("rules")) {
         for rule in rules.as_array().into_iter().flatten() {
             let list = |name: &str| {
                 let all = rule[name].as_array().map(Vec::as_slice).unwrap_or_default();
@@ -530,11 +530,11 @@ fn add_object(facts: &mut Facts, object: &Value) {
             };
             for (group, resource) in list("apiGroups")
                 .iter()
-                .flat_map(|group| list("resources").into_iter().map(move |it| (*group, it)))
+                .flat_map(|group| list("resources").into_iter().map(move |resource| (*group, resource)))
             {
                 for (verb, only) in list("verbs")
                     .iter()
-                    .flat_map(|verb| list("resourceNames").into_iter().map(move |it| (*verb, it)))
+                    .flat_map(|verb| list("resourceNames").into_iter().map(move |name| (*verb, name)))
                 {
                     facts.add(format!("{name} allows {verb} {resource}.{group} {only}"));
                 }
@@ -552,7 +552,7 @@ fn add_object(facts: &mut Facts, object: &Value) {
 }
 
 #[tokio::test]
-async fn objects_in_manifests() -> Result<()> {
+async fn manifest_objects_match_recording() -> Result<()> {
     let mut facts = facts_about("manifests").await?;
     let parts = |text: &str| -> Result<Vec<Value>> { Ok(serde_saphyr::from_multiple(text)?) };
     for typed in MANIFESTS {

@@ -78,7 +78,7 @@ impl Facts {
                 self.add(format!("metric {described}"));
             } else if let Some((name, rest)) = line.split_once('{') {
                 let labels = rest.split_once('}').map_or("", |(labels, _)| labels);
-                let pairs = labels.split("\",").filter_map(|it| it.split_once("=\""));
+                let pairs = labels.split("\",").filter_map(|label| label.split_once("=\""));
                 pairs.for_each(|(label, value)| self.add_label(name, label, value));
             } else if !line.starts_with('#') {
                 self.add(format!("series {}", line.split(' ').next().unwrap_or_default()));
@@ -218,7 +218,7 @@ fn differences() -> Result<Vec<(String, String)>> {
 }
 
 #[test]
-fn every_wanted_difference_is_one_of_a_recording() -> Result<()> {
+fn intended_differences_refer_to_recordings() -> Result<()> {
     for (name, fact) in differences()? {
         let (version, subject) =
             name.split_once('/').with_context(|| format!("{name}: no subject"))?;

@@ -23,7 +23,7 @@ use tests::process::{Running, output};
 use tokio::process::Command;
 
 #[tokio::test]
-async fn files_of_peers_and_balancers_mean_the_same() -> Result<()> {
+async fn peer_and_balancer_files_keep_their_meaning() -> Result<()> {
     let mut facts = facts_about("files").await?;
     for (name, path) in files("files")? {
         let words = ["start", "--dry-run", "-o", "json", "-c", &path.to_string_lossy()];
@@ -72,7 +72,7 @@ async fn cloud_api_files_send_the_same_requests() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_reservation_has_the_same_tags() -> Result<()> {
+async fn reservation_has_the_same_tags() -> Result<()> {
     let api = Bare::start().await?;
     api.apply(&root().join("manifests/metal/rbac.yaml")).await?;
     let metal = CloudServer::on_loopback(MetalDouble::new(&["n1"])).await?;
@@ -95,7 +95,7 @@ async fn a_reservation_has_the_same_tags() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_notify_command_gets_the_same_arguments() -> Result<()> {
+async fn notify_command_gets_the_same_arguments() -> Result<()> {
     let mut peers = Peers::make(1).await?;
     let (script, log) = (peers.path("notify.sh"), peers.path("notify.log"));
     let text = "#!/bin/sh\n{ echo \"arguments $*\"; env | grep ^KUBE_VIP_; } >>\"${0%.sh}.log\"\n";

@@ -123,7 +123,7 @@ async fn port_mappings(facts: &mut Facts) -> Result<Vec<String>> {
 }
 
 #[tokio::test]
-async fn servers_and_routers_are_told_the_same() -> Result<()> {
+async fn requests_to_dhcp_servers_and_routers_match_recording() -> Result<()> {
     let (mut dhcp, mut mappings) = (Facts::about("dhcp"), Facts::about("port-mappings"));
     let (leases, grants) = tokio::try_join!(leases(&mut dhcp), port_mappings(&mut mappings))?;
     if recording() {
@@ -136,7 +136,7 @@ async fn servers_and_routers_are_told_the_same() -> Result<()> {
 
 /// Nothing is lost in reading, and what is written is what that version reads.
 #[test]
-fn recorded_annotations_are_written_as_they_are_read() -> Result<()> {
+fn recorded_annotations_round_trip() -> Result<()> {
     if recording() {
         return Ok(());
     }
@@ -158,7 +158,7 @@ fn recorded_annotations_are_written_as_they_are_read() -> Result<()> {
 
 /// There is no DHCP server, so the addresses can only come from the annotation.
 #[tokio::test]
-async fn an_announcer_serves_a_recorded_lease() -> Result<()> {
+async fn announcer_serves_a_recorded_lease() -> Result<()> {
     if recording() {
         return Ok(());
     }

@@ -146,11 +146,11 @@ fn marks(lan: &Lan, node: &str) -> Result<Vec<String>> {
 }
 
 fn mark(message: &AddressMessage) -> Option<String> {
-    let protocol = message.attributes.iter().find_map(|it| match it {
+    let protocol = message.attributes.iter().find_map(|attribute| match attribute {
         AddressAttribute::Protocol(AddressProtocol::Other(protocol)) => Some(protocol),
         _ => None,
     })?;
-    let address = message.attributes.iter().find_map(|it| match it {
+    let address = message.attributes.iter().find_map(|attribute| match attribute {
         AddressAttribute::Address(address) => Some(address),
         _ => None,
     })?;
@@ -183,7 +183,7 @@ async fn owns(lan: &Lan, node: &str, on_link: bool) -> Result<Value> {
 async fn meets(lan: &Lan, node: &str) -> Result<Value> {
     wait::answer(&format!("another process that {node} knows"), LATER, || async {
         let status = told(lan, node, "status").await?;
-        ensure!(status["members"].as_array().is_some_and(|it| !it.is_empty()), "{status}");
+        ensure!(status["members"].as_array().is_some_and(|members| !members.is_empty()), "{status}");
         Ok(status)
     })
     .await
@@ -206,7 +206,7 @@ fn serve_health(lan: &Lan, node: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn two_announcers_on_a_segment() -> Result<()> {
+async fn announcer_pair_on_segment_matches_recording() -> Result<()> {
     let lan = MadeLan::make(2).await?;
     let mut facts = Facts::about("segment");
     lan.nodes().iter().for_each(|node| facts.replace(node, "<node>"));
@@ -232,7 +232,7 @@ async fn two_announcers_on_a_segment() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_announcer_and_a_router() -> Result<()> {
+async fn bgp_announcer_matches_recording() -> Result<()> {
     let lan = MadeLan::make(1).await?;
     let _router =
         Router::configured(Program::Bird, |program| lan.on(ROUTER, program), BIRD).await?;
@@ -254,7 +254,7 @@ async fn an_announcer_and_a_router() -> Result<()> {
     facts.replace("n1", "<node>");
     let told = wait::answer("two routes that were told", LATER, || async {
         let told = told(&lan, "n1", "bgp").await?;
-        ensure!(told["peers"][0]["routes"].as_array().is_some_and(|it| it.len() == 2), "{told}");
+        ensure!(told["peers"][0]["routes"].as_array().is_some_and(|routes| routes.len() == 2), "{told}");
         Ok(told)
     })
     .await
@@ -285,8 +285,8 @@ fn meaning(frame: &[u8]) -> Result<String> {
         envelope.is_owner,
         hello.owned_count,
         hello.recent_senders.len(),
-        hello.candidate_groups.services.map(|it| it.0),
-        hello.candidate_groups.control_plane.map(|it| it.0),
+        hello.candidate_groups.services.map(|groups| groups.0),
+        hello.candidate_groups.control_plane.map(|groups| groups.0),
     );
     for statement in &hello.statements {
         let says = match statement.state {

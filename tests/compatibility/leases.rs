@@ -35,9 +35,9 @@ async fn epochs(segment: &BareSegment, node: &str, count: usize) -> Result<BTree
     wait::answer(&format!("{count} claims of {node}"), LATER, || async {
         let status = told(segment, node, "status").await?;
         let ours =
-            status["claims"].as_array().into_iter().flatten().filter(|it| it["ours"] == true);
-        let epoch = |it: &Value| {
-            Some((without_cluster(it["claim"].as_str()?).to_owned(), it["epoch"].as_u64()?))
+            status["claims"].as_array().into_iter().flatten().filter(|claim| claim["ours"] == true);
+        let epoch = |claim: &Value| {
+            Some((without_cluster(claim["claim"].as_str()?).to_owned(), claim["epoch"].as_u64()?))
         };
         let epochs: BTreeMap<_, _> = ours.filter_map(epoch).collect();
         ensure!(epochs.len() >= count, "{status}");
@@ -56,7 +56,7 @@ async fn record() -> Result<()> {
     segment.start_announcer("n2", &SETTINGS)?;
     wait::answer("n1 being heard", SOON, || async {
         let status = told(&segment, "n2", "status").await?;
-        ensure!(status["members"].as_array().is_some_and(|it| !it.is_empty()), "{status}");
+        ensure!(status["members"].as_array().is_some_and(|members| !members.is_empty()), "{status}");
         Ok(())
     })
     .await?;
@@ -69,7 +69,7 @@ async fn record() -> Result<()> {
         let all = leases.list(&ListParams::default()).await?.items;
         // One for each group that has a Lease, and one for all others.
         let held = |lease: &&Lease| {
-            lease.spec.as_ref().and_then(|it| it.holder_identity.as_deref()) == Some("n2")
+            lease.spec.as_ref().and_then(|spec| spec.holder_identity.as_deref()) == Some("n2")
         };
         let held: Vec<_> = all.iter().filter(held).cloned().collect();
         ensure!(held.len() == owned.len(), "{all:?}");
@@ -79,7 +79,7 @@ async fn record() -> Result<()> {
     segment.announcer("n2")?.kill().await?;
     let kept: Vec<_> = kept
         .iter()
-        .map(|it| json!({"metadata": {"name": it.metadata.name, "annotations": it.metadata.annotations}, "spec": it.spec}))
+        .map(|lease| json!({"metadata": {"name": lease.metadata.name, "annotations": lease.metadata.annotations}, "spec": lease.spec}))
         .collect();
     write(
         "leases.json",
@@ -89,7 +89,7 @@ async fn record() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_announcer_goes_on_from_recorded_leases() -> Result<()> {
+async fn announcer_resumes_from_recorded_leases() -> Result<()> {
     if recording() {
         return record().await;
     }

@@ -16,8 +16,8 @@ const TESTS: [&str; 3] = ["unknown", "tests", "kubectl-client-side-apply"];
 
 /// Adds who has written `object`: server-side apply tells owners of fields apart by that.
 fn add_managers(facts: &mut Facts, name: &str, object: &impl ResourceExt) {
-    let managers = object.managed_fields().iter().filter_map(|it| it.manager.as_deref());
-    let ours: BTreeSet<_> = managers.filter(|it| !TESTS.contains(it)).collect();
+    let managers = object.managed_fields().iter().filter_map(|entry| entry.manager.as_deref());
+    let ours: BTreeSet<_> = managers.filter(|manager| !TESTS.contains(manager)).collect();
     ours.iter().for_each(|manager| facts.add(format!("{name} is written by {manager}")));
 }
 
@@ -62,9 +62,9 @@ pub(crate) async fn add_events(facts: &mut Facts, client: &Client) -> Result<()>
     for event in events.list(&ListParams::default()).await? {
         let component = event
             .reporting_component
-            .filter(|it| !it.is_empty())
-            .or(event.source.and_then(|it| it.component));
-        if !component.as_deref().is_some_and(|it| it.starts_with("kube-vip")) {
+            .filter(|name| !name.is_empty())
+            .or(event.source.and_then(|source| source.component));
+        if !component.as_deref().is_some_and(|name| name.starts_with("kube-vip")) {
             continue;
         }
         let fact = json!([event.type_, event.reason, event.involved_object.kind, component]);

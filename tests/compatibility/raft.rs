@@ -124,7 +124,7 @@ fn recorded_owner(status: &announcer_core::status::Status) -> Option<String> {
 }
 
 #[tokio::test]
-async fn a_peer_answers_recorded_requests() -> Result<()> {
+async fn peer_answers_recorded_requests() -> Result<()> {
     if recording() {
         return record().await;
     }

@@ -17,16 +17,16 @@ use tests::process::{Running, output};
 const SLOW_HELLOS: [(&str, &str); 1] = [("vip_hello_interval", "500ms")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn services_answer_move_and_lease_addresses_beside_kube_proxy_in_mode_ipvs() -> Result<()> {
+async fn services_answer_move_and_lease_with_ipvs_kube_proxy() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     // A host of the segment stands for the pod, so all packets to it are masqueraded.
     let _backend = serve(&segment, "judge", BACKEND_PORT, "judge").await?;
     let slices: Api<EndpointSlice> = Api::namespaced(segment.api.client.clone(), NAMESPACE);
     for (service, (family, address)) in
-        SERVICES.into_iter().flat_map(|it| [(it, ("IPv4", ipv4(251))), (it, ("IPv6", ipv6(251)))])
+        SERVICES.into_iter().flat_map(|service| [(service, ("IPv4", ipv4(251))), (service, ("IPv6", ipv6(251)))])
     {
         let ports = ["TCP", "UDP"]
-            .map(|it| json!({"name": it.to_lowercase(), "protocol": it, "port": BACKEND_PORT}));
+            .map(|protocol| json!({"name": protocol.to_lowercase(), "protocol": protocol, "port": BACKEND_PORT}));
         let slice = json!({
             "metadata": {"generateName": format!("{service}-"), "labels": {"kubernetes.io/service-name": service}},
             "addressType": family, "endpoints": [{"addresses": [address]}], "ports": ports,

@@ -87,7 +87,7 @@ fn check_image(archive: &Path, name: &str, program: &str) -> Result<()> {
 }
 
 #[test]
-fn a_release_has_one_image_of_each_program_for_all_platforms() -> Result<()> {
+fn release_has_one_multi_platform_image_per_program() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let page = release(&folder, "registry.example.com/Team/")?;
     let mut expected = vec!["SHA256SUMS".to_owned(), format!("manifests-v{VERSION}.yaml")];
@@ -125,7 +125,7 @@ fn planned(arguments: &[&str]) -> Result<String> {
 }
 
 #[test]
-fn a_cross_build_leaves_the_native_programs_and_images_alone() -> Result<()> {
+fn cross_build_keeps_native_programs_and_images() -> Result<()> {
     let native = planned(&["images"])?;
     ensure!(native.contains(" target/release") && native.contains(" target/images"), "{native}");
     for arguments in [&["images", "deb", "PLATFORM=linux/arm/v7"][..], &["release"]] {
@@ -157,7 +157,7 @@ fn refusal(platform: &str, host: &str, library: &Path) -> Result<String> {
 }
 
 #[test]
-fn a_missing_target_or_linker_is_named_with_the_command_that_installs_it() -> Result<()> {
+fn missing_target_or_linker_is_named_with_install_command() -> Result<()> {
     let here = ScratchFolder::new()?;
     for platform in ["linux/arm64", "linux/arm/v7"] {
         for (library, fault) in [(Path::new("/nowhere"), "Rust has no"), (here.path(), "no linker")]
@@ -171,14 +171,14 @@ fn a_missing_target_or_linker_is_named_with_the_command_that_installs_it() -> Re
 }
 
 #[test]
-fn the_native_platform_is_that_of_the_compiler_and_not_of_the_kernel() -> Result<()> {
+fn native_platform_comes_from_compiler_not_kernel() -> Result<()> {
     let said = refusal("native", "armv7-unknown-linux-gnueabihf", Path::new("/nowhere"))?;
     assert!(said.contains("PLATFORM=linux/arm/v7"), "{said}");
     Ok(())
 }
 
 #[test]
-fn a_mac_is_told_to_use_docker() -> Result<()> {
+fn macos_user_is_told_to_use_docker() -> Result<()> {
     for platform in ["native", "linux/arm64"] {
         let said = refusal(platform, "aarch64-apple-darwin", Path::new("/nowhere"))?;
         assert!(said.contains("docker build -f Dockerfile.announcer ."), "{said}");

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_first_question_goes_to_the_solicited_node_address() {
+    fn first_probe_goes_to_solicited_node_address() {
         let line = question("fd98:18::1:100".parse().unwrap());
         assert_eq!(
             line,

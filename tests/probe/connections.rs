@@ -15,11 +15,11 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 /// Pause between two new connections.
 const PERIOD: Duration = Duration::from_millis(10);
 /// How long one may take: less than the second after which a lost first packet is sent again (RFC 6298).
-const PATIENCE: Duration = Duration::from_millis(200);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How many stay.
-const LASTING: usize = 10;
+const LONG_LIVED_CONNECTIONS: usize = 10;
 /// Pause between two bytes on one that stays.
-const BEAT: Duration = Duration::from_millis(100);
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// One that is silent for longer is given up, as its user would.
 const GIVEN_UP: Duration = Duration::from_secs(10);
 /// One that cannot be made is tried again after this.
@@ -29,7 +29,7 @@ const AGAIN: Duration = Duration::from_millis(500);
 pub(crate) fn watch(new: SocketAddr, lasting: SocketAddr) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
-        for _ in 0..LASTING {
+        for _ in 0..LONG_LIVED_CONNECTIONS {
             tokio::spawn(stay(lasting));
         }
         connect_again_and_again(|| page(new)).await
@@ -44,7 +44,7 @@ where
     let (ended_tx, mut ended_rx) = mpsc::unbounded_channel();
     let mut ticks = interval(PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut questions = Questions::new(PATIENCE * 2);
+    let mut questions = Questions::new(CONNECT_TIMEOUT * 2);
     let mut number: u16 = 0;
     loop {
         let findings = tokio::select! {
@@ -75,9 +75,9 @@ async fn ask(
     ended_tx: mpsc::UnboundedSender<(u16, Duration, Result<()>)>,
 ) {
     let start = now();
-    let result = match timeout(PATIENCE, attempt).await {
+    let result = match timeout(CONNECT_TIMEOUT, attempt).await {
         Ok(result) => result,
-        Err(_) => Err(anyhow::anyhow!("nothing within {PATIENCE:?}")),
+        Err(_) => Err(anyhow::anyhow!("nothing within {CONNECT_TIMEOUT:?}")),
     };
     // Nobody waits for it when the probe ends.
     drop(ended_tx.send((number, start, result)));
@@ -122,7 +122,7 @@ async fn beat(mut stream: TcpStream) -> io::Error {
         if let Err(error) = within(GIVEN_UP, there_and_back).await {
             return error;
         }
-        tokio::time::sleep(BEAT).await;
+        tokio::time::sleep(SEND_INTERVAL).await;
     }
 }
 

@@ -33,7 +33,7 @@ impl Finding {
 /// Questions with their numbers, which may repeat after a while.
 #[derive(Debug)]
 pub(crate) struct Questions {
-    patience: Duration,
+    timeout: Duration,
     open: VecDeque<Question>,
     last: Option<Duration>,
     missed: bool,
@@ -48,9 +48,9 @@ struct Question {
 }
 
 impl Questions {
-    /// An answer later than `patience` is none.
-    pub(crate) const fn new(patience: Duration) -> Self {
-        Self { patience, open: VecDeque::new(), last: None, missed: false, silent: false }
+    /// An answer later than `timeout` is none.
+    pub(crate) const fn new(timeout: Duration) -> Self {
+        Self { timeout, open: VecDeque::new(), last: None, missed: false, silent: false }
     }
 
     /// A question was asked.
@@ -61,9 +61,9 @@ impl Questions {
 
     /// A question was answered.
     pub(crate) fn answered(&mut self, number: u16, at: Duration) -> Vec<Finding> {
-        let patience = self.patience;
-        let in_time = |asked: Duration| at.saturating_sub(asked) <= patience;
-        let found = self.open.iter_mut().find(|it| it.number == number && in_time(it.asked));
+        let timeout = self.timeout;
+        let in_time = |asked: Duration| at.saturating_sub(asked) <= timeout;
+        let found = self.open.iter_mut().find(|question| question.number == number && in_time(question.asked));
         if let Some(question) = found {
             question.answered = true;
         }
@@ -73,8 +73,8 @@ impl Questions {
     /// Goes through the questions in their order, up to the first that may yet be answered.
     fn settle(&mut self, at: Duration) -> Vec<Finding> {
         let mut findings = Vec::new();
-        let patience = self.patience;
-        let settled = |it: &mut Question| it.answered || at.saturating_sub(it.asked) > patience;
+        let timeout = self.timeout;
+        let settled = |question: &mut Question| question.answered || at.saturating_sub(question.asked) > timeout;
         while let Some(question) = self.open.pop_front_if(settled) {
             if !question.answered {
                 self.missed = true;
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_reaches_from_the_last_question_answered_before_to_the_first_one_after() {
+    fn gap_spans_from_last_to_next_answered_probe() {
         let mut questions = Questions::new(at(100));
         assert_eq!(questions.asked(1, at(0)), []);
         assert_eq!(questions.answered(1, at(1)), [Finding::Answers(at(0))]);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_overtake_each_other_are_no_gap() {
+    fn reordered_answers_are_no_gap() {
         let mut questions = Questions::new(at(100));
         questions.asked(1, at(0));
         questions.asked(2, at(5));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_told_once_and_a_late_answer_is_none() {
+    fn silence_is_reported_once_and_late_answer_is_ignored() {
         let mut questions = Questions::new(at(100));
         questions.asked(1, at(0));
         questions.answered(1, at(1));

@@ -31,7 +31,7 @@ use tokio_rustls::TlsConnector;
 /// Time before a rate is measured, in which windows and caches grow.
 const WARM_UP: Duration = Duration::from_millis(300);
 /// How long a request may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Round trips on one way before the other has its turn.
 const ROUND_TRIPS_PER_TURN: usize = 100;
 /// Connections that are opened at once.
@@ -90,7 +90,7 @@ async fn get(
 }
 
 async fn connect(target: SocketAddr) -> Result<TcpStream> {
-    let stream = timeout(PATIENCE, TcpStream::connect(target)).await??;
+    let stream = timeout(REQUEST_TIMEOUT, TcpStream::connect(target)).await??;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -129,7 +129,7 @@ async fn open(target: SocketAddr, count: usize, first: u8) -> Result<Vec<TcpStre
 
 async fn echo(stream: &mut TcpStream, message: &mut [u8]) -> Result<()> {
     stream.write_all(message).await?;
-    timeout(PATIENCE, stream.read_exact(message)).await??;
+    timeout(REQUEST_TIMEOUT, stream.read_exact(message)).await??;
     Ok(())
 }
 
@@ -162,7 +162,7 @@ async fn latency(target: SocketAddr, count: usize, time: Duration) -> Result<Vec
     let (mut through, mut address) = (connect(target).await?, Vec::new());
     through.write_all(b"@").await?;
     while !address.ends_with(b"\n") {
-        ensure!(timeout(PATIENCE, through.read_buf(&mut address)).await?? > 0, "no backend");
+        ensure!(timeout(REQUEST_TIMEOUT, through.read_buf(&mut address)).await?? > 0, "no backend");
     }
     let direct = connect(String::from_utf8(address)?.trim().parse()?).await?;
     let (mut ways, end) = ([(through, Vec::new()), (direct, Vec::new())], Instant::now() + time);
@@ -177,7 +177,7 @@ async fn latency(target: SocketAddr, count: usize, time: Duration) -> Result<Vec
         }
     }
     let [(_, through), (_, direct)] = ways;
-    let added = |it| percentile(&through, it).saturating_sub(percentile(&direct, it)).as_secs_f64();
+    let added = |percent| percentile(&through, percent).saturating_sub(percentile(&direct, percent)).as_secs_f64();
     Ok([50, 99].map(added).to_vec())
 }
 
@@ -189,7 +189,7 @@ async fn idle(target: SocketAddr, count: usize, time: Duration) -> Result<f64> {
         let answers = echo(&mut stream, &mut [b'.']).await.is_ok();
         answers && SockRef::from(&stream).set_linger(Some(Duration::ZERO)).is_ok()
     });
-    Ok(answers.buffer_unordered(AT_ONCE).filter(|it| std::future::ready(*it)).count().await as f64)
+    Ok(answers.buffer_unordered(AT_ONCE).filter(|succeeded| std::future::ready(*succeeded)).count().await as f64)
 }
 
 async fn requests(target: SocketAddr, per_second: usize, time: Duration) -> Result<f64> {
@@ -202,9 +202,9 @@ async fn requests(target: SocketAddr, per_second: usize, time: Duration) -> Resu
         all.spawn(async move {
             let (start, mut page) = (now(), Vec::new());
             let request = async { get(connect(target).await?, "/slow", &mut page).await };
-            if !matches!(timeout(PATIENCE, request).await, Ok(Ok(()))) {
+            if !matches!(timeout(REQUEST_TIMEOUT, request).await, Ok(Ok(()))) {
                 let page = String::from_utf8_lossy(&page);
-                let backend = page.lines().find_map(|it| it.strip_prefix("Server: "));
+                let backend = page.lines().find_map(|line| line.strip_prefix("Server: "));
                 say(&format!("failed {} {}", written(start), backend.unwrap_or("-")));
             }
         });

@@ -106,7 +106,7 @@ fn wanted(words: &[&str]) -> Option<Wanted> {
         }
         ["tls", _, tls] => Wanted::Tls(port(address, tls)?),
         ["ask", addresses @ ..] => {
-            Wanted::Ask(addresses.iter().map(|it| it.parse()).collect::<Result<_, _>>().ok()?)
+            Wanted::Ask(addresses.iter().map(|address| address.parse()).collect::<Result<_, _>>().ok()?)
         }
         ["serve", _, own, name] => Wanted::Serve(port(address, own)?, (*name).to_owned()),
         ["load", _, target, kind, count, millis] => Wanted::Load {

@@ -82,7 +82,7 @@ fn install_filter(missing: &[&str]) -> Result<libc::c_int> {
 fn supervise(listener: libc::c_int, missing: &[&str]) -> Result<()> {
     // SAFETY: takes a number.
     unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) };
-    let stall = missing.iter().find(|it| it.starts_with('/')).map(Path::new);
+    let stall = missing.iter().find(|word| word.starts_with('/')).map(Path::new);
     std::thread::scope(|scope| {
         loop {
             // SAFETY: all zeros is a valid value, and the one that the kernel expects.
@@ -93,7 +93,7 @@ fn supervise(listener: libc::c_int, missing: &[&str]) -> Result<()> {
                 continue;
             }
             let is_transaction = spoil(&call, missing).unwrap_or(false);
-            match stall.filter(|it| is_transaction && it.exists()) {
+            match stall.filter(|path| is_transaction && path.exists()) {
                 Some(file) => drop(scope.spawn(move || resume_without(file, listener, call.id))),
                 None => resume(listener, call.id),
             }
@@ -128,7 +128,7 @@ fn spoil(call: &libc::seccomp_notif, missing: &[&str]) -> Result<bool> {
                 .write_all_at(bytes, address + u64::try_from(place - datagram.as_ptr().addr())?)?;
         }
     }
-    Ok(messages.len() > 1 && messages.iter().any(|it| it.message_type >> 8 == NEW_TABLE >> 8))
+    Ok(messages.len() > 1 && messages.iter().any(|message| message.message_type >> 8 == NEW_TABLE >> 8))
 }
 
 fn attribute<'a>(attributes: &'a [u8], path: &[u16]) -> Option<&'a [u8]> {
@@ -142,21 +142,21 @@ fn changes(message: &RawMessage<'_>) -> Vec<(&'static str, usize, &'static [u8])
     const UNKNOWN: &[u8] = &[0, 0, 0, 0x40];
     let place = |value: &[u8]| value.as_ptr().addr();
     let number = |attributes, path, wanted: u32| {
-        attribute(attributes, path).filter(|it| **it == wanted.to_be_bytes()).map(place)
+        attribute(attributes, path).filter(|value| **value == wanted.to_be_bytes()).map(place)
     };
     let attributes = message.body.get(4..).unwrap_or_default();
     let change = match message.message_type {
         // The type of the attribute stands before its value.
         libc::RTM_NEWADDR => attribute(message.body.get(8..).unwrap_or_default(), &[11])
-            .map(|it| ("address-protocol", place(it) - 2, &[0x3f, 0x3f][..])),
-        NEW_TABLE => number(attributes, &[2], 2).map(|it| ("table-owner", it, UNKNOWN)),
+            .map(|value| ("address-protocol", place(value) - 2, &[0x3f, 0x3f][..])),
+        NEW_TABLE => number(attributes, &[2], 2).map(|value| ("table-owner", value, UNKNOWN)),
         NEW_CHAIN if message.body.first() == Some(&NETDEV) => {
-            number(attributes, &[4, 1], 1).map(|it| ("egress-hook", it, UNKNOWN))
+            number(attributes, &[4, 1], 1).map(|value| ("egress-hook", value, UNKNOWN))
         }
         NEW_RULE => {
             let expressions = AttributeIter::new(attribute(attributes, &[4]).unwrap_or_default());
-            let changes = expressions.flatten().filter_map(|(_, it)| match attribute(it, &[1])? {
-                b"dynset\0" => Some(("set-deletion", number(it, &[2, 3], 2)?, UNKNOWN)),
+            let changes = expressions.flatten().filter_map(|(_, expression)| match attribute(expression, &[1])? {
+                b"dynset\0" => Some(("set-deletion", number(expression, &[2, 3], 2)?, UNKNOWN)),
                 name @ b"dup\0" => Some(("dup", place(name), &b"x"[..])),
                 name @ b"fib\0" => Some(("fib", place(name), &b"x"[..])),
                 _ => None,

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// An answer later than this is none.
-const PATIENCE: Duration = Duration::from_millis(100);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// What was seen, in the order in which it was.
 enum Seen {
@@ -45,7 +45,7 @@ pub(crate) fn watch(address: IpAddr, period: Duration) -> Result<()> {
     let answers_tx = seen_tx.clone();
     thread::spawn(move || listen(listening, kind, own, &answers_tx));
     thread::spawn(move || ask(&socket, kind, own, period, &seen_tx));
-    let mut questions = Questions::new(PATIENCE);
+    let mut questions = Questions::new(REPLY_TIMEOUT);
     for seen in seen_rx {
         let findings = match seen {
             Seen::Asked(number, at) => questions.asked(number, at),
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_has_the_checksum_of_rfc_1071() {
+    fn request_has_the_checksum_of_rfc_1071() {
         let packet = request(&ICMP, 0xfffe, 0xffff);
         let words = packet.chunks(2).map(|pair| u32::from(pair[0]) * 256 + u32::from(pair[1]));
         let sum: u32 = words.sum();

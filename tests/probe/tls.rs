@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// More than a server says at once until a handshake is done.
-const ROOM: usize = 16 * 1024;
+const BUFFER_SIZE: usize = 16 * 1024;
 
 /// Shakes hands with `target` for ever.
 pub(crate) fn watch(target: SocketAddr) -> Result<()> {
@@ -38,7 +38,7 @@ pub(crate) fn client() -> Result<Arc<ClientConfig>> {
 async fn shake_hands(target: SocketAddr, config: Arc<ClientConfig>) -> Result<()> {
     let mut stream = TcpStream::connect(target).await?;
     let mut tls = ClientConnection::new(config, ServerName::IpAddress(target.ip().into()))?;
-    let mut said = vec![0; ROOM];
+    let mut said = vec![0; BUFFER_SIZE];
     loop {
         let mut ours = Vec::new();
         while tls.wants_write() {

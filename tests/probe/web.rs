@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Pause between two requests.
 const PERIOD: Duration = Duration::from_millis(20);
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_millis(200);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(200);
 /// Requests under way at a time: enough that none is missing while all hang.
 const TURNS: u32 = 12;
 /// Longer than this without an answer is silence.
@@ -69,8 +69,8 @@ fn ask(target: SocketAddr, turn: u32, answers_tx: &Sender<Duration>) {
 }
 
 fn answers(target: SocketAddr) -> bool {
-    let Ok(mut stream) = TcpStream::connect_timeout(&target, PATIENCE) else { return false };
-    if stream.set_read_timeout(Some(PATIENCE)).is_err()
+    let Ok(mut stream) = TcpStream::connect_timeout(&target, REPLY_TIMEOUT) else { return false };
+    if stream.set_read_timeout(Some(REPLY_TIMEOUT)).is_err()
         || stream.write_all(b"GET / HTTP/1.0\r\n\r\n").is_err()
     {
         return false;

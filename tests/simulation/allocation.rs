@@ -30,9 +30,9 @@ mod writing;
 
 use super::Violation;
 use super::candidate::Wire;
-use super::event_queue::Agenda;
+use super::event_queue::EventQueue;
 use super::lease_store::LeaseStore;
-use super::rng::Chance;
+use super::rng::Rng;
 use fault_mix::FaultMix;
 use ledger::Ledger;
 use server::{Answer, Server};
@@ -43,22 +43,22 @@ use watch::{Kind, Page};
 use writing::Request;
 
 /// Faults stop after this long.
-const TROUBLE: Duration = Duration::from_secs(90);
+const FAULT_PERIOD: Duration = Duration::from_secs(90);
 
 /// What is taken for granted about everything outside of the program; each can be taken away to see what breaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Circumstances {
-    /// How long after its sender's patience has run out a write may still take effect; after that it is lost.
-    pub afterlife: Duration,
+    /// How long after its sender's timeout has run out a write may still take effect; after that it is lost.
+    pub late_write_window: Duration,
     /// Whether the API server compares the version and UID that a write carries with those it has.
     pub compares: bool,
-    /// Whether a provider asks for leadership before each write, and is no more patient than that lasts.
-    pub asks: bool,
+    /// Whether a provider asks for leadership before each write, and times the write out when that ends.
+    pub checks_leadership: bool,
 }
 
 impl Circumstances {
     /// A write may arrive a minute after its sender has given up; the API server and the program do what they promise.
-    pub const USUAL: Self = Self { afterlife: Duration::from_secs(60), compares: true, asks: true };
+    pub const USUAL: Self = Self { late_write_window: Duration::from_secs(60), compares: true, checks_leadership: true };
 }
 
 /// What a run was like.
@@ -151,15 +151,15 @@ struct Run {
     seed: u64,
     circumstances: Circumstances,
     now: Duration,
-    agenda: Agenda<SimEvent>,
-    chance: Chance,
+    queue: EventQueue<SimEvent>,
+    rng: Rng,
     mood: FaultMix,
     lease: LeaseStore,
     server: Server,
     ledger: Ledger,
     providers: Vec<Provider>,
     outcome: Outcome,
-    diary: Option<Vec<String>>,
+    trace: Option<Vec<String>>,
 }
 
 /// Plays the run that `seed` stands for.
@@ -174,48 +174,48 @@ pub fn run(seed: u64, circumstances: Circumstances) -> Result<Outcome, Violation
 pub fn tell(seed: u64, circumstances: Circumstances) -> (Vec<String>, Result<Outcome, Violation>) {
     let mut run = Run::new(seed, circumstances, Some(Vec::new()));
     let result = run.play_all();
-    (run.diary.unwrap_or_default(), result)
+    (run.trace.unwrap_or_default(), result)
 }
 
 impl Run {
-    fn new(seed: u64, circumstances: Circumstances, diary: Option<Vec<String>>) -> Self {
-        let mut chance = Chance::new(seed);
-        let mood = FaultMix::new(&mut chance, user_actions::DEEDS, user_actions::EDITS);
-        let count = chance.between(8, 12) / 4;
+    fn new(seed: u64, circumstances: Circumstances, trace: Option<Vec<String>>) -> Self {
+        let mut rng = Rng::new(seed);
+        let mood = FaultMix::new(&mut rng, user_actions::ACTION_KINDS, user_actions::EDITS);
+        let count = rng.between(8, 12) / 4;
         Self {
             seed,
             circumstances,
             now: Duration::ZERO,
-            agenda: Agenda::default(),
-            lease: LeaseStore::new(&mut chance, TROUBLE),
-            chance,
+            queue: EventQueue::default(),
+            lease: LeaseStore::new(&mut rng, FAULT_PERIOD),
+            rng,
             mood,
             server: Server::default(),
             ledger: Ledger::default(),
             providers: (0..count).map(Provider::new).collect(),
             outcome: Outcome::default(),
-            diary,
+            trace,
         }
     }
 
     fn play_all(&mut self) -> Result<Outcome, Violation> {
         self.plan_trouble();
-        self.play(TROUBLE)?;
+        self.play(FAULT_PERIOD)?;
         self.check_peace()?;
         Ok(self.outcome)
     }
 
     fn plan(&mut self, delay: Duration, what: SimEvent) {
-        self.agenda.plan(self.now + delay, what);
+        self.queue.plan(self.now + delay, what);
     }
 
     /// Whether faults still happen.
     fn in_trouble(&self) -> bool {
-        self.now < TROUBLE
+        self.now < FAULT_PERIOD
     }
 
     fn play(&mut self, until: Duration) -> Result<(), Violation> {
-        while let Some((at, what)) = self.agenda.next(until) {
+        while let Some((at, what)) = self.queue.next(until) {
             self.now = at;
             self.happen(what)?;
             self.check_leaders()?;
@@ -230,7 +230,7 @@ impl Run {
             .and_then(|who| self.providers.get(who)?.candidate.paused_until(self.now));
         if let Some(until) = paused_until {
             // It lies in the socket until the process moves again.
-            self.agenda.plan(until, what);
+            self.queue.plan(until, what);
             return Ok(());
         }
         match what {
@@ -258,11 +258,11 @@ impl Run {
     /// Two must never lead at the same moment. Leadership only ends by itself between two happenings, so looking at them
     /// is looking always.
     fn check_leaders(&self) -> Result<(), Violation> {
-        let leading = self.providers.iter().filter(|it| it.candidate.leads(self.now));
+        let leading = self.providers.iter().filter(|provider| provider.candidate.leads(self.now));
         if leading.clone().count() < 2 {
             return Ok(());
         }
-        let names: Vec<_> = leading.map(|it| it.candidate.identity()).collect();
+        let names: Vec<_> = leading.map(|provider| provider.candidate.identity()).collect();
         Err(self.violation(format!("{} lead at the same time", names.join(" and "))))
     }
 
@@ -273,8 +273,8 @@ impl Run {
     /// Writes down what happens, for a person who reads the story of the run.
     fn note(&mut self, sentence: impl FnOnce() -> String) {
         let now = self.now;
-        if let Some(diary) = &mut self.diary {
-            diary.push(format!("{:>10.3}  {}", now.as_secs_f64(), sentence()));
+        if let Some(trace) = &mut self.trace {
+            trace.push(format!("{:>10.3}  {}", now.as_secs_f64(), sentence()));
         }
     }
 }

@@ -2,7 +2,7 @@
 //! and processes crash, restart and are reconfigured.
 //!
 //! ```text
-//!  seed --> Chance --> delays, breaks, cuts, crashes, slow readers, requests for a refresh
+//!  seed --> Rng --> delays, breaks, cuts, crashes, slow readers, requests for a refresh
 //!                          |
 //!        Session <-- octets, cut anywhere --> Session
 //!           |                                    |
@@ -19,8 +19,8 @@ mod table;
 mod tcp_link;
 
 use super::Violation;
-use super::event_queue::Agenda;
-use super::rng::Chance;
+use super::event_queue::EventQueue;
+use super::rng::Rng;
 use announcer_core::bgp::fsm::{
     PeerFsm, PeerInput, PreviousSpeaker, ShutdownReason, ShutdownRequest,
 };
@@ -34,20 +34,20 @@ use tcp_link::{Cable, End, Load, opposite};
 use types::address::Family;
 
 /// Faults stop after this long.
-const TROUBLE: Duration = Duration::from_secs(120);
+const FAULT_PERIOD: Duration = Duration::from_secs(120);
 /// After that all is well within this: a connection that is dead is noticed, and the next attempt is made.
-const PEACE: Duration = Duration::from_secs(60);
+const QUIET_PERIOD: Duration = Duration::from_secs(60);
 
 /// What is different from a usual run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Circumstances {
     /// Whether a speaker that restarts knows that its first routes are not all.
-    pub patient: bool,
+    pub defers_end_of_rib: bool,
 }
 
 impl Circumstances {
     /// As it should be.
-    pub const USUAL: Self = Self { patient: true };
+    pub const USUAL: Self = Self { defers_end_of_rib: true };
 }
 
 /// What a run was like.
@@ -106,12 +106,12 @@ struct Run {
     circumstances: Circumstances,
     /// Whether routes are kept while their speaker restarts.
     graceful: bool,
-    agenda: Agenda<SimEvent>,
-    chance: Chance,
+    queue: EventQueue<SimEvent>,
+    rng: Rng,
     cable: Cable,
     speakers: Both<Speaker>,
     outcome: Outcome,
-    diary: Vec<String>,
+    trace: Vec<String>,
 }
 
 /// Plays the run that `seed` stands for.
@@ -129,44 +129,44 @@ pub fn tell(seed: u64, circumstances: Circumstances) -> (Vec<String>, Result<Out
         now: Duration::ZERO,
         circumstances,
         graceful: !seed.is_multiple_of(4),
-        agenda: Agenda::default(),
-        chance: Chance::new(seed),
+        queue: EventQueue::default(),
+        rng: Rng::new(seed),
         cable: Cable::default(),
         speakers: Both { left: Speaker::new(), right: Speaker::new() },
         outcome: Outcome::default(),
-        diary: Vec::new(),
+        trace: Vec::new(),
     };
     run.make_plans();
-    let result = run.play(TROUBLE + PEACE).and_then(|()| run.check_peace());
+    let result = run.play(FAULT_PERIOD + QUIET_PERIOD).and_then(|()| run.check_peace());
     run.outcome.connections = run.cable.dialled;
-    (run.diary, result.map(|()| run.outcome))
+    (run.trace, result.map(|()| run.outcome))
 }
 
 impl Run {
     fn make_plans(&mut self) {
         for side in Side::BOTH {
-            let start = self.chance.time(Duration::from_secs(2));
-            self.agenda.plan(start, SimEvent::Starts(side, PreviousSpeaker::Absent));
-            for _ in 0..self.chance.between(1, 30) {
-                let at = self.chance.time(TROUBLE);
-                self.agenda.plan(at, SimEvent::Changes(side));
+            let start = self.rng.time(Duration::from_secs(2));
+            self.queue.plan(start, SimEvent::Starts(side, PreviousSpeaker::Absent));
+            for _ in 0..self.rng.between(1, 30) {
+                let at = self.rng.time(FAULT_PERIOD);
+                self.queue.plan(at, SimEvent::Changes(side));
             }
-            for _ in 0..self.chance.between(0, 5) {
-                let what = match self.chance.between(0, 4) {
+            for _ in 0..self.rng.between(0, 5) {
+                let what = match self.rng.between(0, 4) {
                     0 => SimEvent::Crashes(side),
                     1 => SimEvent::Reconfigures(side),
                     2 => SimEvent::Asks(side),
-                    3 => SimEvent::Cut(self.chance.time(Duration::from_secs(20))),
+                    3 => SimEvent::Cut(self.rng.time(Duration::from_secs(20))),
                     _ => SimEvent::Breaks,
                 };
-                let at = self.chance.time(TROUBLE);
-                self.agenda.plan(at, what);
+                let at = self.rng.time(FAULT_PERIOD);
+                self.queue.plan(at, what);
             }
         }
     }
 
     fn play(&mut self, until: Duration) -> Result<(), Violation> {
-        while let Some((at, what)) = self.agenda.next(until) {
+        while let Some((at, what)) = self.queue.next(until) {
             self.now = at;
             self.happens(what)?;
             self.check_continuity()?;
@@ -181,7 +181,7 @@ impl Run {
             SimEvent::Starts(side, predecessor) => return self.start(side, predecessor),
             SimEvent::Knows(side) => return self.know(side),
             SimEvent::Changes(side) => {
-                self.speakers[side].change(&mut self.chance);
+                self.speakers[side].change(&mut self.rng);
                 return self.want(side);
             }
             SimEvent::Reconfigures(side) => {
@@ -242,12 +242,12 @@ impl Run {
         for side in Side::BOTH {
             let speaker = &self.speakers[side];
             let report = speaker.session.as_ref().map(PeerFsm::status);
-            if report.as_ref().is_none_or(|it| it.current_state != SessionState::Established) {
+            if report.as_ref().is_none_or(|report| report.current_state != SessionState::Established) {
                 return Err(self.violation(format!("{side:?} has no session: {report:?}")));
             }
             let wanted = &self.speakers[side.other()].versions;
             let wanted: BTreeMap<_, _> =
-                wanted.iter().map(|(it, med)| (*it, (*med, true))).collect();
+                wanted.iter().map(|(prefix, med)| (*prefix, (*med, true))).collect();
             let has = speaker.table.versions();
             if has != wanted {
                 return Err(self.violation(format!("{side:?} has {has:?}, not {wanted:?}")));
@@ -261,6 +261,6 @@ impl Run {
     }
 
     fn note(&mut self, sentence: String) {
-        self.diary.push(format!("{:>9.3} s  {sentence}", self.now.as_secs_f64()));
+        self.trace.push(format!("{:>9.3} s  {sentence}", self.now.as_secs_f64()));
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 use types::leader_election::{LeaseElection, LeaseInput, LeaseOutput, LeaseSettings};
 use types::state_machine::{StateMachine, Time};
 
-/// How patient candidates are.
+/// Timeouts of the candidates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
     /// How long others wait after the last change they saw.
@@ -31,7 +31,7 @@ pub const CLOUD_PROVIDER: Pace = Pace {
 
 impl Pace {
     /// A request that has no answer by then is given up, as `shared::leader_election` does.
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         self.renew_deadline.saturating_sub(self.retry_period) / 2
     }
 }
@@ -232,7 +232,7 @@ impl Candidate {
                 LeaseOutput::StepDown => {}
                 LeaseOutput::Finish => self.machine = None,
                 output => {
-                    self.given_up_at = Some(now + self.pace.patience());
+                    self.given_up_at = Some(now + self.pace.timeout());
                     self.serial = self.serial.wrapping_add(1);
                     let (identity, duration) = (self.identity.clone(), self.pace.duration);
                     wires.push(Wire { identity, duration, serial: self.serial, output });

@@ -17,8 +17,8 @@ pub mod other_doubles;
 mod services;
 
 use crate::Violation;
-use crate::event_queue::Agenda;
-use crate::rng::Chance;
+use crate::event_queue::EventQueue;
+use crate::rng::Rng;
 use announcer_core::cloud::metal::{Device, MetalNode, Project};
 use announcer_core::cloud::mover::{Input, Mover};
 use announcer_core::cloud::{Claim, Claims, Limits};
@@ -93,7 +93,7 @@ impl Outcome {
 type ProcessId = u32;
 
 #[derive(Debug)]
-enum Happening {
+enum SimEvent {
     User,
     KillProvider(ProcessId),
     StartProvider,
@@ -136,8 +136,8 @@ struct Announcer {
 #[derive(Debug)]
 struct World {
     circumstances: Circumstances,
-    chance: Chance,
-    agenda: Agenda<Happening>,
+    rng: Rng,
+    queue: EventQueue<SimEvent>,
     now: Duration,
     api: MetalDouble,
     services: Services,
@@ -178,7 +178,7 @@ fn metal_api() -> MetalApi {
 
 impl World {
     fn new(seed: u64, circumstances: Circumstances, trace: Option<Vec<String>>) -> Self {
-        let mut chance = Chance::new(seed);
+        let mut rng = Rng::new(seed);
         let mut api = MetalDouble::new(&NODES);
         api.add_block(Ipv4Addr::new(203, 0, 113, 8), 29, &[]);
         api.add_block(
@@ -186,16 +186,16 @@ impl World {
             32,
             &["usage=cloud-provider-equinix-metal-auto", "service=x", "cluster=other"],
         );
-        api.page_size = if chance.one_in(2) { chance.between(1, 4) } else { 1000 };
-        api.quota = if chance.one_in(5) { 4 } else { 1000 };
+        api.page_size = if rng.one_in(2) { rng.between(1, 4) } else { 1000 };
+        api.quota = if rng.one_in(5) { 4 } else { 1000 };
         Self {
-            fault_rate: if chance.one_in(2) { 4 } else { 15 },
-            has_bypasses: chance.one_in(3),
+            fault_rate: if rng.one_in(2) { 4 } else { 15 },
+            has_bypasses: rng.one_in(3),
             bypassed: BTreeSet::new(),
-            free_unused: chance.one_in(2),
+            free_unused: rng.one_in(2),
             circumstances,
-            chance,
-            agenda: Agenda::default(),
+            rng,
+            queue: EventQueue::default(),
             now: Duration::ZERO,
             api,
             services: Services::default(),
@@ -212,13 +212,13 @@ impl World {
 
     fn play(mut self, seed: u64) -> (Vec<String>, Result<Outcome, Violation>) {
         let first = [
-            Happening::StartProvider,
-            Happening::User,
-            Happening::Takeover(0),
-            Happening::Takeover(1),
+            SimEvent::StartProvider,
+            SimEvent::User,
+            SimEvent::Takeover(0),
+            SimEvent::Takeover(1),
         ];
-        for happening in (0..NODES.len()).map(Happening::StartNode).chain(first) {
-            self.plan(Duration::from_secs(1), happening);
+        for sim_event in (0..NODES.len()).map(SimEvent::StartNode).chain(first) {
+            self.plan(Duration::from_secs(1), sim_event);
         }
         let result =
             self.play_phases().map_err(|sentence| Violation { seed, at: self.now, sentence });
@@ -239,18 +239,18 @@ impl World {
     }
 
     fn play_until(&mut self, end: Duration) -> Result<(), String> {
-        while let Some((at, happening)) = self.agenda.next(end) {
+        while let Some((at, sim_event)) = self.queue.next(end) {
             self.now = at;
             if let Some(trace) =
-                self.trace.as_mut().filter(|_| !matches!(happening, Happening::Timeout(..)))
+                self.trace.as_mut().filter(|_| !matches!(sim_event, SimEvent::Timeout(..)))
             {
-                trace.push(format!("{at:?} {happening:?}"));
+                trace.push(format!("{at:?} {sim_event:?}"));
             }
             let changes_facts = matches!(
-                happening,
-                Happening::Executed(..) | Happening::Written(..) | Happening::User
+                sim_event,
+                SimEvent::Executed(..) | SimEvent::Written(..) | SimEvent::User
             );
-            self.handle(happening);
+            self.handle(sim_event);
             if changes_facts {
                 self.check_always()?;
             }
@@ -259,10 +259,10 @@ impl World {
         Ok(())
     }
 
-    /// Lets `happening` happen within `longest`.
-    fn plan(&mut self, longest: Duration, happening: Happening) -> Duration {
-        let at = self.now + Duration::from_millis(1) + self.chance.time(longest);
-        self.agenda.plan(at, happening);
+    /// Lets `sim_event` happen within `longest`.
+    fn plan(&mut self, longest: Duration, sim_event: SimEvent) -> Duration {
+        let at = self.now + Duration::from_millis(1) + self.rng.time(longest);
+        self.queue.plan(at, sim_event);
         at
     }
 
@@ -270,87 +270,87 @@ impl World {
         self.now < FAULTS_END
     }
 
-    fn handle(&mut self, happening: Happening) {
+    fn handle(&mut self, sim_event: SimEvent) {
         let now = Time::at(self.now);
-        match happening {
-            Happening::User if self.has_faults() => self.act_as_user(),
-            Happening::KillProvider(id)
-                if self.has_faults() && self.provider.take_if(|it| it.id == id).is_some() =>
+        match sim_event {
+            SimEvent::User if self.has_faults() => self.act_as_user(),
+            SimEvent::KillProvider(id)
+                if self.has_faults() && self.provider.take_if(|provider| provider.id == id).is_some() =>
             {
                 self.outcome.count("providers killed");
-                self.plan(Duration::from_secs(15), Happening::StartProvider);
+                self.plan(Duration::from_secs(15), SimEvent::StartProvider);
             }
-            Happening::StartProvider => self.start_provider(),
-            Happening::Watched(id, event) => self.drive_provider(id, |it| it.ipam.apply(event)),
-            Happening::Written(key, write) => {
+            SimEvent::StartProvider => self.start_provider(),
+            SimEvent::Watched(id, event) => self.drive_provider(id, |provider| provider.ipam.apply(event)),
+            SimEvent::Written(key, write) => {
                 let event = self.services.write(&key, write);
                 self.publish(event);
             }
-            Happening::Takeover(role) if self.has_faults() => {
+            SimEvent::Takeover(role) if self.has_faults() => {
                 self.take_over(role);
-                self.plan(Duration::from_secs(90), Happening::Takeover(role));
+                self.plan(Duration::from_secs(90), SimEvent::Takeover(role));
             }
-            Happening::KillNode(id) if self.has_faults() => self.kill_node(id),
-            Happening::StartNode(node) => self.start_node(node),
-            Happening::Deposed(id, role) => {
-                self.set_claim(id, role, |claim| claim.filter(|it| it.recorded_until.is_none()))
+            SimEvent::KillNode(id) if self.has_faults() => self.kill_node(id),
+            SimEvent::StartNode(node) => self.start_node(node),
+            SimEvent::Deposed(id, role) => {
+                self.set_claim(id, role, |claim| claim.filter(|claim| claim.recorded_until.is_none()))
             }
-            Happening::ServicesSeen => {
+            SimEvent::ServicesSeen => {
                 self.process_ids().into_iter().for_each(|id| self.set_claim(id, 1, |claim| claim))
             }
-            Happening::Timeout(id, at) => {
-                self.drive_provider(id, |it| it.timeout = it.timeout.filter(|it| *it != at));
-                self.drive_announcer(id, |it| {
-                    it.timeout.take_if(|it| *it == at);
-                    it.mover.handle_timeout(now)
+            SimEvent::Timeout(id, at) => {
+                self.drive_provider(id, |provider| provider.timeout = provider.timeout.filter(|timeout| *timeout != at));
+                self.drive_announcer(id, |announcer| {
+                    announcer.timeout.take_if(|timeout| *timeout == at);
+                    announcer.mover.handle_timeout(now)
                 });
             }
-            Happening::Executed(id, request, call, fault, is_awaited) => {
+            SimEvent::Executed(id, request, call, fault, is_awaited) => {
                 self.execute(id, request, &call, fault, is_awaited)
             }
-            Happening::Replied(id, request, reply) => {
-                self.drive_provider(id, |it| it.reservations.handle_reply(now, &reply));
-                self.drive_announcer(id, |it| {
-                    it.mover.handle_input(now, Input::Replied(request, reply))
+            SimEvent::Replied(id, request, reply) => {
+                self.drive_provider(id, |provider| provider.reservations.handle_reply(now, &reply));
+                self.drive_announcer(id, |announcer| {
+                    announcer.mover.handle_input(now, Input::Replied(request, reply))
                 });
             }
-            Happening::User
-            | Happening::KillProvider(_)
-            | Happening::Takeover(_)
-            | Happening::KillNode(_) => {}
+            SimEvent::User
+            | SimEvent::KillProvider(_)
+            | SimEvent::Takeover(_)
+            | SimEvent::KillNode(_) => {}
         }
     }
 
     fn act_as_user(&mut self) {
-        let namespace = if self.chance.one_in(6) { "pooled" } else { "shop" };
-        let key = ServiceKey::new(namespace, format!("web{}", self.chance.between(1, 4)));
-        let is_bypass = self.has_bypasses && self.chance.one_in(4);
+        let namespace = if self.rng.one_in(6) { "pooled" } else { "shop" };
+        let key = ServiceKey::new(namespace, format!("web{}", self.rng.between(1, 4)));
+        let is_bypass = self.has_bypasses && self.rng.one_in(4);
         let actions: &[UserAction] =
             if is_bypass { &UserAction::BYPASSING } else { &UserAction::ORDERLY };
-        let action = actions.get(self.chance.between(0, actions.len() - 1));
-        let event = action.and_then(|it| self.services.act(&key, *it));
+        let action = actions.get(self.rng.between(0, actions.len() - 1));
+        let event = action.and_then(|action| self.services.act(&key, *action));
         if let Some(trace) = self.trace.as_mut().filter(|_| event.is_some()) {
             trace.push(format!("    {key}: {action:?}"));
         }
         self.bypassed.extend((is_bypass && event.is_some()).then_some(key));
         self.publish(event);
-        let longest_pause = if self.chance.one_in(2) { 1 } else { 20 };
-        self.plan(Duration::from_secs(longest_pause), Happening::User);
+        let longest_pause = if self.rng.one_in(2) { 1 } else { 20 };
+        self.plan(Duration::from_secs(longest_pause), SimEvent::User);
     }
 
     /// Passes a change of a Service to the watches.
     fn publish(&mut self, event: Option<Event>) {
         let Some(event) = event else { return };
-        let longest = Duration::from_millis(if self.has_faults() && self.chance.one_in(8) {
+        let longest = Duration::from_millis(if self.has_faults() && self.rng.one_in(8) {
             5000
         } else {
             20
         });
-        self.plan(longest, Happening::ServicesSeen);
+        self.plan(longest, SimEvent::ServicesSeen);
         if let Some(provider) = &mut self.provider {
             provider.last_event_at =
-                provider.last_event_at.max(self.now + self.chance.time(longest));
-            self.agenda.plan(provider.last_event_at, Happening::Watched(provider.id, event));
+                provider.last_event_at.max(self.now + self.rng.time(longest));
+            self.queue.plan(provider.last_event_at, SimEvent::Watched(provider.id, event));
         }
     }
 
@@ -377,16 +377,16 @@ impl World {
         self.provider =
             Some(Provider { id, ipam, reservations, last_event_at: self.now, timeout: None });
         self.drive_provider(id, |_| {});
-        self.plan(Duration::from_secs(200), Happening::KillProvider(id));
+        self.plan(Duration::from_secs(200), SimEvent::KillProvider(id));
     }
 
     fn drive_provider(&mut self, id: ProcessId, input: impl FnOnce(&mut Provider)) {
-        let Some(provider) = self.provider.as_mut().filter(|it| it.id == id) else { return };
+        let Some(provider) = self.provider.as_mut().filter(|provider| provider.id == id) else { return };
         input(provider);
         let request = provider.reservations.advance(Time::at(self.now), &mut provider.ipam);
         provider.reservations.take_reports();
         plan_timeout(
-            &mut self.agenda,
+            &mut self.queue,
             id,
             &mut provider.timeout,
             provider.reservations.next_timeout(),
@@ -396,20 +396,20 @@ impl World {
             .into_iter()
             .filter_map(|key| Some((provider.ipam.planned().writes.get(&key)?.clone(), key)));
         for (write, key) in writes.collect::<Vec<_>>() {
-            let longest = Duration::from_millis(if self.has_faults() && self.chance.one_in(10) {
+            let longest = Duration::from_millis(if self.has_faults() && self.rng.one_in(10) {
                 8000
             } else {
                 20
             });
-            self.plan(longest, Happening::Written(key, write));
+            self.plan(longest, SimEvent::Written(key, write));
         }
         if let Some(request) = request {
-            self.send(id, RequestId::default(), &request, Happening::KillProvider(id));
+            self.send(id, RequestId::default(), &request, SimEvent::KillProvider(id));
         }
     }
 
     fn process_ids(&self) -> Vec<ProcessId> {
-        self.announcers.iter().flatten().map(|it| it.id).collect()
+        self.announcers.iter().flatten().map(|announcer| announcer.id).collect()
     }
 
     fn process_on(&self, node: usize) -> Option<ProcessId> {
@@ -426,7 +426,7 @@ impl World {
             Project::Name(PROJECT_NAME.to_owned()),
             Device::HostName((*name).to_owned()),
         );
-        let jitter = u16::try_from(self.chance.between(0, 65_535)).unwrap_or_default();
+        let jitter = u16::try_from(self.rng.between(0, 65_535)).unwrap_or_default();
         let id = self.last_process;
         *slot = Some(Announcer {
             id,
@@ -444,18 +444,18 @@ impl World {
                 self.set_owner(role, node);
             }
         }
-        self.plan(Duration::from_secs(400), Happening::KillNode(id));
+        self.plan(Duration::from_secs(400), SimEvent::KillNode(id));
     }
 
     fn kill_node(&mut self, id: ProcessId) {
-        let Some(node) = (0..NODES.len()).find(|it| self.process_on(*it) == Some(id)) else {
+        let Some(node) = (0..NODES.len()).find(|node| self.process_on(*node) == Some(id)) else {
             return;
         };
         self.announcers.get_mut(node).map(Option::take);
         self.outcome.count("announcers killed");
         // The last node stays dead.
         if node != NODES.len() - 1 {
-            self.plan(Duration::from_secs(30), Happening::StartNode(node));
+            self.plan(Duration::from_secs(30), SimEvent::StartNode(node));
         }
         for role in [0, 1] {
             if self.owners.get(role) == Some(&node) {
@@ -466,20 +466,20 @@ impl World {
 
     fn take_over(&mut self, role: usize) {
         let alive: Vec<usize> =
-            (0..NODES.len()).filter(|it| self.process_on(*it).is_some()).collect();
-        let Some(&next) = alive.get(self.chance.between(0, alive.len().saturating_sub(1))) else {
+            (0..NODES.len()).filter(|node| self.process_on(*node).is_some()).collect();
+        let Some(&next) = alive.get(self.rng.between(0, alive.len().saturating_sub(1))) else {
             return;
         };
         if let Some(former) =
-            self.owners.get(role).filter(|it| **it != next).and_then(|it| self.process_on(*it))
+            self.owners.get(role).filter(|owner| **owner != next).and_then(|node| self.process_on(*node))
         {
             // Until the former owner learns of the takeover, only the expiry of its Lease stops it.
-            let recorded_until = Some(Time::at(self.now + self.chance.time(LEASE_DURATION)));
-            self.set_claim(former, role, |claim| claim.map(|it| Claim { recorded_until, ..it }));
-            let is_cut_off = self.chance.one_in(3);
+            let recorded_until = Some(Time::at(self.now + self.rng.time(LEASE_DURATION)));
+            self.set_claim(former, role, |claim| claim.map(|claim| Claim { recorded_until, ..claim }));
+            let is_cut_off = self.rng.one_in(3);
             self.plan(
                 if is_cut_off { Duration::from_secs(120) } else { Duration::ZERO },
-                Happening::Deposed(former, role),
+                SimEvent::Deposed(former, role),
             );
             self.outcome.count(if is_cut_off { "two owners" } else { "handovers" });
         }
@@ -514,7 +514,7 @@ impl World {
                 *claim = change(*claim);
             }
             let of_role = |(addresses, claim): (Vec<Ipv4Addr>, Option<Claim>)| {
-                addresses.into_iter().filter_map(move |it| Vip::new(it.into()).ok().zip(claim))
+                addresses.into_iter().filter_map(move |address| Vip::new(address.into()).ok().zip(claim))
             };
             let claims: Claims =
                 addresses.into_iter().zip(announcer.claims).flat_map(of_role).collect();
@@ -527,47 +527,47 @@ impl World {
         id: ProcessId,
         input: impl FnOnce(&mut Announcer) -> Vec<(RequestId, Request)>,
     ) {
-        let Some(announcer) = self.announcers.iter_mut().flatten().find(|it| it.id == id) else {
+        let Some(announcer) = self.announcers.iter_mut().flatten().find(|announcer| announcer.id == id) else {
             return;
         };
         let requests = input(announcer);
         let is_done = !self.circumstances.rechecks
-            && announcer.mover.assignments().values().all(|it| it.is_assigned);
+            && announcer.mover.assignments().values().all(|assignment| assignment.is_assigned);
         let next_timeout = announcer
             .mover
             .next_timeout()
             .filter(|_| !is_done)
             .map(|at| at.max(Time::at(self.now)));
-        plan_timeout(&mut self.agenda, id, &mut announcer.timeout, next_timeout);
+        plan_timeout(&mut self.queue, id, &mut announcer.timeout, next_timeout);
         for (request_id, request) in requests {
-            self.send(id, request_id, &request, Happening::KillNode(id));
+            self.send(id, request_id, &request, SimEvent::KillNode(id));
         }
     }
 
     /// Sends a request to the API. `kill` ends its sender.
-    fn send(&mut self, id: ProcessId, request_id: RequestId, request: &Request, kill: Happening) {
+    fn send(&mut self, id: ProcessId, request_id: RequestId, request: &Request, kill: SimEvent) {
         self.outcome.count("requests");
-        let is_faulty = self.has_faults() && self.chance.one_in(self.fault_rate);
-        let is_slow = is_faulty && self.chance.one_in(4);
-        let fault = (is_faulty && !is_slow).then(|| Fault::any(&mut self.chance));
+        let is_faulty = self.has_faults() && self.rng.one_in(self.fault_rate);
+        let is_slow = is_faulty && self.rng.one_in(4);
+        let fault = (is_faulty && !is_slow).then(|| Fault::any(&mut self.rng));
         self.outcome.faults.extend(fault);
         let longest =
             if is_slow { self.circumstances.longest_delay } else { Duration::from_millis(300) };
-        let delay = Duration::from_millis(1) + self.chance.time(longest);
+        let delay = Duration::from_millis(1) + self.rng.time(longest);
         let is_awaited = delay < REQUEST_TIMEOUT
             && !matches!(fault, Some(Fault::RequestLost | Fault::ResponseLost));
         if !is_awaited {
             self.outcome.count("timeouts");
-            self.agenda.plan(
+            self.queue.plan(
                 self.now + REQUEST_TIMEOUT,
-                Happening::Replied(id, request_id, Reply::Lost("timeout".to_owned())),
+                SimEvent::Replied(id, request_id, Reply::Lost("timeout".to_owned())),
             );
         }
-        self.agenda.plan(
+        self.queue.plan(
             self.now + delay,
-            Happening::Executed(id, request_id, Call::of(request), fault, is_awaited),
+            SimEvent::Executed(id, request_id, Call::of(request), fault, is_awaited),
         );
-        if request.method != Method::Get && self.chance.one_in(12) {
+        if request.method != Method::Get && self.rng.one_in(12) {
             self.plan(Duration::from_millis(600), kill);
         }
     }
@@ -598,7 +598,7 @@ impl World {
         if let Some(response) = response.filter(|_| is_awaited) {
             self.plan(
                 Duration::from_millis(100),
-                Happening::Replied(id, request_id, Reply::Response(response)),
+                SimEvent::Replied(id, request_id, Reply::Response(response)),
             );
         }
     }
@@ -606,13 +606,13 @@ impl World {
 
 /// Plans the timeout of a process, unless an earlier one is planned.
 fn plan_timeout(
-    agenda: &mut Agenda<Happening>,
+    queue: &mut EventQueue<SimEvent>,
     id: ProcessId,
     planned: &mut Option<Time>,
     next: Option<Time>,
 ) {
     if let Some(next) = next.filter(|next| planned.is_none_or(|planned| *next < planned)) {
         *planned = Some(next);
-        agenda.plan(next.since_start(), Happening::Timeout(id, next));
+        queue.plan(next.since_start(), SimEvent::Timeout(id, next));
     }
 }

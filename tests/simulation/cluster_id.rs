@@ -11,8 +11,8 @@
 #![expect(clippy::indexing_slicing, reason = "nodes are numbered and never removed")]
 
 use super::Violation;
-use super::event_queue::Agenda;
-use super::rng::Chance;
+use super::event_queue::EventQueue;
+use super::rng::Rng;
 use announcer_core::cluster_id::{ClusterIdentity, Input, LeaseNote, Output, group_name_suffix};
 use announcer_core::election::{self, ElectionOptions, ElectionPolicy, HelloElection};
 use announcer_core::model::hello::{BootId, CandidateGroups, GroupId, GroupName, Sender};
@@ -31,7 +31,7 @@ const NODES: usize = 3;
 /// The only address.
 const ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 7));
 /// When accidents begin and end, and the end of the run: everybody has read everything once more by then.
-const ACCIDENTS: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(100));
+const FAULT_WINDOW: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(100));
 const END: Duration = Duration::from_secs(180);
 /// Longest time with two owners after an accident: a hello of an idle node, a check, a write, and another hello.
 const LONGEST_OVERLAP: Duration = Duration::from_secs(3);
@@ -119,8 +119,8 @@ struct Api {
 struct Run {
     seed: u64,
     now: Duration,
-    chance: Chance,
-    agenda: Agenda<SimEvent>,
+    rng: Rng,
+    queue: EventQueue<SimEvent>,
     plot: Plot,
     /// Whether nodes use the note.
     notes: bool,
@@ -137,14 +137,14 @@ struct Run {
 /// # Errors
 /// Something happened that must not.
 pub fn run(seed: u64, notes: bool) -> Result<Outcome, Violation> {
-    let mut chance = Chance::new(seed);
+    let mut rng = Rng::new(seed);
     let plots = [Plot::ServiceReplaced, Plot::Accidents, Plot::MixedVersions];
-    let plot = plots[chance.between(0, 2)];
+    let plot = plots[rng.between(0, 2)];
     let mut run = Run {
         seed,
         now: Duration::ZERO,
-        chance,
-        agenda: Agenda::default(),
+        rng,
+        queue: EventQueue::default(),
         plot,
         notes,
         api: Api::default(),
@@ -160,8 +160,8 @@ pub fn run(seed: u64, notes: bool) -> Result<Outcome, Violation> {
         run.start(who);
     }
     run.plan_accidents();
-    run.agenda.plan(RENEWAL, SimEvent::Renews);
-    while let Some((at, event)) = run.agenda.next(END) {
+    run.queue.plan(RENEWAL, SimEvent::Renews);
+    while let Some((at, event)) = run.queue.next(END) {
         run.now = at;
         run.happen(event);
         run.judge()?;
@@ -186,8 +186,8 @@ impl Run {
     }
 
     fn plan(&mut self, longest: Duration, event: SimEvent) {
-        let delay = Duration::from_micros(50) + self.chance.time(longest);
-        self.agenda.plan(self.now + delay, event);
+        let delay = Duration::from_micros(50) + self.rng.time(longest);
+        self.queue.plan(self.now + delay, event);
     }
 
     fn violation(&self, sentence: String) -> Violation {
@@ -199,28 +199,28 @@ impl Run {
     }
 
     fn plan_accidents(&mut self) {
-        let (begin, end) = ACCIDENTS;
+        let (begin, end) = FAULT_WINDOW;
         // A node of version 0.1.0 may use a UID that is outdated already, which nobody can know.
         let most = if self.plot == Plot::MixedVersions { 1 } else { 3 };
-        for _ in 0..self.chance.between(1, most) {
-            let at = begin + self.chance.time(end.saturating_sub(begin));
-            self.agenda.plan(at, SimEvent::ServiceDeleted);
+        for _ in 0..self.rng.between(1, most) {
+            let at = begin + self.rng.time(end.saturating_sub(begin));
+            self.queue.plan(at, SimEvent::ServiceDeleted);
         }
         if self.plot != Plot::Accidents {
             return;
         }
-        for _ in 0..self.chance.between(1, 4) {
-            let at = begin + self.chance.time(end.saturating_sub(begin));
-            let who = self.chance.between(0, NODES - 1);
+        for _ in 0..self.rng.between(1, 4) {
+            let at = begin + self.rng.time(end.saturating_sub(begin));
+            let who = self.rng.between(0, NODES - 1);
             let accidents =
                 [SimEvent::LeaseDeleted, SimEvent::LeaseEdited, SimEvent::Restarts(who)];
-            let accident = accidents.into_iter().nth(self.chance.between(0, 2));
-            self.agenda.plan(at, accident.unwrap_or(SimEvent::LeaseDeleted));
+            let accident = accidents.into_iter().nth(self.rng.between(0, 2));
+            self.queue.plan(at, accident.unwrap_or(SimEvent::LeaseDeleted));
         }
     }
 
     fn replace_service(&mut self) {
-        let number = self.chance.next();
+        let number = self.rng.next();
         self.api.service = Some(format!("{:08x}-{:04x}", number >> 32, number & 0xffff));
     }
 
@@ -230,7 +230,7 @@ impl Run {
         let is_old = !self.notes || self.plot == Plot::MixedVersions && who == 0;
         let settings = ElectionOptions {
             sender: Sender { node: name.clone(), instance: "svc".to_owned() },
-            process_start: BootId(self.chance.next()),
+            process_start: BootId(self.rng.next()),
             interval: Duration::from_millis(50),
             fence_time: Duration::from_millis(500),
             rebalance: false,
@@ -285,7 +285,7 @@ impl Run {
             | SimEvent::OldReads(..) => {}
             SimEvent::Renews => {
                 self.renew_lease();
-                self.agenda.plan(self.now + RENEWAL, SimEvent::Renews);
+                self.queue.plan(self.now + RENEWAL, SimEvent::Renews);
             }
             SimEvent::ServiceDeleted => {
                 self.api.service = None;
@@ -301,7 +301,7 @@ impl Run {
             }
             SimEvent::LeaseEdited => {
                 self.outcome.deleted += 1;
-                let edited = ["00000000-0000", "", "no UID"][self.chance.between(0, 2)];
+                let edited = ["00000000-0000", "", "no UID"][self.rng.between(0, 2)];
                 self.write_lease(Some(edited.to_owned()));
             }
             SimEvent::Restarts(who) => {
@@ -375,7 +375,7 @@ impl Run {
             self.use_identity(who, uid);
         }
         let interval = if self.nodes[who].uid.is_some() { OLD_INTERVAL } else { RENEWAL / 2 };
-        self.agenda.plan(self.now + interval, SimEvent::OldReads(who, life));
+        self.queue.plan(self.now + interval, SimEvent::OldReads(who, life));
     }
 
     /// From now on the group has another name on this node.
@@ -426,7 +426,7 @@ impl Run {
             };
             let input = Rc::new(election::Input::InstalledGroups(groups));
             let life = node.life;
-            self.moved |= self.now >= ACCIDENTS.0;
+            self.moved |= self.now >= FAULT_WINDOW.0;
             self.plan(Duration::from_millis(2), SimEvent::Arrives(who, life, input));
         }
         for output in outputs {
@@ -449,7 +449,7 @@ impl Run {
         let next = next.map(|at| at.since_start().max(self.now + Duration::from_micros(100)));
         if let Some(at) = next.filter(|at| node.alarm.is_none_or(|alarm| *at < alarm)) {
             node.alarm = Some(at);
-            self.agenda.plan(at, SimEvent::Wakes(who, node.life));
+            self.queue.plan(at, SimEvent::Wakes(who, node.life));
         }
     }
 

@@ -5,8 +5,8 @@
 //! Service exists. After the faults every lease has its addresses, and once the Services are gone the server's table is empty.
 
 use crate::Violation;
-use crate::event_queue::Agenda;
-use crate::rng::Chance;
+use crate::event_queue::EventQueue;
+use crate::rng::Rng;
 use announcer_core::dhcp::frames::{Incoming, Outgoing};
 use announcer_core::dhcp::leases::{Input, Leases, Output};
 use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
@@ -36,7 +36,7 @@ pub enum Defect {
     NoRelease,
 }
 
-enum Happening {
+enum SimEvent {
     Fault,
     Move(MacAddress, usize),
     ToServer(usize, MacAddress, ClientMessage),
@@ -78,7 +78,7 @@ impl ModelServer {
         let own = self
             .table
             .iter()
-            .find(|(vip, (it, _))| *it == mac && vip.family() == message.family)
+            .find(|(vip, (holder, _))| *holder == mac && vip.family() == message.family)
             .map(|(vip, _)| *vip);
         let is_free = |vip: &Vip| !self.table.contains_key(vip) && !self.declined.contains(vip);
         if message.kind == MessageKind::Discover {
@@ -124,8 +124,8 @@ struct Node {
 }
 
 impl Node {
-    fn new(chance: &mut Chance) -> Self {
-        let mut leases = Leases::new(3, chance.next());
+    fn new(rng: &mut Rng) -> Self {
+        let mut leases = Leases::new(3, rng.next());
         leases.set_unix_time(Time::START, UNIX_START);
         Self { leases, wakes_at: None, written: BTreeMap::new() }
     }
@@ -133,8 +133,8 @@ impl Node {
 
 struct World {
     now: Duration,
-    chance: Chance,
-    agenda: Agenda<Happening>,
+    rng: Rng,
+    queue: EventQueue<SimEvent>,
     server: ModelServer,
     nodes: Vec<Node>,
     /// Services as the API server has them, and the node that owns each.
@@ -143,24 +143,24 @@ struct World {
 }
 
 impl World {
-    fn after(&mut self, longest_ms: u64, what: Happening) {
-        self.agenda.plan(self.now + self.chance.time(Duration::from_millis(longest_ms)), what);
+    fn after(&mut self, longest_ms: u64, what: SimEvent) {
+        self.queue.plan(self.now + self.rng.time(Duration::from_millis(longest_ms)), what);
     }
 
-    fn transmit(&mut self, what: Happening) {
-        if self.now >= FAULTS_END || !self.chance.one_in(6) {
+    fn transmit(&mut self, what: SimEvent) {
+        if self.now >= FAULTS_END || !self.rng.one_in(6) {
             // Frames keep their order once the faults have ended.
             let delay = if self.now < FAULTS_END {
-                self.chance.time(Duration::from_millis(200))
+                self.rng.time(Duration::from_millis(200))
             } else {
                 Duration::from_millis(1)
             };
-            self.agenda.plan(self.now + delay, what);
+            self.queue.plan(self.now + delay, what);
         }
     }
 
     fn plan_everywhere(&mut self) {
-        (0..NODES).for_each(|node| self.after(100, Happening::Plan(node)));
+        (0..NODES).for_each(|node| self.after(100, SimEvent::Plan(node)));
     }
 
     fn plan(&self, node: usize) -> Input {
@@ -170,8 +170,8 @@ impl World {
             let announced = spec
                 .record
                 .iter()
-                .flat_map(|it| it.addresses.values())
-                .map(|it| it.address)
+                .flat_map(|record| record.addresses.values())
+                .map(|leased| leased.address)
                 .collect();
             (
                 *mac,
@@ -187,63 +187,63 @@ impl World {
     }
 
     fn fault(&mut self) {
-        let until = (self.now + self.chance.time(self.server.lease_time * 2)).min(FAULTS_END);
-        let node = self.chance.between(0, NODES - 1);
-        match self.chance.between(0, 7) {
+        let until = (self.now + self.rng.time(self.server.lease_time * 2)).min(FAULTS_END);
+        let node = self.rng.between(0, NODES - 1);
+        match self.rng.between(0, 7) {
             0 => self.server.away_until = until,
             1 => self.server.table.clear(),
             2 => self.api_away_until = until,
             3 => {
                 if let Some(crashed) = self.nodes.get_mut(node) {
-                    *crashed = Node::new(&mut self.chance);
+                    *crashed = Node::new(&mut self.rng);
                 }
             }
             which => {
                 if let Some((&mac, (_, owner))) = self.services.iter_mut().nth(which % 2) {
                     *owner = None;
-                    self.after(2_000, Happening::Move(mac, node));
+                    self.after(2_000, SimEvent::Move(mac, node));
                 }
             }
         }
         self.plan_everywhere();
-        self.after(50_000, Happening::Fault);
+        self.after(50_000, SimEvent::Fault);
     }
 
     fn drive(&mut self, index: usize, input: Option<Input>) -> Result<(), String> {
         let (now, node) = (Time::at(self.now), self.nodes.get_mut(index).ok_or("no such node")?);
-        let mut outputs = input.map(|it| node.leases.handle_input(now, it)).unwrap_or_default();
+        let mut outputs = input.map(|input| node.leases.handle_input(now, input)).unwrap_or_default();
         outputs.extend(node.leases.handle_timeout(now));
         for mac in self.services.keys() {
             node.leases.handle_input(now, Input::InterfaceChanged(*mac, Ok(())));
         }
         let due = node.leases.next_timeout();
-        if let Some(due) = due.filter(|it| *it <= now || Some(*it) != node.wakes_at) {
-            self.agenda.plan(due.since_start().max(self.now), Happening::Timeout(index));
+        if let Some(due) = due.filter(|due| *due <= now || Some(*due) != node.wakes_at) {
+            self.queue.plan(due.since_start().max(self.now), SimEvent::Timeout(index));
         }
         node.wakes_at = due;
-        for (mac, status) in node.leases.statuses().into_iter().filter(|(_, it)| it.is_writer) {
+        for (mac, status) in node.leases.statuses().into_iter().filter(|(_, status)| status.is_writer) {
             if node.written.insert(mac, status.record.revision) != Some(status.record.revision) {
                 let record = LeaseRecord::parse(&status.record.to_string())
                     .ok_or("a record cannot be read")?;
                 let at = self.now.max(self.api_away_until)
-                    + self.chance.time(Duration::from_millis(500));
-                self.agenda.plan(at, Happening::Written(record));
+                    + self.rng.time(Duration::from_millis(500));
+                self.queue.plan(at, SimEvent::Written(record));
             }
         }
         for output in outputs {
             match output {
-                Output::Send(mac, Outgoing::Message(it))
-                    if it.kind == MessageKind::Release && self.services.contains_key(&mac) =>
+                Output::Send(mac, Outgoing::Message(message))
+                    if message.kind == MessageKind::Release && self.services.contains_key(&mac) =>
                 {
                     return Err(format!(
                         "node {index} releases the lease of a Service that exists"
                     ));
                 }
-                Output::Send(mac, Outgoing::Message(it)) => {
-                    self.transmit(Happening::ToServer(index, mac, it))
+                Output::Send(mac, Outgoing::Message(message)) => {
+                    self.transmit(SimEvent::ToServer(index, mac, message))
                 }
                 Output::Send(_, Outgoing::Probe(ip)) if is_foreign(ip) => {
-                    self.after(200, Happening::ToNode(index, Incoming::Neighbor(ip, FOREIGN_HOST)));
+                    self.after(200, SimEvent::ToNode(index, Incoming::Neighbor(ip, FOREIGN_HOST)));
                 }
                 _ => {}
             }
@@ -269,7 +269,7 @@ impl World {
         for (mac, lease) in self.nodes.iter().flat_map(|node| node.leases.all()) {
             let known = lease
                 .addresses()
-                .filter(|vip| self.server.table.get(vip).is_some_and(|(it, _)| it == mac));
+                .filter(|vip| self.server.table.get(vip).is_some_and(|(holder, _)| holder == mac));
             if known.count() != lease.wanted().spec.families.len() {
                 return Err(format!("long after the last fault, an address is missing: {lease:?}"));
             }
@@ -277,15 +277,15 @@ impl World {
         Ok(())
     }
 
-    fn handle(&mut self, happening: Happening) -> Result<(), String> {
+    fn handle(&mut self, event: SimEvent) -> Result<(), String> {
         self.check_addresses()?;
-        match happening {
-            Happening::Fault if self.now < FAULTS_END => self.fault(),
-            Happening::Move(mac, node) => {
+        match event {
+            SimEvent::Fault if self.now < FAULTS_END => self.fault(),
+            SimEvent::Move(mac, node) => {
                 self.services.entry(mac).and_modify(|(_, owner)| *owner = Some(node));
                 self.plan_everywhere();
             }
-            Happening::ToServer(node, mac, message) if self.now >= self.server.away_until => {
+            SimEvent::ToServer(node, mac, message) if self.now >= self.server.away_until => {
                 let Some(reply) = self.server.answer(self.now, mac, &message) else {
                     return Ok(());
                 };
@@ -299,34 +299,34 @@ impl World {
                     server,
                     reply,
                 };
-                for _ in 0..if self.chance.one_in(10) { 2 } else { 1 } {
-                    self.transmit(Happening::ToNode(node, Incoming::Message(reply.clone())));
+                for _ in 0..if self.rng.one_in(10) { 2 } else { 1 } {
+                    self.transmit(SimEvent::ToNode(node, Incoming::Message(reply.clone())));
                 }
             }
-            Happening::ToNode(node, frame) => self.drive(node, Some(Input::Received(1, frame)))?,
-            Happening::Written(record) => {
+            SimEvent::ToNode(node, frame) => self.drive(node, Some(Input::Received(1, frame)))?,
+            SimEvent::Written(record) => {
                 let Some((spec, _)) = self.services.get_mut(&record.mac) else { return Ok(()) };
-                if spec.record.as_ref().map_or(0, |it| it.revision) < record.revision {
+                if spec.record.as_ref().map_or(0, |record| record.revision) < record.revision {
                     spec.record = Some(Arc::new(record));
                     self.plan_everywhere();
                 }
             }
-            Happening::Plan(node) => self.drive(node, Some(self.plan(node)))?,
-            Happening::Timeout(node)
+            SimEvent::Plan(node) => self.drive(node, Some(self.plan(node)))?,
+            SimEvent::Timeout(node)
                 if self
                     .nodes
                     .get(node)
-                    .and_then(|it| it.wakes_at)
-                    .is_some_and(|it| it <= Time::at(self.now)) =>
+                    .and_then(|node| node.wakes_at)
+                    .is_some_and(|wakeup| wakeup <= Time::at(self.now)) =>
             {
                 self.drive(node, None)?;
             }
-            Happening::Delete => {
+            SimEvent::Delete => {
                 self.check_recovery()?;
                 self.services.clear();
                 self.plan_everywhere();
             }
-            Happening::Fault | Happening::ToServer(..) | Happening::Timeout(_) => {}
+            SimEvent::Fault | SimEvent::ToServer(..) | SimEvent::Timeout(_) => {}
         }
         Ok(())
     }
@@ -337,8 +337,8 @@ impl World {
 /// # Errors
 /// The first rule that was broken.
 pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
-    let mut chance = Chance::new(seed);
-    let lease_time = Duration::from_secs(60) + chance.time(Duration::from_secs(200));
+    let mut rng = Rng::new(seed);
+    let lease_time = Duration::from_secs(60) + rng.time(Duration::from_secs(200));
     let services =
         [("a", vec![Family::V4]), ("b", vec![Family::V4, Family::V6])].map(|(uid, families)| {
             let spec = ClientSpec::new(uid, uid.to_owned(), families.into_iter().collect());
@@ -347,7 +347,7 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
                 (
                     ClientSpec {
                         service_uids: vec![uid.to_owned()],
-                        is_mac_preset: chance.one_in(3),
+                        is_mac_preset: rng.one_in(3),
                         ..spec
                     },
                     Some(0),
@@ -358,23 +358,23 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
         now: Duration::ZERO,
         server: ModelServer {
             lease_time,
-            is_authoritative: chance.one_in(2),
+            is_authoritative: rng.one_in(2),
             defect,
             ..ModelServer::default()
         },
-        nodes: (0..NODES).map(|_| Node::new(&mut chance)).collect(),
-        chance,
-        agenda: Agenda::default(),
+        nodes: (0..NODES).map(|_| Node::new(&mut rng)).collect(),
+        rng,
+        queue: EventQueue::default(),
         services: services.into(),
         api_away_until: Duration::ZERO,
     };
-    world.agenda.plan(Duration::ZERO, Happening::Fault);
-    world.agenda.plan(DELETION, Happening::Delete);
-    while let Some((at, happening)) = world.agenda.next(END) {
+    world.queue.plan(Duration::ZERO, SimEvent::Fault);
+    world.queue.plan(DELETION, SimEvent::Delete);
+    while let Some((at, event)) = world.queue.next(END) {
         world.now = at;
-        world.handle(happening).map_err(|sentence| Violation { seed, at, sentence })?;
+        world.handle(event).map_err(|sentence| Violation { seed, at, sentence })?;
     }
-    if world.server.table.is_empty() && world.nodes.iter().all(|it| it.leases.all().is_empty()) {
+    if world.server.table.is_empty() && world.nodes.iter().all(|node| node.leases.all().is_empty()) {
         return Ok(());
     }
     Err(Violation {

@@ -1,7 +1,7 @@
 //! Candidates for one Lease against a modelled API server, on a clock that is a counter. One seed, one run.
 //!
 //! ```text
-//!  seed --> Chance --> delays, losses, refusals, pauses, outages
+//!  seed --> Rng --> delays, losses, refusals, pauses, outages
 //!                          |
 //!  LeaseElection x 2..5 <--+--> Store (compare-and-swap on one object)
 //! ```
@@ -11,16 +11,16 @@
 
 use super::Violation;
 use super::candidate::{ANNOUNCER, Candidate, Wire};
-use super::event_queue::Agenda;
+use super::event_queue::EventQueue;
 use super::lease_store::LeaseStore;
-use super::rng::Chance;
+use super::rng::Rng;
 use std::time::Duration;
 
 /// Faults stop after this long.
-const TROUBLE: Duration = Duration::from_secs(60);
+const FAULT_PERIOD: Duration = Duration::from_secs(60);
 /// After that somebody leads within this: a Lease that was just taken by one who is gone runs out, everybody's requests
 /// that are under way come back, and the next attempt is made.
-const PEACE: Duration = Duration::from_secs(30);
+const QUIET_PERIOD: Duration = Duration::from_secs(30);
 
 /// What a run was like.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,8 +53,8 @@ enum SimEvent {
 struct Run {
     seed: u64,
     now: Duration,
-    agenda: Agenda<SimEvent>,
-    chance: Chance,
+    queue: EventQueue<SimEvent>,
+    rng: Rng,
     store: LeaseStore,
     candidates: Vec<Candidate>,
     terms: usize,
@@ -66,25 +66,25 @@ struct Run {
 /// # Errors
 /// Something happened that must not.
 pub fn run(seed: u64) -> Result<Outcome, Violation> {
-    let mut chance = Chance::new(seed);
-    let count = chance.between(2, 5);
+    let mut rng = Rng::new(seed);
+    let count = rng.between(2, 5);
     // A node's name is its identity, the same in all lives.
     let candidates =
         (0..count).map(|number| Candidate::new(format!("n{number}"), ANNOUNCER)).collect();
-    let store = LeaseStore::new(&mut chance, TROUBLE);
+    let store = LeaseStore::new(&mut rng, FAULT_PERIOD);
     let mut run = Run {
         seed,
         now: Duration::ZERO,
-        agenda: Agenda::default(),
-        chance,
+        queue: EventQueue::default(),
+        rng,
         store,
         candidates,
         terms: 0,
         requests: 0,
     };
     run.make_plans();
-    run.play(TROUBLE)?;
-    run.play(TROUBLE + PEACE)?;
+    run.play(FAULT_PERIOD)?;
+    run.play(FAULT_PERIOD + QUIET_PERIOD)?;
     run.check_peace()?;
     Ok(Outcome { candidates: run.candidates.len(), terms: run.terms, requests: run.requests })
 }
@@ -93,15 +93,15 @@ impl Run {
     /// Starts everybody, and decides what happens to whom.
     fn make_plans(&mut self) {
         for who in 0..self.candidates.len() {
-            let start = self.chance.time(Duration::from_secs(3));
+            let start = self.rng.time(Duration::from_secs(3));
             self.plan(start, SimEvent::Restart(who));
-            for _ in 0..self.chance.between(0, 3) {
-                let at = self.chance.time(TROUBLE);
-                let what = match self.chance.between(0, 2) {
+            for _ in 0..self.rng.between(0, 3) {
+                let at = self.rng.time(FAULT_PERIOD);
+                let what = match self.rng.between(0, 2) {
                     0 => SimEvent::Restart(who),
                     1 => SimEvent::Pause(
                         who,
-                        self.chance.time(Duration::from_secs(15)).min(TROUBLE.saturating_sub(at)),
+                        self.rng.time(Duration::from_secs(15)).min(FAULT_PERIOD.saturating_sub(at)),
                     ),
                     _ => SimEvent::Resign(who),
                 };
@@ -111,11 +111,11 @@ impl Run {
     }
 
     fn plan(&mut self, at: Duration, what: SimEvent) {
-        self.agenda.plan(at, what);
+        self.queue.plan(at, what);
     }
 
     fn play(&mut self, until: Duration) -> Result<(), Violation> {
-        while let Some((at, what)) = self.agenda.next(until) {
+        while let Some((at, what)) = self.queue.next(until) {
             // Leadership only ends by itself between two appointments, so looking at them is looking always.
             self.now = at;
             self.happen(what)?;
@@ -206,15 +206,15 @@ impl Run {
     /// A request is done, or lost before it is; then its answer comes back, or is lost.
     fn arrives(&mut self, who: usize, wire: Wire) -> Result<(), Violation> {
         self.requests = self.requests.saturating_add(1);
-        let troubled = self.now < TROUBLE;
+        let troubled = self.now < FAULT_PERIOD;
         let serial = wire.serial;
-        let lost = troubled && self.chance.one_in(12);
+        let lost = troubled && self.rng.one_in(12);
         let answer = if lost || self.store.is_away(self.now) {
             types::leader_election::LeaseInput::Failed
         } else {
             self.store.answer(&wire).map_err(|sentence| self.violation(sentence))?
         };
-        let lost_on_the_way_back = troubled && self.chance.one_in(12);
+        let lost_on_the_way_back = troubled && self.rng.one_in(12);
         let answer =
             if lost_on_the_way_back { types::leader_election::LeaseInput::Failed } else { answer };
         let delay = self.delay();
@@ -224,12 +224,12 @@ impl Run {
 
     /// Mostly a few milliseconds; while faults last also seconds.
     fn delay(&mut self) -> Duration {
-        let longest = match (self.now < TROUBLE, self.chance.between(0, 9)) {
+        let longest = match (self.now < FAULT_PERIOD, self.rng.between(0, 9)) {
             (true, 0) => Duration::from_secs(8),
             (true, 1 | 2) => Duration::from_secs(1),
             _ => Duration::from_millis(20),
         };
-        self.chance.time(longest)
+        self.rng.time(longest)
     }
 
     /// Two must never lead at the same moment.
@@ -246,7 +246,7 @@ impl Run {
         let takes_part = self.candidates.iter().any(Candidate::takes_part);
         let leads = self.candidates.iter().any(|candidate| candidate.leads(self.now));
         if takes_part && !leads {
-            return Err(self.violation(format!("nobody leads, {PEACE:?} after the last fault")));
+            return Err(self.violation(format!("nobody leads, {QUIET_PERIOD:?} after the last fault")));
         }
         Ok(())
     }

@@ -5,8 +5,8 @@
 //! After each step a packet of each connection is sent to the owner, and has to reach the node that knows it.
 
 use crate::Violation;
-use crate::event_queue::Agenda;
-use crate::rng::Chance;
+use crate::event_queue::EventQueue;
+use crate::rng::Rng;
 use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::ttl_limits;
 use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
@@ -67,11 +67,11 @@ struct Node {
 
 struct Run {
     seed: u64,
-    chance: Chance,
+    rng: Rng,
     now: Duration,
     vip: Vip,
     nodes: BTreeMap<Ipv4Addr, Node>,
-    hellos: Agenda<(Ipv4Addr, Hello)>,
+    hellos: EventQueue<(Ipv4Addr, Hello)>,
     owner: Ipv4Addr,
     successor: Option<Ipv4Addr>,
     /// One of so many frames is lost.
@@ -107,17 +107,17 @@ pub fn run(seed: u64, ending: Ending) -> Result<u64, Violation> {
                 .map(|()| run.forwarded);
         }
         Ending::TableLost => {
-            run.nodes.entry(run.owner).and_modify(|it| it.table = Arc::default());
+            run.nodes.entry(run.owner).and_modify(|node| node.table = Arc::default());
             return run.send_packets().map(|()| run.forwarded);
         }
-        Ending::Closed => run.nodes.values_mut().for_each(|it| it.has_connections = false),
+        Ending::Closed => run.nodes.values_mut().for_each(|node| node.has_connections = false),
         Ending::DayPassed => run.pass_a_day()?,
     }
     let end = run.now + CLEANUP_TIME;
     while run.now < end {
         run.step(STEP);
     }
-    let is_clean = run.nodes.values().all(|it| !it.table.has_family(Family::V4));
+    let is_clean = run.nodes.values().all(|node| !node.table.has_family(Family::V4));
     run.ensure(is_clean, "a table is left").map(|()| run.forwarded)
 }
 
@@ -127,13 +127,13 @@ fn sender(ip: Ipv4Addr) -> Sender {
 
 impl Run {
     fn new(seed: u64) -> Result<Self, Violation> {
-        let mut chance = Chance::new(seed);
-        let count = chance.between(2, MAX_RING_NODES.into());
+        let mut rng = Rng::new(seed);
+        let count = rng.between(2, MAX_RING_NODES.into());
         let vip = Vip::new([192, 0, 2, 100].into());
         let mut run = Self {
             seed,
-            loss: if chance.one_in(2) { 10 } else { u64::MAX },
-            chance,
+            loss: if rng.one_in(2) { 10 } else { u64::MAX },
+            rng,
             now: Duration::ZERO,
             vip: vip.map_err(|error| Violation {
                 seed,
@@ -141,7 +141,7 @@ impl Run {
                 sentence: error.to_string(),
             })?,
             nodes: BTreeMap::new(),
-            hellos: Agenda::default(),
+            hellos: EventQueue::default(),
             owner: Ipv4Addr::new(192, 0, 2, 1),
             successor: None,
             is_filtered: false,
@@ -162,7 +162,7 @@ impl Run {
 
     /// Starts a process, which finds the table and the connections of the one before it.
     fn start(&mut self, ip: Ipv4Addr) {
-        let before = self.nodes.remove(&ip).map(|it| (it.table, it.has_connections));
+        let before = self.nodes.remove(&ip).map(|node| (node.table, node.has_connections));
         let (table, has_connections) = before.unwrap_or_default();
         let group = VipGroup {
             name: GroupName("services".to_owned()),
@@ -196,13 +196,13 @@ impl Run {
     }
 
     fn other_node(&mut self) -> Ipv4Addr {
-        let index = self.chance.between(0, self.nodes.len() - 2);
+        let index = self.rng.between(0, self.nodes.len() - 2);
         self.nodes.keys().copied().filter(|ip| *ip != self.owner).nth(index).unwrap_or(self.owner)
     }
 
     fn hand_over(&mut self) -> Result<(), Violation> {
         self.play(Duration::from_millis(500))?;
-        self.nodes.entry(self.owner).and_modify(|it| it.has_connections = true);
+        self.nodes.entry(self.owner).and_modify(|node| node.has_connections = true);
         self.successor = Some(self.other_node());
         while self.successor.is_some() {
             self.play(STEP)?;
@@ -212,13 +212,13 @@ impl Run {
 
     /// Moves the address, restarts some processes, or closes the connections of a node.
     fn act(&mut self) -> Result<(), Violation> {
-        let pause = self.chance.time(Duration::from_secs(3));
-        match self.chance.between(0, 3) {
+        let pause = self.rng.time(Duration::from_secs(3));
+        match self.rng.between(0, 3) {
             0 => {
                 let ended: Vec<_> =
-                    self.nodes.keys().copied().filter(|_| self.chance.one_in(2)).collect();
+                    self.nodes.keys().copied().filter(|_| self.rng.one_in(2)).collect();
                 for ip in &ended {
-                    self.nodes.entry(*ip).and_modify(|it| it.process = None);
+                    self.nodes.entry(*ip).and_modify(|node| node.process = None);
                 }
                 for ip in ended {
                     self.play(pause / 4)?;
@@ -228,7 +228,7 @@ impl Run {
             }
             1 => {
                 let ip = self.other_node();
-                self.nodes.entry(ip).and_modify(|it| it.has_connections = false);
+                self.nodes.entry(ip).and_modify(|node| node.has_connections = false);
                 self.play(pause)
             }
             _ => self.hand_over(),
@@ -263,7 +263,7 @@ impl Run {
         self.now += time;
         let mut new_owner = None;
         while let Some((_, (to, hello))) = self.hellos.next(self.now) {
-            let Some(process) = self.nodes.get_mut(&to).and_then(|it| it.process.as_mut()) else {
+            let Some(process) = self.nodes.get_mut(&to).and_then(|node| node.process.as_mut()) else {
                 continue;
             };
             process.handle_hello(Time::at(self.now), &hello, MacAddress::new([2; 6]));
@@ -289,7 +289,7 @@ impl Run {
         for output in is_due.then(|| process.handle_timeout(now)).into_iter().flatten() {
             match output {
                 Output::SendHello => node.hello_at = self.now,
-                Output::SendProbe { ip, .. } if !self.chance.one_in(self.loss) => {
+                Output::SendProbe { ip, .. } if !self.rng.one_in(self.loss) => {
                     process.handle_input(now, Input::NeighborReceived(ip));
                 }
                 Output::Report(_) => self.is_turned_off = true,
@@ -297,7 +297,7 @@ impl Run {
             }
         }
         let Some(rules) = process.rules() else { return };
-        let installs = !Arc::ptr_eq(rules, &node.table) && (takes_over || self.chance.one_in(2));
+        let installs = !Arc::ptr_eq(rules, &node.table) && (takes_over || self.rng.one_in(2));
         if installs {
             node.table = Arc::clone(rules);
             (node.state.buckets, node.state.installed_at) = (rules.buckets, now);
@@ -314,7 +314,7 @@ impl Run {
     }
 
     fn send_hello(&mut self, ip: Ipv4Addr) {
-        let Some(node) = self.nodes.get_mut(&ip).filter(|it| self.now >= it.hello_at) else {
+        let Some(node) = self.nodes.get_mut(&ip).filter(|node| self.now >= node.hello_at) else {
             return;
         };
         let Some(process) = &mut node.process else { return };
@@ -347,18 +347,18 @@ impl Run {
         };
         process.complete_hello(Time::at(self.now), &mut hello, true);
         for to in self.nodes.keys().filter(|to| **to != ip) {
-            if !self.chance.one_in(self.loss) {
-                self.hellos.plan(self.now + self.chance.time(STEP * 2), (*to, hello.clone()));
+            if !self.rng.one_in(self.loss) {
+                self.hellos.plan(self.now + self.rng.time(STEP * 2), (*to, hello.clone()));
             }
         }
     }
 
     fn send_packets(&mut self) -> Result<(), Violation> {
-        let connected = self.nodes.iter().filter(|(_, it)| it.has_connections).map(|(ip, _)| *ip);
+        let connected = self.nodes.iter().filter(|(_, node)| node.has_connections).map(|(ip, _)| *ip);
         for target in connected.collect::<Vec<_>>() {
             if self.forward(target).is_none() && !self.is_filtered {
                 let tables: Vec<_> =
-                    self.nodes.iter().map(|(ip, it)| (ip, it.table.next_hops.keys())).collect();
+                    self.nodes.iter().map(|(ip, node)| (ip, node.table.next_hops.keys())).collect();
                 return self
                     .ensure(false, &format!("no way from {} to {target}: {tables:?}", self.owner));
             }

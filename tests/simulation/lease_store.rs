@@ -1,7 +1,7 @@
 //! The API server as far as one Lease is concerned: compare-and-swap on one object, and outages.
 
 use super::candidate::Wire;
-use super::rng::Chance;
+use super::rng::Rng;
 use std::time::Duration;
 use types::kubernetes::ResourceVersion;
 use types::leader_election::{HolderUpdate, LeaseInput, LeaseOutput, LeaseRecord};
@@ -17,10 +17,10 @@ pub struct LeaseStore {
 impl LeaseStore {
     /// An empty store that is away now and then before `trouble` ends.
     #[must_use]
-    pub fn new(chance: &mut Chance, trouble: Duration) -> Self {
-        let outages = (0..chance.between(0, 2)).map(|_| {
-            let from = chance.time(trouble);
-            (from, (from + chance.time(Duration::from_secs(12))).min(trouble))
+    pub fn new(rng: &mut Rng, trouble: Duration) -> Self {
+        let outages = (0..rng.between(0, 2)).map(|_| {
+            let from = rng.time(trouble);
+            (from, (from + rng.time(Duration::from_secs(12))).min(trouble))
         });
         Self { lease: None, writes: 0, outages: outages.collect() }
     }

@@ -1,9 +1,9 @@
 //! Programs against a modelled API server, on a clock that is a counter. One seed, one run.
 //!
 //! ```text
-//!  seed --> Chance --> delays, losses, refusals, pauses, outages
+//!  seed --> Rng --> delays, losses, refusals, pauses, outages
 //!                          |
-//!  Agenda --> what happens next --> the real machines and the real world --> what they want --> Agenda
+//!  EventQueue --> what happens next --> the real machines and the real world --> what they want --> EventQueue
 //! ```
 //!
 //! [`election`]: candidates for one Lease. [`allocation`]: cloud providers that are elected, watch, and give addresses.

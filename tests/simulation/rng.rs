@@ -4,11 +4,11 @@ use std::time::Duration;
 
 /// A source of such numbers.
 #[derive(Debug, Clone)]
-pub struct Chance {
+pub struct Rng {
     state: u64,
 }
 
-impl Chance {
+impl Rng {
     /// The source that `seed` stands for.
     #[must_use]
     pub const fn new(seed: u64) -> Self {

@@ -104,10 +104,10 @@ fn lease_election_is_deterministic() -> Result<()> {
 }
 
 #[test]
-fn no_address_is_ever_given_to_two_that_may_not_share_it_and_none_is_lost() -> Result<()> {
+fn allocation_never_duplicates_or_loses_an_address() -> Result<()> {
     if let Some(seed) = number("SEED")? {
-        let (story, outcome) = allocation::tell(seed, Circumstances::USUAL);
-        println!("{}\nseed {seed}: {:?}", story.join("\n"), outcome?);
+        let (trace, outcome) = allocation::tell(seed, Circumstances::USUAL);
+        println!("{}\nseed {seed}: {:?}", trace.join("\n"), outcome?);
         return Ok(());
     }
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
@@ -123,10 +123,10 @@ fn no_address_is_ever_given_to_two_that_may_not_share_it_and_none_is_lost() -> R
 }
 
 #[test]
-fn an_address_given_twice_is_noticed() {
+fn checker_notices_duplicate_allocation() {
     let careless = [
         Circumstances { compares: false, ..Circumstances::USUAL },
-        Circumstances { compares: false, asks: false, ..Circumstances::USUAL },
+        Circumstances { compares: false, checks_leadership: false, ..Circumstances::USUAL },
     ];
     for circumstances in careless {
         let noticed = (0..300).any(|seed| allocation::run(seed, circumstances).is_err());
@@ -135,7 +135,7 @@ fn an_address_given_twice_is_noticed() {
 }
 
 #[test]
-fn a_seed_always_plays_the_same_allocation() -> Result<()> {
+fn allocation_is_deterministic() -> Result<()> {
     for seed in [0, 1, 4711] {
         assert_eq!(
             allocation::run(seed, Circumstances::USUAL)?,
@@ -212,7 +212,7 @@ fn raft_gaps_and_overlaps_stay_within_bounds() -> Result<()> {
 }
 
 #[test]
-fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Result<()> {
+fn connections_survive_moves_and_restarts() -> Result<()> {
     let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / FORWARDING_SHARE;
     for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
         let ending = match seed % 50 {
@@ -227,14 +227,14 @@ fn no_connection_breaks_while_its_address_moves_and_processes_restart() -> Resul
 }
 
 #[test]
-fn no_address_is_used_without_a_dhcp_lease_and_no_lease_is_left() -> Result<()> {
+fn dhcp_addresses_are_always_leased_and_no_lease_leaks() -> Result<()> {
     let all = 0..2 * number("SIMULATION_SEEDS")?.unwrap_or(RUNS);
     let mut seeds = number("SEED")?.map_or(all, |seed| seed..seed + 1);
     Ok(seeds.try_for_each(|seed| dhcp::run(seed, None))?)
 }
 
 #[test]
-fn a_dhcp_lease_that_is_too_short_or_left_is_noticed() {
+fn checker_notices_short_or_leaked_dhcp_lease() {
     for (defect, text) in
         [(Defect::ShortLeases, "without a lease"), (Defect::NoRelease, "leases are left")]
     {
@@ -243,7 +243,7 @@ fn a_dhcp_lease_that_is_too_short_or_left_is_noticed() {
 }
 
 #[test]
-fn a_broken_connection_is_noticed() {
+fn checker_notices_broken_connection() {
     assert!((0..10).all(|seed| forwarding::run(seed, Ending::TableLost).is_err()));
 }
 
@@ -280,7 +280,7 @@ fn segment_is_deterministic() -> Result<()> {
 }
 
 #[test]
-fn an_address_has_one_owner_whatever_becomes_of_the_service_kubernetes() -> Result<()> {
+fn address_has_one_owner_when_kubernetes_service_changes() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         println!("seed {seed}: {:?}", cluster_id::run(seed, true)?);
         return Ok(());
@@ -296,16 +296,16 @@ fn an_address_has_one_owner_whatever_becomes_of_the_service_kubernetes() -> Resu
 }
 
 #[test]
-fn nodes_that_follow_the_service_kubernetes_are_noticed() {
+fn checker_notices_cluster_id_following_kubernetes_service() {
     assert!((0..50).any(|seed| cluster_id::run(seed, false).is_err()));
 }
 
 #[test]
-fn a_neighbours_table_is_what_is_wanted_and_never_lacks_what_always_was() -> Result<()> {
+fn bgp_neighbor_table_converges_and_keeps_stable_routes() -> Result<()> {
     let usual = bgp::Circumstances::USUAL;
     if let Some(seed) = number("SEED")? {
-        let (story, outcome) = bgp::tell(seed, usual);
-        println!("{}", story.join("\n"));
+        let (trace, outcome) = bgp::tell(seed, usual);
+        println!("{}", trace.join("\n"));
         println!("seed {seed}: {:?}", outcome?);
         return Ok(());
     }
@@ -320,13 +320,13 @@ fn a_neighbours_table_is_what_is_wanted_and_never_lacks_what_always_was() -> Res
 }
 
 #[test]
-fn a_route_that_a_neighbour_forgets_is_noticed() {
-    let hasty = bgp::Circumstances { patient: false };
+fn checker_notices_lost_bgp_route() {
+    let hasty = bgp::Circumstances { defers_end_of_rib: false };
     assert!((0..300).any(|seed| bgp::run(seed, hasty).is_err()));
 }
 
 #[test]
-fn a_seed_always_plays_the_same_sessions() -> Result<()> {
+fn bgp_is_deterministic() -> Result<()> {
     for seed in [0, 1, 4711] {
         let usual = bgp::Circumstances::USUAL;
         assert_eq!(bgp::run(seed, usual)?, bgp::run(seed, usual)?);
@@ -335,7 +335,7 @@ fn a_seed_always_plays_the_same_sessions() -> Result<()> {
 }
 
 #[test]
-fn no_cloud_address_is_leaked_doubled_or_left_on_a_dead_device() -> Result<()> {
+fn cloud_address_is_never_leaked_doubled_or_left_on_dead_device() -> Result<()> {
     if let Some(seed) = number("SEED")? {
         let (trace, outcome) = cloud::tell(seed, cloud::Circumstances::USUAL);
         println!("{}", trace.join("\n"));
@@ -361,7 +361,7 @@ fn no_cloud_address_is_leaked_doubled_or_left_on_a_dead_device() -> Result<()> {
 }
 
 #[test]
-fn a_second_reservation_and_an_address_on_the_wrong_device_are_noticed() {
+fn checker_notices_duplicate_reservation_and_wrong_device() {
     let usual = cloud::Circumstances::USUAL;
     let careless = [
         (
@@ -372,7 +372,7 @@ fn a_second_reservation_and_an_address_on_the_wrong_device_are_noticed() {
     ];
     for (circumstances, expected) in careless {
         let is_noticed =
-            |seed| cloud::run(seed, circumstances).is_err_and(|it| it.sentence.contains(expected));
+            |seed| cloud::run(seed, circumstances).is_err_and(|violation| violation.sentence.contains(expected));
         assert!((0..1000).any(is_noticed), "{circumstances:?}");
     }
 }

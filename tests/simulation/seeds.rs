@@ -17,7 +17,7 @@ use std::thread::{self, ScopedJoinHandle};
 use std::time::Instant;
 
 /// What is played between two notes of the progress.
-const PORTION: u64 = 2_000;
+const BATCH_SIZE: u64 = 2_000;
 
 /// Plays one seed.
 type Simulation = fn(u64) -> Result<(), Violation>;
@@ -49,7 +49,7 @@ fn main() -> Result<()> {
     let again: BTreeSet<u64> = failed_before.into_iter().map(|(seed, _)| seed).collect();
     let mut failures = play_all(&Vec::from_iter(again))?;
     while done < count {
-        let (start, end) = (Instant::now(), count.min(done.saturating_add(PORTION)));
+        let (start, end) = (Instant::now(), count.min(done.saturating_add(BATCH_SIZE)));
         let new = play_all(&Vec::from_iter(done..end))?;
         new.iter().for_each(|(_, failure)| println!("{failure}"));
         println!(

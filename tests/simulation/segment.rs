@@ -43,8 +43,8 @@ pub use bounds_table::bounds_table;
 pub use output_hash::output_hash;
 
 use super::Violation;
-use super::event_queue::Agenda;
-use super::rng::Chance;
+use super::event_queue::EventQueue;
+use super::rng::Rng;
 use announcer_core::model::hello::Hello;
 use api::{Api, Claim};
 use host::Node;
@@ -56,7 +56,7 @@ use std::hash::DefaultHasher;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
-use time_limits::LOOK;
+use time_limits::SAMPLE_INTERVAL;
 use types::kubernetes::NodeName;
 
 /// What is taken for granted about everything outside of the machine; each can be taken away to see what breaks.
@@ -215,8 +215,8 @@ struct Run {
     seed: u64,
     circumstances: Circumstances,
     now: Duration,
-    agenda: Agenda<SimEvent>,
-    chance: Chance,
+    queue: EventQueue<SimEvent>,
+    rng: Rng,
     scene: Scenario,
     network: Network,
     /// Frames in a thousand that are lost at random now.
@@ -233,11 +233,11 @@ struct Run {
     /// How often the repeated fault has happened.
     repeated: usize,
     /// How much longer peace takes to come, because of what is remembered.
-    patience: Duration,
+    extra_settle_time: Duration,
     outcome: Outcome,
     /// What has gone wrong first.
     found: Option<Violation>,
-    diary: Option<Vec<String>>,
+    trace: Option<Vec<String>>,
     /// Set only by [`output_hash`].
     hasher: Option<DefaultHasher>,
 }
@@ -254,19 +254,19 @@ pub fn run(seed: u64, circumstances: Circumstances) -> Result<Outcome, Violation
 pub fn tell(seed: u64, circumstances: Circumstances) -> (Vec<String>, Result<Outcome, Violation>) {
     let mut run = Run::new(seed, circumstances, Some(Vec::new()));
     let result = run.play_all();
-    (run.diary.unwrap_or_default(), result)
+    (run.trace.unwrap_or_default(), result)
 }
 
 impl Run {
-    fn new(seed: u64, circumstances: Circumstances, diary: Option<Vec<String>>) -> Self {
-        let mut chance = Chance::new(seed);
+    fn new(seed: u64, circumstances: Circumstances, trace: Option<Vec<String>>) -> Self {
+        let mut rng = Rng::new(seed);
         let scene = match circumstances.records {
-            Records::Leases => Scenario::new(&mut chance),
-            Records::Raft => Scenario::new(&mut chance).without_cluster(),
+            Records::Leases => Scenario::new(&mut rng),
+            Records::Raft => Scenario::new(&mut rng).without_cluster(),
         };
         let scene = match circumstances.faults {
             FaultMix::All => scene,
-            FaultMix::Restarts => scene.with_restarts(&mut chance),
+            FaultMix::Restarts => scene.with_restarts(&mut rng),
         };
         let name = |who: usize| NodeName(format!("n{who}"));
         let mut nodes: Vec<_> = scene
@@ -287,8 +287,8 @@ impl Run {
             seed,
             circumstances,
             now: Duration::ZERO,
-            agenda: Agenda::default(),
-            chance,
+            queue: EventQueue::default(),
+            rng,
             network: Network::default(),
             loss: scene.loss,
             nodes,
@@ -300,10 +300,10 @@ impl Run {
             scene,
             cloned_at: None,
             repeated: 0,
-            patience: Duration::ZERO,
+            extra_settle_time: Duration::ZERO,
             outcome: Outcome::default(),
             found: None,
-            diary,
+            trace,
             hasher: None,
         }
     }
@@ -314,22 +314,22 @@ impl Run {
         self.change();
         let dawn = if self.scene.plot == FaultPlan::Even { 3_000 } else { 300 };
         for who in 0..self.scene.nodes {
-            let delay = ms_between(&mut self.chance, 0, dawn);
+            let delay = ms_between(&mut self.rng, 0, dawn);
             self.plan(delay, SimEvent::PowersOn(who));
             self.plan(delay, SimEvent::Renews(who));
         }
         self.plan(ms(1), SimEvent::OthersSpeak);
-        self.plan(LOOK, SimEvent::Look);
+        self.plan(SAMPLE_INTERVAL, SimEvent::Look);
         let (begin, end) = self.scene.trouble;
         self.play(begin)?;
         match self.scene.plot {
             FaultPlan::Trouble => {
                 for _ in 0..self.scene.faults {
-                    let delay = self.chance.time(end.saturating_sub(begin));
+                    let delay = self.rng.time(end.saturating_sub(begin));
                     self.plan(delay, SimEvent::Fault);
                 }
             }
-            FaultPlan::Cut => self.plan(self.chance.clone().time(ms(300)), SimEvent::Cut),
+            FaultPlan::Cut => self.plan(self.rng.clone().time(ms(300)), SimEvent::Cut),
             FaultPlan::Repeating => self.plan(ms(1), SimEvent::Repeats),
             FaultPlan::Calm | FaultPlan::Even => {}
         }
@@ -342,7 +342,7 @@ impl Run {
     }
 
     fn plan(&mut self, delay: Duration, what: SimEvent) {
-        self.agenda.plan(self.now + delay, what);
+        self.queue.plan(self.now + delay, what);
     }
 
     /// Whether faults still happen.
@@ -356,7 +356,7 @@ impl Run {
     }
 
     fn play(&mut self, until: Duration) -> Result<(), Violation> {
-        while let Some((at, what)) = self.agenda.next(until) {
+        while let Some((at, what)) = self.queue.next(until) {
             self.now = at;
             self.happen(what);
             if let Some(violation) = self.found.take() {
@@ -385,7 +385,7 @@ impl Run {
             SimEvent::OthersSpeak => self.others_speak(),
             SimEvent::Look => {
                 self.look();
-                self.plan(LOOK, SimEvent::Look);
+                self.plan(SAMPLE_INTERVAL, SimEvent::Look);
             }
             fault => self.disturb(fault),
         }
@@ -451,8 +451,8 @@ impl Run {
     /// Writes down what happens, for a person who reads the story of the run.
     fn note(&mut self, sentence: impl FnOnce() -> String) {
         let now = self.now;
-        if let Some(diary) = &mut self.diary {
-            diary.push(format!("{:>10.4}  {}", now.as_secs_f64(), sentence()));
+        if let Some(trace) = &mut self.trace {
+            trace.push(format!("{:>10.4}  {}", now.as_secs_f64(), sentence()));
         }
     }
 }

@@ -183,7 +183,7 @@ fn texts(value: &Value, pointer: &str) -> Vec<String> {
 fn binds(object: &Value, service_account: &str) -> bool {
     let subjects = object.get("subjects").and_then(Value::as_array).into_iter().flatten();
     text(object, "/kind").ends_with("RoleBinding")
-        && subjects.into_iter().any(|it| text(it, "/name") == service_account)
+        && subjects.into_iter().any(|subject| text(subject, "/name") == service_account)
 }
 
 fn granted_by(binding: &Value, objects: &[Value]) -> Vec<Grant> {

@@ -210,7 +210,7 @@ impl<D: Double> CloudServer<D> {
     ) -> Result<String> {
         let what = format!("{address} on another server than {former:?}");
         self.until(&what, deadline, |state| {
-            state.double.server_of(address).filter(|it| it != former)
+            state.double.server_of(address).filter(|server| server != former)
         })
         .await
     }
@@ -250,7 +250,7 @@ impl<D: Double> Handler<D> {
         let response = {
             let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
             let position = state.faults.iter().position(|(method, _)| *method == call.method);
-            let response = match position.map(|it| state.faults.remove(it).1) {
+            let response = match position.map(|index| state.faults.remove(index).1) {
                 Some(fault) => fault.apply(&mut state.double, &call),
                 None => Some(state.double.handle(&call)),
             };

@@ -44,7 +44,7 @@ impl DhcpServer {
         command
             .envs(["KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"].map(|name| (name, self.folder.path())));
         let mut process = Running::start(command)?;
-        process.line(0, |it| it.contains(ready).then_some(()), ready, SOON).await?;
+        process.line(0, |line| line.contains(ready).then_some(()), ready, SOON).await?;
         self.processes.push(process);
         Ok(())
     }
@@ -110,7 +110,7 @@ impl DhcpServer {
             (6, "subnet6 fd98:18::/64 { range6 fd98:18::d:100 fd98:18::d:120; }"),
         ] {
             let times = ["min", "default", "max"]
-                .map(|it| format!("{it}-lease-time {SHORT_LEASE};\n"))
+                .map(|kind| format!("{kind}-lease-time {SHORT_LEASE};\n"))
                 .concat();
             server.write(
                 &format!("config{family}"),
@@ -135,7 +135,7 @@ impl DhcpServer {
     pub fn count(&self, words: &[&str]) -> usize {
         self.log()
             .iter()
-            .filter(|line| words.iter().all(|it| line.to_lowercase().contains(&it.to_lowercase())))
+            .filter(|line| words.iter().all(|word| line.to_lowercase().contains(&word.to_lowercase())))
             .count()
     }
 

@@ -78,14 +78,14 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_read_line_by_line_and_lines_that_go_on_as_one() {
+    fn blocks_are_split_into_lines_and_continuations_joined() {
         let text = "Words.\n\n    first  --flag   # why\n    second \\\n      --more   # and\n\n```sh\nthird\n```\n";
         let expected = ["first --flag", "second --more", "third"];
         assert_eq!(said(text), expected.map(|command| (command.to_owned(), false)));
     }
 
     #[test]
-    fn a_block_of_another_language_has_no_commands() {
+    fn non_shell_block_has_no_commands() {
         assert_eq!(
             said("```frr\nrouter bgp 65000\n```\n\n    first\n"),
             [("first".to_owned(), false)]
@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_shown_is_no_command() {
+    fn shown_output_is_no_command() {
         let text = "Words.\n\n    $ first\n    A  B\n\n    c  d\n    $ second \\\n      --more\n    e\n\nWords.\n\n    third\n";
         let expected = ["first", "second --more", "third"];
         assert_eq!(said(text), expected.map(|command| (command.to_owned(), false)));
     }
 
     #[test]
-    fn a_comment_or_the_paragraph_before_says_that_something_is_not_run() {
+    fn comment_or_preceding_paragraph_marks_command_as_not_run() {
         let text = "One.\n\n    a      # not run\n    b\n\nThose are not\nrun here:\n\n    c\n\nTwo.\n\n    d\n";
         let expected = [("a", true), ("b", false), ("c", true), ("d", false)];
         assert_eq!(said(text), expected.map(|(command, not_run)| (command.to_owned(), not_run)));

@@ -104,7 +104,7 @@ pub fn node_of(address: IpAddr) -> Option<&'static str> {
     (11_u8..)
         .zip(NODES)
         .find(|(number, _)| address == ipv4(*number) || address == ipv6(u16::from(*number)))
-        .map(|it| it.1)
+        .map(|entry| entry.1)
 }
 
 /// The IPv4 address with this last number on the segment.

@@ -54,8 +54,8 @@ impl Verdict {
     #[must_use]
     pub fn told(&self) -> String {
         let gaps = self.gaps.iter().map(|(address, gap)| format!("{address} {}", written(*gap)));
-        let visits = self.visits.iter().map(|(address, it)| {
-            let (gap, failed, broken) = (written(it.gap), it.failed, it.broken);
+        let visits = self.visits.iter().map(|(address, visits)| {
+            let (gap, failed, broken) = (written(visits.gap), visits.failed, visits.broken);
             format!("{address} {gap}, {failed} failed, {broken} broke")
         });
         let list = |all: Vec<String>| all.join("; ");

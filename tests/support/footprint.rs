@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_proc_says_is_understood() {
+    fn proc_files_are_parsed() {
         assert_eq!(node_in("0::/kvb/n2/kubepods/pod1/abc\n", "kvb").as_deref(), Some("n2"));
         assert_eq!(node_in("0::/kvbb/n2/kubepods/pod1/abc\n", "kvb"), None);
         assert_eq!(node_in("0::/user.slice\n", "kvb"), None);

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_may_stand_at_three_places_of_one_service_and_at_none_of_another() {
+    fn address_may_repeat_within_a_service_but_not_across_services() {
         let one = service("one", "198.18.0.1", "198.18.0.1", "198.18.0.1");
         let two = service("two", "198.18.0.2", "198.18.0.2", "198.18.0.2");
         nothing_is_held_twice(&[one.clone(), two]).unwrap();

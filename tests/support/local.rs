@@ -12,7 +12,7 @@ use tokio::process::Command;
 /// Names the folder with the programs under test, if that is not the one of `make test`.
 const FOLDER: &str = "KUBE_VIP_BIN_DIR";
 
-/// The variables of an announcer of Services by ARP, with kube-vip's own patience (5, 3 and 1 s).
+/// The variables of an announcer of Services by ARP, with kube-vip's own Lease timings (5, 3 and 1 s).
 pub const ANNOUNCER_SETTINGS: [(&str, &str); 8] = [
     ("vip_arp", "true"),
     ("svc_enable", "true"),

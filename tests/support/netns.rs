@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// How long anything that must happen may take on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
@@ -288,9 +288,9 @@ impl Capture {
         Self { child, lines, ahead: None }
     }
 
-    /// The next frame; `None` when `patience` runs out first.
-    pub fn next(&mut self, patience: Duration) -> Option<Frame> {
-        let end = Instant::now() + patience;
+    /// The next frame; `None` when `timeout` runs out first.
+    pub fn next(&mut self, timeout: Duration) -> Option<Frame> {
+        let end = Instant::now() + timeout;
         let mut first = self.ahead.take().or_else(|| self.line(end))?;
         // Lines that are set in belong to the frame before them.
         while first.starts_with(char::is_whitespace) {
@@ -317,7 +317,7 @@ impl Capture {
 
     /// The next frame, which must come.
     pub fn expect(&mut self) -> Frame {
-        self.next(PATIENCE).unwrap_or_else(|| panic!("tcpdump saw no frame within {PATIENCE:?}"))
+        self.next(WAIT_TIMEOUT).unwrap_or_else(|| panic!("tcpdump saw no frame within {WAIT_TIMEOUT:?}"))
     }
 
     fn line(&self, end: Instant) -> Option<String> {
@@ -338,12 +338,12 @@ impl Drop for Capture {
 
 /// Asks again until `answer` gives something, for what announces itself to nobody.
 pub fn eventually<T>(what: &str, mut answer: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = answer() {
             return found;
         }
-        assert!(Instant::now() < end, "{what}: not within {PATIENCE:?}");
+        assert!(Instant::now() < end, "{what}: not within {WAIT_TIMEOUT:?}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

@@ -72,7 +72,7 @@ impl NetworkScenario<'_> {
 
         let _server = DhcpServer::dnsmasq(self.lan, 120..=140, "--no-ping").await?;
         let any: Vec<_> =
-            addresses.iter().map(|it| if it.is_ipv4() { "0.0.0.0" } else { "::" }).collect();
+            addresses.iter().map(|address| if address.is_ipv4() { "0.0.0.0" } else { "::" }).collect();
         let (_, leases) = self
             .expose(NewService::called(leased).annotated(LOADBALANCER_IPS, &any.join(",")))
             .await?;
@@ -94,9 +94,9 @@ impl NetworkScenario<'_> {
             )
             .await?;
         let service = TestService::new(services, &made);
-        let count = made.spec.and_then(|it| it.ip_families).context("no families")?.len();
-        let all = |it: &Service| {
-            Some(crate::cluster::service::reported(it)).filter(|it| it.len() == count)
+        let count = made.spec.and_then(|spec| spec.ip_families).context("no families")?.len();
+        let all = |service: &Service| {
+            Some(crate::cluster::service::reported(service)).filter(|addresses| addresses.len() == count)
         };
         let addresses = service.becomes("an address of each family", LATER, all).await?;
         Ok((service, addresses))
@@ -113,7 +113,7 @@ impl NetworkScenario<'_> {
     async fn await_removal(&self, node: &str, addresses: &[IpAddr]) -> Result<()> {
         wait::answer(&format!("{node} to give the addresses away"), LATER, || async {
             let has = self.lan.addresses_on_segment(node).await?;
-            (!addresses.iter().any(|it| has.contains(it))).then_some(()).context("it has them")
+            (!addresses.iter().any(|address| has.contains(address))).then_some(()).context("it has them")
         })
         .await
     }
@@ -140,12 +140,12 @@ impl NetworkScenario<'_> {
 
 /// Waits until a worker other than `node` owns the addresses of `service`.
 async fn next_owner(service: &TestService, node: &str) -> Result<String> {
-    let other = |it: &Service| {
-        it.metadata
+    let other = |service: &Service| {
+        service.metadata
             .annotations
             .as_ref()?
             .get(VIP_HOST)
-            .filter(|it| *it != node && *it != "n1")
+            .filter(|host| *host != node && *host != "n1")
             .cloned()
     };
     service.becomes("another owner", LATER, other).await

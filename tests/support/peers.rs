@@ -95,8 +95,8 @@ impl Peers {
     /// The file of `node` as a peer of all other nodes.
     #[must_use]
     pub fn peer_file(&self, node: &str) -> String {
-        let peer = |it: &str| format!("{{id: {it}, address: '{}', port: 10000}}", address_of(it));
-        let others = self.lan.nodes().iter().filter(|it| *it != node).map(|it| peer(it));
+        let peer = |id: &str| format!("{{id: {id}, address: '{}', port: 10000}}", address_of(id));
+        let others = self.lan.nodes().iter().filter(|other| *other != node).map(|other| peer(other));
         let others = others.collect::<Vec<_>>().join(", ");
         format!("localPeer: {}\nremotePeers: [{others}]\nvip: {VIP}\ninterface: eth0\n", peer(node))
     }
@@ -161,7 +161,7 @@ impl Peers {
     /// # Errors
     /// There is none in time.
     pub async fn logs(&mut self, node: &str, parts: &[&str]) -> Result<()> {
-        let wanted = |line: &str| parts.iter().all(|it| line.contains(it)).then_some(());
+        let wanted = |line: &str| parts.iter().all(|part| line.contains(part)).then_some(());
         self.process(node)?.line(0, wanted, &format!("{parts:?}"), SOON).await
     }
 
@@ -221,8 +221,8 @@ impl Peers {
     /// # Errors
     /// It has not in time.
     pub async fn recorded(&self, nodes: &[&str], owner: &str) -> Result<()> {
-        let is_recorded = |it: &Status| {
-            let raft = it.raft.as_ref().filter(|raft| raft.leader.is_some());
+        let is_recorded = |status: &Status| {
+            let raft = status.raft.as_ref().filter(|raft| raft.leader.is_some());
             raft.is_some_and(|raft| raft.recorded_owner.as_deref() == Some(owner))
         };
         for node in nodes {
@@ -234,7 +234,7 @@ impl Peers {
     /// The last log lines of each process, for error messages.
     #[must_use]
     pub fn last_lines(&self) -> String {
-        let said = self.running.iter().map(|(node, it)| format!("{node}:\n{}", it.last_lines()));
+        let said = self.running.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
         said.collect::<Vec<_>>().join("\n")
     }
 }

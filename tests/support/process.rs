@@ -11,7 +11,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
 /// Longest wait for the end of a program that was killed.
-const LAST_BREATH: Duration = Duration::from_secs(2);
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How a program ended, and what it printed until then.
 #[derive(Debug)]
@@ -223,7 +223,7 @@ impl Running {
 impl Drop for Running {
     /// Whoever comes next finds its files and ports free. The kernel needs milliseconds to end what was killed.
     fn drop(&mut self) {
-        let end = Instant::now() + LAST_BREATH;
+        let end = Instant::now() + KILL_TIMEOUT;
         // Nothing to kill: it has ended.
         drop(self.child.start_kill());
         while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < end {

@@ -2,7 +2,7 @@
 //! given twice, none is lost, and all gets well.
 //!
 //! ```text
-//!   deeds by chance --> Services --> API server <-- two providers, one of them killed or paused
+//!   random requests --> Services --> API server <-- two providers, one of them killed or paused
 //!                                        |
 //!                      DuplicateDetector: every version of every Service, in order
 //! ```
@@ -24,7 +24,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
 use random_services::{SHARED, TIGHT, shared, tight_v4, tight_v6};
 use serde_json::json;
-use simulation::rng::Chance;
+use simulation::rng::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -34,7 +34,7 @@ const WORK: Duration = Duration::from_millis(150);
 /// A killed provider is started again this much later at most.
 const ABSENCE: Duration = Duration::from_secs(1);
 /// A paused one goes on this much later at most: its Lease, of 3 s, may have run out.
-const SLUMBER: Duration = Duration::from_secs(5);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// How a provider is stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,18 +69,18 @@ pub struct Round {
     away: Duration,
     /// How long after the first burst the second one begins.
     next: Duration,
-    chance: u64,
+    burst_seed: u64,
 }
 
 impl Round {
     /// The round that `seed` stands for.
     #[must_use]
     pub fn of(seed: u64) -> Self {
-        let mut chance = Chance::new(seed);
-        let stop = if chance.one_in(2) { Stop::Kill } else { Stop::Pause };
-        let away = chance.time(if stop == Stop::Kill { ABSENCE } else { SLUMBER });
-        let (moment, next) = (chance.time(WORK), chance.time(away + WORK));
-        Self { stop, victim: chance.between(0, 1), moment, away, next, chance: chance.next() }
+        let mut rng = Rng::new(seed);
+        let stop = if rng.one_in(2) { Stop::Kill } else { Stop::Pause };
+        let away = rng.time(if stop == Stop::Kill { ABSENCE } else { MAX_PAUSE });
+        let (moment, next) = (rng.time(WORK), rng.time(away + WORK));
+        Self { stop, victim: rng.between(0, 1), moment, away, next, burst_seed: rng.next() }
     }
 }
 
@@ -150,11 +150,11 @@ impl Replicas {
                 }
             }
         };
-        let mut chance = Chance::new(round.chance);
+        let mut rng = Rng::new(round.burst_seed);
         let deeds = async {
-            self.burst(&mut chance).await?;
+            self.burst(&mut rng).await?;
             sleep(round.next).await;
-            self.burst(&mut chance).await
+            self.burst(&mut rng).await
         };
         let (back, ()) = try_join(stopped, deeds).await?;
         self.providers.insert(round.victim, back);

@@ -63,7 +63,7 @@ impl fmt::Display for Program {
 
 /// A session as a router of AS `own` has it with `name` of AS `theirs`, both families in it and nothing special about it.
 #[must_use]
-pub fn neighbour(name: PeerName, own: AsNumber, theirs: AsNumber) -> PeerConfig {
+pub fn neighbor(name: PeerName, own: AsNumber, theirs: AsNumber) -> PeerConfig {
     PeerConfig {
         name,
         options: PeerOptions { peer_as: Some(theirs), ..PeerOptions::default() },
@@ -81,15 +81,15 @@ pub fn neighbour(name: PeerName, own: AsNumber, theirs: AsNumber) -> PeerConfig 
 /// later than in the table of BGP, and a connection of the time between may find itself at another node, which resets it.
 ///
 /// # Errors
-/// It does not within `patience`.
+/// It does not within `timeout`.
 pub async fn next_hops_in_kernel(
     on: impl Fn(&str) -> Command,
     address: IpAddr,
     count: usize,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<()> {
     let what = format!("{count} next hops to {address} in the router's kernel");
-    wait::answer(&what, patience, || {
+    wait::answer(&what, timeout, || {
         let mut command = on("ip");
         command.args(["route", "show", &address.to_string()]);
         async {

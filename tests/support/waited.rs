@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// Shorter waits are not worth a line.
-const NOTEWORTHY: Duration = Duration::from_millis(700);
+const MIN_LOGGED_WAIT: Duration = Duration::from_millis(700);
 
 /// A wait that prints its length when it ends.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Waited {
 impl Drop for Waited {
     fn drop(&mut self) {
         let time = self.since.elapsed();
-        if time >= NOTEWORTHY {
+        if time >= MIN_LOGGED_WAIT {
             eprintln!("waited {:4.1} s for {}", time.as_secs_f64(), self.what);
         }
     }

@@ -35,7 +35,7 @@ async fn refuses(command: Command, parts: &[&str]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_announcer_names_every_fault_at_once() -> Result<()> {
+async fn announcer_reports_all_errors_at_once() -> Result<()> {
     let mut command = program("kube-vip")?;
     command
         .args(["manager", "--nope", "--services"])
@@ -46,14 +46,14 @@ async fn the_announcer_names_every_fault_at_once() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_cloud_provider_names_every_fault_at_once() -> Result<()> {
+async fn cloud_provider_reports_all_errors_at_once() -> Result<()> {
     let mut command = program("kube-vip-cloud-provider")?;
     command.args(["--nope", "--secure-port=high", "--leader-elect-renew-deadline=20s", "word"]);
     refuses(command, &["--nope", "--secure-port", "renew deadline", "word"]).await
 }
 
 #[tokio::test]
-async fn a_file_that_is_not_there_is_named_with_the_other_faults_also_by_a_dry_run() -> Result<()> {
+async fn missing_file_is_reported_with_other_errors_even_in_dry_run() -> Result<()> {
     for dry_run in ["--dry-run=false", "--dry-run"] {
         let mut command = program("kube-vip")?;
         command.args(["manager", "--services", "--port=no", "--helloKeyFile=/nowhere/key"]);
@@ -64,7 +64,7 @@ async fn a_file_that_is_not_there_is_named_with_the_other_faults_also_by_a_dry_r
 }
 
 #[tokio::test]
-async fn a_manifest_that_is_refused_leaves_standard_output_empty() -> Result<()> {
+async fn refused_manifest_leaves_stdout_empty() -> Result<()> {
     let mut command = program("kube-vip")?;
     command.args(["manifest", "pod", "--address=192.0.2.1", "--nope"]);
     let ended = end_of(command).await?;
@@ -75,21 +75,21 @@ async fn a_manifest_that_is_refused_leaves_standard_output_empty() -> Result<()>
 }
 
 #[tokio::test]
-async fn a_word_that_is_no_command_is_refused() -> Result<()> {
+async fn unknown_command_is_refused() -> Result<()> {
     let mut command = program("kube-vip")?;
     command.arg("manger");
     refuses(command, &["manger"]).await
 }
 
 #[tokio::test]
-async fn start_names_a_configuration_file_that_is_missing() -> Result<()> {
+async fn start_names_missing_config_file() -> Result<()> {
     let mut command = program("kube-vip")?;
     command.args(["start", "-c", "/nowhere/config.yaml"]);
     refuses(command, &["/nowhere/config.yaml", "No such file"]).await
 }
 
 #[tokio::test]
-async fn without_a_cluster_both_say_where_they_looked() -> Result<()> {
+async fn missing_cluster_error_names_searched_locations() -> Result<()> {
     let mut announcer = program("kube-vip")?;
     announcer.args(["manager", "--arp", "--services"]).env("HOME", "/nowhere");
     refuses(announcer, &["KUBECONFIG"]).await?;
@@ -99,7 +99,7 @@ async fn without_a_cluster_both_say_where_they_looked() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kube_vip_version_is_the_version() -> Result<()> {
+async fn version_command_prints_the_version() -> Result<()> {
     let mut command = program("kube-vip")?;
     command.arg("version");
     let ended = end_of(command).await?;
@@ -109,7 +109,7 @@ async fn kube_vip_version_is_the_version() -> Result<()> {
 }
 
 #[tokio::test]
-async fn help_and_version_are_no_failures() -> Result<()> {
+async fn help_and_version_succeed() -> Result<()> {
     for name in ["kube-vip", "kube-vip-cloud-provider"] {
         for argument in ["--help", "--version"] {
             let mut command = program(name)?;

@@ -153,11 +153,11 @@ struct Step {
 
 #[test]
 fn every_case_gives_its_plan() {
-    let mut files: Vec<_> = fs::read_dir(CASES).unwrap().map(|it| it.unwrap().path()).collect();
+    let mut files: Vec<_> = fs::read_dir(CASES).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     assert!(!files.is_empty(), "no cases in {CASES}");
     let check = |file: &PathBuf| check(file).with_context(|| file.display().to_string()).err();
-    let failures: Vec<_> = files.iter().filter_map(check).map(|it| format!("{it:#}")).collect();
+    let failures: Vec<_> = files.iter().filter_map(check).map(|error| format!("{error:#}")).collect();
     assert!(failures.is_empty(), "{} cases fail:\n\n{}", failures.len(), failures.join("\n\n"));
 }
 
@@ -166,7 +166,7 @@ fn check(file: &Path) -> Result<()> {
     let plain = |letter: char| matches!(letter, 'a'..='z' | '0'..='9' | '-');
     ensure!(name.chars().all(plain), "the name may have lower-case letters, digits and dashes");
     ensure!(name.split('-').count() > 2, "the name is not a sentence");
-    ensure!(file.extension().is_some_and(|it| it == "yaml"), "not a YAML file");
+    ensure!(file.extension().is_some_and(|extension| extension == "yaml"), "not a YAML file");
     let case: Case =
         serde_saphyr::from_str(&fs::read_to_string(file)?).map_err(|error| anyhow!("{error}"))?;
     ensure!(case.why.len() > 40, "\"why\" says too little");
@@ -235,7 +235,7 @@ fn config(settings: &BTreeMap<String, Value>) -> Result<Config> {
 fn compare(key: &str, expected: &Value, found: &Value) -> Result<()> {
     let equal = match (expected, found) {
         (Value::Object(expected), Value::Object(found)) if PARTIAL.contains(&key) => {
-            let same = |(name, entry)| found.get(name).is_some_and(|it| has_fields(it, entry));
+            let same = |(name, entry)| found.get(name).is_some_and(|actual| has_fields(actual, entry));
             expected.len() == found.len() && expected.iter().all(same)
         }
         _ => expected == found,

@@ -18,7 +18,7 @@ use tests::stats::written;
 const POOL: &str = "range-global=198.18.0.200-198.18.0.220";
 const NAME: &str = "web";
 const PAGE: &str = "echo I am $HOSTNAME >/tmp/index.html && exec httpd -f -p 8080 -h /tmp";
-const PATIENCE: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -81,10 +81,10 @@ async fn expose(story: &Story, cluster: &Cluster) -> Result<IpAddr> {
     let expose =
         ["expose", "deployment", NAME, "--port=80", "--target-port=8080", "--type=LoadBalancer"];
     story.run(&expose).await?;
-    let stages = lookout.stages(&capture, PATIENCE).await?;
+    let stages = lookout.stages(&capture, STEP_TIMEOUT).await?;
     println!("\n{}", story.kubectl(&["get", "service", NAME]).await?);
     let mut reach = Reach::start(&cluster.bed, stages.address, 80)?;
-    let answered = reach.first_answer(PATIENCE).await?;
+    let answered = reach.first_answer(STEP_TIMEOUT).await?;
     show(&stages, answered);
     println!("\nA host on the same network asks:\n$ curl http://{}/", stages.address);
     print!("{}", curl(&cluster.bed, stages.address, 80).await?);
@@ -110,12 +110,12 @@ async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Re
         );
     }
     let mut reach = Reach::start(&cluster.bed, address, 80)?;
-    reach.first_answer(PATIENCE).await?;
+    reach.first_answer(STEP_TIMEOUT).await?;
     println!("{owner} answers for {address}. Its cable is pulled now.");
     let mark = reach.mark();
     let cable = cluster.bed.cut(&owner).await?;
-    let next = cluster.await_holder(ANNOUNCER_LEASE, |holder| holder != owner, PATIENCE).await?;
-    Reach::start(&cluster.bed, address, 80)?.first_answer(PATIENCE).await?;
+    let next = cluster.await_holder(ANNOUNCER_LEASE, |holder| holder != owner, STEP_TIMEOUT).await?;
+    Reach::start(&cluster.bed, address, 80)?.first_answer(STEP_TIMEOUT).await?;
     match reach.worst(mark) {
         Duration::ZERO => println!("{next} answers now. The client saw no silence of 150 ms."),
         silence => println!("{next} answers now. Nothing answered for {}.", written(silence)),

@@ -18,7 +18,7 @@ use tests::failover::client_probes::Watch;
 use tests::failover::planned::replace;
 use tests::stats::written;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -57,7 +57,7 @@ async fn pull_the_cable(
     );
     let writer = Writer::start()?;
     let mut pods = StaticPods(control_planes);
-    let write = async |pulled| writer.first_after(pulled, PATIENCE).await;
+    let write = async |pulled| writer.first_after(pulled, STEP_TIMEOUT).await;
     let (pulled, write) = pull_until(&mut pods, watch, Cut::Cable, write).await?;
     println!("{} answers now. {}", pulled.to, gap(&pulled.verdict));
     println!("The first `kubectl apply` came through {} after the cable was out:", written(write));

@@ -1,7 +1,7 @@
 //! What may stand in the ConfigMap with the pools, and what the parser that the cloud provider reads it with says to it.
 
 use ipam::state::{Event, IpamState};
-use simulation::rng::Chance;
+use simulation::rng::Rng;
 use std::collections::BTreeMap;
 
 /// Values of a pool that both accept.
@@ -122,7 +122,7 @@ pub(super) fn parser(data: BTreeMap<String, String>) -> Result<(), String> {
 }
 
 #[test]
-fn the_parser_judges_every_row() {
+fn parser_agrees_with_every_row() {
     for value in READ {
         assert_eq!(parser(data("cidr-global", value)), Ok(()), "{value:?}");
     }
@@ -170,22 +170,22 @@ const EDGES: &[&str] = &[
 
 /// A value of one or two elements, most of them almost right; the same for the same seed.
 pub(super) fn by_chance(seed: u64) -> String {
-    let chance = &mut Chance::new(seed);
-    let address = |chance: &mut Chance| EDGES[chance.between(0, EDGES.len() - 1)];
-    let elements = (0..chance.between(1, 2)).map(|_| {
-        let first = address(chance);
-        match chance.between(0, 3) {
+    let rng = &mut Rng::new(seed);
+    let address = |rng: &mut Rng| EDGES[rng.between(0, EDGES.len() - 1)];
+    let elements = (0..rng.between(1, 2)).map(|_| {
+        let first = address(rng);
+        match rng.between(0, 3) {
             0 => first.to_owned(),
-            1 => format!("{first}/{}", chance.between(0, 33)),
-            2 => format!("{first}/{}", chance.between(30, 129)),
-            _ => format!("{first}{}{}", [" - ", "-"][chance.between(0, 1)], address(chance)),
+            1 => format!("{first}/{}", rng.between(0, 33)),
+            2 => format!("{first}/{}", rng.between(30, 129)),
+            _ => format!("{first}{}{}", [" - ", "-"][rng.between(0, 1)], address(rng)),
         }
     });
     let mut value = elements.collect::<Vec<_>>().join(",");
-    if chance.one_in(4) {
+    if rng.one_in(4) {
         let letters = "019a:./-, %";
-        let place = chance.between(0, value.len());
-        value.insert(place, char::from(letters.as_bytes()[chance.between(0, letters.len() - 1)]));
+        let place = rng.between(0, value.len());
+        value.insert(place, char::from(letters.as_bytes()[rng.between(0, letters.len() - 1)]));
     }
     value
 }

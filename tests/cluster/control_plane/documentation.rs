@@ -19,7 +19,7 @@ fn command(part: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_static_pod_says_who_has_the_vip_and_its_api_server_answers_on_loopback() -> Result<()> {
+async fn static_pod_names_vip_owner_and_api_answers_on_loopback() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let node = control_planes.members().await?.pop().context("there is no control plane")?;
     let mut bash = Command::new("bash");

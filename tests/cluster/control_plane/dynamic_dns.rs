@@ -7,7 +7,7 @@ use tests::segment::carrying;
 
 /// Makes a second cluster, on the node that is in none.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kubeadm_init_works_through_a_name_that_a_dhcp_server_publishes() -> Result<()> {
+async fn kubeadm_init_works_with_name_published_by_dhcp() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let node = control_planes.others().await?.pop().context("every node is a control plane")?;

@@ -23,7 +23,7 @@ fn moves(what: &str, verdict: &Verdict, expected: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_vip_moves_once_with_the_owners_cable_and_people_can_write_again() -> Result<()> {
+async fn cable_pull_moves_vip_once_and_writes_resume() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
     let mut pods = StaticPods(&control_planes);
@@ -39,7 +39,7 @@ async fn the_vip_moves_once_with_the_owners_cable_and_people_can_write_again() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_whose_api_server_is_killed_paused_or_hung_gives_way_once_and_takes_nothing_back()
+async fn api_server_failure_moves_vip_once_without_failback()
 -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
@@ -54,7 +54,7 @@ async fn an_owner_whose_api_server_is_killed_paused_or_hung_gives_way_once_and_t
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_vip_stays_while_all_api_servers_are_away_and_serves_when_one_is_back() -> Result<()> {
+async fn vip_stays_in_total_api_outage_and_serves_afterwards() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
     let mut pods = StaticPods(&control_planes);
@@ -68,7 +68,7 @@ async fn the_vip_stays_while_all_api_servers_are_away_and_serves_when_one_is_bac
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_killed_owner_is_replaced_and_falls_silent() -> Result<()> {
+async fn killed_owner_is_replaced_and_stops_answering() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
     let killed = kill(&mut StaticPods(&control_planes), &mut watch).await?;
@@ -77,7 +77,7 @@ async fn a_killed_owner_is_replaced_and_falls_silent() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_vip_stays_when_the_owners_static_pod_is_upgraded() -> Result<()> {
+async fn vip_stays_during_static_pod_upgrade() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
     for _ in control_planes.members().await? {

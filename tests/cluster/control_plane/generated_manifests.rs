@@ -59,7 +59,7 @@ fn words<'a>(first: &[&'a str], flags: &'a str) -> Vec<&'a str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_static_pod_that_is_printed_becomes_ready() -> Result<()> {
+async fn generated_static_pods_become_ready() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let node = control_planes.members().await?.pop().context("there is no control plane")?;
@@ -81,7 +81,7 @@ async fn every_static_pod_that_is_printed_becomes_ready() -> Result<()> {
 /// Makes the Secret that a DaemonSet reads its key from, as docs/guides/layer2.md has it.
 async fn make_hello_key() -> Result<()> {
     let all = commands("docs/guides/layer2.md")?;
-    let command = all.iter().find(|it| it.text.contains("create secret")).context("no Secret")?;
+    let command = all.iter().find(|command| command.text.contains("create secret")).context("no Secret")?;
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail", "-c", &command.text]);
     output(bash).await.map(drop)
@@ -102,7 +102,7 @@ async fn await_applied(kind: &str, name: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_that_is_printed_for_kubectl_works() -> Result<()> {
+async fn generated_kubectl_manifests_work() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let node = control_planes.members().await?.pop().context("there is no control plane")?;

@@ -11,7 +11,7 @@ use tests::e2e_hosts::VIPS;
 use tests::segment::carrying;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn kubeadm_makes_three_members_of_etcd_and_one_control_plane_has_both_vips() -> Result<()> {
+async fn kubeadm_forms_three_etcd_members_and_one_vip_owner() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let members = control_planes.members().await?;
     ensure!(members.len() == 3, "{members:?} are the members");
@@ -26,7 +26,7 @@ async fn kubeadm_makes_three_members_of_etcd_and_one_control_plane_has_both_vips
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_owner_is_reset_and_a_fourth_control_plane_takes_its_place() -> Result<()> {
+async fn reset_owner_is_replaced_by_fourth_control_plane() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let watch = control_planes.watch().await?;

@@ -58,7 +58,7 @@ async fn await_one_owner(control_planes: &ControlPlanes, address: IpAddr) -> Res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_pod_keeps_the_vip_and_addresses_of_services() -> Result<()> {
+async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let cluster = &control_planes.cluster;
     let members = control_planes.members().await?;
@@ -86,7 +86,7 @@ async fn one_pod_keeps_the_vip_and_addresses_of_services() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_daemon_set_keeps_the_vip_on_tainted_control_planes_and_on_no_worker() -> Result<()> {
+async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
     let members = control_planes.members().await?;
@@ -162,7 +162,7 @@ async fn await_set(control_planes: &ControlPlanes, count: usize) -> Result<Vec<S
 fn node_of_ready(pod: &Pod) -> Option<String> {
     let owners = pod.metadata.owner_references.as_deref()?;
     let status = pod.status.as_ref()?.conditions.as_deref()?;
-    let ready = status.iter().any(|it| it.type_ == "Ready" && it.status == "True");
+    let ready = status.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     let ours = owners.iter().any(|owner| owner.name == DAEMON_SET);
     (ours && ready).then(|| pod.spec.as_ref()?.node_name.clone())?
 }

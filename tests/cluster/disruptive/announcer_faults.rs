@@ -143,17 +143,17 @@ async fn survives(prefix: &str, pool: &str, wanted: fn(&ApiRequest) -> bool) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_reports_lose_and_double_nothing() -> Result<()> {
+async fn status_write_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives("failed-reports", "198.18.0.154/32", reports_status).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_renewals_lose_and_double_nothing() -> Result<()> {
+async fn renewal_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives("failed-elections", "198.18.0.155/32", renews_lease).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refused_lost_and_slow_watches_lose_and_double_nothing() -> Result<()> {
+async fn watch_faults_lose_and_duplicate_nothing() -> Result<()> {
     survives("failed-views", "198.18.0.156/32", lists_or_watches).await
 }
 
@@ -163,7 +163,7 @@ const OUTAGE: Duration = Duration::from_secs(8);
 const BACK_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_is_back_within_two_seconds_of_the_end_of_an_outage() -> Result<()> {
+async fn address_returns_within_two_seconds_after_outage() -> Result<()> {
     let cluster = Cluster::ready_but_for_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "away").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.159/32").await?;
@@ -196,7 +196,7 @@ async fn an_address_is_back_within_two_seconds_of_the_end_of_an_outage() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_dead_predecessor_left_is_removed_at_start() -> Result<()> {
+async fn leftovers_of_dead_process_are_removed_at_start() -> Result<()> {
     let cluster = Cluster::ready_but_for_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "leftovers").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.157/32").await?;
@@ -226,7 +226,7 @@ async fn what_a_dead_predecessor_left_is_removed_at_start() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_announcer_that_restarts_leaves_its_addresses_to_the_kernel_and_takes_them_back()
+async fn restart_leaves_addresses_to_kernel_and_takes_them_back()
 -> Result<()> {
     let cluster = Cluster::ready_but_for_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "leaving").await?;
@@ -251,7 +251,7 @@ async fn an_announcer_that_restarts_leaves_its_addresses_to_the_kernel_and_takes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_watch_per_kind_and_one_lease_whatever_the_number_of_services() -> Result<()> {
+async fn announcer_uses_one_watch_per_kind_and_one_lease() -> Result<()> {
     let cluster = Cluster::ready_but_for_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "one-watch").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.160/29").await?;
@@ -271,13 +271,13 @@ async fn one_watch_per_kind_and_one_lease_whatever_the_number_of_services() -> R
         assert_eq!(watches, 1, "watches on {kind}");
     }
     // That of the control plane is read for its addresses, which no Service gets.
-    let is_reserved = |it: &ApiRequest| it.name == "plndr-cp-lock" && it.verb == "get";
-    let of_leases = |it: &&ApiRequest| it.resource == "leases" && !is_reserved(it);
+    let is_reserved = |request: &ApiRequest| request.name == "plndr-cp-lock" && request.verb == "get";
+    let of_leases = |request: &&ApiRequest| request.resource == "leases" && !is_reserved(request);
     let leases: BTreeSet<_> = requests
         .iter()
         .filter(of_leases)
-        .map(|it| it.name.clone())
-        .filter(|it| !it.is_empty())
+        .map(|request| request.name.clone())
+        .filter(|name| !name.is_empty())
         .collect();
     assert_eq!(leases, BTreeSet::from([ANNOUNCER_LEASE.to_owned()]));
     let mut announcer = announcer;

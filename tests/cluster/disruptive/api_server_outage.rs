@@ -47,7 +47,7 @@ async fn returned(cluster: &Cluster, known_as: &str) -> Result<Duration> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_is_back_soon_after_a_long_outage_and_belongs_to_nobody_else() -> Result<()> {
+async fn address_returns_after_long_outage_and_is_not_reassigned() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "outage").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.140/31").await?;
@@ -90,7 +90,7 @@ async fn an_address_is_back_soon_after_a_long_outage_and_belongs_to_nobody_else(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restarted_api_server_changes_nothing_for_addresses_and_new_services_get_theirs()
+async fn api_server_restart_keeps_addresses_and_allocation_resumes()
 -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "api-restart").await?;

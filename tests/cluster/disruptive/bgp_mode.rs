@@ -19,7 +19,7 @@ use tests::e2e_hosts::{NODES, ipv4, number_of};
 use tests::lan::remote_hosts::Beyond;
 use tests::local::binary;
 use tests::process::{kubectl, output, put_back};
-use tests::routers::{Program, Router, neighbour, next_hops_in_kernel};
+use tests::routers::{Program, Router, neighbor, next_hops_in_kernel};
 use tokio::process::Command;
 use types::bgp::AsNumber;
 
@@ -38,7 +38,7 @@ impl Routed {
         let folder = program.parent().context("a program in no folder")?;
         let path = format!("{}:{}", folder.display(), std::env::var("PATH")?);
         let routed = Self;
-        for command in commands(page)?.iter().filter(|it| it.text.contains("kubectl apply")) {
+        for command in commands(page)?.iter().filter(|command| command.text.contains("kubectl apply")) {
             let mut bash = Command::new("bash");
             bash.args(["-euo", "pipefail", "-c", &command.text.replace(ROUTER.0, ROUTER.1)]);
             bash.env("PATH", &path).current_dir(root());
@@ -58,12 +58,12 @@ impl Drop for Routed {
 }
 
 /// The nodes, as the router in the document knows them.
-fn neighbours() -> Result<Vec<PeerConfig>> {
-    let neighbour = |node: &&str| {
+fn neighbors() -> Result<Vec<PeerConfig>> {
+    let of_node = |node: &&str| {
         let name = PeerName::Address(ipv4(number_of(node)?));
-        Ok(neighbour(name, AsNumber(65_000), AsNumber(65_001)))
+        Ok(neighbor(name, AsNumber(65_000), AsNumber(65_001)))
     };
-    NODES.iter().map(neighbour).collect()
+    NODES.iter().map(of_node).collect()
 }
 
 /// The pods that answer `count` requests of the client.
@@ -86,14 +86,14 @@ async fn servers(cluster: &Cluster, address: IpAddr, count: usize) -> Result<BTr
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_behind_a_router_is_served_by_every_node_with_an_endpoint() -> Result<()> {
+async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let _client = Beyond::make(&cluster.bed, CLIENT, 1).await?;
     let mut spread = cluster.bed.on("router", "sysctl");
     spread.args(["-qw", "net.ipv4.fib_multipath_hash_policy=1"]);
     output(spread).await?;
     let router =
-        Router::start(Program::Frr, |it| cluster.bed.on("router", it), &neighbours()?).await?;
+        Router::start(Program::Frr, |program| cluster.bed.on("router", program), &neighbors()?).await?;
     let workspace = Workspace::empty(&cluster, "routed").await?;
     // kubeadm labels control planes as nodes that load balancers leave out, and the others can spare this one.
     workspace.start_backend_off("web", 4, NODES[0]).await?;
@@ -105,7 +105,7 @@ async fn a_client_behind_a_router_is_served_by_every_node_with_an_endpoint() -> 
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
     let nodes = workspace.nodes_of("web").await?;
     ensure!(nodes.len() > 1, "all endpoints are on {nodes:?}");
-    next_hops_in_kernel(|it| cluster.bed.on("router", it), address, nodes.len(), LATER).await?;
+    next_hops_in_kernel(|program| cluster.bed.on("router", program), address, nodes.len(), LATER).await?;
     // One pod answers for each connection; with enough of them, all do, which takes all nodes that have one.
     let pods = servers(&cluster, address, 60).await?;
     ensure!(pods.len() == 4, "{pods:?} on {nodes:?} have answered");
@@ -120,7 +120,7 @@ async fn a_client_behind_a_router_is_served_by_every_node_with_an_endpoint() -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_keeps_a_route_for_the_routing_daemon_of_its_host() -> Result<()> {
+async fn routing_table_mode_installs_route_on_every_node() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "table").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "203.0.113.8/32").await?;

@@ -27,7 +27,7 @@ async fn leader_on_a_worker(cluster: &Cluster) -> Result<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn services_get_addresses_after_the_node_of_the_leader_is_lost() -> Result<()> {
+async fn allocation_resumes_after_loss_of_leader_node() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "lost-leader").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.139/32").await?;

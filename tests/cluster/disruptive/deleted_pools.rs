@@ -20,7 +20,7 @@ async fn restore(cluster: &Cluster, pools: BTreeMap<String, String>) -> Result<V
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deleting_the_config_map_changes_nothing_for_addresses_already_given() -> Result<()> {
+async fn config_map_deletion_keeps_allocated_addresses() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "no-config-map").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.128/31").await?;

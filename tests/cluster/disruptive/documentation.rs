@@ -76,7 +76,7 @@ async fn await_web(workspace: &Workspace) -> Result<TestService> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_page_of_services_is_typed_as_it_stands() -> Result<()> {
+async fn services_page_commands_work() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let _pools = PoolsAside::put(&cluster).await?;
     let workspace = Workspace::empty(&cluster, "typed").await?;
@@ -107,11 +107,11 @@ async fn the_page_of_services_is_typed_as_it_stands() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_answer_what_the_page_of_commands_asks_them() -> Result<()> {
+async fn command_reference_examples_work_in_pods() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let _pool = cluster.pool("cidr-asked", "198.18.0.179/32").await?;
     let asked = commands("docs/reference/cli.md")?;
-    let asked: Vec<_> = asked.iter().filter(|it| it.text.starts_with("kubectl ")).collect();
+    let asked: Vec<_> = asked.iter().filter(|command| command.text.starts_with("kubectl ")).collect();
     ensure!(asked.len() == 4, "{asked:?}");
     for command in asked {
         let mut bash = Command::new("bash");

@@ -81,7 +81,7 @@ async fn one_node_announces_and_no_other_answers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_moves_when_the_owners_cable_is_pulled_and_does_not_come_back_twice()
+async fn cable_pull_moves_address_without_duplicate_on_return()
 -> Result<()> {
     let cluster = Cluster::ready().await?;
     let owner = cluster.owner_on_a_worker().await?;
@@ -112,7 +112,7 @@ async fn an_address_moves_when_the_owners_cable_is_pulled_and_does_not_come_back
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_survives_the_end_of_the_owners_process() -> Result<()> {
+async fn address_survives_exit_of_owner_process() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "process").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.137/32").await?;
@@ -133,7 +133,7 @@ async fn an_address_survives_the_end_of_the_owners_process() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn addresses_survive_a_rolled_daemon_set() -> Result<()> {
+async fn addresses_survive_daemon_set_rollout() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "rolled").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.138/32").await?;

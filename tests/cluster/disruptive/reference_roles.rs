@@ -72,7 +72,7 @@ impl Drop for Roles {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_programs_work_under_the_references_roles() -> Result<()> {
+async fn both_programs_work_with_upstream_roles() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "reference").await?;
     let _roles =

@@ -26,7 +26,7 @@ fn moves(what: &str, verdict: &Verdict, expected: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_families_move_once_with_the_owners_cable() -> Result<()> {
+async fn cable_pull_moves_both_families_once() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let scene =
         ClusterScenario::set(&cluster, "pulled", "198.18.0.142/32,fd98:18::1142/128").await?;
@@ -40,7 +40,7 @@ async fn both_families_move_once_with_the_owners_cable() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_owner_that_is_killed_and_not_started_again_falls_silent() -> Result<()> {
+async fn killed_owner_without_restart_stops_answering() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let scene =
         ClusterScenario::set(&cluster, "killed", "198.18.0.143/32,fd98:18::1143/128").await?;
@@ -51,7 +51,7 @@ async fn an_owner_that_is_killed_and_not_started_again_falls_silent() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cordoned_owner_hands_over_once_and_no_connection_breaks() -> Result<()> {
+async fn cordon_moves_vip_once_and_breaks_no_connection() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let scene =
         ClusterScenario::set(&cluster, "cordoned", "198.18.0.144/31,fd98:18::1144/127").await?;
@@ -91,7 +91,7 @@ async fn a_cordoned_owner_hands_over_once_and_no_connection_breaks() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_an_api_server_addresses_stay_and_move_with_the_owners_cable_alone() -> Result<()> {
+async fn addresses_move_only_on_cable_pull_during_api_outage() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let scene =
         ClusterScenario::set(&cluster, "alone", "198.18.0.145/32,fd98:18::1145/128").await?;

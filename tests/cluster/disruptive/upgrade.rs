@@ -39,8 +39,8 @@ impl Upgrade {
     async fn prepare() -> Result<Self> {
         let cluster = Cluster::ready().await?;
         let folder = released::folder(&version()).await?;
-        let images = ["kube-vip.tar", "kube-vip-cloud-provider.tar"].map(|it| folder.join(it));
-        let [announcer, provider] = images.each_ref().map(|it| it.to_string_lossy());
+        let images = ["kube-vip.tar", "kube-vip-cloud-provider.tar"].map(|file| folder.join(file));
+        let [announcer, provider] = images.each_ref().map(|path| path.to_string_lossy());
         cluster.bed.script(&["load", &announcer, &provider]).await?;
         Ok(Self { cluster })
     }
@@ -91,12 +91,12 @@ fn released() -> PathBuf {
 
 fn image_of(pod: &Pod) -> &str {
     let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
-    container.and_then(|it| it.image.as_deref()).unwrap_or_default()
+    container.and_then(|container| container.image.as_deref()).unwrap_or_default()
 }
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-    conditions.into_iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True")
+    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// No address was lost, and none had two owners, but for the moment in which one hands over to the other.
@@ -148,7 +148,7 @@ impl LeasedService {
         service.annotations_mut().remove(VIP_HOST);
         let record = service.annotations_mut().remove(DHCP_LEASE).context("no lease")?;
         let lease = LeaseRecord::parse(&record).context(record)?;
-        let addresses: Vec<_> = lease.addresses.values().map(|it| it.address.ip()).collect();
+        let addresses: Vec<_> = lease.addresses.values().map(|leased| leased.address.ip()).collect();
         let rules = self.router.run("router", "nft", "list chain inet filter prerouting_miniupnpd");
         Ok(json!([
             allocation(&service),
@@ -185,7 +185,7 @@ async fn judge_since(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn addresses_stay_while_announcers_are_rolled_there_and_back_and_while_both_versions_run()
+async fn announcer_upgrade_and_rollback_keep_addresses()
 -> Result<()> {
     let upgrade = Upgrade::prepare().await?;
     let cluster = &upgrade.cluster;
@@ -242,7 +242,7 @@ fn allocation(service: &Service) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn services_keep_their_addresses_while_the_cloud_provider_is_rolled_there_and_back()
+async fn provider_upgrade_and_rollback_keep_addresses()
 -> Result<()> {
     let upgrade = Upgrade::prepare().await?;
     let cluster = &upgrade.cluster;
@@ -262,7 +262,7 @@ async fn services_keep_their_addresses_while_the_cloud_provider_is_rolled_there_
             ensure!(now == *before, "{} had {before}, and has {now}", earlier.name);
             let others = earlier.addresses().await?;
             ensure!(
-                others.iter().all(|it| !addresses.contains(it)),
+                others.iter().all(|address| !addresses.contains(address)),
                 "{others:?} and {addresses:?}"
             );
         }

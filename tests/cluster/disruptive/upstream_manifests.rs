@@ -167,7 +167,7 @@ impl Drop for Moved {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_moves_over_by_changing_two_images() -> Result<()> {
+async fn cluster_migrates_by_changing_two_images() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "moved").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.162/31").await?;

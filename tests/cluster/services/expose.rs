@@ -13,7 +13,7 @@ use tests::segment::reachability::Reach;
 use tests::segment::{answering, carrying, curl};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_exposed_deployment_answers_curl_in_both_families() -> Result<()> {
+async fn exposed_deployment_answers_in_both_families() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "both-families").await?;
     let pool = format!("range-{}", workspace.name);
@@ -23,7 +23,7 @@ async fn an_exposed_deployment_answers_curl_in_both_families() -> Result<()> {
     let service = workspace.create(NewService::called("web").with(&dual)).await?;
     let families = |addresses: Vec<IpAddr>| (addresses.len() == 2).then_some(addresses);
     let addresses = service
-        .becomes("two addresses", SOON, |it| families(tests::cluster::service::reported(it)))
+        .becomes("two addresses", SOON, |service| families(tests::cluster::service::reported(service)))
         .await?;
     assert_eq!(addresses, ["198.18.0.100".parse::<IpAddr>()?, "fd98:18::100".parse()?]);
     for address in addresses {
@@ -34,7 +34,7 @@ async fn an_exposed_deployment_answers_curl_in_both_families() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_written_is_what_kube_vip_writes() -> Result<()> {
+async fn written_fields_match_upstream_kube_vip() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "written").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.104/30").await?;
@@ -57,7 +57,7 @@ async fn what_is_written_is_what_kube_vip_writes() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_of_policy_local_is_announced_where_its_endpoint_is_and_follows_it() -> Result<()>
+async fn local_policy_vip_follows_its_endpoint() -> Result<()>
 {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "local").await?;
@@ -84,7 +84,7 @@ async fn a_service_of_policy_local_is_announced_where_its_endpoint_is_and_follow
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_static_address_outside_every_pool_is_taken_from_annotation_or_spec() -> Result<()> {
+async fn static_address_outside_pools_comes_from_annotation_or_spec() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "static").await?;
     let by_annotation = NewService::called("by-annotation")
@@ -102,7 +102,7 @@ async fn a_static_address_outside_every_pool_is_taken_from_annotation_or_spec() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_without_endpoints_has_its_address_and_is_announced_once_it_has_one() -> Result<()>
+async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<()>
 {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "no-endpoints").await?;
@@ -123,7 +123,7 @@ async fn a_service_without_endpoints_has_its_address_and_is_announced_once_it_ha
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_unspecified_address_is_passed_through_and_neither_announced_nor_reported() -> Result<()>
+async fn unspecified_address_is_kept_but_not_announced_or_reported() -> Result<()>
 {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "unspecified").await?;

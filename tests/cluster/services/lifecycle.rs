@@ -24,7 +24,7 @@ async fn await_withdrawal(cluster: &Cluster, address: IpAddr) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deleted_service_leaves_the_segment_and_its_address_can_be_had_again() -> Result<()> {
+async fn deleted_service_is_withdrawn_and_frees_its_address() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "deleted").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.132/32").await?;
@@ -40,7 +40,7 @@ async fn a_deleted_service_leaves_the_segment_and_its_address_can_be_had_again()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_that_becomes_cluster_ip_gives_its_address_back_and_gets_one_again_later()
+async fn cluster_ip_service_frees_address_and_gets_one_on_return()
 -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "type-change").await?;
@@ -48,7 +48,7 @@ async fn a_service_that_becomes_cluster_ip_gives_its_address_back_and_gets_one_a
     let service = workspace.expose("web").await?;
     let address = service.address().await?;
     service.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
-    let given_back = |it: &_| (allocated(it).is_empty() && reported(it).is_empty()).then_some(());
+    let given_back = |service: &_| (allocated(service).is_empty() && reported(service).is_empty()).then_some(());
     service.becomes("neither annotation nor status", SOON, given_back).await?;
     await_withdrawal(&cluster, address).await?;
     let finalizers = service.now().await?.metadata.finalizers.unwrap_or_default();
@@ -91,7 +91,7 @@ async fn two_services_share_an_address_on_different_ports() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_service_on_the_same_address_and_port_is_refused_with_an_event() -> Result<()> {
+async fn port_conflict_on_shared_address_is_refused_with_event() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "conflict").await?;
     let wanted = |name: &str| {

@@ -11,7 +11,7 @@ use tests::e2e_hosts::ipv4;
 use tests::process::{kubectl, output};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_pool_of_a_namespace_comes_before_the_global_one() -> Result<()> {
+async fn namespace_pool_precedes_global_pool() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let own = Workspace::with_backend(&cluster, "own-pool").await?;
     let other = Workspace::with_backend(&cluster, "no-own-pool").await?;
@@ -23,7 +23,7 @@ async fn the_pool_of_a_namespace_comes_before_the_global_one() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_service_that_waits_gets_its_address_within_a_second_of_the_edit_that_makes_room()
+async fn pending_service_is_served_within_a_second_of_pool_edit()
 -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "pool-edit").await?;
@@ -46,7 +46,7 @@ async fn a_service_that_waits_gets_its_address_within_a_second_of_the_edit_that_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_address_stays_where_it_is_when_its_pool_moves_away() -> Result<()> {
+async fn address_stays_when_its_pool_changes() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "pool-moves").await?;
     let pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.122/32").await?;
@@ -60,7 +60,7 @@ async fn an_address_stays_where_it_is_when_its_pool_moves_away() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_malformed_pool_is_named_once_and_the_others_go_on_working() -> Result<()> {
+async fn malformed_pool_is_named_once_and_others_keep_working() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let broken = Workspace::with_backend(&cluster, "broken-pool").await?;
     let sound = Workspace::with_backend(&cluster, "sound-pool").await?;

@@ -29,7 +29,7 @@ fn frame(octets: &[u8]) -> Option<Vec<u8>> {
 fuzz_target!(|octets: &[u8]| {
     drop(Incoming::decode(octets));
     let (mut client, mut now) = (None, Time::START);
-    for frame in octets.split(|it| *it == 0xfe).filter_map(frame) {
+    for frame in octets.split(|octet| *octet == 0xfe).filter_map(frame) {
         let Some(Incoming::Message(message)) = Incoming::decode(&frame) else { continue };
         let client =
             client.get_or_insert_with(|| Client::new(message.family, Start::New(None), now, 3, 0));
@@ -38,11 +38,11 @@ fuzz_target!(|octets: &[u8]| {
             client.handle_timeout(now);
         }
         client.handle_input(now, Input::Replied(message.server, message.reply, None));
-        assert!(client.next_timeout().is_some_and(|it| it > now));
+        assert!(client.next_timeout().is_some_and(|timeout| timeout > now));
         assert!(
             client
                 .lease()
-                .is_none_or(|it| it.renew_at <= it.rebind_at && it.rebind_at < it.expires_at)
+                .is_none_or(|lease| lease.renew_at <= lease.rebind_at && lease.rebind_at < lease.expires_at)
         );
     }
 });

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::netns_socket::listen;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use tests::segment::carrying;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
-async fn the_address_is_told_while_the_control_plane_serves() -> Result<()> {
+async fn vip_is_advertised_while_control_plane_is_healthy() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let serves = Arc::new(AtomicBool::new(true));
     let listener = listen(&segment, NODE, "127.0.0.1:8081".parse()?)?;
@@ -27,8 +27,8 @@ async fn the_address_is_told_while_the_control_plane_serves() -> Result<()> {
             drop(stream.write_all(answer.as_bytes()).await);
         }
     });
-    let peer = neighbour(PeerName::Address("198.18.0.11".parse()?), THEIRS, OURS);
-    let router = Router::start(Program::Frr, |it| segment.on("n2", it), &[peer]).await?;
+    let peer = neighbor(PeerName::Address("198.18.0.11".parse()?), THEIRS, OURS);
+    let router = Router::start(Program::Frr, |program| segment.on("n2", program), &[peer]).await?;
     let (own, peers) = (OURS.to_string(), format!("198.18.0.12:{THEIRS}"));
     let settings = [
         ("vip_arp", "false"),

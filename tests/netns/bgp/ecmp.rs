@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
-use tests::routers::{Program, Router, neighbour, next_hops_in_kernel};
+use tests::routers::{Program, Router, neighbor, next_hops_in_kernel};
 use tests::segment::echo_clients::EchoClients;
 use tests::segment::reachability::Reach;
 
@@ -45,9 +45,9 @@ impl Ways {
         let vip: IpAddr = VIPS[0].parse()?;
         segment.expose("web", &[vip], &NODES.map(|(node, _)| node.to_owned())).await?;
         let addresses = NODES.iter().filter_map(|(_, address)| address.parse().ok());
-        let peers = addresses.map(|it| neighbour(PeerName::Address(it), THEIRS, OURS));
+        let peers = addresses.map(|address| neighbor(PeerName::Address(address), THEIRS, OURS));
         let peers: Vec<_> = peers.collect();
-        let router = Router::start(Program::Frr, |it| segment.on(ROUTER, it), &peers).await?;
+        let router = Router::start(Program::Frr, |program| segment.on(ROUTER, program), &peers).await?;
         let mut ways = Self { segment, _router: router, vip, is_attached };
         for (node, _) in NODES {
             ways.start(node)?;
@@ -71,7 +71,7 @@ impl Ways {
 
     /// Waits until the router's kernel has so many ways to the address.
     async fn paths(&self, count: usize) -> Result<()> {
-        next_hops_in_kernel(|it| self.segment.on(ROUTER, it), self.vip, count, SOON).await
+        next_hops_in_kernel(|program| self.segment.on(ROUTER, program), self.vip, count, SOON).await
     }
 
     /// The nodes that answer `count` requests of the client.
@@ -88,7 +88,7 @@ impl Ways {
 }
 
 #[tokio::test]
-async fn a_client_behind_the_router_is_served_by_every_node_that_announces() -> Result<()> {
+async fn routed_client_is_served_by_every_advertising_node() -> Result<()> {
     let ways = Ways::make().await?;
     let servers = ways.servers(40).await?;
     ensure!(servers.len() == NODES.len(), "{servers:?} have answered");
@@ -96,7 +96,7 @@ async fn a_client_behind_the_router_is_served_by_every_node_that_announces() -> 
 }
 
 #[tokio::test]
-async fn a_node_that_ends_on_purpose_loses_no_packet() -> Result<()> {
+async fn graceful_shutdown_loses_no_packet() -> Result<()> {
     let mut ways = Ways::make().await?;
     let mut ping = Reach::ping_from(&ways.segment, CLIENT, ways.vip)?;
     ping.first_answer(SOON).await?;
@@ -113,7 +113,7 @@ async fn a_node_that_ends_on_purpose_loses_no_packet() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_process_that_crashes_and_comes_back_loses_no_packet() -> Result<()> {
+async fn crash_and_restart_lose_no_packet() -> Result<()> {
     let mut ways = Ways::make().await?;
     let mut ping = Reach::ping_from(&ways.segment, CLIENT, ways.vip)?;
     ping.first_answer(SOON).await?;
@@ -125,7 +125,7 @@ async fn a_process_that_crashes_and_comes_back_loses_no_packet() -> Result<()> {
         let stands = |line: &str| line.contains("session established").then_some(());
         let announcer = ways.segment.announcer(node)?;
         announcer.line(0, stands, &format!("a session of {address}"), SOON).await?;
-        // The router ends its patience with what is not told again.
+        // The router drops stale routes that are not advertised again.
         ways.servers(20).await?;
         ensure!(ping.gaps().is_empty(), "{node} was killed: {:?}", ping.gaps());
     }
@@ -133,7 +133,7 @@ async fn a_process_that_crashes_and_comes_back_loses_no_packet() -> Result<()> {
 }
 
 #[tokio::test]
-async fn connections_are_kept_when_the_router_gets_other_next_hops() -> Result<()> {
+async fn connections_survive_next_hop_changes() -> Result<()> {
     // A node with the address resets connections for segments that are not translated, whatever kube-vip does.
     let mut ways = Ways::with_attached_address(false).await?;
     ways.segment.translate_like_kube_proxy(&[ways.vip]).await?;

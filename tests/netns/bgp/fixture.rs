@@ -14,7 +14,7 @@ use std::time::Duration;
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
-use tests::routers::{Path, Program, Router, neighbour};
+use tests::routers::{Path, Program, Router, neighbor};
 use types::bgp::AsNumber;
 
 /// Anything that must happen.
@@ -61,13 +61,13 @@ impl Terms {
             By::V6 => node("fd98:18::11"),
             By::Link => PeerName::Interface(format!("to-{NODE}")),
         };
-        let theirs = neighbour(name, THEIRS, OURS);
+        let theirs = neighbor(name, THEIRS, OURS);
         Self { by, settings: Vec::new(), ours: json!({}), theirs }
     }
 
     /// The name of the host that `program` runs on, and what the announcer calls it.
     fn host(&self, program: Program) -> (String, Value) {
-        let number = Program::ALL.iter().position(|it| *it == program).unwrap_or_default() + 2;
+        let number = Program::ALL.iter().position(|other| *other == program).unwrap_or_default() + 2;
         match self.by {
             By::V4 => {
                 (format!("n{number}"), json!({"address": format!("198.18.0.{}", number + 10)}))

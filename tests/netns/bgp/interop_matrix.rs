@@ -11,19 +11,19 @@ const BEGIN: &str = "<!-- routers: begin -->\n";
 const END: &str = "<!-- routers: end -->";
 
 #[tokio::test]
-async fn routers_and_announcer_understand_each_other() -> Result<()> {
+async fn announcer_interoperates_with_all_routers() -> Result<()> {
     let mut stage = RouterFixture::make().await?;
     let only = std::env::var("ONLY").unwrap_or_default();
     for row in ROWS.iter().filter(|row| row.about.contains(&only)) {
         let lacks = |program: &Program| row.lacks.is_some_and(|(lacking, _)| lacking == *program);
-        let programs: Vec<_> = Program::ALL.into_iter().filter(|it| !lacks(it)).collect();
+        let programs: Vec<_> = Program::ALL.into_iter().filter(|program| !lacks(program)).collect();
         (row.run)(&mut stage, &programs).await.context(row.about)?;
     }
     Ok(())
 }
 
 #[test]
-fn the_documentation_has_the_table_of_what_is_tried() -> Result<()> {
+fn documented_interop_table_matches_cases() -> Result<()> {
     let [first, second, third] = Program::ALL;
     let mut table = format!("| | {first} | {second} | {third} |\n| --- | --- | --- | --- |\n");
     for row in &ROWS {

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tests::l2_cluster::BareSegment;
-use tests::routers::{Path, Program, Router, neighbour};
+use tests::routers::{Path, Program, Router, neighbor};
 
 const NODES: [(&str, &str); 2] = [("n1", "198.18.0.11"), ("n2", "198.18.0.12")];
 
@@ -33,9 +33,9 @@ async fn moves_with(election: &str) -> Result<()> {
     let vip: IpAddr = VIPS[0].parse()?;
     segment.expose("web", &[vip], &NODES.map(|(node, _)| node.to_owned())).await?;
     let addresses = NODES.iter().filter_map(|(_, address)| address.parse().ok());
-    let peers = addresses.map(|it| neighbour(PeerName::Address(it), THEIRS, OURS));
+    let peers = addresses.map(|address| neighbor(PeerName::Address(address), THEIRS, OURS));
     let peers: Vec<_> = peers.collect();
-    let router = Router::start(Program::Bird, |it| segment.on("router", it), &peers).await?;
+    let router = Router::start(Program::Bird, |program| segment.on("router", program), &peers).await?;
     let (own, peers) = (OURS.to_string(), format!("198.18.0.1:{THEIRS}"));
     let settings = [
         ("vip_arp", "false"),
@@ -67,11 +67,11 @@ async fn moves_with(election: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_owner_of_all_services_is_the_one_that_routers_are_led_to() -> Result<()> {
+async fn routes_point_to_owner_of_all_services() -> Result<()> {
     moves_with("vip_leaderelection").await
 }
 
 #[tokio::test]
-async fn the_owner_of_one_service_is_the_one_that_routers_are_led_to() -> Result<()> {
+async fn routes_point_to_owner_of_each_service() -> Result<()> {
     moves_with("svc_election").await
 }

@@ -113,17 +113,17 @@ async fn status(segment: &BareSegment, peer: &str) -> Result<Value> {
     command.args(["bgp", "-o", "json"]);
     let answer: Value = serde_json::from_str(&output(command).await?)?;
     let peers = answer["peers"].as_array().context("no peers")?;
-    peers.iter().find(|it| it["peer"] == peer).cloned().with_context(|| format!("no {peer}"))
+    peers.iter().find(|entry| entry["peer"] == peer).cloned().with_context(|| format!("no {peer}"))
 }
 
 #[tokio::test]
-async fn a_peer_that_misbehaves_costs_its_own_session_alone() -> Result<()> {
+async fn malformed_peer_loses_only_its_own_session() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let vips: Vec<IpAddr> = VIPS.iter().filter_map(|vip| vip.parse().ok()).collect();
     segment.expose("web", &vips, &[NODE.to_owned()]).await?;
     let listener = listen(&segment, "n2", "0.0.0.0:179".parse()?)?;
     let terms = super::fixture::Terms::by(super::fixture::By::V4);
-    let router = Router::start(Program::Bird, |it| segment.on("n3", it), &[terms.theirs]).await?;
+    let router = Router::start(Program::Bird, |program| segment.on("n3", program), &[terms.theirs]).await?;
     let peers = json!([{"address": BAD, "as": THEIRS.0}, {"address": GOOD, "as": THEIRS.0}]);
     let (own, peers) = (OURS.to_string(), peers.to_string());
     let settings = [

@@ -6,17 +6,17 @@ use anyhow::{Context, Result};
 use serde_json::json;
 use std::net::IpAddr;
 use tests::l2_cluster::BareSegment;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 
 #[tokio::test]
-async fn peers_in_annotations_are_waited_for_and_followed() -> Result<()> {
+async fn annotated_peers_are_awaited_and_updated() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     segment.expose("web", &[VIPS[0].parse()?], &[NODE.to_owned()]).await?;
     let node: IpAddr = "198.18.0.11".parse()?;
     let mut routers = Vec::new();
     for host in ["n2", "n3"] {
-        let peer = neighbour(PeerName::Address(node), THEIRS, OURS);
-        routers.push(Router::start(Program::Bird, |it| segment.on(host, it), &[peer]).await?);
+        let peer = neighbor(PeerName::Address(node), THEIRS, OURS);
+        routers.push(Router::start(Program::Bird, |program| segment.on(host, program), &[peer]).await?);
     }
     let [first, second] = &routers[..] else { anyhow::bail!("two routers were started") };
     let settings =

@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use std::net::IpAddr;
 use tests::cluster::programs::root;
 use tests::l2_cluster::BareSegment;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use types::address::Family;
 use types::bgp::AsNumber;
 
@@ -30,7 +30,7 @@ fn router(families: &[Family]) -> Vec<PeerConfig> {
     let peer = |(address, family): (&str, Family)| {
         let name = PeerName::Address(address.parse().ok()?);
         let families = [family].into();
-        Some(PeerConfig { families, ..neighbour(name, AsNumber(65_000), AsNumber(65_001)) })
+        Some(PeerConfig { families, ..neighbor(name, AsNumber(65_000), AsNumber(65_001)) })
     };
     let all = [("198.18.0.11", Family::V4), ("fd98:18::11", Family::V6)];
     all.into_iter().filter(|(_, family)| families.contains(family)).filter_map(peer).collect()
@@ -38,13 +38,14 @@ fn router(families: &[Family]) -> Vec<PeerConfig> {
 
 /// A Service comes and goes; `daemon`, set up as the document says, tells the router of it.
 async fn announced_beside(
-    (daemon, language): (Program, &str),
+    daemon: Program,
+    language: &str,
     other: Program,
     families: &[Family],
 ) -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
-    let _daemon = Router::configured(daemon, |it| segment.on(NODE, it), &block(language)?).await?;
-    let router = Router::start(other, |it| segment.on("router", it), &router(families)).await?;
+    let _daemon = Router::configured(daemon, |program| segment.on(NODE, program), &block(language)?).await?;
+    let router = Router::start(other, |program| segment.on("router", program), &router(families)).await?;
     segment.start_announcer(NODE, &[("vip_arp", "false"), ("vip_routingtable", "true")])?;
     let vips: Vec<IpAddr> = VIPS.iter().filter_map(|vip| vip.parse().ok()).collect();
     let service = segment.expose("web", &vips, &[NODE.to_owned()]).await?;
@@ -61,11 +62,11 @@ async fn announced_beside(
 }
 
 #[tokio::test]
-async fn bird_tells_routers_what_it_finds_in_the_table() -> Result<()> {
-    announced_beside((Program::Bird, "bird"), Program::Frr, &[Family::V4, Family::V6]).await
+async fn bird_advertises_routes_from_the_table() -> Result<()> {
+    announced_beside(Program::Bird, "bird", Program::Frr, &[Family::V4, Family::V6]).await
 }
 
 #[tokio::test]
-async fn frr_tells_routers_what_it_finds_in_the_table() -> Result<()> {
-    announced_beside((Program::Frr, "frr"), Program::Bird, &[Family::V4]).await
+async fn frr_advertises_routes_from_the_table() -> Result<()> {
+    announced_beside(Program::Frr, "frr", Program::Bird, &[Family::V4]).await
 }

@@ -44,8 +44,8 @@ impl Exchange {
     /// Returns method and path as the document has them.
     fn operation(&self) -> (String, String) {
         let path = self.call.path().into_iter().skip(2);
-        let segments = path.map(|it| {
-            if it.starts_with("00000000-") { "/{id}".to_owned() } else { format!("/{it}") }
+        let segments = path.map(|segment| {
+            if segment.starts_with("00000000-") { "/{id}".to_owned() } else { format!("/{segment}") }
         });
         (self.call.method.clone(), segments.collect())
     }
@@ -135,13 +135,13 @@ fn type_of(value: &Value) -> &'static str {
 fn add_fields(place: &str, value: &Value, facts: &mut BTreeSet<String>) {
     let has_fixed_values = [".type", ".state", ".status", "_type", ".address_family"]
         .iter()
-        .any(|it| place.ends_with(it));
+        .any(|suffix| place.ends_with(suffix));
     match value {
         Value::Object(fields) => {
-            fields.iter().for_each(|(key, it)| add_fields(&format!("{place}.{key}"), it, facts))
+            fields.iter().for_each(|(key, field)| add_fields(&format!("{place}.{key}"), field, facts))
         }
         Value::Array(items) => {
-            items.iter().for_each(|it| add_fields(&format!("{place}[]"), it, facts))
+            items.iter().for_each(|item| add_fields(&format!("{place}[]"), item, facts))
         }
         Value::Null if place.ends_with(' ') => {}
         other if has_fixed_values => drop(facts.insert(format!("{place} {other}"))),
@@ -173,7 +173,7 @@ impl Document {
         let target = node
             .get("$ref")
             .and_then(Value::as_str)
-            .and_then(|it| self.0.pointer(it.strip_prefix('#')?));
+            .and_then(|reference| self.0.pointer(reference.strip_prefix('#')?));
         target.unwrap_or(node)
     }
 
@@ -182,7 +182,7 @@ impl Document {
         let schema = self.resolved(schema);
         // Of several alternatives, the first is the one that the client and the double mean.
         if let Some(first) =
-            ["/allOf/0", "/oneOf/0", "/anyOf/0"].iter().find_map(|it| schema.pointer(it))
+            ["/allOf/0", "/oneOf/0", "/anyOf/0"].iter().find_map(|pointer| schema.pointer(pointer))
         {
             return self.check_value(value, first);
         }
@@ -193,11 +193,11 @@ impl Document {
             text_at(schema, "/type")
         );
         ensure!(
-            schema.get("enum").and_then(Value::as_array).is_none_or(|it| it.contains(value)),
+            schema.get("enum").and_then(Value::as_array).is_none_or(|allowed| allowed.contains(value)),
             "{value} is not allowed"
         );
         ensure!(
-            text_at(schema, "/format") != "uuid" || value.as_str().is_some_and(|it| it.len() == 36),
+            text_at(schema, "/format") != "uuid" || value.as_str().is_some_and(|text| text.len() == 36),
             "{value} is no UUID"
         );
         for key in schema
@@ -224,12 +224,12 @@ impl Document {
     fn check(&self, exchange: &Exchange) -> Result<()> {
         let (method, path) = exchange.operation();
         let is_excepted = |fact: String| {
-            BEYOND_THE_DOCUMENT.iter().any(|it| it.0 == format!("{method} {path} {fact}"))
+            BEYOND_THE_DOCUMENT.iter().any(|exception| exception.0 == format!("{method} {path} {fact}"))
         };
         let operation = self
             .0
             .get("paths")
-            .and_then(|it| it.get(&path)?.get(method.to_lowercase()))
+            .and_then(|paths| paths.get(&path)?.get(method.to_lowercase()))
             .context("no such operation")?;
         let header =
             text_at(&self.0, "/components/securitySchemes/x_auth_token/name").to_lowercase();
@@ -242,9 +242,9 @@ impl Document {
                 .and_then(Value::as_array)
                 .into_iter()
                 .flatten()
-                .map(|it| self.resolved(it));
+                .map(|parameter| self.resolved(parameter));
             let parameter = parameters
-                .find(|it| text_at(it, "/name") == name)
+                .find(|parameter| text_at(parameter, "/name") == name)
                 .with_context(|| format!("no parameter {name}"))?;
             if let Some(maximum) = parameter.pointer("/schema/maximum").and_then(Value::as_u64) {
                 ensure!(value.parse::<u64>()? <= maximum, "{name} is over {maximum}");
@@ -272,9 +272,9 @@ impl Document {
 }
 
 #[test]
-fn client_and_double_keep_to_the_contract() -> Result<()> {
+fn client_and_double_match_the_api_contract() -> Result<()> {
     let (exchanges, path) = (exchanges()?, root().join("tests/golden/metal-contract.txt"));
-    let line = |fact: String| match BEYOND_THE_DOCUMENT.iter().find(|it| it.0 == fact) {
+    let line = |fact: String| match BEYOND_THE_DOCUMENT.iter().find(|exception| exception.0 == fact) {
         Some((_, reason)) => format!("{fact}   # not in the document: {reason}\n"),
         None => fact + "\n",
     };
@@ -292,7 +292,7 @@ fn client_and_double_keep_to_the_contract() -> Result<()> {
     let confirmed = std::fs::read_to_string(&path)?;
     let differing = |one: &str, other: &str| {
         one.lines()
-            .filter(|line| !other.lines().any(|it| it == *line))
+            .filter(|line| !other.lines().any(|other_line| other_line == *line))
             .collect::<Vec<_>>()
             .join("\n")
     };

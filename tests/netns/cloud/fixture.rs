@@ -20,7 +20,7 @@ pub(crate) fn provider_config(
     config
         .as_object_mut()
         .into_iter()
-        .for_each(|it| it.extend(more.as_object().cloned().unwrap_or_default()));
+        .for_each(|fields| fields.extend(more.as_object().cloned().unwrap_or_default()));
     ScratchFile::with(&config.to_string())
 }
 

@@ -46,33 +46,33 @@ async fn takes_its_address(cloud: Cloud, expected: &[&str]) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_file_for_hetzner_moves_an_address() -> Result<()> {
+async fn hetzner_config_moves_address() -> Result<()> {
     takes_its_address(Cloud::Hetzner, &["POST assign"; 2]).await
 }
 
 #[tokio::test]
-async fn the_file_for_digitalocean_moves_an_address() -> Result<()> {
+async fn digitalocean_config_moves_address() -> Result<()> {
     takes_its_address(Cloud::DigitalOcean, &["POST actions"; 2]).await
 }
 
 #[tokio::test]
-async fn the_file_for_vultr_moves_an_address() -> Result<()> {
+async fn vultr_config_moves_address() -> Result<()> {
     takes_its_address(Cloud::Vultr, &["POST detach", "POST detach", "POST attach"]).await
 }
 
 #[tokio::test]
-async fn the_file_for_latitude_moves_an_address() -> Result<()> {
+async fn latitude_config_moves_address() -> Result<()> {
     takes_its_address(Cloud::Latitude, &["PATCH 220"; 2]).await
 }
 
 #[tokio::test]
-async fn no_key_goes_to_a_server_whose_certificate_is_not_trusted() -> Result<()> {
+async fn api_key_is_not_sent_to_untrusted_server() -> Result<()> {
     let mut peers = Peers::make(1).await?;
     let (server, line) = serve(&mut peers, Cloud::Hetzner)?;
     peers.variables.clear();
     peers.start("n1", &format!("vip: {VIP}\ninterface: eth0\nsingleNode: true\n{line}"))?;
     let has_note = |status: &announcer_core::status::Status| {
-        status.notes.iter().any(|it| it.contains("invalid peer certificate"))
+        status.notes.iter().any(|note| note.contains("invalid peer certificate"))
     };
     peers.status("n1", "the problem", has_note).await?;
     ensure!(server.state().calls.is_empty());
@@ -80,7 +80,7 @@ async fn no_key_goes_to_a_server_whose_certificate_is_not_trusted() -> Result<()
 }
 
 #[tokio::test]
-async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() -> Result<()> {
+async fn raft_moves_address_without_hellos_or_arp() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     let _no_hellos = drop_hellos(&peers.lan).await?;
     let (server, line) = serve(&mut peers, Cloud::Vultr)?;
@@ -96,7 +96,7 @@ async fn peers_without_hellos_move_the_address_by_raft_and_send_no_arp_for_it() 
         "{:?}",
         server.state().writes()
     );
-    let others: Vec<_> = ["n1", "n2", "n3"].into_iter().filter(|it| *it != owner).collect();
+    let others: Vec<_> = ["n1", "n2", "n3"].into_iter().filter(|node| *node != owner).collect();
     let _cable = peers.lan.cut(&owner).await?;
     ensure!(agreed_owner(&peers, &server, &others).await? != owner);
     // An ARP request for the router proves that the capture works.
@@ -133,7 +133,7 @@ async fn agreed_owner(
 }
 
 #[tokio::test]
-async fn the_notify_command_follows_the_owner_and_is_repeated_until_it_succeeds() -> Result<()> {
+async fn notify_command_follows_owner_and_retries_until_success() -> Result<()> {
     let mut peers = Peers::make(2).await?;
     let (script, log) = (peers.path("notify.sh"), peers.path("notify.log"));
     let text = "#!/bin/sh\ncd \"${0%/*}\"\n[ -e tried ] || { touch tried; exit 1; }\necho \"$KUBE_VIP_NODE $*\" >>notify.log\n";

@@ -14,7 +14,7 @@ use tests::cluster::{SOON, wait};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::Way;
 use tests::process::output;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use tests::scratch::ScratchFolder;
 use types::annotations::{METALLB_DISABLED_POOL, METALLB_POOL};
 use types::bgp::AsNumber;
@@ -60,7 +60,7 @@ async fn answer_through(segment: &BareSegment, address: Ipv4Addr, node: &str) ->
 }
 
 #[tokio::test]
-async fn elastic_ips_follow_their_owner_also_after_a_crash_in_the_middle_of_a_move() -> Result<()> {
+async fn elastic_ips_follow_owner_even_after_crash_during_move() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     follow_owner(&mut segment).await.with_context(|| segment.last_lines())
 }
@@ -101,7 +101,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     ensure!(
         warning
             .message
-            .is_some_and(|it| it.starts_with("cannot assign 192.0.2.77 to the node that owns it: "))
+            .is_some_and(|message| message.starts_with("cannot assign 192.0.2.77 to the node that owns it: "))
     );
     unknown.delete().await?;
     for address in [SERVICE, CONTROL_PLANE] {
@@ -119,10 +119,10 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     check_key_is_not_logged(segment.announcer("n1")?)?;
     segment.announcer("n1")?.kill().await?;
     let is_unassigned = |double: &MetalDouble| {
-        [SERVICE, CONTROL_PLANE].iter().all(|it| double.server_of(*it).is_none())
+        [SERVICE, CONTROL_PLANE].iter().all(|address| double.server_of(*address).is_none())
     };
     metal
-        .until("both to be unassigned", FAILOVER, |it| is_unassigned(&it.double).then_some(()))
+        .until("both to be unassigned", FAILOVER, |state| is_unassigned(&state.double).then_some(()))
         .await?;
     segment.announcer("n2")?.kill().await?;
     segment.start_announcer("n3", &settings)?;
@@ -143,7 +143,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
 }
 
 #[tokio::test]
-async fn nothing_moves_while_the_api_server_is_away_and_a_node_without_a_device_takes_nothing()
+async fn api_outage_and_node_without_device_move_nothing()
 -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     outage(&mut segment).await.with_context(|| segment.last_lines())
@@ -201,7 +201,7 @@ async fn page_with(segment: &BareSegment, node: &str, path: &str, text: &str) ->
 }
 
 #[tokio::test]
-async fn bgp_is_set_up_from_the_api_and_a_file_uses_the_provider_id_of_the_node() -> Result<()> {
+async fn bgp_is_configured_from_api_and_file_uses_provider_id() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     segment.expose("web", &[SERVICE.into()], &["n1".to_owned()]).await?;
     bgp_from_api(&mut segment).await.with_context(|| segment.last_lines())?;
@@ -218,10 +218,10 @@ async fn bgp_from_api(segment: &mut BareSegment) -> Result<()> {
         &metal,
         &json!({"localASN": ours.0, "bgpPass": password, "metadata-url": metadata}),
     )?;
-    let mut peer = neighbour(PeerName::Address("198.18.0.11".parse()?), theirs, ours);
+    let mut peer = neighbor(PeerName::Address("198.18.0.11".parse()?), theirs, ours);
     (peer.options.password, peer.options.distance) =
         (Some(password.to_owned().into()), PeerDistance::Multihop(50));
-    let router = Router::start(Program::Bird, |it| segment.on("n2", it), &[peer]).await?;
+    let router = Router::start(Program::Bird, |program| segment.on("n2", program), &[peer]).await?;
     metal.spoil_next("POST", Fault::ErrorAfterWork);
     metal.spoil_next("POST", Fault::ErrorAfterWork);
     let path = config.path().to_string_lossy();

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::api::{Api, DeleteParams};
 use serde_json::json;
 use simulation::cloud::double::Fault;
-use simulation::cloud::metal_double::{Block, MetalDouble};
+use simulation::cloud::metal_double::{Block, BlockAssignment, MetalDouble};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tests::api_server::Bare;
@@ -61,7 +61,7 @@ impl Fixture {
     async fn reservation_of(&self, service: &TestService, deadline: Duration) -> Result<Block> {
         let addresses = service.allocated(deadline).await?;
         let found =
-            self.reservations().into_iter().find(|it| addresses == [IpAddr::from(it.address)]);
+            self.reservations().into_iter().find(|reservation| addresses == [IpAddr::from(reservation.address)]);
         found.with_context(|| format!("{addresses:?} is not reserved"))
     }
 
@@ -71,7 +71,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn addresses_are_reserved_for_services_and_given_back_with_them() -> Result<()> {
+async fn reservations_are_created_and_released_with_services() -> Result<()> {
     let fixture = Fixture::start().await?;
     let mut provider = fixture.provider(&[])?;
     reserve_and_release(&fixture).await.with_context(|| provider.last_lines())?;
@@ -92,7 +92,7 @@ async fn reserve_and_release(fixture: &Fixture) -> Result<()> {
         "status 500 after the work was done must not lead to a second one"
     );
     ensure!(
-        reservation.metro == "sv" && reservation.tags.iter().any(|it| it == USAGE),
+        reservation.metro == "sv" && reservation.tags.iter().any(|tag| tag == USAGE),
         "{reservation:?}"
     );
 
@@ -119,8 +119,12 @@ async fn reserve_and_release(fixture: &Fixture) -> Result<()> {
     );
 
     // An announcer has assigned the address, and the API does not delete it before that is undone.
-    for block in metal.state().double.blocks.iter_mut().filter(|it| it.id == reservation.id) {
-        block.assignments.push(("assigned".to_owned(), block.address, 0));
+    for block in metal.state().double.blocks.iter_mut().filter(|block| block.id == reservation.id) {
+        block.assignments.push(BlockAssignment {
+            id: "assigned".to_owned(),
+            address: block.address,
+            device: 0,
+        });
     }
     metal.spoil_next("DELETE", Fault::Rejected(429));
     web.delete().await?;
@@ -128,8 +132,8 @@ async fn reserve_and_release(fixture: &Fixture) -> Result<()> {
     ensure!(fixture.reservations().len() == 1, "the Service is gone before its reservation");
     second.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
     second
-        .becomes("no finalizer", SOON, |it| {
-            it.metadata.finalizers.as_ref().is_none_or(Vec::is_empty).then_some(())
+        .becomes("no finalizer", SOON, |service| {
+            service.metadata.finalizers.as_ref().is_none_or(Vec::is_empty).then_some(())
         })
         .await?;
     ensure!(fixture.reservations().is_empty() && metal.state().double.blocks.len() == 1);
@@ -137,7 +141,7 @@ async fn reserve_and_release(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test]
-async fn after_a_crash_reservations_are_found_again_and_unused_ones_are_freed_if_told() -> Result<()>
+async fn reservations_survive_crash_and_unused_are_freed_on_request() -> Result<()>
 {
     let fixture = Fixture::start().await?;
     let Fixture { api, metal, cluster_tag, .. } = &fixture;
@@ -155,7 +159,7 @@ async fn after_a_crash_reservations_are_found_again_and_unused_ones_are_freed_if
     metal.spoil_next("POST", Fault::ResponseLost);
     let web = api.create("default", NewService::called("web")).await?;
     metal
-        .until("the second reservation", SOON, |it| (it.writes().len() == 2).then_some(()))
+        .until("the second reservation", SOON, |state| (state.writes().len() == 2).then_some(()))
         .await?;
     provider.kill().await?;
     api.services("default").delete("leaving", &DeleteParams::default()).await?;
@@ -164,7 +168,7 @@ async fn after_a_crash_reservations_are_found_again_and_unused_ones_are_freed_if
     let provider = fixture.provider(&["--free-unused-reservations"])?;
     let reservation =
         fixture.reservation_of(&web, AFTER_A_CRASH).await.with_context(|| provider.last_lines())?;
-    metal.until("two releases", SOON, |it| (it.writes().len() == 4).then_some(())).await?;
+    metal.until("two releases", SOON, |state| (state.writes().len() == 4).then_some(())).await?;
     ensure!(metal.state().writes() == ["POST ips", "POST ips", "DELETE", "DELETE"]);
     ensure!(
         fixture.reservations() == [reservation]

@@ -10,7 +10,7 @@ use tests::e2e_hosts::{NODES, ipv4};
 use tests::l2_cluster::BareSegment;
 
 #[tokio::test]
-async fn a_lease_of_kube_vip_is_kept_and_shared_until_its_last_service_goes() -> Result<()> {
+async fn upstream_lease_is_kept_and_shared_until_last_service_goes() -> Result<()> {
     const MAC: &str = "00:00:6c:12:34:56";
     let mut segment = BareSegment::make(3).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping --log-dhcp").await?;
@@ -72,7 +72,7 @@ async fn a_lease_of_kube_vip_is_kept_and_shared_until_its_last_service_goes() ->
 }
 
 #[tokio::test]
-async fn names_and_hardware_addresses_of_others_are_refused_and_left_alone() -> Result<()> {
+async fn foreign_interface_names_and_macs_are_refused_and_untouched() -> Result<()> {
     let segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let mut cases = vec![
@@ -105,7 +105,7 @@ async fn names_and_hardware_addresses_of_others_are_refused_and_left_alone() -> 
 }
 
 #[tokio::test]
-async fn where_a_second_hardware_address_is_refused_an_event_names_the_way_out() -> Result<()> {
+async fn refused_second_mac_yields_event_with_workaround() -> Result<()> {
     let segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let filter = "table bridge one_mac { chain guard { type filter hook prerouting priority 0; @ll,48,32 != 0x02000000 drop; }; }";

@@ -10,7 +10,7 @@ use tests::l2_cluster::api_uplink::Way;
 use types::dhcp::derived_mac;
 
 #[tokio::test]
-async fn the_name_is_published_and_its_addresses_move() -> Result<()> {
+async fn dns_name_is_published_and_its_addresses_move() -> Result<()> {
     const NAME: &str = "api.dhcp.test";
     let mut segment = BareSegment::make(3).await?;
     segment.api_way_of_all(Way::Refused);

@@ -12,7 +12,7 @@ use tests::local::binary;
 use tests::segment::carrying;
 
 #[tokio::test]
-async fn an_address_stays_until_its_lease_is_over_and_comes_back_from_an_empty_table() -> Result<()>
+async fn address_stays_until_expiry_and_returns_after_server_reset() -> Result<()>
 {
     let segment = start(&[]).await?;
     let server = DhcpServer::kea(&segment).await?;
@@ -34,7 +34,7 @@ async fn an_address_stays_until_its_lease_is_over_and_comes_back_from_an_empty_t
     assert!(status.contains("LEASED UNTIL") && status.contains("has not renewed"), "{status}");
     leased(&service, 0).await?;
     assert!(
-        lease.addresses.values().all(|it| it.expires_at <= UNIX_EPOCH.elapsed().unwrap().as_secs())
+        lease.addresses.values().all(|leased| leased.expires_at <= UNIX_EPOCH.elapsed().unwrap().as_secs())
     );
     succeeds(&segment, &owner, "! ip address | grep '[.:]111/'").await?;
     warns(&service, "AwaitsDHCP", "has expired").await?;
@@ -44,7 +44,7 @@ async fn an_address_stays_until_its_lease_is_over_and_comes_back_from_an_empty_t
 }
 
 #[tokio::test]
-async fn the_status_follows_a_server_that_forgets_and_one_that_has_another_pool() -> Result<()> {
+async fn status_follows_server_reset_and_pool_change() -> Result<()> {
     const SOON_RENEWED: &str = "--dhcp-option=option:T1,5 --dhcp-option=option:T2,3000";
     let segment = start(&[("svc_election", "true")]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, SOON_RENEWED).await?;
@@ -67,7 +67,7 @@ async fn the_status_follows_a_server_that_forgets_and_one_that_has_another_pool(
 }
 
 #[tokio::test]
-async fn addresses_that_are_in_use_are_declined_and_an_empty_pool_is_reported() -> Result<()> {
+async fn used_addresses_are_declined_and_empty_pool_is_reported() -> Result<()> {
     let segment = start(&[]).await?;
     shell(&segment, CLIENT, "ip address add fd98:18::d:100/64 dev eth0 nodad").await?;
     // Without endpoints: nobody answers for it.
@@ -101,7 +101,7 @@ async fn addresses_that_are_in_use_are_declined_and_an_empty_pool_is_reported() 
 }
 
 #[tokio::test]
-async fn a_lease_is_renewed_without_endpoints_and_after_a_crash_and_a_deleted_interface()
+async fn lease_renews_without_endpoints_after_crash_or_link_removal()
 -> Result<()> {
     let mut segment = start(&[]).await?;
     let _server = DhcpServer::kea(&segment).await?;

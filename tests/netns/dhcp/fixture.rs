@@ -58,8 +58,8 @@ pub(crate) fn annotated(annotations: &[(&str, &str)]) -> Value {
 /// Waits until the status has `count` addresses.
 pub(crate) async fn leased(service: &TestService, count: usize) -> Result<Vec<IpAddr>> {
     service
-        .becomes(&format!("{count} addresses"), LATER, |it| {
-            Some(reported(it)).filter(|it| it.len() == count)
+        .becomes(&format!("{count} addresses"), LATER, |service| {
+            Some(reported(service)).filter(|addresses| addresses.len() == count)
         })
         .await
 }
@@ -75,14 +75,14 @@ pub(crate) async fn record(service: &TestService) -> Result<LeaseRecord> {
 /// Waits until all addresses of a Service are leased for longer than now.
 pub(crate) async fn renewed(service: &TestService) -> Result<()> {
     let before = record(service).await?.addresses;
-    let is_later = |it: &LeaseRecord| {
+    let is_later = |record: &LeaseRecord| {
         before.iter().all(|(family, old)| {
-            it.addresses
+            record.addresses
                 .get(family)
-                .is_some_and(|it| it.address == old.address && it.expires_at > old.expires_at)
+                .is_some_and(|new| new.address == old.address && new.expires_at > old.expires_at)
         })
     };
-    service.becomes("a renewal", LATER, |it| record_of(it).filter(is_later)).await.map(drop)
+    service.becomes("a renewal", LATER, |service| record_of(service).filter(is_later)).await.map(drop)
 }
 
 /// Waits until the client finds `address` at `mac` and gets a page from there; returns the node.
@@ -101,8 +101,8 @@ pub(crate) async fn served_at(segment: &BareSegment, address: IpAddr, mac: &str)
 pub(crate) async fn warns(service: &TestService, reason: &str, text: &str) -> Result<()> {
     wait::answer(&format!("an Event {reason} with {text:?}"), LATER, || async {
         let messages: Vec<_> =
-            service.events(reason).await?.into_iter().filter_map(|it| it.message).collect();
-        ensure!(messages.iter().any(|it| it.contains(text)), "{messages:?}");
+            service.events(reason).await?.into_iter().filter_map(|event| event.message).collect();
+        ensure!(messages.iter().any(|message| message.contains(text)), "{messages:?}");
         Ok(())
     })
     .await

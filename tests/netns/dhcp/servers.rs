@@ -80,26 +80,26 @@ async fn life_of_a_lease(
 }
 
 #[tokio::test]
-async fn dnsmasq_with_a_port_filter() -> Result<()> {
+async fn dnsmasq_lease_works_with_port_filter() -> Result<()> {
     let segment = start(&[("enable_service_security", "true")]).await?;
     life_of_a_lease(&segment, &DhcpServer::dnsmasq(&segment, 100..=120, "").await?, true, false)
         .await
 }
 
 #[tokio::test]
-async fn kea_with_bind() -> Result<()> {
+async fn kea_lease_works_with_bind() -> Result<()> {
     let segment = start(&[]).await?;
     life_of_a_lease(&segment, &DhcpServer::kea(&segment).await?, true, true).await
 }
 
 #[tokio::test]
-async fn isc_dhcpd_with_an_owner_for_each_service() -> Result<()> {
+async fn isc_dhcpd_lease_works_with_per_service_election() -> Result<()> {
     let segment = start(&[("svc_election", "true")]).await?;
     life_of_a_lease(&segment, &DhcpServer::isc(&segment).await?, false, true).await
 }
 
 #[tokio::test]
-async fn connections_to_leased_addresses_outlive_a_restart_and_a_cordon() -> Result<()> {
+async fn connections_to_leased_addresses_survive_restart_and_cordon() -> Result<()> {
     let mut segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let service = expose(&segment, "web", BOTH, &[]).await?;
@@ -139,7 +139,7 @@ async fn connections_to_leased_addresses_outlive_a_restart_and_a_cordon() -> Res
 }
 
 #[tokio::test]
-async fn many_leases_move_together_from_a_server_that_pings() -> Result<()> {
+async fn many_leases_move_together_with_pinging_server() -> Result<()> {
     const COUNT: usize = 20;
     let segment = start(&[]).await?;
     let server = DhcpServer::isc(&segment).await?;

@@ -62,7 +62,7 @@ fn entry(namespace: &Namespace, ip: &str) -> Value {
 }
 
 #[test]
-fn a_thousand_addresses_of_each_family_come_and_go() {
+fn thousand_addresses_per_family_are_added_and_removed() {
     let segment = Segment::make();
     let before = shown(&segment.node, "eth0");
     for (family, ips) in
@@ -83,7 +83,7 @@ fn a_thousand_addresses_of_each_family_come_and_go() {
 }
 
 #[test]
-fn an_address_of_ours_is_deprecated_and_valid_for_ever_and_skips_duplicate_address_detection() {
+fn vip_is_deprecated_permanent_and_skips_dad() {
     let segment = Segment::make();
     segment.node.sysctl("net/ipv6/conf/eth0/accept_dad", "1");
     change(&segment.node, on_eth0(&segment.node, parsed(&["192.0.2.7", "fd00::7"])), Vec::new());
@@ -105,7 +105,7 @@ fn an_address_of_ours_is_deprecated_and_valid_for_ever_and_skips_duplicate_addre
 }
 
 #[test]
-fn an_address_of_ours_is_never_picked_as_the_source_of_a_connection() {
+fn vip_is_never_chosen_as_source_address() {
     let segment = Segment::make();
     // Ours come first, which is the worst case for IPv4.
     change(&segment.node, on_eth0(&segment.node, parsed(&["192.0.2.7", "fd00::7"])), Vec::new());
@@ -125,7 +125,7 @@ fn an_address_of_ours_is_never_picked_as_the_source_of_a_connection() {
 }
 
 #[test]
-fn what_is_there_already_counts_as_added_and_what_is_gone_as_removed() {
+fn add_and_remove_are_idempotent() {
     let segment = Segment::make();
     let all = on_eth0(&segment.node, parsed(&["192.0.2.7", "fd00::7"]));
     change(&segment.node, all.clone(), Vec::new());
@@ -138,7 +138,7 @@ fn what_is_there_already_counts_as_added_and_what_is_gone_as_removed() {
 }
 
 #[test]
-fn an_address_that_cannot_be_added_is_named() {
+fn failed_add_names_the_address() {
     let segment = Segment::make();
     segment.node.sysctl("net/ipv6/conf/eth0/disable_ipv6", "1");
     let adds = on_eth0(&segment.node, parsed(&["192.0.2.7", "fd00::7"]));
@@ -155,7 +155,7 @@ fn an_address_that_cannot_be_added_is_named() {
 }
 
 #[tokio::test]
-async fn foreign_addresses_survive_a_removal_of_everything_of_ours() {
+async fn foreign_addresses_survive_removal_of_all_vips() {
     let segment = Segment::make();
     segment.node.ip("addr add 192.0.2.1/24 dev eth0");
     segment.node.ip("addr add 192.0.2.9/32 dev eth0");
@@ -176,7 +176,7 @@ async fn foreign_addresses_survive_a_removal_of_everything_of_ours() {
 }
 
 #[tokio::test]
-async fn leftovers_with_our_mark_are_ours_to_a_fresh_monitor() {
+async fn new_monitor_recognizes_marked_leftovers() {
     let segment = Segment::make();
     segment.node.ip("addr add 192.0.2.9/32 dev eth0");
     let leftovers = parsed(&["192.0.2.7", "fd00::7"]);
@@ -189,7 +189,7 @@ async fn leftovers_with_our_mark_are_ours_to_a_fresh_monitor() {
 }
 
 #[tokio::test]
-async fn wanted_placements_come_true_and_then_nothing_is_left_to_do() {
+async fn reconcile_applies_placements_and_converges() {
     let segment = Segment::make();
     let mut view = View::of(&segment.node, 64).await;
     let place = |vip: &str| InterfaceVip {

@@ -105,7 +105,7 @@ fn cached(stage: &Fixture, vip: &str) -> Option<String> {
 }
 
 #[test]
-fn a_new_ipv4_claim_is_announced_at_once_by_request_and_reply_and_then_in_a_burst() {
+fn new_ipv4_vip_gets_arp_request_and_reply_then_burst() {
     let mut stage = Fixture::set();
     let wanted = stage.want(&["192.0.2.7"]);
     let frames: Vec<Frame> = (0..6).map(|_| stage.capture.expect()).collect();
@@ -128,7 +128,7 @@ fn a_new_ipv4_claim_is_announced_at_once_by_request_and_reply_and_then_in_a_burs
 }
 
 #[test]
-fn a_new_ipv6_claim_is_announced_at_once_by_an_override_advertisement() {
+fn new_ipv6_vip_gets_immediate_override_advertisement() {
     let mut stage = Fixture::set();
     let wanted = stage.want(&["fd00::7"]);
     let frames: Vec<Frame> = (0..3).map(|_| stage.capture.expect()).collect();
@@ -144,7 +144,7 @@ fn a_new_ipv6_claim_is_announced_at_once_by_an_override_advertisement() {
 }
 
 #[test]
-fn first_frames_of_all_claims_precede_every_repetition() {
+fn first_announcements_precede_all_repeats() {
     let mut stage = Fixture::set();
     let fours: Vec<String> = (1..=50).map(|number| format!("192.0.2.{}", 100 + number)).collect();
     let sixes: Vec<String> = (1..=50).map(|number| format!("fd00::1{number:02}")).collect();
@@ -164,7 +164,7 @@ fn first_frames_of_all_claims_precede_every_repetition() {
 }
 
 #[test]
-fn a_neighbours_cached_entry_is_replaced_in_both_families() {
+fn neighbor_cache_entry_is_replaced_in_both_families() {
     let mut stage = Fixture::set();
     for vip in ["192.0.2.7", "fd00::7"] {
         stage
@@ -185,7 +185,7 @@ fn a_neighbours_cached_entry_is_replaced_in_both_families() {
 }
 
 #[test]
-fn a_removed_claim_falls_silent_while_another_goes_on() {
+fn announcements_stop_only_for_removed_vip() {
     let mut stage = Fixture::set();
     stage.want(&["192.0.2.7", "192.0.2.8"]);
     while !is_reply(&stage.capture.expect(), "192.0.2.7") {}
@@ -204,7 +204,7 @@ fn a_removed_claim_falls_silent_while_another_goes_on() {
 }
 
 #[test]
-fn a_claim_on_a_link_that_was_down_is_announced_when_the_link_is_up() {
+fn vip_is_announced_when_link_comes_up() {
     let mut stage = Fixture::set();
     stage.segment.node.ip("link set eth0 down");
     let claim = stage.claim("192.0.2.7");
@@ -220,7 +220,7 @@ fn a_claim_on_a_link_that_was_down_is_announced_when_the_link_is_up() {
 }
 
 #[test]
-fn nothing_is_sent_while_this_node_may_not_speak() {
+fn announcements_are_held_while_not_permitted() {
     let mut stage = Fixture::set();
     stage.may_speak.store(false, Ordering::SeqCst);
     stage.want(&["192.0.2.7"]);
@@ -233,7 +233,7 @@ fn nothing_is_sent_while_this_node_may_not_speak() {
 }
 
 #[test]
-fn the_task_ends_when_nobody_can_claim_any_more() {
+fn task_ends_when_its_channel_closes() {
     let segment = Segment::make();
     let (claims_tx, claims_rx) = watch::channel(BTreeSet::new());
     let metrics = AnnounceMetrics::register(&mut Registry::default());
@@ -245,7 +245,7 @@ fn the_task_ends_when_nobody_can_claim_any_more() {
 }
 
 #[test]
-fn a_router_that_ignores_announcements_learns_from_one_question() {
+fn router_ignoring_gratuitous_arp_learns_from_one_request() {
     let mut stage = Fixture::behind(Some(Ipv4Addr::new(192, 0, 2, 2)));
     stage.segment.peer.sysctl("net/ipv4/conf/eth0/arp_accept", "0");
     stage.want(&["192.0.2.7"]);

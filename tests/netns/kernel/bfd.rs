@@ -10,7 +10,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU8;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
-use tests::netns::{Capture, Namespace, PATIENCE, Segment};
+use tests::netns::{Capture, Namespace, WAIT_TIMEOUT, Segment};
 use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;
@@ -50,7 +50,7 @@ fn watch(detector: &BfdHandle, from: &str, to: &str, distance: PeerDistance) -> 
 }
 
 async fn becomes(watched: &mut PathWatch) -> PathState {
-    timeout(PATIENCE, watched.changed()).await.expect("the path becomes another")
+    timeout(WAIT_TIMEOUT, watched.changed()).await.expect("the path becomes another")
 }
 
 /// Comes up, and stays so while nothing happens.
@@ -69,7 +69,7 @@ async fn breaks(watched: &mut PathWatch, what: &str) {
 }
 
 #[tokio::test]
-async fn two_nodes_watch_each_other_over_every_family_and_distance() {
+async fn sessions_come_up_in_both_families_single_and_multihop() {
     let segment = segment();
     let (node, peer) = (detector(&segment.node), detector(&segment.peer));
     let scope =
@@ -104,7 +104,7 @@ async fn two_nodes_watch_each_other_over_every_family_and_distance() {
 }
 
 #[tokio::test]
-async fn who_is_not_watched_any_more_is_told_so_and_may_be_watched_again() {
+async fn removed_peer_is_notified_and_can_be_added_again() {
     let segment = segment();
     let (node, peer) = (detector(&segment.node), detector(&segment.peer));
     let mut theirs = watch(&peer, PEER, NODE, PeerDistance::Direct);
@@ -120,7 +120,7 @@ async fn who_is_not_watched_any_more_is_told_so_and_may_be_watched_again() {
 }
 
 #[tokio::test]
-async fn packets_come_from_one_high_port_with_all_hops_left() {
+async fn packets_use_one_high_source_port_and_maximum_ttl() {
     let segment = segment();
     let mut capture = Capture::start(&segment.peer, "eth0", "udp port 3784");
     let node = detector(&segment.node);
@@ -135,14 +135,14 @@ async fn packets_come_from_one_high_port_with_all_hops_left() {
 }
 
 #[tokio::test]
-async fn what_came_through_a_router_is_not_believed() {
+async fn routed_packets_are_discarded() {
     let segment = segment();
     let node = detector(&segment.node);
     let mut watched = watch(&node, NODE, PEER, PeerDistance::Direct);
     // A peer that would come up at once, if its packets had all hops left.
     let peer = segment.peer.start(|| async {
         let socket = UdpSocket::bind("192.0.2.2:3784").unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let mut heard = [0; 24];
         let node: SocketAddr = "192.0.2.1:3784".parse().unwrap();
         for hops in [254, 255] {
@@ -189,7 +189,7 @@ fn bird(host: &Namespace) -> Router {
 }
 
 #[tokio::test]
-async fn bird_is_watched_and_watches() {
+async fn session_with_bird_works_both_ways() {
     let segment = segment();
     let node = detector(&segment.node);
     let mut watched = watch(&node, NODE, PEER, PeerDistance::Direct);
@@ -222,7 +222,7 @@ fn frr(host: &Namespace) -> Router {
 }
 
 #[tokio::test]
-async fn frr_is_watched_and_watches_and_may_be_switched_off() {
+async fn session_with_frr_works_both_ways_and_can_be_shut_down() {
     let segment = segment();
     let node = detector(&segment.node);
     let mut watched = watch(&node, NODE, PEER, PeerDistance::Direct);

@@ -35,7 +35,7 @@ fn forget(node: &Namespace, addresses: &[&str]) -> usize {
 const UDP: &str = "-I -p udp --timeout 600 --dport 53";
 
 #[test]
-fn connections_to_and_from_the_addresses_are_forgotten_and_no_others() {
+fn flush_removes_only_connections_of_given_addresses() {
     let node = Namespace::make("node");
     let many = [
         ("1", "-s 192.0.2.9 -d 192.0.2.7"),
@@ -65,7 +65,7 @@ fn connections_to_and_from_the_addresses_are_forgotten_and_no_others() {
 }
 
 #[test]
-fn more_connections_than_one_answer_of_the_kernel_holds_are_forgotten() {
+fn flush_handles_multipart_dumps() {
     let node = Namespace::make("node");
     for port in 1..=600 {
         let address = if port % 2 == 0 { "192.0.2.7" } else { "192.0.2.8" };

@@ -42,7 +42,7 @@ pub(crate) fn try_raise(
     timeout: Duration,
     addresses: &[IpAddr],
 ) -> Result<Fence, InstallFenceError> {
-    try_raise_beside(node, name, Layout::default(), (hello, timeout), addresses)
+    try_raise_beside(node, name, Layout::default(), hello, timeout, addresses)
 }
 
 /// The same with another layout.
@@ -50,7 +50,8 @@ pub(crate) fn try_raise_beside(
     node: &Namespace,
     name: TableName,
     layout: Layout,
-    (hello, timeout): (HelloMatch, Duration),
+    hello: HelloMatch,
+    timeout: Duration,
     addresses: &[IpAddr],
 ) -> Result<Fence, InstallFenceError> {
     let (addresses, opening) = (addresses.to_vec(), Opening { hello, timeout, begins_open: false });
@@ -68,7 +69,7 @@ pub(crate) fn hello() -> Vec<u8> {
 }
 
 #[test]
-fn addresses_are_answered_for_while_hellos_leave_and_not_after_the_last_one() {
+fn vips_are_answered_only_while_hellos_are_sent() {
     let mut questions = Questions::prepare();
     assert_eq!(questions.answered(), all(), "without a fence");
     let _fence = raise(&questions.segment.node, TIMEOUT);
@@ -109,7 +110,7 @@ fn hellos_open_the_fence_of_a_vlan_without_offload() {
 }
 
 #[test]
-fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
+fn second_interface_on_segment_is_fenced_too() {
     let mut questions = Questions::prepare();
     let node = &questions.segment.node;
     // The kernel answers on every interface for all its addresses (`arp_ignore=0`).
@@ -118,7 +119,7 @@ fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
     let mut second = SecondInterface::prepare(&questions.segment);
     assert!(second.answers(), "without a fence");
     let others = Layout { others: vec!["eth1".to_owned()], without_egress: None };
-    let fence = try_raise_beside(node, name("svc"), others, (OURS, ENDLESS), &VIPS).unwrap();
+    let fence = try_raise_beside(node, name("svc"), others, OURS, ENDLESS, &VIPS).unwrap();
     assert!(!second.answers(), "before the first hello");
     questions.send(&hello());
     assert!(second.answers());
@@ -128,7 +129,7 @@ fn a_second_interface_on_the_segment_is_silenced_with_the_first() {
 }
 
 #[test]
-fn a_fence_tells_whether_a_hello_has_opened_it() {
+fn fence_reports_whether_it_is_open() {
     let questions = Questions::prepare();
     let fence = raise(&questions.segment.node, ENDLESS);
     assert!(!fence.is_open().unwrap());
@@ -137,7 +138,7 @@ fn a_fence_tells_whether_a_hello_has_opened_it() {
 }
 
 #[test]
-fn each_question_is_answered_between_two_hellos() {
+fn every_request_is_answered_between_hellos() {
     let mut questions = Questions::prepare();
     let _fence = raise(&questions.segment.node, ENDLESS);
     questions.send(&hello());
@@ -147,7 +148,7 @@ fn each_question_is_answered_between_two_hellos() {
 }
 
 #[test]
-fn only_addresses_behind_the_fence_are_silenced() {
+fn only_fenced_addresses_are_silenced() {
     let mut questions = Questions::prepare();
     let mut fence = try_raise(&questions.segment.node, name("svc"), OURS, ENDLESS, &[]).unwrap();
     assert_eq!(questions.answered(), all());
@@ -165,7 +166,7 @@ fn only_addresses_behind_the_fence_are_silenced() {
 }
 
 #[test]
-fn an_address_comes_out_from_behind_the_fence_when_its_lifetime_ends() {
+fn address_is_unfenced_when_its_lifetime_ends() {
     let mut questions = Questions::prepare();
     let mut fence = try_raise(&questions.segment.node, name("svc"), OURS, ENDLESS, &[]).unwrap();
     fence.add_addresses(&VIPS, Duration::from_millis(300)).unwrap();
@@ -173,7 +174,7 @@ fn an_address_comes_out_from_behind_the_fence_when_its_lifetime_ends() {
 }
 
 #[test]
-fn announcements_pass_while_hellos_leave_and_are_held_back_otherwise() {
+fn announcements_pass_only_while_hellos_are_sent() {
     let mut questions = Questions::prepare();
     let _fence = raise(&questions.segment.node, ENDLESS);
     let (four, six) = (Ipv4Addr::new(192, 0, 2, 7), Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, 7));
@@ -198,7 +199,7 @@ fn announcements_pass_while_hellos_leave_and_are_held_back_otherwise() {
 }
 
 #[test]
-fn questions_of_the_node_itself_pass_at_any_time() {
+fn own_neighbor_requests_always_pass() {
     let mut questions = Questions::prepare();
     let _fence = raise(&questions.segment.node, ENDLESS);
     // A probe (RFC 5227 section 2.1.1) has no sender, and asks for one of the addresses behind the fence.
@@ -218,7 +219,7 @@ fn questions_of_the_node_itself_pass_at_any_time() {
 }
 
 #[test]
-fn only_a_hello_of_this_life_of_this_instance_opens_the_fence() {
+fn fence_opens_only_for_hellos_of_this_process() {
     let mut questions = Questions::prepare();
     let _fence = raise(&questions.segment.node, ENDLESS);
     let ours = Datagram::hello(OURS);
@@ -272,7 +273,7 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
 }
 
 #[test]
-fn a_hello_of_an_owner_opens_the_fence_to_all_or_to_one_member() {
+fn multicast_and_unicast_owner_hellos_open_the_fence() {
     for to in [MULTICAST_MAC, PEER_MAC] {
         let mut questions = Questions::prepare();
         let _fence = raise(&questions.segment.node, ENDLESS);
@@ -284,7 +285,7 @@ fn a_hello_of_an_owner_opens_the_fence_to_all_or_to_one_member() {
 }
 
 #[test]
-fn a_copy_of_our_hello_that_this_node_routes_onto_the_link_opens_nothing() {
+fn routed_copy_of_own_hello_does_not_open_the_fence() {
     let mut questions = Questions::prepare();
     let node = &questions.segment.node;
     node.ip("link add eth1 address 02:00:00:00:00:03 type veth peer name far1");

@@ -22,9 +22,9 @@ fn elements(node: &Namespace, set: &str) -> Vec<(String, u64)> {
     let listed = nft(node, &format!("-j list set netdev kube-vip-svc/eth0 {set}"));
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let sets = listed["nftables"].as_array().unwrap().iter();
-    let elements = sets.filter_map(|it| it["set"]["elem"].as_array()).flatten();
-    let pair = |it: &Value| Some((it["val"].as_str()?.to_owned(), it["timeout"].as_u64()?));
-    elements.map(|it| pair(&it["elem"]).expect("each has a time")).collect()
+    let elements = sets.filter_map(|set| set["set"]["elem"].as_array()).flatten();
+    let pair = |element: &Value| Some((element["val"].as_str()?.to_owned(), element["timeout"].as_u64()?));
+    elements.map(|element| pair(&element["elem"]).expect("each has a time")).collect()
 }
 
 /// As many addresses of each family.
@@ -38,7 +38,7 @@ fn many(of_each: u16) -> Vec<IpAddr> {
 }
 
 #[test]
-fn a_fence_that_is_lowered_leaves_the_packet_filter_as_it_was() {
+fn fence_removal_restores_the_ruleset() {
     let segment = Segment::make();
     let node = &segment.node;
     nft(node, "add table netdev somebodys");
@@ -52,7 +52,7 @@ fn a_fence_that_is_lowered_leaves_the_packet_filter_as_it_was() {
 }
 
 #[test]
-fn an_older_table_of_the_same_name_is_replaced_whatever_is_in_it() {
+fn old_table_of_same_name_is_replaced() {
     let segment = Segment::make();
     let node = &segment.node;
     nft(node, "add table netdev kube-vip-svc/eth0");
@@ -77,7 +77,7 @@ fn an_older_table_of_the_same_name_is_replaced_whatever_is_in_it() {
 }
 
 #[test]
-fn no_question_is_answered_while_a_fence_is_replaced() {
+fn fence_stays_closed_while_replaced() {
     let mut questions = Questions::prepare();
     let _first = raise(&questions.segment.node, ENDLESS);
     let ended = Arc::new(AtomicBool::new(false));
@@ -107,7 +107,7 @@ fn no_question_is_answered_while_a_fence_is_replaced() {
 }
 
 #[test]
-fn two_instances_on_one_link_do_not_open_or_lower_each_others_fence() {
+fn fences_of_two_instances_are_independent() {
     let mut questions = Questions::prepare();
     let node = &questions.segment.node;
     let mut services = raise(node, ENDLESS);
@@ -127,7 +127,7 @@ fn two_instances_on_one_link_do_not_open_or_lower_each_others_fence() {
 }
 
 #[test]
-fn a_fence_that_somebody_has_removed_is_missed_and_can_be_raised_again() {
+fn deleted_fence_is_detected_and_can_be_reinstalled() {
     let mut questions = Questions::prepare();
     let mut fence = raise(&questions.segment.node, ENDLESS);
     assert_eq!(fence.check().unwrap(), TableCondition::Intact);
@@ -146,7 +146,7 @@ fn a_fence_that_somebody_has_removed_is_missed_and_can_be_raised_again() {
 }
 
 #[test]
-fn a_fence_that_somebody_has_emptied_is_missed() {
+fn flushed_fence_is_detected_as_damaged() {
     let segment = Segment::make();
     for damage in ["flush table", "flush chain", "delete chain"] {
         let fence = raise(&segment.node, ENDLESS);
@@ -157,7 +157,7 @@ fn a_fence_that_somebody_has_emptied_is_missed() {
 }
 
 #[test]
-fn a_link_that_was_made_anew_can_be_fenced_again() {
+fn recreated_link_can_be_fenced_again() {
     let segment = Segment::make();
     let node = &segment.node;
     let _former = raise(node, ENDLESS);
@@ -169,7 +169,7 @@ fn a_link_that_was_made_anew_can_be_fenced_again() {
 }
 
 #[test]
-fn a_thousand_addresses_of_each_family_are_protected_refreshed_and_released() {
+fn thousand_addresses_are_fenced_refreshed_and_released() {
     let segment = Segment::make();
     let node = &segment.node;
     let mut fence = try_raise(node, name("svc"), OURS, ENDLESS, &[]).unwrap();
@@ -199,7 +199,7 @@ fn a_thousand_addresses_of_each_family_are_protected_refreshed_and_released() {
 }
 
 #[test]
-fn more_addresses_than_one_transaction_holds_are_behind_the_fence_from_the_start() {
+fn install_fences_more_addresses_than_one_transaction_holds() {
     let segment = Segment::make();
     let addresses = many(3_000);
     let mut fence = try_raise(&segment.node, name("svc"), OURS, ENDLESS, &addresses).unwrap();
@@ -210,7 +210,7 @@ fn more_addresses_than_one_transaction_holds_are_behind_the_fence_from_the_start
 }
 
 #[test]
-fn fences_that_an_earlier_life_has_left_are_removed_and_no_others() {
+fn cleanup_removes_only_stale_fences() {
     let segment = Segment::make();
     let node = &segment.node;
     node.ip("link add eth1 type veth peer name far1");

@@ -17,7 +17,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{Namespace, PATIENCE};
+use tests::netns::{Namespace, WAIT_TIMEOUT};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 use types::address::MacAddress;
@@ -28,16 +28,16 @@ pub(crate) const INTERVAL: Duration = Duration::from_millis(50);
 pub(crate) const FENCE: Duration = Duration::from_millis(500);
 
 /// A running segment thread; it ends with this value.
-pub(crate) struct Speaker {
+pub(crate) struct HelloNode {
     pub(crate) metrics: HelloMetrics,
-    pub(crate) pulse: Heartbeat,
+    pub(crate) heartbeat: Heartbeat,
     links_tx: watch::Sender<Arc<InterfaceInputs>>,
     placed_tx: watch::Sender<Arc<InstalledByInterface>>,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
-    asks: mpsc::Sender<ElectionRequest>,
+    requests_tx: mpsc::Sender<ElectionRequest>,
     ended_rx: oneshot::Receiver<()>,
     _records_tx: watch::Sender<Option<Arc<RecordedOwners>>>,
-    _news_rx: mpsc::Receiver<InterfaceEvent>,
+    _events_rx: mpsc::Receiver<InterfaceEvent>,
 }
 
 /// The link that everything happens on.
@@ -74,17 +74,17 @@ pub(crate) fn facts(namespace: &Namespace, mac: MacAddress, vips: &[&str]) -> In
     }
 }
 
-impl Speaker {
+impl HelloNode {
     /// Starts the thread of `node` in `namespace`.
     pub(crate) fn start(namespace: &Namespace, node: &str, key: Option<&str>) -> Self {
         let (links_tx, links_rx) = watch::channel(Arc::default());
         let (placed_tx, placed_rx) = watch::channel(Arc::default());
         let (_records_tx, records_rx) = watch::channel(Some(Arc::default()));
         let (ownership_tx, ownership_rx) = watch::channel(Arc::default());
-        let (news_tx, _news_rx) = mpsc::channel(64);
+        let (events_tx, _events_rx) = mpsc::channel(64);
         let metrics = HelloMetrics::register(&mut Registry::default());
         let clock = Clock::start();
-        let pulse = Heartbeat::new(clock, FENCE / 2);
+        let heartbeat = Heartbeat::new(clock, FENCE / 2);
         let sender = Sender { node: NodeName(node.to_owned()), instance: "svc".to_owned() };
         let key = key.map(|key| Arc::new(HelloKey::new(key.as_bytes()).unwrap()));
         let hello = HelloOptions {
@@ -96,42 +96,42 @@ impl Speaker {
             policy: announcer_core::election::ElectionPolicy::default(),
         };
         let boot = BootId(RandomState::new().hash_one(()));
-        let (counted, beats) = (metrics.clone(), pulse.clone());
-        let wiring = HelloThreadConfig {
+        let (thread_metrics, thread_heartbeat) = (metrics.clone(), heartbeat.clone());
+        let config = HelloThreadConfig {
             sender,
             boot_id: boot,
             hello,
             left_to_kernel: BTreeMap::new(),
             forwarding: None,
             clock,
-            heartbeat: beats,
-            metrics: counted,
+            heartbeat: thread_heartbeat,
+            metrics: thread_metrics,
         };
-        let inlets = HelloThreadInputs {
+        let inputs = HelloThreadInputs {
             shutdown_rx: watch::channel(false).1,
             interfaces_rx: links_rx,
             installed_rx: placed_rx,
             lease_view_rx: records_rx,
         };
-        let outlets = HelloThreadOutputs {
+        let outputs = HelloThreadOutputs {
             ownership_tx,
             heard_tx: watch::channel(Arc::default()).0,
-            events_tx: news_tx,
+            events_tx,
         };
         // The thread stays in the namespace in which it was started.
         let starting =
-            namespace.start(move || async move { election::start_thread(wiring, inlets, outlets) });
-        let (ended_rx, asks) = starting.finish().unwrap();
+            namespace.start(move || async move { election::start_thread(config, inputs, outputs) });
+        let (ended_rx, requests_tx) = starting.finish().unwrap();
         Self {
             metrics,
-            pulse,
+            heartbeat,
             links_tx,
             placed_tx,
             ownership_rx,
-            asks,
+            requests_tx,
             ended_rx,
             _records_tx,
-            _news_rx,
+            _events_rx,
         }
     }
 
@@ -144,11 +144,11 @@ impl Speaker {
     /// Waits until the claim is owned, or is not, and says that the addresses have followed.
     pub(crate) async fn until_owning(&mut self, owning: bool) {
         let owns = |links: &Arc<OwnershipByInterface>| {
-            let claims = links.get(&eth0()).map(|it| it.groups.keys().copied());
+            let claims = links.get(&eth0()).map(|link| link.groups.keys().copied());
             claims.into_iter().flatten().eq(owning.then(claim))
         };
-        if timeout(PATIENCE, self.ownership_rx.wait_for(owns)).await.is_err() {
-            panic!("owning: {owning}: not within {PATIENCE:?}: {:?}", self.reports().await);
+        if timeout(WAIT_TIMEOUT, self.ownership_rx.wait_for(owns)).await.is_err() {
+            panic!("owning: {owning}: not within {WAIT_TIMEOUT:?}: {:?}", self.reports().await);
         }
         let whole: BTreeSet<GroupId> = owning.then(claim).into_iter().collect();
         let placed = InstalledGroups {
@@ -164,8 +164,8 @@ impl Speaker {
     /// What the thread knows.
     pub(crate) async fn reports(&self) -> ElectionReports {
         let (reply_tx, reply_rx) = oneshot::channel();
-        self.asks.send(ElectionRequest::Reports(reply_tx)).await.expect("the thread runs");
-        timeout(PATIENCE, reply_rx).await.expect("it answers").expect("it answers")
+        self.requests_tx.send(ElectionRequest::Reports(reply_tx)).await.expect("the thread runs");
+        timeout(WAIT_TIMEOUT, reply_rx).await.expect("it answers").expect("it answers")
     }
 
     /// Asks until what is known holds.
@@ -175,12 +175,12 @@ impl Speaker {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(PATIENCE, known).await.unwrap_or_else(|_| panic!("{what}: not in {PATIENCE:?}"));
+        timeout(WAIT_TIMEOUT, known).await.unwrap_or_else(|_| panic!("{what}: not in {WAIT_TIMEOUT:?}"));
     }
 
     /// Ends the thread, as if the process had been killed: nothing is said, and its kernel goes on.
     pub(crate) async fn kill(self) {
         drop(self.links_tx);
-        timeout(PATIENCE, self.ended_rx).await.expect("it ends").expect("without a panic");
+        timeout(WAIT_TIMEOUT, self.ended_rx).await.expect("it ends").expect("without a panic");
     }
 }

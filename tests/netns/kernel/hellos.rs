@@ -1,7 +1,7 @@
 //! Hellos between two kernels: who hears whom, what tcpdump thinks of them, and what is not believed.
 
 use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
-use crate::kernel::hello_thread_fixture::{PORT, Speaker, eth0, facts};
+use crate::kernel::hello_thread_fixture::{PORT, HelloNode, eth0, facts};
 use announcer::election::ElectionReports;
 use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
 use announcer_core::election::frame::{self, HelloKey};
@@ -31,7 +31,7 @@ fn hears(reports: &ElectionReports, node: &str) -> bool {
 /// Who owns the claim, as far as is known.
 fn owner_of(reports: &ElectionReports) -> Option<&str> {
     let claims = reports.get(&eth0())?.groups.iter();
-    claims.filter_map(|it| it.owner.as_ref()).map(|it| it.node.0.as_str()).next()
+    claims.filter_map(|claim| claim.owner.as_ref()).map(|owner| owner.node.0.as_str()).next()
 }
 
 /// How much the node owns, as it says.
@@ -76,10 +76,10 @@ fn frame(sequence: u64, key: Option<&str>) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn two_nodes_hear_each_other_and_one_of_them_owns() {
+async fn two_nodes_hear_each_other_and_elect_one_owner() {
     let segment = segment();
     let (mut node, mut peer) =
-        (Speaker::start(&segment.node, "node", None), Speaker::start(&segment.peer, "peer", None));
+        (HelloNode::start(&segment.node, "node", None), HelloNode::start(&segment.peer, "peer", None));
     node.learn(Some(facts(&segment.node, NODE_MAC, &["192.0.2.7"])));
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &["192.0.2.7"])));
     node.until("the node hears the peer", |reports| hears(reports, "peer")).await;
@@ -92,15 +92,15 @@ async fn two_nodes_hear_each_other_and_one_of_them_owns() {
         speaker.until("both know the owner", |reports| owner_of(reports) == Some(owner)).await;
     }
     assert_eq!((node.metrics.invalid_hellos(), peer.metrics.invalid_hellos()), (0, 0));
-    assert!(node.pulse.is_fresh(), "its pulse beats");
+    assert!(node.heartbeat.is_fresh(), "its heartbeat is fresh");
 }
 
 #[tokio::test]
-async fn hellos_are_udp_that_tcpdump_takes_for_whole_and_owners_speak_from_the_port_itself() {
+async fn hellos_are_valid_udp_and_owners_send_from_hello_port() {
     let segment = segment();
     let mut capture = Capture::start(&segment.peer, "eth0", "udp");
-    let mut node = Speaker::start(&segment.node, "node", Some(KEY));
-    let peer = Speaker::start(&segment.peer, "peer", Some(KEY));
+    let mut node = HelloNode::start(&segment.node, "node", Some(KEY));
+    let peer = HelloNode::start(&segment.peer, "peer", Some(KEY));
     node.learn(Some(facts(&segment.node, NODE_MAC, &["192.0.2.7"])));
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &[])));
     node.until_owning(true).await;
@@ -124,21 +124,21 @@ async fn hellos_are_udp_that_tcpdump_takes_for_whole_and_owners_speak_from_the_p
 }
 
 #[tokio::test]
-async fn a_link_without_an_ipv4_address_says_hello_from_none() {
+async fn link_without_ipv4_sends_hellos_from_unspecified_address() {
     let segment = Segment::make();
     let mut capture = Capture::start(&segment.peer, "eth0", "udp");
-    let peer = Speaker::start(&segment.peer, "peer", None);
+    let peer = HelloNode::start(&segment.peer, "peer", None);
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &[])));
-    let node = Speaker::start(&segment.node, "node", None);
+    let node = HelloNode::start(&segment.node, "node", None);
     node.learn(Some(facts(&segment.node, NODE_MAC, &[])));
     while !capture.expect().text.contains("0.0.0.0.2120 > 224.0.0.190.2119: [udp sum ok]") {}
     peer.until("it is heard", |reports| hears(reports, "node")).await;
 }
 
 #[tokio::test]
-async fn what_was_routed_or_damaged_is_refused_and_what_is_for_others_is_not_heard() {
+async fn routed_damaged_and_foreign_hellos_are_dropped() {
     let segment = segment();
-    let node = Speaker::start(&segment.node, "node", None);
+    let node = HelloNode::start(&segment.node, "node", None);
     node.learn(Some(facts(&segment.node, NODE_MAC, &[])));
     let peer = socket(&segment.peer, "eth0");
     eventually("the node listens", || {
@@ -180,9 +180,9 @@ async fn what_was_routed_or_damaged_is_refused_and_what_is_for_others_is_not_hea
 }
 
 #[tokio::test]
-async fn with_a_key_only_those_who_have_it_are_members() {
+async fn key_excludes_nodes_without_it() {
     let segment = segment();
-    let node = Speaker::start(&segment.node, "node", Some(KEY));
+    let node = HelloNode::start(&segment.node, "node", Some(KEY));
     node.learn(Some(facts(&segment.node, NODE_MAC, &[])));
     let peer = socket(&segment.peer, "eth0");
     let foreign = [frame(1, None), frame(2, Some("fedcba9876543210"))];
@@ -199,8 +199,8 @@ async fn with_a_key_only_those_who_have_it_are_members() {
 /// The node owns `vip` and is killed, its kernel goes on; all of `awaited` must be seen before the peer follows.
 async fn follow_when_the_kernel_is_silent(vip: &str, length: u8, mut awaited: Vec<&[&str]>) {
     let segment = segment();
-    let mut node = Speaker::start(&segment.node, "node", None);
-    let mut peer = Speaker::start(&segment.peer, "peer", None);
+    let mut node = HelloNode::start(&segment.node, "node", None);
+    let mut peer = HelloNode::start(&segment.peer, "peer", None);
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &[])));
     node.learn(Some(facts(&segment.node, NODE_MAC, &[vip])));
     node.until_owning(true).await;
@@ -220,7 +220,7 @@ async fn follow_when_the_kernel_is_silent(vip: &str, length: u8, mut awaited: Ve
 }
 
 #[tokio::test]
-async fn a_silent_owner_is_asked_for_by_arp_and_followed_when_its_kernel_is_silent_too() {
+async fn silent_owner_is_probed_by_arp_and_replaced_if_no_reply() {
     const QUESTION: &str = "Request who-has 192.0.2.7 tell 0.0.0.0";
     let awaited: Vec<&[&str]> = vec![
         &["02:00:00:00:00:02 > 02:00:00:00:00:01", QUESTION],
@@ -230,7 +230,7 @@ async fn a_silent_owner_is_asked_for_by_arp_and_followed_when_its_kernel_is_sile
 }
 
 #[tokio::test]
-async fn a_silent_owner_is_asked_for_by_ndp_and_followed_when_its_kernel_is_silent_too() {
+async fn silent_owner_is_probed_by_ndp_and_replaced_if_no_reply() {
     const QUESTION: &str = "hlim 255, next-header ICMPv6 (58) payload length: 24) :: > ff02::1:ff00:7: [icmp6 sum ok] ICMP6, neighbor solicitation, length 24, who has fd00::7";
     let awaited: Vec<&[&str]> = vec![
         &["02:00:00:00:00:02 > 02:00:00:00:00:01", QUESTION],
@@ -240,14 +240,14 @@ async fn a_silent_owner_is_asked_for_by_ndp_and_followed_when_its_kernel_is_sile
 }
 
 #[tokio::test]
-async fn a_link_that_was_not_wanted_for_a_while_is_spoken_on_again_and_believed() {
+async fn hellos_resume_and_are_accepted_on_readded_link() {
     let segment = segment();
-    let mut node = Speaker::start(&segment.node, "node", None);
-    let peer = Speaker::start(&segment.peer, "peer", None);
+    let mut node = HelloNode::start(&segment.node, "node", None);
+    let peer = HelloNode::start(&segment.peer, "peer", None);
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &[])));
     node.learn(Some(facts(&segment.node, NODE_MAC, &["192.0.2.7"])));
     node.until_owning(true).await;
-    // More hellos than one that owns nothing says within the patience of this test.
+    // More hellos than one that owns nothing says within the timeout of this test.
     eventually("it has said a lot", || (node.metrics.sent() > 40).then_some(()));
     peer.until("the peer knows", |reports| owned_by_the_node(reports) == Some(1)).await;
     node.learn(None);

@@ -25,8 +25,8 @@ fn set_up_ipvs(node: &Namespace) {
 }
 
 #[test]
-fn with_strict_arp_an_owner_serves_through_ipvs_and_no_other_node_answers() {
-    if passes_in_vm("ipvs::with_strict_arp_an_owner_serves_through_ipvs_and_no_other_node_answers")
+fn strict_arp_lets_only_owner_answer_and_serve_through_ipvs() {
+    if passes_in_vm("ipvs::strict_arp_lets_only_owner_answer_and_serve_through_ipvs")
     {
         return;
     }

@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
-use tests::netns::{Inside, Namespace, PATIENCE};
+use tests::netns::{Inside, Namespace, WAIT_TIMEOUT};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
@@ -56,9 +56,9 @@ impl View {
     /// Takes events until `holds`; ends the test when it does not in time.
     pub(crate) async fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
         while !holds(self) {
-            let event = timeout(PATIENCE, self.events.recv()).await;
+            let event = timeout(WAIT_TIMEOUT, self.events.recv()).await;
             let event = event.unwrap_or_else(|_| {
-                panic!("{what}: no event within {PATIENCE:?}; {}", self.summary())
+                panic!("{what}: no event within {WAIT_TIMEOUT:?}; {}", self.summary())
             });
             self.take(event.expect("the monitor runs"));
         }

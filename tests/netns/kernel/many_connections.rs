@@ -7,7 +7,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Child;
 use tests::local::{ScratchFile, binary};
-use tests::netns::{Namespace, PATIENCE, eventually};
+use tests::netns::{Namespace, WAIT_TIMEOUT, eventually};
 
 const CONNECTIONS: usize = 20_000;
 /// Two for each connection, here and in the load balancer.
@@ -25,9 +25,9 @@ impl Drop for Balancer {
 }
 
 #[test]
-fn the_balancer_raises_its_file_limit_and_keeps_twenty_thousand_connections() {
+fn balancer_raises_file_limit_and_holds_20000_connections() {
     let may_raise = setrlimit(Resource::RLIMIT_NOFILE, FILES, FILES).is_ok();
-    let name = "many_connections::the_balancer_raises_its_file_limit_and_keeps_twenty_thousand_connections";
+    let name = "many_connections::balancer_raises_file_limit_and_holds_20000_connections";
     if !may_raise && passes_in_vm(name) {
         return;
     }
@@ -46,7 +46,7 @@ fn the_balancer_raises_its_file_limit_and_keeps_twenty_thousand_connections() {
         }
         for (number, (_, server)) in pairs.iter_mut().enumerate() {
             let mut received = [0; size_of::<usize>()];
-            server.set_read_timeout(Some(PATIENCE)).unwrap();
+            server.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
             server.read_exact(&mut received).unwrap();
             assert_eq!(usize::from_be_bytes(received), number);
         }

@@ -16,7 +16,7 @@ fn carrier(view: &View, link: &str) -> Option<bool> {
 }
 
 #[tokio::test]
-async fn links_are_told_with_number_hardware_address_and_carrier() {
+async fn links_are_reported_with_index_mac_and_carrier() {
     let segment = Segment::make();
     let mut view = View::of(&segment.node, 64).await;
     // The kernel adds the link-local address by itself, a moment after the link came up.
@@ -31,7 +31,7 @@ async fn links_are_told_with_number_hardware_address_and_carrier() {
 }
 
 #[tokio::test]
-async fn a_cable_that_is_pulled_and_a_link_that_is_set_down_are_told_as_lost_carrier() {
+async fn cable_pull_and_link_down_are_reported_as_carrier_loss() {
     let segment = Segment::make();
     let mut view = View::of(&segment.node, 64).await;
     for host in [&segment.peer, &segment.node] {
@@ -43,7 +43,7 @@ async fn a_cable_that_is_pulled_and_a_link_that_is_set_down_are_told_as_lost_car
 }
 
 #[tokio::test]
-async fn a_link_that_appears_is_renamed_and_vanishes_is_told_with_its_addresses() {
+async fn link_creation_rename_and_removal_are_reported() {
     let segment = Segment::make();
     let mut view = View::of(&segment.node, 64).await;
     segment.node.ip_batch(
@@ -66,7 +66,7 @@ async fn a_link_that_appears_is_renamed_and_vanishes_is_told_with_its_addresses(
 }
 
 #[tokio::test]
-async fn a_port_that_leaves_its_bridge_is_still_a_link() {
+async fn port_leaving_its_bridge_remains_a_link() {
     let segment = Segment::make();
     segment.node.ip_batch("link add br0 type bridge\nlink set br0 up\nlink set eth0 master br0");
     let mut view = View::of(&segment.node, 64).await;
@@ -80,7 +80,7 @@ async fn a_port_that_leaves_its_bridge_is_still_a_link() {
 }
 
 #[tokio::test]
-async fn a_default_route_that_appears_moves_and_vanishes_is_told() {
+async fn default_route_changes_are_reported() {
     let segment = Segment::make();
     let node = &segment.node;
     node.ip_batch("link add eth1 type veth peer name far1\nlink set far1 up\nlink set eth1 up");
@@ -100,7 +100,7 @@ async fn a_default_route_that_appears_moves_and_vanishes_is_told() {
 }
 
 #[tokio::test]
-async fn a_default_route_that_the_kernel_drops_in_silence_is_told() {
+async fn silently_dropped_default_route_is_reported() {
     let segment = Segment::make();
     let node = &segment.node;
     // Without IPv6 there is nothing else to hear when the link goes down.
@@ -124,7 +124,7 @@ async fn a_default_route_that_the_kernel_drops_in_silence_is_told() {
 }
 
 #[tokio::test]
-async fn the_ipv6_default_route_counts_where_ipv4_has_none() {
+async fn ipv6_default_route_is_used_without_ipv4_one() {
     let segment = Segment::make();
     let node = &segment.node;
     node.ip_batch("link add eth1 type veth peer name far1\nlink set far1 up\nlink set eth1 up");
@@ -157,7 +157,7 @@ fn many(verb: &str, numbers: std::ops::Range<u32>) -> String {
 }
 
 #[tokio::test]
-async fn after_an_overrun_the_monitor_ends_with_the_truth() {
+async fn monitor_resyncs_after_overrun() {
     let segment = Segment::make();
     let node = &segment.node;
     node.ip_batch(&many("add", 0..100));
@@ -179,7 +179,7 @@ async fn after_an_overrun_the_monitor_ends_with_the_truth() {
 }
 
 #[tokio::test]
-async fn a_bridge_whose_uplink_has_lost_its_cable_has_no_carrier_though_a_pod_keeps_its_own() {
+async fn bridge_loses_carrier_with_its_uplink_despite_pod_ports() {
     let segment = Segment::make();
     segment.node.ip_batch(
         "link add br0 type bridge\nlink set br0 up\n\

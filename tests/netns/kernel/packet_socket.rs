@@ -47,7 +47,7 @@ fn now() -> Duration {
 }
 
 #[test]
-fn a_frame_is_stamped_when_it_comes_and_not_when_it_is_read() {
+fn frame_is_timestamped_on_arrival() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[]);
     let peer = socket(&segment.peer, "eth0");
@@ -61,7 +61,7 @@ fn a_frame_is_stamped_when_it_comes_and_not_when_it_is_read() {
 }
 
 #[test]
-fn frames_of_this_host_are_not_heard() {
+fn own_frames_are_not_received() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[]);
     let (node, peer) = (socket(&segment.node, "eth0"), socket(&segment.peer, "eth0"));
@@ -73,7 +73,7 @@ fn frames_of_this_host_are_not_heard() {
 }
 
 #[test]
-fn a_frame_longer_than_the_buffer_is_cut() {
+fn oversized_frame_is_truncated() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[]);
     let peer = socket(&segment.peer, "eth0");
@@ -84,7 +84,7 @@ fn a_frame_longer_than_the_buffer_is_cut() {
 }
 
 #[test]
-fn a_link_that_goes_down_is_told_once_and_heard_again_when_it_is_up() {
+fn link_down_is_reported_once_and_reception_resumes() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[]);
     let peer = socket(&segment.peer, "eth0");
@@ -104,7 +104,7 @@ fn a_link_that_goes_down_is_told_once_and_heard_again_when_it_is_up() {
 }
 
 #[test]
-fn a_link_that_is_gone_is_told_as_down_and_then_only_to_who_sends() {
+fn deleted_link_is_reported_once_and_fails_sends() {
     let segment = Segment::make();
     let listening = listen(&segment.node, &[MULTICAST_MAC]);
     segment.node.ip("link delete eth0");
@@ -116,7 +116,7 @@ fn a_link_that_is_gone_is_told_as_down_and_then_only_to_who_sends() {
 }
 
 #[test]
-fn a_group_is_left_with_the_socket_and_the_kernels_own_groups_stay_as_they_were() {
+fn closing_socket_leaves_only_its_own_multicast_group() {
     let segment = Segment::make();
     let igmp = || {
         let mut command = segment.node.command("cat");

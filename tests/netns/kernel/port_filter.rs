@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, U
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{Namespace, PATIENCE, Segment};
+use tests::netns::{Namespace, WAIT_TIMEOUT, Segment};
 use types::kubernetes::{Protocol, ServicePort};
 
 const VIPS: [IpAddr; 2] = [
@@ -113,7 +113,7 @@ fn ping_passes(segment: &Segment, ip: IpAddr) -> bool {
 }
 
 #[test]
-fn traffic_passes_to_open_ports_only_and_icmp_always() {
+fn only_open_ports_and_icmp_pass() {
     let segment = segment();
     for vip in VIPS {
         assert!(tcp_passes(&segment, vip, SHUT, ARRIVAL), "without a guard");
@@ -134,7 +134,7 @@ fn traffic_passes_to_open_ports_only_and_icmp_always() {
 }
 
 #[test]
-fn neighbours_still_learn_who_answers_for_a_guarded_address() {
+fn neighbor_discovery_works_for_filtered_address() {
     let segment = segment();
     let _guard = stand(&segment.node, name("svc"), open_at(&[(Protocol::Tcp, OPEN)]));
     segment.peer.ip("neigh flush dev eth0");
@@ -144,7 +144,7 @@ fn neighbours_still_learn_who_answers_for_a_guarded_address() {
 }
 
 #[test]
-fn fragments_go_the_way_of_their_first_one() {
+fn fragments_follow_their_first_fragment() {
     let segment = segment();
     let _guard = stand(&segment.node, name("svc"), open_at(&[(Protocol::Udp, 53)]));
     for vip in VIPS {
@@ -154,7 +154,7 @@ fn fragments_go_the_way_of_their_first_one() {
 }
 
 #[test]
-fn a_set_that_changes_is_replaced_and_an_address_that_leaves_it_is_open() {
+fn changed_set_is_replaced_and_removed_address_is_open() {
     let segment = segment();
     let node = &segment.node;
     let _first = stand(node, name("svc"), open_at(&[(Protocol::Tcp, OPEN)]));
@@ -169,7 +169,7 @@ fn a_set_that_changes_is_replaced_and_an_address_that_leaves_it_is_open() {
 }
 
 #[test]
-fn nothing_gets_through_and_nothing_is_lost_while_a_guard_is_replaced() {
+fn filter_replacement_leaks_and_drops_nothing() {
     let segment = segment();
     let node = &segment.node;
     let vip = VIPS[0];
@@ -182,7 +182,7 @@ fn nothing_gets_through_and_nothing_is_lost_while_a_guard_is_replaced() {
             drop(PortFilter::install(name("svc"), open_at(&ports)).unwrap());
         }
     });
-    open.set_read_timeout(Some(PATIENCE)).unwrap();
+    open.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let from = inside(&segment.peer, || UdpSocket::bind("0.0.0.0:0")).unwrap();
     // One at a time and in order: when the second is here, the first was judged.
     for _ in 0..2_000 {
@@ -196,7 +196,7 @@ fn nothing_gets_through_and_nothing_is_lost_while_a_guard_is_replaced() {
 }
 
 #[test]
-fn what_was_connected_before_goes_on_where_its_port_stays_open() {
+fn existing_connections_to_open_ports_survive() {
     let segment = segment();
     let to = SocketAddr::new(VIPS[0], OPEN);
     let listener = inside(&segment.node, move || TcpListener::bind(to)).unwrap();
@@ -204,14 +204,14 @@ fn what_was_connected_before_goes_on_where_its_port_stays_open() {
     let (mut server, _) = listener.accept().unwrap();
     let _guard = stand(&segment.node, name("svc"), open_at(&[(Protocol::Tcp, OPEN)]));
     io::Write::write_all(&mut client, b"still here").unwrap();
-    server.set_read_timeout(Some(PATIENCE)).unwrap();
+    server.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut said = [0; 10];
     io::Read::read_exact(&mut server, &mut said).unwrap();
     assert_eq!(&said, b"still here");
 }
 
 #[test]
-fn a_guard_that_is_lowered_leaves_the_packet_filter_as_it_was() {
+fn filter_removal_restores_the_ruleset() {
     let segment = segment();
     let node = &segment.node;
     nft(node, "add table netdev somebodys");
@@ -224,7 +224,7 @@ fn a_guard_that_is_lowered_leaves_the_packet_filter_as_it_was() {
 }
 
 #[test]
-fn a_guard_that_somebody_has_removed_emptied_or_replaced_is_missed() {
+fn deleted_flushed_or_replaced_filter_is_detected() {
     let segment = segment();
     let node = &segment.node;
     let raise = || stand(node, name("svc"), open_at(&[]));
@@ -246,7 +246,7 @@ fn a_guard_that_somebody_has_removed_emptied_or_replaced_is_missed() {
 }
 
 #[test]
-fn what_an_earlier_life_has_left_is_removed_and_nothing_of_other_instances_or_for_other_ends() {
+fn cleanup_removes_only_stale_filters_of_this_instance() {
     let segment = segment();
     let node = &segment.node;
     drop(stand(node, name("svc"), open_at(&[])));
@@ -264,7 +264,7 @@ fn what_an_earlier_life_has_left_is_removed_and_nothing_of_other_instances_or_fo
 }
 
 #[test]
-fn thousands_of_addresses_with_many_ports_are_guarded() {
+fn thousands_of_addresses_with_many_ports_are_filtered() {
     let segment = segment();
     let node = &segment.node;
     let open: Vec<_> = (1..21).map(|port| (Protocol::Tcp, port)).collect();

@@ -81,7 +81,7 @@ route add 2001:db8:9::/64 dev eth0 table 198 proto bird";
 const OTHERS: [&str; 2] = ["203.0.113.0/24 eth0 static", "2001:db8:9::/64 eth0 bird"];
 
 #[test]
-fn what_is_wanted_stands_in_the_table_and_only_ours_ever_goes() {
+fn wanted_routes_are_installed_and_only_own_are_removed() {
     let kept = Kept::start(TABLE, BEFORE);
     let left = "198.51.100.9 eth0 248";
     let [first, second] = ["198.51.100.1 eth0 248", "2001:db8::1 eth0 248"];
@@ -97,7 +97,7 @@ fn what_is_wanted_stands_in_the_table_and_only_ours_ever_goes() {
 }
 
 #[test]
-fn what_an_earlier_life_has_left_stays_where_that_was_asked_for() {
+fn stale_routes_stay_when_configured() {
     let table = RoutingTable { clean_up: false, ..TABLE };
     let kept = Kept::start(table, BEFORE);
     let left = "198.51.100.9 eth0 248";
@@ -107,7 +107,7 @@ fn what_an_earlier_life_has_left_stays_where_that_was_asked_for() {
 }
 
 #[test]
-fn a_route_that_somebody_removes_or_that_goes_with_its_link_comes_back() {
+fn route_is_restored_after_deletion_or_link_loss() {
     let kept = Kept::start(TABLE, "");
     let both = ["198.51.100.1 eth0 248", "2001:db8::1 eth0 248"];
     kept.want(&["198.51.100.1", "2001:db8::1"], true);
@@ -122,7 +122,7 @@ fn a_route_that_somebody_removes_or_that_goes_with_its_link_comes_back() {
 }
 
 #[test]
-fn a_route_of_somebody_else_to_the_same_place_stays() {
+fn foreign_route_to_same_prefix_stays() {
     let kept = Kept::start(TABLE, "route add 198.51.100.1/32 dev eth0 table 198 proto static");
     kept.want(&["198.51.100.1", "198.51.100.2"], true);
     kept.becomes(&["198.51.100.1 eth0 static", "198.51.100.2 eth0 248"]);
@@ -131,7 +131,7 @@ fn a_route_of_somebody_else_to_the_same_place_stays() {
 }
 
 #[test]
-fn a_route_may_lead_nowhere_so_that_it_stands_whatever_becomes_of_links() {
+fn blackhole_route_is_independent_of_links() {
     for (kind, word) in
         [(RouteType::BLACKHOLE, "blackhole"), (RouteType::UNREACHABLE, "unreachable")]
     {
@@ -147,7 +147,7 @@ fn a_route_may_lead_nowhere_so_that_it_stands_whatever_becomes_of_links() {
 }
 
 #[test]
-fn two_who_keep_one_table_under_one_number_come_to_rest() {
+fn two_managers_of_one_table_and_protocol_converge() {
     let one = Kept::start(TABLE, "");
     let (other_tx, other_rx) = watch::channel(Arc::default());
     let (leave_tx, leave_rx) = watch::channel(false);
@@ -164,7 +164,7 @@ fn two_who_keep_one_table_under_one_number_come_to_rest() {
 }
 
 #[test]
-fn ten_thousand_routes_come_and_go() {
+fn ten_thousand_routes_are_added_and_removed() {
     let kept = Kept::start(TABLE, "");
     let prefixes: Vec<_> =
         (0..10_000).map(|number| format!("10.{}.{}.1", number / 100, number % 100)).collect();

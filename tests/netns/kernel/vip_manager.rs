@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{PATIENCE, Segment, eventually};
+use tests::netns::{WAIT_TIMEOUT, Segment, eventually};
 use tokio::sync::{oneshot, watch};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{Protocol, ServicePort};
@@ -33,17 +33,17 @@ use types::state_machine::Time;
 const TABLE: &str = "kube-vip.ports-svc/eth0";
 
 /// The thread in a node's namespace, and what it is told.
-struct Keeping {
+struct Fixture {
     ownership_tx: watch::Sender<Arc<OwnershipByInterface>>,
-    placements_tx: watch::Sender<Arc<BTreeSet<InterfaceVip>>>,
-    traffic_tx: watch::Sender<LatestPortRules>,
-    leave_tx: watch::Sender<bool>,
-    placed_rx: watch::Receiver<Arc<InstalledByInterface>>,
+    routed_vips_tx: watch::Sender<Arc<BTreeSet<InterfaceVip>>>,
+    port_rules_tx: watch::Sender<LatestPortRules>,
+    shutdown_tx: watch::Sender<bool>,
+    installed_rx: watch::Receiver<Arc<InstalledByInterface>>,
     ended_rx: oneshot::Receiver<anyhow::Result<()>>,
     segment: Segment,
 }
 
-impl Keeping {
+impl Fixture {
     fn start(segment: Segment) -> Self {
         Self::start_with(segment, None, Duration::from_millis(500))
     }
@@ -55,10 +55,10 @@ impl Keeping {
     ) -> Self {
         let previous = previous_fences(&segment);
         // One beat is enough for a test.
-        let pulse = Heartbeat::new(Clock::start(), Duration::from_secs(600));
+        let heartbeat = Heartbeat::new(Clock::start(), Duration::from_secs(600));
         eventually("the clock has moved on", || {
-            pulse.beat();
-            pulse.is_fresh().then_some(())
+            heartbeat.beat();
+            heartbeat.is_fresh().then_some(())
         });
         let settings = VipManagerConfig {
             instance: "svc".to_owned(),
@@ -69,32 +69,32 @@ impl Keeping {
             fence_timeout,
             previous,
             announce_interval: Some(Duration::from_secs(3)),
-            heartbeat: pulse.clone(),
-            election_heartbeat: pulse,
+            heartbeat: heartbeat.clone(),
+            election_heartbeat: heartbeat,
         };
         let registry = &mut Registry::default();
         let links = LinkMonitorMetrics::register(registry);
         let metrics = VipMetrics::register(registry, links);
         let (ownership_tx, ownership_rx) = watch::channel(Arc::default());
-        let (placements_tx, placements_rx) = watch::channel(Arc::default());
-        let (traffic_tx, traffic_rx) = watch::channel(None);
-        let (leave_tx, leave_rx) = watch::channel(false);
-        let (placed_tx, placed_rx) = watch::channel(Arc::default());
-        let inlets = VipManagerInputs {
+        let (routed_vips_tx, routed_vips_rx) = watch::channel(Arc::default());
+        let (port_rules_tx, port_rules_rx) = watch::channel(None);
+        let (shutdown_tx, shutdown_rx) = watch::channel(false);
+        let (installed_tx, installed_rx) = watch::channel(Arc::default());
+        let inputs = VipManagerInputs {
             ownership_rx,
-            routed_vips_rx: placements_rx,
-            port_rules_rx: traffic_rx,
+            routed_vips_rx,
+            port_rules_rx,
             forwarding: None,
-            shutdown_rx: leave_rx,
+            shutdown_rx,
         };
         let network_tx = watch::Sender::new(Arc::default());
-        let outlets = VipManagerOutputs { installed_tx: placed_tx, network_tx };
+        let outputs = VipManagerOutputs { installed_tx, network_tx };
         let started = segment
             .node
-            .start(move || async move { manager::start(settings, metrics, inlets, outlets) })
+            .start(move || async move { manager::start(settings, metrics, inputs, outputs) })
             .finish();
         let ended_rx = started.unwrap();
-        Self { ownership_tx, placements_tx, traffic_tx, leave_tx, placed_rx, ended_rx, segment }
+        Self { ownership_tx, routed_vips_tx, port_rules_tx, shutdown_tx, installed_rx, ended_rx, segment }
     }
 
     fn own(&self, vips: &[&str]) {
@@ -119,16 +119,16 @@ impl Keeping {
         self.ownership_tx.send_replace(Arc::new(BTreeMap::from([(link, here)])));
     }
 
-    fn treat(&self, traffic: TrafficRules) {
-        self.traffic_tx.send_replace(Some(Arc::new(traffic)));
+    fn set_port_rules(&self, traffic: TrafficRules) {
+        self.port_rules_tx.send_replace(Some(Arc::new(traffic)));
     }
 
     /// Waits until exactly these addresses are placed.
-    fn until_placed(&mut self, vips: &[&str]) {
+    fn until_installed(&mut self, vips: &[&str]) {
         let vips: BTreeSet<Vip> = vips.iter().map(|text| vip(text)).collect();
         eventually("addresses are placed", || {
-            let placed = self.placed_rx.borrow_and_update();
-            (placed.values().flat_map(|it| &it.vips).copied().collect::<BTreeSet<_>>() == vips)
+            let placed = self.installed_rx.borrow_and_update();
+            (placed.values().flat_map(|group| &group.vips).copied().collect::<BTreeSet<_>>() == vips)
                 .then_some(())
         });
     }
@@ -141,30 +141,30 @@ impl Keeping {
         });
     }
 
-    fn guards(&self) -> String {
+    fn port_filters(&self) -> String {
         nft(&self.segment.node, "list ruleset")
     }
 
     /// Its senders go: it ends as if it had been killed, and takes nothing with it.
-    fn fall(self) -> Segment {
+    fn crash(self) -> Segment {
         let Self {
             segment,
             ended_rx,
             ownership_tx,
-            placements_tx,
-            traffic_tx,
-            leave_tx,
-            placed_rx,
+            routed_vips_tx,
+            port_rules_tx,
+            shutdown_tx,
+            installed_rx,
         } = self;
-        drop((ownership_tx, placements_tx, traffic_tx, leave_tx, placed_rx));
+        drop((ownership_tx, routed_vips_tx, port_rules_tx, shutdown_tx, installed_rx));
         let _ = ended_rx.blocking_recv();
         segment
     }
 
     fn leave(self) -> Segment {
-        self.leave_tx.send_replace(true);
+        self.shutdown_tx.send_replace(true);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let ended = async { tokio::time::timeout(PATIENCE, self.ended_rx).await };
+        let ended = async { tokio::time::timeout(WAIT_TIMEOUT, self.ended_rx).await };
         runtime.block_on(ended).expect("it ends").expect("in order").unwrap();
         self.segment
     }
@@ -189,34 +189,34 @@ fn open<const N: usize>(ports: [(&str, OpenPorts); N]) -> TrafficRules {
 }
 
 #[test]
-fn the_ports_of_what_is_owned_are_guarded_and_nothing_else_is() {
-    let mut keeping = Keeping::start(Segment::make());
+fn only_owned_vips_are_port_filtered() {
+    let mut fixture = Fixture::start(Segment::make());
     let ports = || [("192.0.2.7", only(80)), ("fd00::7", only(53)), ("192.0.2.8", only(90))];
-    keeping.treat(open(ports()));
-    keeping.own(&["192.0.2.7", "fd00::7"]);
-    keeping.until_placed(&["192.0.2.7", "fd00::7"]);
-    let listed = keeping.guards();
+    fixture.set_port_rules(open(ports()));
+    fixture.own(&["192.0.2.7", "fd00::7"]);
+    fixture.until_installed(&["192.0.2.7", "fd00::7"]);
+    let listed = fixture.port_filters();
     for text in [TABLE, "192.0.2.7 . tcp . 80", "fd00::7 . tcp . 53"] {
         assert!(listed.contains(text), "it stands as soon as the address is placed: {listed}");
     }
     assert!(!listed.contains("192.0.2.8"), "another node has it: {listed}");
 
-    keeping.treat(open([("192.0.2.7", only(81)), ("fd00::7", OpenPorts::All)]));
-    keeping.until_listed(&["192.0.2.7 . tcp . 81"]);
-    let listed = keeping.guards();
+    fixture.set_port_rules(open([("192.0.2.7", only(81)), ("fd00::7", OpenPorts::All)]));
+    fixture.until_listed(&["192.0.2.7 . tcp . 81"]);
+    let listed = fixture.port_filters();
     assert!(!listed.contains("tcp . 80") && !listed.contains("fd00::7"), "{listed}");
 
-    keeping.own(&["fd00::7"]);
-    keeping.until_placed(&["fd00::7"]);
-    eventually("the last guarded address is gone", || keeping.guards().is_empty().then_some(()));
+    fixture.own(&["fd00::7"]);
+    fixture.until_installed(&["fd00::7"]);
+    eventually("the last guarded address is gone", || fixture.port_filters().is_empty().then_some(()));
 }
 
 #[test]
-fn what_routers_lead_to_is_on_its_link_as_long_as_that_is_planned_and_nobody_is_told() {
-    let mut keeping = Keeping::start(Segment::make());
-    let shown = |keeping: &Keeping, link: &str| {
+fn routed_vips_are_installed_while_planned_and_not_announced() {
+    let mut fixture = Fixture::start(Segment::make());
+    let shown = |fixture: &Fixture, link: &str| {
         let arguments = ["address", "show", "dev", link];
-        let ran = keeping.segment.node.command("ip").args(arguments).output().unwrap();
+        let ran = fixture.segment.node.command("ip").args(arguments).output().unwrap();
         String::from_utf8(ran.stdout).unwrap()
     };
     let place = |(link, text): (&str, &str)| InterfaceVip {
@@ -224,107 +224,107 @@ fn what_routers_lead_to_is_on_its_link_as_long_as_that_is_planned_and_nobody_is_
         vip: vip(text),
     };
     let both = [("lo", "192.0.2.40"), ("eth0", "192.0.2.10")].map(place);
-    keeping.placements_tx.send_replace(Arc::new(both.into()));
+    fixture.routed_vips_tx.send_replace(Arc::new(both.into()));
     eventually("both are there", || {
-        let there = shown(&keeping, "lo").contains("192.0.2.40/32 metric 2119248 scope host");
-        (there && shown(&keeping, "eth0").contains("192.0.2.10/32")).then_some(())
+        let there = shown(&fixture, "lo").contains("192.0.2.40/32 metric 2119248 scope host");
+        (there && shown(&fixture, "eth0").contains("192.0.2.10/32")).then_some(())
     });
-    keeping.until_placed(&[]);
-    keeping.placements_tx.send_replace(Arc::new([place(("eth0", "192.0.2.10"))].into()));
-    eventually("one has gone", || (!shown(&keeping, "lo").contains("192.0.2.40")).then_some(()));
-    assert!(shown(&keeping, "eth0").contains("192.0.2.10/32"));
-    let segment = keeping.leave();
+    fixture.until_installed(&[]);
+    fixture.routed_vips_tx.send_replace(Arc::new([place(("eth0", "192.0.2.10"))].into()));
+    eventually("one has gone", || (!shown(&fixture, "lo").contains("192.0.2.40")).then_some(()));
+    assert!(shown(&fixture, "eth0").contains("192.0.2.10/32"));
+    let segment = fixture.leave();
     let ran = segment.node.command("ip").args(["address", "show"]).output().unwrap();
     let left = String::from_utf8(ran.stdout).unwrap();
     assert!(!left.contains("192.0.2.10"), "{left}");
 }
 
 #[test]
-fn a_fence_that_no_hello_opens_is_removed_and_addresses_expire_soon() {
-    let mut keeping = Keeping::start_with(Segment::make(), Some(OURS), Duration::from_millis(500));
-    keeping.own(&["192.0.2.7"]);
-    keeping.until_placed(&["192.0.2.7"]);
-    assert!(keeping.guards().contains("kube-vip-svc/eth0"));
+fn fence_that_never_opens_is_replaced_by_short_lifetimes() {
+    let mut fixture = Fixture::start_with(Segment::make(), Some(OURS), Duration::from_millis(500));
+    fixture.own(&["192.0.2.7"]);
+    fixture.until_installed(&["192.0.2.7"]);
+    assert!(fixture.port_filters().contains("kube-vip-svc/eth0"));
     eventually("nobody sends hellos here", || {
         let link = InterfaceName("eth0".to_owned());
-        keeping.placed_rx.borrow_and_update().get(&link)?.groups.unfenced.then_some(())
+        fixture.installed_rx.borrow_and_update().get(&link)?.groups.unfenced.then_some(())
     });
-    assert_eq!(keeping.guards(), "");
+    assert_eq!(fixture.port_filters(), "");
     eventually("the lifetime is short", || {
-        let shown = keeping.segment.node.addresses("eth0");
-        let vip = shown.iter().find(|it| it["local"] == "192.0.2.7")?;
+        let shown = fixture.segment.node.addresses("eth0");
+        let vip = shown.iter().find(|address| address["local"] == "192.0.2.7")?;
         (vip["valid_life_time"].as_u64()? <= 3).then_some(())
     });
 }
 
 #[test]
-fn a_guard_that_somebody_has_removed_is_put_up_again() {
-    let mut keeping = Keeping::start(Segment::make());
-    keeping.treat(open([("192.0.2.7", only(80))]));
-    keeping.own(&["192.0.2.7"]);
-    keeping.until_placed(&["192.0.2.7"]);
-    nft(&keeping.segment.node, "flush ruleset");
-    keeping.until_listed(&[TABLE, "192.0.2.7 . tcp . 80"]);
+fn deleted_port_filter_is_reinstalled() {
+    let mut fixture = Fixture::start(Segment::make());
+    fixture.set_port_rules(open([("192.0.2.7", only(80))]));
+    fixture.own(&["192.0.2.7"]);
+    fixture.until_installed(&["192.0.2.7"]);
+    nft(&fixture.segment.node, "flush ruleset");
+    fixture.until_listed(&[TABLE, "192.0.2.7 . tcp . 80"]);
 }
 
 #[test]
-fn what_an_earlier_life_has_left_stands_until_something_is_known_and_is_then_replaced() {
-    let mut keeping = Keeping::start(Segment::make());
+fn stale_port_filter_stays_until_rules_are_known() {
+    let mut fixture = Fixture::start(Segment::make());
     let ports = || open([("192.0.2.7", only(80))]);
-    keeping.treat(ports());
-    keeping.own(&["192.0.2.7"]);
-    keeping.until_placed(&["192.0.2.7"]);
-    let segment = keeping.fall();
+    fixture.set_port_rules(ports());
+    fixture.own(&["192.0.2.7"]);
+    fixture.until_installed(&["192.0.2.7"]);
+    let segment = fixture.crash();
     let before = nft(&segment.node, "list ruleset");
     assert!(before.contains("192.0.2.7 . tcp . 80"), "{before}");
     nft(&segment.node, "add table netdev kube-vip.ports-svc/eth9");
 
-    let mut keeping = Keeping::start(segment);
-    keeping.own(&["192.0.2.7", "192.0.2.9"]);
-    keeping.until_placed(&["192.0.2.7", "192.0.2.9"]);
-    assert!(keeping.guards().contains("192.0.2.7 . tcp . 80"), "nothing is known yet");
-    keeping.treat(open([("192.0.2.7", only(81))]));
-    keeping.until_listed(&["192.0.2.7 . tcp . 81"]);
+    let mut fixture = Fixture::start(segment);
+    fixture.own(&["192.0.2.7", "192.0.2.9"]);
+    fixture.until_installed(&["192.0.2.7", "192.0.2.9"]);
+    assert!(fixture.port_filters().contains("192.0.2.7 . tcp . 80"), "nothing is known yet");
+    fixture.set_port_rules(open([("192.0.2.7", only(81))]));
+    fixture.until_listed(&["192.0.2.7 . tcp . 81"]);
     eventually("what was left on another link is gone", || {
-        (!keeping.guards().contains("eth9")).then_some(())
+        (!fixture.port_filters().contains("eth9")).then_some(())
     });
 }
 
 #[test]
-fn an_address_that_is_about_to_leave_stays_guarded_and_leaving_leaves_nothing() {
+fn departing_vip_stays_filtered_and_shutdown_cleans_up() {
     let segment = Segment::make();
     nft(&segment.node, "add table netdev somebodys");
     let before = nft(&segment.node, "list ruleset");
-    let mut keeping = Keeping::start(segment);
-    keeping.treat(open([("192.0.2.7", only(80)), ("192.0.2.8", only(80))]));
-    keeping.own(&["192.0.2.7", "192.0.2.8"]);
-    keeping.until_placed(&["192.0.2.7", "192.0.2.8"]);
+    let mut fixture = Fixture::start(segment);
+    fixture.set_port_rules(open([("192.0.2.7", only(80)), ("192.0.2.8", only(80))]));
+    fixture.own(&["192.0.2.7", "192.0.2.8"]);
+    fixture.until_installed(&["192.0.2.7", "192.0.2.8"]);
     // The Service is gone, and nobody has said yet that its address is not owned any more.
-    keeping.treat(open([("192.0.2.8", only(90))]));
-    keeping.until_listed(&["192.0.2.8 . tcp . 90", "192.0.2.7 . tcp . 80"]);
-    let segment = keeping.leave();
+    fixture.set_port_rules(open([("192.0.2.8", only(90))]));
+    fixture.until_listed(&["192.0.2.8 . tcp . 90", "192.0.2.7 . tcp . 80"]);
+    let segment = fixture.leave();
     assert_eq!(nft(&segment.node, "list ruleset"), before);
 }
 
 #[test]
-fn a_life_that_is_asked_to_leave_before_it_knows_the_links_takes_what_an_earlier_one_has_left() {
-    let mut keeping = Keeping::start(Segment::make());
-    keeping.own(&["192.0.2.7", "fd00::7"]);
-    keeping.until_placed(&["192.0.2.7", "fd00::7"]);
-    let segment = keeping.fall();
+fn early_shutdown_removes_stale_vips() {
+    let mut fixture = Fixture::start(Segment::make());
+    fixture.own(&["192.0.2.7", "fd00::7"]);
+    fixture.until_installed(&["192.0.2.7", "fd00::7"]);
+    let segment = fixture.crash();
     let shown = |segment: &Segment| {
         let ran = segment.node.command("ip").args(["address", "show"]).output().unwrap();
         String::from_utf8(ran.stdout).unwrap()
     };
     assert!(shown(&segment).contains("192.0.2.7"), "it was left");
 
-    let segment = Keeping::start(segment).leave();
+    let segment = Fixture::start(segment).leave();
     let left = shown(&segment);
     assert!(!left.contains("192.0.2.7") && !left.contains("fd00::7"), "{left}");
 }
 
 #[test]
-fn connections_are_forgotten_when_an_address_is_taken_and_not_while_it_is_kept() {
+fn conntrack_is_flushed_only_on_takeover() {
     let segment = Segment::make();
     let track = |segment: &Segment, to: &str, port: u16| {
         let mut command = segment.node.command("conntrack");
@@ -340,34 +340,34 @@ fn connections_are_forgotten_when_an_address_is_taken_and_not_while_it_is_kept()
     };
     track(&segment, "192.0.2.7", 1);
     track(&segment, "192.0.2.8", 2);
-    let mut keeping = Keeping::start(segment);
+    let mut fixture = Fixture::start(segment);
     let forgotten = BTreeSet::from([vip("192.0.2.7")]);
-    keeping.treat(TrafficRules { flush_conntrack: forgotten, ..TrafficRules::default() });
-    keeping.own(&["192.0.2.7", "192.0.2.8"]);
-    keeping.until_placed(&["192.0.2.7", "192.0.2.8"]);
-    assert_eq!(tracked(&keeping.segment), [false, true]);
-    track(&keeping.segment, "192.0.2.7", 3);
-    keeping.own(&["192.0.2.7"]);
-    keeping.until_placed(&["192.0.2.7"]);
-    assert_eq!(tracked(&keeping.segment), [true, true], "it was here already");
+    fixture.set_port_rules(TrafficRules { flush_conntrack: forgotten, ..TrafficRules::default() });
+    fixture.own(&["192.0.2.7", "192.0.2.8"]);
+    fixture.until_installed(&["192.0.2.7", "192.0.2.8"]);
+    assert_eq!(tracked(&fixture.segment), [false, true]);
+    track(&fixture.segment, "192.0.2.7", 3);
+    fixture.own(&["192.0.2.7"]);
+    fixture.until_installed(&["192.0.2.7"]);
+    assert_eq!(tracked(&fixture.segment), [true, true], "it was here already");
 }
 
 const BOTH: [&str; 2] = ["192.0.2.7", "fd00::7"];
 
 /// A node whose process was asked to end, and restarts.
 fn segment_during_restart() -> Segment {
-    let mut keeping = Keeping::start_with(Segment::make(), Some(OURS), ENDLESS);
-    keeping.treat(open([("192.0.2.7", only(80))]));
-    keeping.own(&BOTH);
-    keeping.until_placed(&BOTH);
+    let mut fixture = Fixture::start_with(Segment::make(), Some(OURS), ENDLESS);
+    fixture.set_port_rules(open([("192.0.2.7", only(80))]));
+    fixture.own(&BOTH);
+    fixture.until_installed(&BOTH);
     let shutdown = ShutdownProgress::LeftToKernel;
     let restarting = Ownership { settled: true, shutdown, ..Ownership::default() };
-    keeping.own_in(&BOTH, restarting);
-    keeping.leave()
+    fixture.own_in(&BOTH, restarting);
+    fixture.leave()
 }
 
 #[test]
-fn the_kernel_answers_for_a_process_that_restarts_until_another_host_has_an_address() {
+fn kernel_answers_during_restart_until_another_host_takes_vip() {
     let mut questions = Questions::ask_about(segment_during_restart());
     assert_eq!(questions.answered(), all());
     let listed = questions.nft("list ruleset");
@@ -381,27 +381,27 @@ fn the_kernel_answers_for_a_process_that_restarts_until_another_host_has_an_addr
 }
 
 #[test]
-fn the_next_process_takes_the_addresses_back_without_a_pause() {
+fn next_process_adopts_addresses_without_gap() {
     let segment = segment_during_restart();
     let left: BTreeSet<Vip> = BOTH.into_iter().map(vip).collect();
     let link = InterfaceName("eth0".to_owned());
     assert_eq!(previous_fences(&segment).left_to_kernel, BTreeMap::from([(link, left)]));
-    let mut keeping = Keeping::start_with(segment, Some(OURS), ENDLESS);
-    keeping.own_in(&[], Ownership::default());
-    keeping.until_placed(&[]);
-    assert!(!keeping.guards().contains("update @live"), "nothing is decided yet");
-    keeping.own(&BOTH);
-    keeping.until_placed(&BOTH);
-    keeping.until_listed(&["update @live"]);
+    let mut fixture = Fixture::start_with(segment, Some(OURS), ENDLESS);
+    fixture.own_in(&[], Ownership::default());
+    fixture.until_installed(&[]);
+    assert!(!fixture.port_filters().contains("update @live"), "nothing is decided yet");
+    fixture.own(&BOTH);
+    fixture.until_installed(&BOTH);
+    fixture.until_listed(&["update @live"]);
     // Nobody sends hellos here: it is open from the start.
-    let mut questions = Questions::ask_about(keeping.fall());
+    let mut questions = Questions::ask_about(fixture.crash());
     assert_eq!(questions.answered(), all());
 }
 
 #[test]
-fn a_process_that_ends_before_it_has_decided_takes_away_what_the_last_one_left() {
-    let keeping = Keeping::start_with(segment_during_restart(), Some(OURS), ENDLESS);
-    let segment = keeping.leave();
+fn shutdown_before_adoption_removes_inherited_vips_and_fence() {
+    let fixture = Fixture::start_with(segment_during_restart(), Some(OURS), ENDLESS);
+    let segment = fixture.leave();
     assert_eq!(nft(&segment.node, "list ruleset"), "");
-    assert!(!segment.node.addresses("eth0").iter().any(|it| it["local"] == "192.0.2.7"));
+    assert!(!segment.node.addresses("eth0").iter().any(|address| address["local"] == "192.0.2.7"));
 }

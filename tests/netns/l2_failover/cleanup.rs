@@ -59,12 +59,12 @@ async fn await_placed(segment: &BareSegment, addresses: &[IpAddr], there: bool) 
 /// before it.
 async fn start(segment: &mut BareSegment, place: &str, settings: &[(&str, &str)]) -> Result<()> {
     segment.start_announcer(place, settings)?;
-    let takes = |line: &str| line.contains("took over VIPs").then_some(());
-    segment.announcer(place)?.line(0, takes, "it takes something", SOON).await
+    let is_takeover = |line: &str| line.contains("took over VIPs").then_some(());
+    segment.announcer(place)?.line(0, is_takeover, "it takes something", SOON).await
 }
 
 #[tokio::test]
-async fn after_a_stop_and_after_a_crash_with_a_restart_the_host_is_as_it_was_found() -> Result<()> {
+async fn host_is_clean_after_stop_and_after_crash_with_restart() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     // Elsewhere the kernel goes on answering, in case that the process restarts.
     segment.set_cordoned(NODE, true).await?;
@@ -88,7 +88,7 @@ async fn after_a_stop_and_after_a_crash_with_a_restart_the_host_is_as_it_was_fou
 }
 
 #[tokio::test]
-async fn two_instances_on_a_node_and_a_foreign_address_take_nothing_from_each_other() -> Result<()>
+async fn two_instances_and_foreign_address_do_not_interfere() -> Result<()>
 {
     let mut segment = BareSegment::make(1).await?;
     segment.set_cordoned(NODE, true).await?;

@@ -44,8 +44,8 @@ fn findings(ended: &Ended, level: &str) -> Result<Vec<String>> {
     let report: Value =
         serde_json::from_str(&ended.stdout).with_context(|| format!("{ended:?}"))?;
     let all = report["findings"].as_array().context("no findings")?;
-    let found = all.iter().filter(|it| it["level"] == level);
-    Ok(found.map(|it| format!("{}: {}", it["check"], it["message"])).collect())
+    let found = all.iter().filter(|finding| finding["level"] == level);
+    Ok(found.map(|finding| format!("{}: {}", finding["check"], finding["message"])).collect())
 }
 
 /// A fault on n1 or in its way, with what `doctor` has to find, and how it is taken back.
@@ -121,7 +121,7 @@ async fn doctor_finds_each_fault_and_nothing_on_a_healthy_node() -> Result<()> {
         let failures = findings(&ended, "fails")?;
         ensure!(ended.status.code() == Some(1), "{}: {ended:?}", fault.make);
         ensure!(
-            failures.iter().any(|it| it.starts_with(fault.found)),
+            failures.iter().any(|failure| failure.starts_with(fault.found)),
             "{}: {failures:#?}",
             fault.make
         );
@@ -130,7 +130,7 @@ async fn doctor_finds_each_fault_and_nothing_on_a_healthy_node() -> Result<()> {
     let ended = asked(&segment, "n1", &json, &[]).await?;
     segment.api_way("n1", Way::Open)?;
     ensure!(
-        findings(&ended, "fails")?.iter().any(|it| it.starts_with("\"apiServer\": ")),
+        findings(&ended, "fails")?.iter().any(|failure| failure.starts_with("\"apiServer\": ")),
         "{ended:?}"
     );
     for (settings, found) in [
@@ -139,7 +139,7 @@ async fn doctor_finds_each_fault_and_nothing_on_a_healthy_node() -> Result<()> {
     ] {
         let ended = asked(&segment, "n1", &json, &settings).await?;
         let failures = findings(&ended, "fails")?;
-        ensure!(failures.iter().any(|it| it.starts_with(found)), "{settings:?}: {failures:#?}");
+        ensure!(failures.iter().any(|failure| failure.starts_with(found)), "{settings:?}: {failures:#?}");
     }
     let ended = asked(&segment, "n1", &["doctor", "--nope"], &[("vip_arp", "maybe")]).await?;
     ensure!(ended.status.code() == Some(2) && ended.stderr.contains("--nope"), "{ended:?}");
@@ -155,7 +155,7 @@ async fn foreseen(segment: &BareSegment, other: &str, node: &str) -> Result<(Str
         let drain: Value = serde_json::from_str(&ended.stdout)?;
         let addresses = drain["addresses"].as_array().context("no addresses")?;
         let first = addresses.first().with_context(|| format!("{node} has none: {drain}"))?;
-        ensure!(addresses.iter().all(|it| it["next"] == first["next"]), "{drain}");
+        ensure!(addresses.iter().all(|address| address["next"] == first["next"]), "{drain}");
         let next = first["next"].as_str().with_context(|| format!("no next owner: {drain}"))?;
         Ok((next.to_owned(), first["when"].clone()))
     })
@@ -163,7 +163,7 @@ async fn foreseen(segment: &BareSegment, other: &str, node: &str) -> Result<(Str
 }
 
 #[tokio::test]
-async fn a_simulated_drain_names_the_node_that_takes_over() -> Result<()> {
+async fn simulated_drain_names_the_next_owner() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[])?;
@@ -180,7 +180,7 @@ async fn a_simulated_drain_names_the_node_that_takes_over() -> Result<()> {
     let taker = watch.next_owner(&owner, LATER).await?;
     ensure!(taker == next, "{taker} has it, and {next} was foreseen");
     // The only node left that is not cordoned is next, or nobody before the owner stops.
-    let third = nodes.iter().find(|it| **it != owner && **it != taker).context("no third node")?;
+    let third = nodes.iter().find(|node| **node != owner && **node != taker).context("no third node")?;
     segment.set_cordoned(third, true).await?;
     let (next, when) = wait::answer("all others cordoned", SOON, || async {
         let foreseen = foreseen(&segment, third, &taker).await?;

@@ -21,13 +21,13 @@ const HYBRID: Settings =
 const REST: Duration = Duration::from_secs(3);
 
 #[tokio::test]
-async fn three_that_start_without_an_api_server_agree_on_one_and_move_it_with_a_cable() -> Result<()>
+async fn nodes_elect_and_fail_over_without_api_server() -> Result<()>
 {
     start_and_cut(&SETTINGS).await
 }
 
 #[tokio::test]
-async fn three_that_keep_services_too_agree_on_one_and_move_it_with_a_cable() -> Result<()> {
+async fn nodes_with_services_enabled_elect_and_fail_over() -> Result<()> {
     start_and_cut(&HYBRID).await
 }
 
@@ -48,7 +48,7 @@ async fn start_and_cut(settings: &Settings) -> Result<()> {
 }
 
 #[tokio::test]
-async fn all_are_killed_and_start_again_without_an_api_server() -> Result<()> {
+async fn all_nodes_restart_without_api_server() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     segment.start_announcers(&SETTINGS)?;
     let watch = Watch::start(&segment, &[ipv4(200), ipv6(200)]).await;

@@ -39,7 +39,7 @@ fn at_most_one_move(what: &str, verdict: &Verdict) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_cut_off_owner_is_replaced_by_one_node_and_takes_nothing_back() -> Result<()> {
+async fn cut_off_owner_is_replaced_by_one_node_without_failback() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     for cut in [Cut::Cable, Cut::Uplink] {
@@ -52,7 +52,7 @@ async fn a_cut_off_owner_is_replaced_by_one_node_and_takes_nothing_back() -> Res
 
 /// Without a router, the clients that ask for the address are the witnesses.
 #[tokio::test]
-async fn of_two_nodes_the_other_takes_over_without_waiting_for_the_lease() -> Result<()> {
+async fn two_node_failover_does_not_wait_for_lease() -> Result<()> {
     let (mut segment, mut watch) = stage_of(2).await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     let _without_router = keeper.lan().detach("router").await?;
@@ -65,7 +65,7 @@ async fn of_two_nodes_the_other_takes_over_without_waiting_for_the_lease() -> Re
 }
 
 #[tokio::test]
-async fn a_killed_owner_is_replaced_by_one_node() -> Result<()> {
+async fn killed_owner_is_replaced_by_one_node() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     let killed = kill(&mut keeper, &mut watch).await?;
@@ -73,7 +73,7 @@ async fn a_killed_owner_is_replaced_by_one_node() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_killed_owner_that_is_started_again_at_once_loses_its_connections_only_with_the_address()
+async fn quickly_restarted_owner_loses_connections_only_if_vip_moves()
 -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     watch.visit(80, ECHO).await?;
@@ -87,7 +87,7 @@ async fn a_killed_owner_that_is_started_again_at_once_loses_its_connections_only
 }
 
 #[tokio::test]
-async fn the_only_node_of_a_cluster_is_started_again_and_no_connection_ends() -> Result<()> {
+async fn single_node_restart_breaks_no_connection() -> Result<()> {
     let (mut segment, mut watch) = stage_of(1).await?;
     watch.visit(80, ECHO).await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
@@ -98,14 +98,14 @@ async fn the_only_node_of_a_cluster_is_started_again_and_no_connection_ends() ->
 }
 
 #[tokio::test]
-async fn an_owner_that_was_stopped_and_goes_on_shares_with_nobody() -> Result<()> {
+async fn paused_owner_resumes_without_overlap() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     at_most_one_move("stopped", &pause(&mut keeper, &mut watch, FAULT).await?)
 }
 
 #[tokio::test]
-async fn lost_frames_leave_one_owner_and_move_an_address_once_at_most() -> Result<()> {
+async fn frame_loss_leaves_one_owner_and_at_most_one_move() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     for loss in [
@@ -123,7 +123,7 @@ async fn lost_frames_leave_one_owner_and_move_an_address_once_at_most() -> Resul
 }
 
 #[tokio::test]
-async fn an_owner_that_restarts_keeps_its_addresses() -> Result<()> {
+async fn restarting_owner_keeps_its_addresses() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     watch.visit(80, ECHO).await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
@@ -136,7 +136,7 @@ async fn an_owner_that_restarts_keeps_its_addresses() -> Result<()> {
 }
 
 #[tokio::test]
-async fn no_api_server_is_needed_to_keep_an_address() -> Result<()> {
+async fn address_stays_without_api_server() -> Result<()> {
     let (segment, watch) = stage().await?;
     let owner = watch.steady(Duration::from_secs(1)).await?;
     let mark = watch.mark();

@@ -26,7 +26,7 @@ pub(super) async fn owner(segment: &BareSegment, address: IpAddr, except: &str) 
 }
 
 #[tokio::test]
-async fn an_address_stays_with_the_host_that_has_it_when_the_owner_changes() -> Result<()> {
+async fn foreign_host_keeps_its_address_across_failover() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     let (free, taken) = (ipv4(100), ipv4(101));
@@ -49,7 +49,7 @@ async fn an_address_stays_with_the_host_that_has_it_when_the_owner_changes() -> 
 }
 
 #[tokio::test]
-async fn a_node_keeps_its_own_address() -> Result<()> {
+async fn node_keeps_its_own_address() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     let free = ipv4(100);
@@ -72,7 +72,7 @@ async fn a_node_keeps_its_own_address() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_address_that_another_program_deletes_is_put_back_at_once() -> Result<()> {
+async fn deleted_address_is_restored_at_once() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
     segment.expose("web", &[vip], &nodes).await?;

@@ -9,7 +9,7 @@ use tests::keepalived::Keepalived;
 use tests::lan::netns_lan::MadeLan;
 
 #[tokio::test]
-async fn a_move_and_two_owners_are_seen_where_keepalived_makes_them() -> Result<()> {
+async fn observer_detects_move_and_overlap_of_keepalived() -> Result<()> {
     let lan = MadeLan::make(2).await?;
     let addresses = [ipv4(100), ipv6(100)];
     let mut keepalived = Keepalived::start(&lan, &["n1", "n2"], addresses, "0.1")?;

@@ -89,7 +89,7 @@ fn times_turned_off(segment: &mut BareSegment, node: &str) -> Result<usize> {
 }
 
 #[tokio::test]
-async fn connections_outlive_moves_and_restarts_and_their_tables_go_with_the_last_one() -> Result<()>
+async fn connections_survive_moves_and_restarts_and_tables_are_removed() -> Result<()>
 {
     let mut segment = start().await?;
     segment.add_beyond("far").await?;
@@ -185,7 +185,7 @@ async fn connections_that_cannot_be_kept_are_reset() -> Result<()> {
 }
 
 #[tokio::test]
-async fn forwarding_is_turned_off_where_the_network_drops_foreign_source_addresses() -> Result<()> {
+async fn forwarding_is_disabled_if_network_drops_foreign_sources() -> Result<()> {
     let mut segment = start().await?;
     for (client, owner) in [(ipv4(250), "n2"), ("fd98:18::250".parse()?, "n3")] {
         move_to(&segment, "n1").await?;

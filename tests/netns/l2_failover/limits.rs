@@ -22,7 +22,7 @@ const DEFAULT_COUNT: usize = 12;
 /// Returns a Service with these many addresses and ports, and with annotations and finalizers at their limits.
 fn large(number: usize, addresses: usize, ports: usize) -> NewService {
     let list: Vec<_> =
-        (0..addresses).map(|it| format!("198.19.{}.{}", number + it / 250, it % 250 + 1)).collect();
+        (0..addresses).map(|index| format!("198.19.{}.{}", number + index / 250, index % 250 + 1)).collect();
     let ports: Vec<_> =
         (1..=ports).map(|port| json!({"name": format!("p{port}"), "port": port})).collect();
     let names = [
@@ -34,10 +34,10 @@ fn large(number: usize, addresses: usize, ports: usize) -> NewService {
         "rp_filter",
         "dhcp-lease",
     ];
-    let names = names.map(|it| format!("kube-vip.io/{it}")).into_iter();
+    let names = names.map(|name| format!("kube-vip.io/{name}")).into_iter();
     let names = names.chain(
         ["communities", "local-pref", "med", "prepend", "next-hop"]
-            .map(|it| format!("bgp.kube-vip.io/{it}")),
+            .map(|name| format!("bgp.kube-vip.io/{name}")),
     );
     let mut annotations: Map<String, Value> =
         names.map(|name| (name, json!("!".repeat(1_024)))).collect();
@@ -45,7 +45,7 @@ fn large(number: usize, addresses: usize, ports: usize) -> NewService {
     annotations.insert("kube-vip.io/port-mappings".to_owned(), json!("!".repeat(40_000)));
     // The cloud provider adds one.
     let finalizers: Vec<_> =
-        (1..MAX_FINALIZERS).map(|it| format!("{}.example/{it}", "x".repeat(63))).collect();
+        (1..MAX_FINALIZERS).map(|index| format!("{}.example/{index}", "x".repeat(63))).collect();
     NewService::called(&format!("large-{number}"))
         .annotated(WITHOUT_ENDPOINTS, "true")
         .annotated(LOADBALANCER_IPS, &format!("{:MAX_ADDRESS_LIST_LEN$}", list.join(",")))
@@ -62,8 +62,8 @@ fn peak_mib(process: &Running) -> Result<u64> {
 }
 
 #[tokio::test]
-async fn services_at_every_limit_fit_into_the_memory_of_the_manifest() -> Result<()> {
-    let count = std::env::var("SERVICES_AT_LIMITS").map_or(Ok(DEFAULT_COUNT), |it| it.parse())?;
+async fn services_at_all_limits_fit_manifest_memory_limit() -> Result<()> {
+    let count = std::env::var("SERVICES_AT_LIMITS").map_or(Ok(DEFAULT_COUNT), |text| text.parse())?;
     let mut segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     let node = nodes.first().context("no node")?;

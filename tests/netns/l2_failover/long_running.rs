@@ -32,7 +32,7 @@ async fn page(segment: &BareSegment, address: IpAddr, path: &str) -> Result<Stri
 }
 
 #[tokio::test]
-async fn both_programs_follow_when_etcd_is_restored_to_an_older_state() -> Result<()> {
+async fn both_programs_recover_from_etcd_restore() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.api.set_pools(&json!({"range-global": "198.18.0.120-198.18.0.129"})).await?;
@@ -69,7 +69,7 @@ async fn both_programs_follow_when_etcd_is_restored_to_an_older_state() -> Resul
 }
 
 #[tokio::test]
-async fn a_log_that_is_full_closed_or_blocked_loses_lines_and_stops_nothing() -> Result<()> {
+async fn full_closed_or_blocked_log_only_drops_lines() -> Result<()> {
     let segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     let (_unread, mut blocked) = std::io::pipe()?;
@@ -85,7 +85,7 @@ async fn a_log_that_is_full_closed_or_blocked_loses_lines_and_stops_nothing() ->
         segment.expose(name, &[ipv4(host)], &nodes).await?.address().await.context(name)?;
         let metrics = page(&segment, ipv4(11), "/metrics").await?;
         let dropped =
-            metrics.lines().find_map(|it| it.strip_prefix("kube_vip_log_lines_dropped_total "));
+            metrics.lines().find_map(|line| line.strip_prefix("kube_vip_log_lines_dropped_total "));
         // Lines for a blocked log wait in the queue as long as there is room.
         assert_eq!(dropped.context("no metric")? == "0", name == "blocked", "{name}");
         let mut kill = tokio::process::Command::new("kill");
@@ -98,7 +98,7 @@ async fn a_log_that_is_full_closed_or_blocked_loses_lines_and_stops_nothing() ->
 }
 
 #[tokio::test]
-async fn clients_of_a_service_see_neither_status_nor_metrics() -> Result<()> {
+async fn service_clients_cannot_reach_status_or_metrics() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[])?;

@@ -64,7 +64,7 @@ async fn page(lan: &Lan, node: &str, path: &str) -> Result<(String, String)> {
 }
 
 #[tokio::test]
-async fn all_nodes_name_the_owner_that_clients_see_and_probes_tell_the_truth() -> Result<()> {
+async fn status_and_probes_match_the_observed_owner() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     let nobody = asked(&segment, "n1", &[]).await?;
@@ -105,7 +105,7 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
         let claim = status.claims.first().context("no claim")?;
         ensure!(claim.cause.as_deref() == Some("silence"), "{} says {claim:?}", status.node);
         ensure!(claim.why.as_deref() == Some(&format!("no hello from {owner}")), "{claim:?}");
-        let silent = status.members.iter().filter(|it| it.silent).map(|it| it.node.as_str());
+        let silent = status.members.iter().filter(|member| member.silent).map(|member| member.node.as_str());
         ensure!(silent.eq([owner]), "{} says {:?}", status.node, status.members);
     }
     wait::answer("the node without a cable knowing it", SOON, || async {
@@ -122,21 +122,21 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
         "kube_vip_first_frame_seconds_count 2",
         "kube_vip_owned_addresses 2",
     ] {
-        ensure!(metrics.lines().any(|it| it == line), "{line} is missing in:\n{metrics}");
+        ensure!(metrics.lines().any(|metric| metric == line), "{line} is missing in:\n{metrics}");
     }
     drop(cut);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_burst_of_moves_is_told_in_few_lines() -> Result<()> {
+async fn burst_of_moves_is_logged_in_few_lines() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[("svc_election", "true")])?;
     for number in 100..100 + MANY {
         segment.expose(&format!("web-{number}"), &[ipv4(number)], &nodes).await?;
     }
-    let owned = |status: &Status| status.claims.iter().filter(|it| it.ours).count();
+    let owned = |status: &Status| status.claims.iter().filter(|claim| claim.ours).count();
     let all = usize::from(MANY);
     wait::answer("owners of everything", LATER, || async {
         let (one, other) = (status(&segment, "n1").await?, status(&segment, "n2").await?);

@@ -13,7 +13,7 @@ use tests::process::output;
 use tests::segment::carrying;
 
 #[tokio::test]
-async fn the_status_does_not_wait_for_pods_and_an_event_says_what_is_missing() -> Result<()> {
+async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     nodes[..2].iter().try_for_each(|node| segment.start_announcer(node, &[]))?;
@@ -60,7 +60,7 @@ async fn the_status_does_not_wait_for_pods_and_an_event_says_what_is_missing() -
 }
 
 #[tokio::test]
-async fn an_address_of_another_host_is_not_in_the_status_with_or_without_pods() -> Result<()> {
+async fn foreign_address_never_appears_in_status() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let (nodes, taken) = (segment.nodes().to_vec(), ipv4(101));
     let on_client = |segment: &BareSegment, verb: &str| {

@@ -37,7 +37,7 @@ fn start_both(segment: &mut BareSegment, number: usize, node: &str) -> Result<()
 }
 
 #[tokio::test]
-async fn two_classes_have_two_announcers_on_each_node() -> Result<()> {
+async fn two_classes_run_separate_announcers_per_node() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     let nodes = segment.nodes().to_vec();
     let addresses = [ipv4(100), ipv4(101)];

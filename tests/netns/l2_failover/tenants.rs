@@ -45,7 +45,7 @@ async fn assert_refused(service: &TestService, reason: &str, part: &str) -> Resu
 }
 
 #[tokio::test]
-async fn a_careless_tenant_moves_no_address_writes_no_lease_and_gets_no_address_of_the_cluster()
+async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses()
 -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
@@ -80,7 +80,7 @@ async fn a_careless_tenant_moves_no_address_writes_no_lease_and_gets_no_address_
         .address()
         .await?;
     grouped.address().await?;
-    let cluster_ip = web.made.spec.clone().and_then(|it| it.cluster_ip).context("no cluster IP")?;
+    let cluster_ip = web.made.spec.clone().and_then(|spec| spec.cluster_ip).context("no cluster IP")?;
     let reserved = [
         ("node", "198.18.0.12".to_owned(), "address of a node"),
         ("api-server", segment.api.stack.advertised().to_owned(), "API server"),
@@ -107,12 +107,12 @@ async fn a_careless_tenant_moves_no_address_writes_no_lease_and_gets_no_address_
     assert_refused(&forged, "InterfaceInvalid", "FORGED").await?;
 
     // A new process knows who was first, too.
-    segment.start_announcer(nodes.iter().find(|it| **it != first).context("one node")?, &[])?;
+    segment.start_announcer(nodes.iter().find(|node| **node != first).context("one node")?, &[])?;
     segment.set_cordoned(&first, true).await?;
     owner(&segment, vip, &first).await?;
-    let conditions = guest.now().await?.status.and_then(|it| it.conditions).unwrap_or_default();
+    let conditions = guest.now().await?.status.and_then(|status| status.conditions).unwrap_or_default();
     assert_eq!(
-        conditions.iter().map(|it| it.type_.as_str()).collect::<Vec<_>>(),
+        conditions.iter().map(|condition| condition.type_.as_str()).collect::<Vec<_>>(),
         ["kube-vip.io/SharedAddress"]
     );
     assert_eq!([reported(&web.now().await?), reported(&guest.now().await?)], [[vip], [vip]]);
@@ -122,18 +122,18 @@ async fn a_careless_tenant_moves_no_address_writes_no_lease_and_gets_no_address_
         .await?
         .items
         .into_iter()
-        .filter_map(|it| it.metadata.name);
+        .filter_map(|lease| lease.metadata.name);
     ensure!(!names.into_iter().any(|name| name == "new"), "a Lease was created for a Service");
     let lines = segment.announcer(&first)?.lines();
     ensure!(
-        !lines.iter().any(|it| it.starts_with("FORGED") || it.contains('\u{1b}')),
+        !lines.iter().any(|line| line.starts_with("FORGED") || line.contains('\u{1b}')),
         "{lines:#?}"
     );
     Ok(())
 }
 
 #[tokio::test]
-async fn isolated_tenants_get_only_what_the_config_map_gives_them() -> Result<()> {
+async fn isolated_tenants_get_only_their_configured_addresses() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.api.make_namespace(TENANT).await?;

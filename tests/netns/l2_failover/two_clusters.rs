@@ -40,7 +40,7 @@ endpoints:
 ";
 
 #[tokio::test]
-async fn two_clusters_on_one_segment_announce_what_is_theirs() -> Result<()> {
+async fn clusters_on_one_segment_announce_only_their_own_vips() -> Result<()> {
     let mut segment = BareSegment::make(4).await?;
     let other = Bare::start().await?;
     other.apply(&root().join("manifests/announcer.yaml")).await?;
@@ -71,7 +71,7 @@ async fn two_clusters_on_one_segment_announce_what_is_theirs() -> Result<()> {
 }
 
 #[tokio::test]
-async fn no_address_moves_when_the_service_kubernetes_is_replaced() -> Result<()> {
+async fn recreated_kubernetes_service_moves_no_address() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     segment.start_announcers(&[])?;
     segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
@@ -91,7 +91,7 @@ async fn no_address_moves_when_the_service_kubernetes_is_replaced() -> Result<()
     })
     .await?;
     // A process that starts now has never seen the Service that the others knew.
-    let others: BTreeSet<_> = segment.nodes().iter().filter(|it| !owner.contains(*it)).collect();
+    let others: BTreeSet<_> = segment.nodes().iter().filter(|node| !owner.contains(*node)).collect();
     let other = others.first().context("another node")?.to_string();
     segment.announcer(&other)?.signal("TERM").await?;
     segment.announcer(&other)?.ended(LATER).await?;

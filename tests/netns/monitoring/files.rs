@@ -41,7 +41,7 @@ pub(crate) fn panel_queries() -> Result<Vec<(String, String)>> {
 }
 
 #[test]
-fn the_dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
+fn dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
     let dashboard: Value = serde_json::from_str(&read("dashboard.json")?)?;
     let variable = &dashboard["templating"]["list"][0];
     assert_eq!(
@@ -51,7 +51,7 @@ fn the_dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
     for panel in panels()? {
         let title = &panel["title"];
         let targets = panel["targets"].as_array().into_iter().flatten();
-        for source in targets.chain([&panel]).map(|it| &it["datasource"]["uid"]) {
+        for source in targets.chain([&panel]).map(|target| &target["datasource"]["uid"]) {
             assert_eq!(source, "${datasource}", "{title}");
         }
         assert!(panel["fieldConfig"]["defaults"]["unit"].is_string(), "{title} has no unit");
@@ -64,7 +64,7 @@ fn the_dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
 }
 
 #[test]
-fn the_prometheus_rule_has_the_rules_of_the_file() -> Result<()> {
+fn prometheus_rule_matches_rules_file() -> Result<()> {
     let (_, rules) = read("rules.yaml")?
         .split_once('\n')
         .map(|(a, b)| (a.to_owned(), b.to_owned()))
@@ -87,7 +87,7 @@ fn the_prometheus_rule_has_the_rules_of_the_file() -> Result<()> {
 }
 
 #[test]
-fn the_pod_monitor_selects_the_pods_of_the_manifests() -> Result<()> {
+fn pod_monitor_selects_the_pods_of_the_manifests() -> Result<()> {
     let monitor = documents("operator.yaml")?.remove(0);
     let labels = monitor["spec"]["selector"]["matchLabels"].as_object().context("no labels")?;
     // With a port it would leave out pods that declare none.
@@ -95,7 +95,7 @@ fn the_pod_monitor_selects_the_pods_of_the_manifests() -> Result<()> {
     for (file, kind) in [("announcer.yaml", "DaemonSet"), ("cloud-provider.yaml", "StatefulSet")] {
         let text = std::fs::read_to_string(root().join("manifests").join(file))?;
         let objects: Vec<Value> = serde_saphyr::from_multiple(&text)?;
-        let workload = objects.iter().find(|it| it["kind"] == kind).context("no workload")?;
+        let workload = objects.iter().find(|object| object["kind"] == kind).context("no workload")?;
         assert_eq!(workload["metadata"]["namespace"], monitor["metadata"]["namespace"]);
         let template = &workload["spec"]["template"];
         for (name, value) in labels {

@@ -21,7 +21,7 @@ use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
 use tests::local::binary;
 use tests::process::{Running, output};
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
 use types::bgp::AsNumber;
@@ -51,10 +51,10 @@ impl Monitored {
         let mut segment = BareSegment::make(PODS.len()).await?;
         segment.api.set_pools(&json!({"range-global": "198.18.0.100-198.18.0.101"})).await?;
         let peer = |node: &str| -> Result<_> {
-            Ok(neighbour(PeerName::Address(node.parse()?), THEIRS, OURS))
+            Ok(neighbor(PeerName::Address(node.parse()?), THEIRS, OURS))
         };
         let peers = [peer("198.18.0.11")?, peer("198.18.0.12")?];
-        let router = Router::start(Program::Frr, |it| segment.on("n3", it), &peers).await?;
+        let router = Router::start(Program::Frr, |program| segment.on("n3", program), &peers).await?;
         let (own, peer) = (OURS.to_string(), format!("198.18.0.13:{THEIRS}"));
         let bgp = [("bgp_enable", "true"), ("bgp_as", own.as_str()), ("bgp_peers", peer.as_str())];
         for node in ["n1", "n2"] {

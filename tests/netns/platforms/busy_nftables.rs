@@ -12,12 +12,12 @@ use tests::scratch::ScratchFolder;
 /// Seconds for which the VIP stays on `node`.
 async fn lifetime(peers: &Peers, node: &str) -> Result<u64> {
     let shown = shell(&peers.lan, node, &format!("ip address show to {VIP}")).await?;
-    let seconds = shown.split("valid_lft ").nth(1).and_then(|it| it.split_once("sec"));
+    let seconds = shown.split("valid_lft ").nth(1).and_then(|rest| rest.split_once("sec"));
     Ok(seconds.with_context(|| format!("{node} lacks it"))?.0.parse()?)
 }
 
 #[tokio::test]
-async fn an_address_is_taken_and_renewed_with_a_short_lifetime_until_it_is_behind_the_fence()
+async fn vip_has_short_lifetime_until_fenced()
 -> Result<()> {
     let folder = ScratchFolder::new()?;
     let stall = folder.join("stall");
@@ -28,14 +28,14 @@ async fn an_address_is_taken_and_renewed_with_a_short_lifetime_until_it_is_behin
     peers.kill(&first).await?;
     watch.another(&first, &mark, SOON).await?;
     let second = watch.steady(Duration::from_secs(1)).await?;
-    peers.status(&second, "no fence", |it| it.links.iter().all(|it| it.unfenced)).await?;
+    peers.status(&second, "no fence", |status| status.links.iter().all(|link| link.unfenced)).await?;
     let mark = watch.mark();
     // Twice its lifetime.
     assert_eq!(watch.steady(Duration::from_secs(6)).await?, second);
     ensure!(lifetime(&peers, &second).await? <= 3);
 
     std::fs::remove_file(&stall)?;
-    peers.status(&second, "the fence", |it| it.links.iter().all(|it| !it.unfenced)).await?;
+    peers.status(&second, "the fence", |status| status.links.iter().all(|link| !link.unfenced)).await?;
     wait::answer("a long lifetime", SOON, || async {
         (lifetime(&peers, &second).await? > 30).then_some(()).context("it is short")
     })

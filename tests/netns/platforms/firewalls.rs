@@ -26,7 +26,7 @@ async fn ufw(peers: &Peers, node: &str, arguments: &str) -> Result<String> {
 }
 
 #[tokio::test]
-async fn behind_ufw_the_configured_port_is_all_that_has_to_be_open() -> Result<()> {
+async fn ufw_needs_only_the_configured_port_open() -> Result<()> {
     let mut single = Single::backends().await?;
     let _local = serve(&single.peers.lan, "n1", 80, "local").await?;
     ufw(&single.peers, "n1", "allow 80").await?;
@@ -38,28 +38,28 @@ async fn behind_ufw_the_configured_port_is_all_that_has_to_be_open() -> Result<(
     single.peers.start("n1", &file)?;
     single
         .peers
-        .status("n1", "the VIPs", |it| {
-            it.claims.iter().any(|it| it.addresses.iter().filter(|it| it.here).count() == 2)
+        .status("n1", "the VIPs", |status| {
+            status.claims.iter().any(|claim| claim.addresses.iter().filter(|address| address.here).count() == 2)
         })
         .await?;
     let inner = single.up(&[true, true]).await?.listeners;
     let lan = &single.peers.lan;
     for front in [FRONT, SocketAddr::new(ipv6(100), 80)] {
         let sessions = Session::open_many(lan, front, 2).await?;
-        ensure!(sessions.iter().any(|it| it.backend == "b"), "{front} is not balanced");
+        ensure!(sessions.iter().any(|session| session.backend == "b"), "{front} is not balanced");
     }
     let socket = on_host(lan, "client", || Ok(UdpSocket::bind("0.0.0.0:0")?))?;
     single
         .peers
-        .status("n1", "a UDP flow", |it| {
+        .status("n1", "a UDP flow", |status| {
             socket.send_to(b"?", FRONT).is_ok()
-                && it.load_balancers.last().is_some_and(|it| it.connections == 1)
+                && status.load_balancers.last().is_some_and(|balancer| balancer.connections == 1)
         })
         .await?;
-    for it in inner {
+    for listener in inner {
         let connect = format!(
             "curl --silent --noproxy '*' --max-time 0.3 --write-out '%{{num_connects}}' {} || true",
-            authority(it.ip(), it.port())
+            authority(listener.ip(), listener.port())
         );
         assert_eq!(
             shell(lan, "client", &connect).await?.trim(),
@@ -71,7 +71,7 @@ async fn behind_ufw_the_configured_port_is_all_that_has_to_be_open() -> Result<(
 }
 
 #[tokio::test]
-async fn an_owner_says_that_its_firewall_blocks_a_load_balancer_until_the_port_is_open()
+async fn owner_reports_firewall_block_until_port_is_open()
 -> Result<()> {
     for (backends, local_port) in [(BOTH, 81), (WITH_LOCAL, 80)] {
         let mut single = Single::backends().await?;
@@ -86,7 +86,7 @@ async fn an_owner_says_that_its_firewall_blocks_a_load_balancer_until_the_port_i
         ]);
         let client = tests::process::Running::start(client)?;
         let is_blocked =
-            |it: &LoadBalancerStatus| it.problems.iter().any(|it| it.contains("ufw allow 80/tcp"));
+            |balancer: &LoadBalancerStatus| balancer.problems.iter().any(|problem| problem.contains("ufw allow 80/tcp"));
         single.balancer("the firewall as a problem", is_blocked).await?;
         single.peers.logs("n1", &["the firewall of this host"]).await?;
         let doctor = single.peers.doctor("n1").await?;
@@ -98,7 +98,7 @@ async fn an_owner_says_that_its_firewall_blocks_a_load_balancer_until_the_port_i
 
         ufw(&single.peers, "n1", "allow 80/tcp").await?;
         single.open(1).await?;
-        single.balancer("no problem", |it| it.problems.is_empty()).await?;
+        single.balancer("no problem", |balancer| balancer.problems.is_empty()).await?;
         let doctor = single.peers.doctor("n1").await?;
         ensure!(doctor.status.success(), "{doctor:?}");
     }
@@ -106,15 +106,15 @@ async fn an_owner_says_that_its_firewall_blocks_a_load_balancer_until_the_port_i
 }
 
 #[tokio::test]
-async fn doctor_names_the_ports_of_raft_peers_that_a_firewall_keeps_apart() -> Result<()> {
+async fn doctor_names_blocked_raft_ports() -> Result<()> {
     let mut peers = Peers::make(2).await?;
     for node in ["n1", "n2"] {
         ufw(&peers, node, "--force enable").await?;
     }
     peers.start_all("")?;
     peers
-        .status("n1", "an owner", |it| {
-            it.claims.iter().any(|it| it.owner.is_some() && it.next.is_some())
+        .status("n1", "an owner", |status| {
+            status.claims.iter().any(|claim| claim.owner.is_some() && claim.next.is_some())
         })
         .await?;
     let found = peers.doctor("n1").await?.stdout;
@@ -126,8 +126,8 @@ async fn doctor_names_the_ports_of_raft_peers_that_a_firewall_keeps_apart() -> R
         ufw(&peers, node, "allow 10000/tcp").await?;
     }
     peers
-        .status("n1", "a leader", |it| {
-            it.raft.as_ref().is_some_and(|it| it.leader.is_some() && it.problems.is_empty())
+        .status("n1", "a leader", |status| {
+            status.raft.as_ref().is_some_and(|raft| raft.leader.is_some() && raft.problems.is_empty())
         })
         .await?;
     let found = peers.doctor("n1").await?.stdout;

@@ -30,7 +30,7 @@ fn networkd(segment: &BareSegment, node: &str) -> Result<Running> {
 }
 
 #[tokio::test]
-async fn systemd_networkd_finds_the_interface_of_a_lease_only_on_its_holder() -> Result<()> {
+async fn networkd_sees_lease_interface_only_on_holder() -> Result<()> {
     let segment = start(&[]).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let service = expose(&segment, "web", IPV4, &[]).await?;
@@ -38,7 +38,7 @@ async fn systemd_networkd_finds_the_interface_of_a_lease_only_on_its_holder() ->
     let lease = record(&service).await?;
     let (mac, mut holders) = (lease.mac.to_string(), Vec::new());
     let holder = served_at(&segment, addresses[0], &mac).await?;
-    let managers = segment.nodes().iter().map(|it| Ok((it, networkd(&segment, it)?)));
+    let managers = segment.nodes().iter().map(|node| Ok((node, networkd(&segment, node)?)));
     let mut managers = managers.collect::<Result<BTreeMap<_, _>>>()?;
     succeeds(&segment, &holder, &format!("ip address show {} | grep fe80", lease.macvlan)).await?;
     let found = run(segment.subcommand(&holder, "doctor", &[])?).await?.stdout;
@@ -47,13 +47,13 @@ async fn systemd_networkd_finds_the_interface_of_a_lease_only_on_its_holder() ->
         let holder = served_at(&segment, addresses[0], &mac).await?;
         ensure!(!holders.contains(&holder), "it has not moved");
         let configures =
-            |it: &str| it.contains(&format!("{}: Configuring", lease.macvlan)).then_some(());
+            |line: &str| line.contains(&format!("{}: Configuring", lease.macvlan)).then_some(());
         managers
             .get_mut(&holder)
             .context("no manager")?
             .line(0, configures, "its profile", SOON)
             .await?;
-        for node in segment.nodes().iter().filter(|it| **it != holder) {
+        for node in segment.nodes().iter().filter(|node| **node != holder) {
             succeeds(&segment, node, &format!("! ip link show {}", lease.macvlan)).await?;
         }
         let learned =

@@ -38,7 +38,7 @@ pub(super) async fn peers_without(features: &str) -> Result<(Peers, Watch)> {
 
 async fn has_vips(peers: &Peers, node: &str) -> Result<[bool; 2]> {
     let addresses = peers.lan.addresses(node).await?;
-    Ok(VIPS.map(|it| addresses.contains(&it)))
+    Ok(VIPS.map(|vip| addresses.contains(&vip)))
 }
 
 async fn a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(
@@ -46,7 +46,7 @@ async fn a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(
 ) -> Result<()> {
     let (mut peers, mut watch) = peers_without(kernel).await?;
     let first = watch.owner().await?;
-    peers.status(&first, "a fence", |it| it.links.iter().all(|it| !it.unfenced)).await?;
+    peers.status(&first, "a fence", |status| status.links.iter().all(|link| !link.unfenced)).await?;
     let mark = watch.mark();
     peers.kill(&first).await?;
     watch.another(&first, &mark, SOON).await?;
@@ -95,7 +95,7 @@ async fn rhel_9_fences_a_dead_owner() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_kernel_without_the_egress_hook_fences_a_dead_owner() -> Result<()> {
+async fn kernel_without_the_egress_hook_fences_a_dead_owner() -> Result<()> {
     a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(UBUNTU_22).await
 }
 
@@ -136,26 +136,26 @@ async fn restart(features: &str) -> Result<(BareSegment, usize)> {
 }
 
 #[tokio::test]
-async fn an_owner_keeps_its_addresses_through_a_restart_on_rhel_9() -> Result<()> {
+async fn restart_keeps_addresses_on_rhel_9() -> Result<()> {
     assert_eq!(restart(RHEL_9).await?.1, 0);
     Ok(())
 }
 
 #[tokio::test]
-async fn an_owner_keeps_its_addresses_through_a_restart_without_the_egress_hook() -> Result<()> {
+async fn restart_keeps_addresses_without_egress_hook() -> Result<()> {
     assert_eq!(restart(UBUNTU_22).await?.1, 0);
     Ok(())
 }
 
 #[tokio::test]
-async fn an_owner_hands_its_addresses_over_at_a_restart_on_rhel_8() -> Result<()> {
+async fn restart_hands_addresses_over_on_rhel_8() -> Result<()> {
     let (mut segment, moves) = restart(RHEL_8).await?;
     assert_eq!(moves, 1);
     names_once(&mut segment, "n1", "addresses move to another node when kube-vip restarts").await
 }
 
 #[tokio::test]
-async fn talos_is_told_that_connections_are_not_kept() -> Result<()> {
+async fn talos_reports_that_connections_are_not_kept() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     segment.wrapper = without(TALOS)?;
     segment.start_announcers(&[])?;
@@ -164,13 +164,13 @@ async fn talos_is_told_that_connections_are_not_kept() -> Result<()> {
 }
 
 #[tokio::test]
-async fn without_nftables_five_hundred_addresses_are_renewed_before_they_expire() -> Result<()> {
+async fn many_addresses_are_renewed_in_time_without_nftables() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     segment.wrapper = without("netfilter")?;
     segment.start_announcers(&[])?;
     for number in 0..16 {
         let addresses: Vec<_> =
-            (1..).take(MAX_ADDRESSES).map(|it| IpAddr::from([198, 19, number, it])).collect();
+            (1..).take(MAX_ADDRESSES).map(|host| IpAddr::from([198, 19, number, host])).collect();
         segment.expose(&format!("s{number}"), &addresses, segment.nodes()).await?.address().await?;
     }
     let mut monitor = segment.on("n1", "ip");
@@ -181,21 +181,21 @@ async fn without_nftables_five_hundred_addresses_are_renewed_before_they_expire(
         (monitor.lines().len() >= 6 * 16 * MAX_ADDRESSES).then_some(()).context("fewer")
     })
     .await?;
-    assert_eq!(monitor.lines().iter().filter(|it| it.starts_with("Deleted")).count(), 0);
+    assert_eq!(monitor.lines().iter().filter(|line| line.starts_with("Deleted")).count(), 0);
     names_once(&mut segment, "n1", "there is no fence").await?;
 
     let announcer = segment.announcer("n1")?;
     announcer.signal("STOP").await?;
     wait::answer("an expiry", SOON, || async {
-        monitor.lines().iter().any(|it| it.starts_with("Deleted")).then_some(()).context("none")
+        monitor.lines().iter().any(|line| line.starts_with("Deleted")).then_some(()).context("none")
     })
     .await?;
     announcer.signal("CONT").await?;
-    announcer.line(0, |it| it.contains("VIPs expired").then_some(()), "a warning", SOON).await
+    announcer.line(0, |line| line.contains("VIPs expired").then_some(()), "a warning", SOON).await
 }
 
 #[tokio::test]
-async fn a_load_balancer_has_the_port_of_a_local_server_on_rhel_8_and_talos() -> Result<()> {
+async fn load_balancer_shares_local_server_port_on_rhel_8_and_talos() -> Result<()> {
     for kernel in [RHEL_8, TALOS] {
         let mut single = Single::backends().await?;
         single.peers.wrapper = without(kernel)?;
@@ -212,7 +212,7 @@ async fn a_load_balancer_has_the_port_of_a_local_server_on_rhel_8_and_talos() ->
             shell(&single.peers.lan, "n1", monitor).await?.matches("new generation").count();
         ensure!(transactions <= 1, "{transactions} transactions at rest");
         let sessions = Session::open_many(&single.peers.lan, FRONT, 2).await?;
-        let mut names: Vec<_> = sessions.iter().map(|it| it.backend.as_str()).collect();
+        let mut names: Vec<_> = sessions.iter().map(|session| session.backend.as_str()).collect();
         names.sort_unstable();
         assert_eq!(names, ["b", "local"], "{kernel}");
     }

@@ -13,7 +13,7 @@ use tests::local::cloud_provider;
 use tests::process::{output, run};
 
 #[tokio::test]
-async fn a_service_gets_an_address_that_answers_and_moves_and_is_then_left_alone() -> Result<()> {
+async fn service_address_answers_moves_and_causes_no_further_writes() -> Result<()> {
     let mut segment = BareSegment::make_around(Bare::start_oldest(), 2).await?;
     let api = &segment.api;
     output(api.kubectl(&["apply", "-k", &root().join("manifests").to_string_lossy()])).await?;
@@ -32,8 +32,8 @@ async fn a_service_gets_an_address_that_answers_and_moves_and_is_then_left_alone
 
     segment.set_cordoned(&first, true).await?;
     let second = watch.next_owner(&first, tests::cluster::SOON).await?;
-    let names_owner = |it: &k8s_openapi::api::core::v1::Service| {
-        (*it.metadata.annotations.as_ref()?.get(types::annotations::VIP_HOST)? == second)
+    let names_owner = |service: &k8s_openapi::api::core::v1::Service| {
+        (*service.metadata.annotations.as_ref()?.get(types::annotations::VIP_HOST)? == second)
             .then_some(())
     };
     service.becomes("the next owner", tests::cluster::SOON, names_owner).await?;
@@ -42,7 +42,7 @@ async fn a_service_gets_an_address_that_answers_and_moves_and_is_then_left_alone
         let log = std::fs::read_to_string(segment.api.audit_log())?;
         Ok(log
             .lines()
-            .filter(|it| it.contains(r#""verb":"patch""#) && it.contains("/services/web"))
+            .filter(|line| line.contains(r#""verb":"patch""#) && line.contains("/services/web"))
             .count())
     };
     watch.steady(Duration::from_secs(1)).await?;
@@ -58,7 +58,7 @@ async fn a_service_gets_an_address_that_answers_and_moves_and_is_then_left_alone
         lines.extend(segment.announcer(node).context(node)?.lines());
     }
     let warnings: Vec<_> =
-        lines.iter().filter(|it| it.contains("WARN") || it.contains("ERROR")).collect();
+        lines.iter().filter(|line| line.contains("WARN") || line.contains("ERROR")).collect();
     ensure!(warnings.is_empty(), "{warnings:#?}");
     Ok(())
 }

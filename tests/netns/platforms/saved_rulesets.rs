@@ -17,7 +17,7 @@ use tests::peers::backends::serve;
 async fn save(lan: &Lan, node: &str, parts: &[&str]) -> Result<String> {
     wait::answer(&format!("a ruleset with {parts:?}"), SOON, || async {
         let ruleset = shell(lan, node, "nft list ruleset").await?;
-        ensure!(parts.iter().all(|it| ruleset.contains(it)), "{ruleset}");
+        ensure!(parts.iter().all(|part| ruleset.contains(part)), "{ruleset}");
         Ok(format!("flush ruleset\n{ruleset}"))
     })
     .await
@@ -28,7 +28,7 @@ async fn load(lan: &Lan, node: &str, file: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_tables_of_services_load_again_with_and_without_the_egress_hook() -> Result<()> {
+async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> {
     let settings = [("enable_service_security", "true")];
     for (kernel, part) in [("", "hook egress"), (UBUNTU_22, "table arp")] {
         let mut segment = BareSegment::make(2).await?;
@@ -72,7 +72,7 @@ async fn the_tables_of_services_load_again_with_and_without_the_egress_hook() ->
 }
 
 #[tokio::test]
-async fn the_ruleset_of_a_previous_process_loads_and_is_replaced() -> Result<()> {
+async fn ruleset_of_previous_process_loads_and_is_replaced() -> Result<()> {
     let backends =
         "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";
     let mut single = Single::backends().await?;
@@ -85,7 +85,7 @@ async fn the_ruleset_of_a_previous_process_loads_and_is_replaced() -> Result<()>
     load(&single.peers.lan, "n1", &saved).await?;
     single.peers.logs("n1", &["reinstalling it", "fence"]).await?;
     save(&single.peers.lan, "n1", &[&format!("dnat to 198.18.0.100:{port}")]).await?;
-    ensure!(single.open(2).await?.iter().any(|it| it.backend == "b"));
+    ensure!(single.open(2).await?.iter().any(|session| session.backend == "b"));
     shell(&single.peers.lan, "n1", "nft flush table ip kube-vip.nat-cp/all").await?;
     save(&single.peers.lan, "n1", &["dnat to"]).await?;
     Ok(())

@@ -77,19 +77,19 @@ pub(crate) fn with_ports(ports: &[u16]) -> Value {
 /// The entries of the status, such as `11.0.0.1 Proxy [80]`.
 pub(crate) fn ingress(service: &Service) -> Vec<String> {
     let entries =
-        service.status.clone().and_then(|it| it.load_balancer?.ingress).unwrap_or_default();
-    let texts = entries.into_iter().map(|it| {
-        let ports: Vec<_> = it.ports.iter().flatten().map(|it| it.port).collect();
-        format!("{} {} {ports:?}", it.ip.unwrap_or_default(), it.ip_mode.unwrap_or_default())
+        service.status.clone().and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
+    let texts = entries.into_iter().map(|entry| {
+        let ports: Vec<_> = entry.ports.iter().flatten().map(|port| port.port).collect();
+        format!("{} {} {ports:?}", entry.ip.unwrap_or_default(), entry.ip_mode.unwrap_or_default())
     });
     texts.collect()
 }
 
 /// Waits until the Service records these mappings, and returns its status.
 pub(crate) async fn await_record(service: &TestService, record: &str) -> Result<Vec<String>> {
-    let found = |it: &Service| {
-        (it.annotations().get(PORT_MAPPINGS).map_or("", String::as_str) == record)
-            .then(|| ingress(it))
+    let found = |service: &Service| {
+        (service.annotations().get(PORT_MAPPINGS).map_or("", String::as_str) == record)
+            .then(|| ingress(service))
     };
     service.becomes(&format!("the record {record:?}"), SOON, found).await
 }
@@ -99,7 +99,7 @@ pub(crate) async fn await_warning(service: &TestService, reason: &str, text: &st
     let event = service.event(reason, SOON).await?;
     ensure!(
         event.type_.as_deref() == Some("Warning")
-            && event.message.as_ref().is_some_and(|it| it.contains(text)),
+            && event.message.as_ref().is_some_and(|message| message.contains(text)),
         "expected {text:?}: {event:?}"
     );
     Ok(())

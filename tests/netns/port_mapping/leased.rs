@@ -7,7 +7,7 @@ use serde_json::json;
 use tests::dhcp_servers::DhcpServer;
 
 #[tokio::test]
-async fn the_mapping_of_a_leased_address_is_removed_before_the_lease_is_released() -> Result<()> {
+async fn mapping_is_removed_before_dhcp_lease_is_released() -> Result<()> {
     let mut home = Home::make(1).await?;
     home.start_router(Method::Upnp, true).await?;
     let server = DhcpServer::dnsmasq(&home.segment, 100..=100, "--no-ping").await?;

@@ -29,8 +29,8 @@ const fn log_texts(method: Method) -> (&'static str, &'static str) {
 
 async fn await_owner(service: &TestService, node: &str) -> Result<()> {
     service
-        .becomes("the new owner", SOON, |it| {
-            (it.annotations().get(VIP_HOST)? == node).then_some(())
+        .becomes("the new owner", SOON, |service| {
+            (service.annotations().get(VIP_HOST)? == node).then_some(())
         })
         .await
 }
@@ -130,22 +130,22 @@ async fn run_lifecycle(method: Method) -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_client_outside_reaches_a_service_by_pcp() -> Result<()> {
+async fn external_client_reaches_service_by_pcp() -> Result<()> {
     run_lifecycle(Method::Pcp).await
 }
 
 #[tokio::test]
-async fn a_client_outside_reaches_a_service_by_nat_pmp() -> Result<()> {
+async fn external_client_reaches_service_by_nat_pmp() -> Result<()> {
     run_lifecycle(Method::NatPmp).await
 }
 
 #[tokio::test]
-async fn a_client_outside_reaches_a_service_by_upnp() -> Result<()> {
+async fn external_client_reaches_service_by_upnp() -> Result<()> {
     run_lifecycle(Method::Upnp).await
 }
 
 #[tokio::test]
-async fn a_mapping_outlasts_its_lease_and_the_router_but_not_the_annotation_or_the_setting()
+async fn mapping_survives_expiry_and_router_restart_until_disabled()
 -> Result<()> {
     let mut home = Home::make(1).await?;
     let result = async {
@@ -179,7 +179,7 @@ async fn a_mapping_outlasts_its_lease_and_the_router_but_not_the_annotation_or_t
 }
 
 #[tokio::test]
-async fn a_client_outside_reaches_an_ipv6_service_through_a_pinhole() -> Result<()> {
+async fn external_client_reaches_ipv6_service_through_pinhole() -> Result<()> {
     let mut home = Home::make(1).await?;
     let result = async {
         let to_pod = "table ip6 proxy { chain services { type nat hook prerouting priority dstnat; \

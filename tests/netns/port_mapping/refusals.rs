@@ -31,7 +31,7 @@ async fn port_taken(home: &Home, method: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn events_name_a_taken_port_a_forbidden_one_and_a_second_nat() -> Result<()> {
+async fn events_name_taken_port_forbidden_port_and_double_nat() -> Result<()> {
     let mut home = Home::make(1).await?;
     let result = async {
         for method in Method::ALL {
@@ -56,7 +56,7 @@ async fn events_name_a_taken_port_a_forbidden_one_and_a_second_nat() -> Result<(
 }
 
 #[tokio::test]
-async fn the_lease_is_adapted_to_what_the_router_keeps() -> Result<()> {
+async fn lease_time_adapts_to_the_router() -> Result<()> {
     let mut home = Home::make(1).await?;
     let router = RouterDouble::start(&home.segment)?;
     home.segment.start_announcers(&[("enable_upnp", "true"), ("vip_loglevel", "-4")])?;

@@ -113,7 +113,7 @@ async fn respond(
 
 fn call(body: &str, peer: IpAddr, ports: &Ports) -> Result<String, u16> {
     let argument = |name: &str| Some(body.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let Some(number) = argument("NewExternalPort").and_then(|it| it.parse().ok()) else {
+    let Some(number) = argument("NewExternalPort").and_then(|text| text.parse().ok()) else {
         return Ok("<NewConnectionStatus>Connected</NewConnectionStatus>\
                    <NewExternalIPAddress>11.0.0.1</NewExternalIPAddress>"
             .to_owned());

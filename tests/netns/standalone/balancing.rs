@@ -13,13 +13,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 #[tokio::test]
-async fn least_connections_fills_the_emptier_backend_and_round_robin_follows_weights() -> Result<()>
+async fn least_connections_and_weighted_round_robin_pick_backends() -> Result<()>
 {
     let mut single = Single::start(BOTH).await?;
     let mut sessions = single.open(10).await?;
     assert_eq!(shares(&sessions), [5, 5]);
-    sessions.retain(|it| it.backend == "b");
-    single.balancer("five connections", |it| it.connections == 5).await?;
+    sessions.retain(|session| session.backend == "b");
+    single.balancer("five connections", |balancer| balancer.connections == 5).await?;
     assert_eq!(shares(&single.open(5).await?), [5, 0]);
     let opened =
         r#"kube_vip_balancer_connections_total{listener="80/tcp",backend="198.18.0.12:8001"}"#;
@@ -35,16 +35,16 @@ async fn least_connections_fills_the_emptier_backend_and_round_robin_follows_wei
 /// How many ends of pipes a process has open.
 fn pipes(pid: u32) -> Result<usize> {
     let files = std::fs::read_dir(format!("/proc/{pid}/fd"))?;
-    let targets = files.filter_map(|it| it.ok()?.path().read_link().ok());
-    Ok(targets.filter(|it| it.to_string_lossy().starts_with("pipe:")).count())
+    let targets = files.filter_map(|file| file.ok()?.path().read_link().ok());
+    Ok(targets.filter(|target| target.to_string_lossy().starts_with("pipe:")).count())
 }
 
 #[tokio::test]
-async fn every_byte_arrives_in_order_with_and_without_splice_also_after_a_half_close() -> Result<()>
+async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()>
 {
     let mut single = Single::backends().await?;
     let sent: Vec<u8> =
-        (0..8_000_000_u32).flat_map(|it| it.wrapping_mul(2_654_435_761).to_be_bytes()).collect();
+        (0..8_000_000_u32).flat_map(|index| index.wrapping_mul(2_654_435_761).to_be_bytes()).collect();
     for splice in [true, false] {
         single.start_balancer(&format!("splice: {splice}, {BOTH}")).await?;
         let pid = single.peers.process("n1")?.pid()?;
@@ -59,18 +59,18 @@ async fn every_byte_arrives_in_order_with_and_without_splice_also_after_a_half_c
             .await??;
         ensure!(received == sent, "{} bytes of {} came back", received.len(), sent.len());
         assert_eq!(pipes(pid)? > before, splice);
-        single.balancer("no connection", |it| it.connections == 0).await?;
+        single.balancer("no connection", |balancer| balancer.connections == 0).await?;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_killed_backend_fails_no_request_that_was_not_on_it() -> Result<()> {
+async fn killed_backend_fails_only_its_own_requests() -> Result<()> {
     let mut single = Single::start(BOTH).await?;
     let mut load =
         Load::start(&single.peers.lan, "requests", FRONT, 1_000, Duration::from_secs(4))?;
     load.begun().await?;
-    single.balancer("requests under way", |it| it.connections > 10).await?;
+    single.balancer("requests under way", |balancer| balancer.connections > 10).await?;
     single.a.kill().await?;
     let gone = now();
     ensure!(load.result().await?.first().is_some_and(|count| *count >= 3_990.0));
@@ -84,7 +84,7 @@ async fn a_killed_backend_fails_no_request_that_was_not_on_it() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_backend_that_drops_packets_is_given_up_for_another_one() -> Result<()> {
+async fn backend_dropping_packets_is_skipped() -> Result<()> {
     let single =
         Single::start(&format!("connectTimeout: 200ms, healthCheck: {{interval: 1h}}, {BOTH}"))
             .await?;
@@ -94,7 +94,7 @@ async fn a_backend_that_drops_packets_is_given_up_for_another_one() -> Result<()
 }
 
 #[tokio::test]
-async fn each_kind_of_check_notices_a_hung_backend_and_none_healthy_refuses_at_once() -> Result<()>
+async fn all_checks_detect_hung_backend_and_no_backend_refuses_fast() -> Result<()>
 {
     let mut single = Single::backends().await?;
     for kind in ["tcp", "tls", "http", "https"] {
@@ -119,17 +119,17 @@ async fn each_kind_of_check_notices_a_hung_backend_and_none_healthy_refuses_at_o
 }
 
 #[tokio::test]
-async fn an_error_status_is_unhealthy_unless_any_answer_counts() -> Result<()> {
+async fn error_status_is_unhealthy_unless_any_status_is_accepted() -> Result<()> {
     let check = "healthCheck: {type: https, path: /status/503";
     let mut single = Single::start(&format!("{check}}}, {BOTH}")).await?;
     let status = single.up(&[false, false]).await?;
-    ensure!(status.backends.iter().all(|it| it.why.as_ref().is_some_and(|it| it.contains("503"))));
+    ensure!(status.backends.iter().all(|backend| backend.why.as_ref().is_some_and(|reason| reason.contains("503"))));
     single.start_balancer(&format!("{check}, expectStatus: any}}, {BOTH}")).await?;
     single.up(&[true, true]).await.map(drop)
 }
 
 #[tokio::test]
-async fn haproxy_reads_the_client_from_both_versions_of_the_proxy_protocol() -> Result<()> {
+async fn haproxy_reads_client_from_proxy_protocol_v1_and_v2() -> Result<()> {
     let mut single = Single::backends().await?;
     let configuration = "defaults\n mode http\n timeout client 10s\n\
         frontend f\n bind :8003 accept-proxy\n \
@@ -152,7 +152,7 @@ async fn haproxy_reads_the_client_from_both_versions_of_the_proxy_protocol() -> 
 }
 
 #[tokio::test]
-async fn each_udp_flow_stays_with_its_backend_and_is_answered_from_the_vip() -> Result<()> {
+async fn udp_flow_sticks_to_backend_and_is_answered_from_vip() -> Result<()> {
     let single = Single::start(&format!("type: udp, healthCheck: {{type: tcp}}, {BOTH}")).await?;
     let mut flows = Vec::new();
     for _ in 0..6 {
@@ -165,7 +165,7 @@ async fn each_udp_flow_stays_with_its_backend_and_is_answered_from_the_vip() -> 
             socket.send(b"?")?;
             socket.recv(answer)?;
         }
-        ensure!(answers.iter().all(|it| Some(it) == answers.first()), "{answers:?}");
+        ensure!(answers.iter().all(|answer| Some(answer) == answers.first()), "{answers:?}");
         flows.push((answers[0], socket));
     }
     assert_eq!(flows.iter().filter(|(name, _)| name == b"a").count(), 3);
@@ -173,7 +173,7 @@ async fn each_udp_flow_stays_with_its_backend_and_is_answered_from_the_vip() -> 
 }
 
 #[tokio::test]
-async fn a_backend_that_comes_back_takes_its_share_and_one_that_goes_gives_it_up() -> Result<()> {
+async fn connections_rebalance_when_backend_returns_or_leaves() -> Result<()> {
     let mut single = Single::start(&format!("drainTime: 2s, {BOTH}")).await?;
     single.a.kill().await?;
     single.up(&[false, true]).await?;
@@ -181,8 +181,8 @@ async fn a_backend_that_comes_back_takes_its_share_and_one_that_goes_gives_it_up
     single.a = serve(&single.peers.lan, "n2", 8001, "a").await?;
     single.up(&[true, true]).await?;
     single
-        .balancer("half of them closed", |it| {
-            it.connections == 10 && it.backends.iter().all(|it| !it.draining)
+        .balancer("half of them closed", |balancer| {
+            balancer.connections == 10 && balancer.backends.iter().all(|backend| !backend.draining)
         })
         .await?;
     for session in &mut sessions {
@@ -194,17 +194,17 @@ async fn a_backend_that_comes_back_takes_its_share_and_one_that_goes_gives_it_up
     single
         .peers
         .write("n1", &file("drainTime: 2s, backends: [{address: 198.18.0.12, port: 8001}]"))?;
-    for session in sessions.iter_mut().filter(|it| it.backend == "b") {
+    for session in sessions.iter_mut().filter(|session| session.backend == "b") {
         session.closed().await?;
     }
-    for session in sessions.iter_mut().filter(|it| it.backend == "a") {
+    for session in sessions.iter_mut().filter(|session| session.backend == "a") {
         session.echo().await?;
     }
     Ok(())
 }
 
 #[tokio::test]
-async fn a_backend_follows_the_addresses_of_its_name() -> Result<()> {
+async fn backend_follows_dns_changes() -> Result<()> {
     let mut single = Single::backends().await?;
     let _other = serve(&single.peers.lan, "router", 8001, "other").await?;
     single.peers.set_hosts("fd98:18::12 web.example\n")?;
@@ -218,7 +218,7 @@ async fn a_backend_follows_the_addresses_of_its_name() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_backend_may_speak_first() -> Result<()> {
+async fn backend_may_send_first() -> Result<()> {
     let mut single = Single::backends().await?;
     let backend = listen(&single.peers.lan, "n2", "198.18.0.12:8003".parse()?)?;
     single

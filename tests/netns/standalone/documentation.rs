@@ -11,14 +11,14 @@ use tokio::process::Command;
 const PAGE: &str = "docs/guides/standalone.md";
 
 #[tokio::test]
-async fn the_file_of_the_guide_is_made_and_checked_as_it_says() -> Result<()> {
+async fn guide_config_is_generated_and_checked_as_documented() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let moved = |text: &str| text.replace("/etc/kube-vip", &folder.path().to_string_lossy());
     let path = format!("{}:/usr/bin:/bin", binary("kube-vip")?.with_file_name("").display());
     let typed = async |part: &str| {
         let found = commands(PAGE)?
             .into_iter()
-            .find(|it| it.text.contains(part))
+            .find(|command| command.text.contains(part))
             .context(part.to_owned())?;
         let mut bash = Command::new("bash");
         bash.env("PATH", &path).args(["-euo", "pipefail", "-c", &moved(&found.text)]);
@@ -29,7 +29,7 @@ async fn the_file_of_the_guide_is_made_and_checked_as_it_says() -> Result<()> {
     typed("sample config").await?;
     ensure!(typed("--dry-run").await?.stderr.contains("in the clear"));
     let page = std::fs::read_to_string(root().join(PAGE))?;
-    let file = page.split("```").find_map(|it| it.strip_prefix("yaml")).context("no file")?;
+    let file = page.split("```").find_map(|block| block.strip_prefix("yaml")).context("no file")?;
     std::fs::write(folder.join("config.yaml"), moved(file))?;
     typed("urandom").await?;
     assert_eq!(typed("--dry-run").await?.stderr, "");

@@ -32,7 +32,7 @@ fn moved(what: &str, verdict: &Verdict, moves: std::ops::RangeInclusive<usize>) 
 }
 
 #[tokio::test]
-async fn a_cut_off_owner_is_replaced_by_one_peer_and_takes_nothing_back() -> Result<()> {
+async fn cut_off_owner_is_replaced_by_one_peer_without_failback() -> Result<()> {
     let (mut peers, mut watch) = stage(3, "").await?;
     for cut in [Cut::Cable, Cut::Uplink] {
         let pulled = pull(&mut peers, &mut watch, cut).await?;
@@ -43,7 +43,7 @@ async fn a_cut_off_owner_is_replaced_by_one_peer_and_takes_nothing_back() -> Res
 }
 
 #[tokio::test]
-async fn an_owner_that_is_killed_paused_or_stopped_is_replaced_by_one_peer() -> Result<()> {
+async fn killed_paused_or_stopped_owner_is_replaced_by_one_peer() -> Result<()> {
     let (mut peers, mut watch) = stage(3, "").await?;
     let killed = kill(&mut peers, &mut watch).await?;
     moved("killed", &killed.verdict, 1..=1)?;
@@ -63,7 +63,7 @@ async fn lost_frames_leave_one_owner() -> Result<()> {
 }
 
 #[tokio::test]
-async fn of_two_peers_the_other_takes_over_with_the_gateway_as_witness() -> Result<()> {
+async fn two_peer_failover_uses_gateway_as_witness() -> Result<()> {
     let (mut peers, mut watch) = stage(2, "").await?;
     let pulled = pull(&mut peers, &mut watch, Cut::Uplink).await?;
     moved("two peers", &pulled.verdict, 1..=1)?;
@@ -73,7 +73,7 @@ async fn of_two_peers_the_other_takes_over_with_the_gateway_as_witness() -> Resu
 }
 
 #[tokio::test]
-async fn the_last_peer_serves_without_a_majority_and_connections_follow_the_vip() -> Result<()> {
+async fn last_peer_serves_without_quorum_and_connections_follow_vip() -> Result<()> {
     let balancer = "loadBalancers: [{port: 80, backends: [{address: 198.18.0.1, port: 8001}]}]\n";
     let mut peers = Peers::make(3).await?;
     let _backend = serve(&peers.lan, "router", 8001, "a").await?;
@@ -91,8 +91,8 @@ async fn the_last_peer_serves_without_a_majority_and_connections_follow_the_vip(
             session.closed().await?;
         }
     }
-    let is_alone = |it: &announcer_core::status::Status| {
-        it.raft.as_ref().is_some_and(|it| it.leader.is_none())
+    let is_alone = |status: &announcer_core::status::Status| {
+        status.raft.as_ref().is_some_and(|raft| raft.leader.is_none())
     };
     peers.status(&owner, "a raft group without leader", is_alone).await?;
     ensure!(watch.steady(FAULT).await? == owner);

@@ -51,9 +51,9 @@ impl Single {
             self.peers.lan.addresses("n1").await?.contains(&VIP).then_some(()).context("not there")
         })
         .await?;
-        let is_checked = |it: &LoadBalancerStatus| {
-            !it.listeners.is_empty()
-                && it.backends.iter().all(|it| it.state != BackendState::Unchecked)
+        let is_checked = |balancer: &LoadBalancerStatus| {
+            !balancer.listeners.is_empty()
+                && balancer.backends.iter().all(|backend| backend.state != BackendState::Unchecked)
         };
         self.balancer("the first checks", is_checked).await.map(drop)
     }
@@ -64,16 +64,16 @@ impl Single {
         what: &str,
         wanted: impl Fn(&LoadBalancerStatus) -> bool,
     ) -> Result<LoadBalancerStatus> {
-        let is_wanted = |it: &Status| it.load_balancers.first().is_some_and(&wanted);
+        let is_wanted = |status: &Status| status.load_balancers.first().is_some_and(&wanted);
         Ok(self.peers.status("n1", what, is_wanted).await?.load_balancers.remove(0))
     }
 
     /// Waits until these backends are up, and the others down.
     pub(crate) async fn up(&self, expected: &[bool]) -> Result<LoadBalancerStatus> {
         let state = |is_up: &bool| if *is_up { BackendState::Up } else { BackendState::Down };
-        let are_so = |it: &LoadBalancerStatus| {
-            let accepts = it.accepting == expected.contains(&true);
-            accepts && it.backends.iter().map(|it| it.state).eq(expected.iter().map(state))
+        let are_so = |balancer: &LoadBalancerStatus| {
+            let accepts = balancer.accepting == expected.contains(&true);
+            accepts && balancer.backends.iter().map(|backend| backend.state).eq(expected.iter().map(state))
         };
         self.balancer(&format!("backends up: {expected:?}"), are_so).await
     }
@@ -94,5 +94,5 @@ impl Single {
 
 /// How many of `sessions` each of `a` and `b` has.
 pub(crate) fn shares(sessions: &[Session]) -> [usize; 2] {
-    ["a", "b"].map(|name| sessions.iter().filter(|it| it.backend == name).count())
+    ["a", "b"].map(|name| sessions.iter().filter(|session| session.backend == name).count())
 }

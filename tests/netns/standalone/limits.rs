@@ -23,12 +23,12 @@ async fn one_client_cannot_take_all_connections() -> Result<()> {
     assert_eq!(single.metric(refused).await?, 80.0);
     single.peers.logs("n1", &["refuses connections"]).await?;
     let lines = single.peers.process("n1")?.lines();
-    assert_eq!(lines.iter().filter(|it| it.contains("refuses connections")).count(), 1);
+    assert_eq!(lines.iter().filter(|line| line.contains("refuses connections")).count(), 1);
     Ok(())
 }
 
 #[tokio::test]
-async fn clients_that_do_not_read_cost_a_buffer_each_and_delay_nobody() -> Result<()> {
+async fn stalled_clients_cost_one_buffer_each_and_delay_nobody() -> Result<()> {
     const STALLED: u32 = 200;
     let mut single = Single::start(BOTH).await?;
     let process = PodProcess::outside(single.peers.process("n1")?.pid()?);
@@ -47,11 +47,11 @@ async fn clients_that_do_not_read_cost_a_buffer_each_and_delay_nobody() -> Resul
     let grown = process.memory()?.anonymous.saturating_sub(before);
     ensure!(grown < u64::from(STALLED) * (32 << 10), "{grown} bytes for {STALLED} clients");
     drop(stalled);
-    single.balancer("one connection", |it| it.connections == 1).await.map(drop)
+    single.balancer("one connection", |balancer| balancer.connections == 1).await.map(drop)
 }
 
 #[tokio::test]
-async fn an_idle_timeout_closes_silent_connections_and_keeps_busy_ones() -> Result<()> {
+async fn idle_timeout_closes_only_idle_connections() -> Result<()> {
     let single = Single::start(&format!("idleTimeout: 2s, {BOTH}")).await?;
     let mut busy = Session::open(&single.peers.lan, FRONT).await?;
     let mut silent = Session::open(&single.peers.lan, FRONT).await?;
@@ -82,7 +82,7 @@ async fn both_sockets_of_a_connection_have_keepalives() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_slow_reader_is_not_idle_and_gets_all_that_a_failed_backend_has_sent() -> Result<()> {
+async fn slow_reader_is_not_idle_and_gets_all_data_of_failed_backend() -> Result<()> {
     const LENGTH: usize = 300_000;
     let mut single = Single::backends().await?;
     let backend = listen(&single.peers.lan, "n2", "198.18.0.12:8003".parse()?)?;
@@ -111,7 +111,7 @@ async fn a_slow_reader_is_not_idle_and_gets_all_that_a_failed_backend_has_sent()
 }
 
 #[tokio::test]
-async fn a_lack_of_source_ports_is_named_and_is_not_the_fault_of_a_backend() -> Result<()> {
+async fn source_port_exhaustion_is_named_and_not_blamed_on_backend() -> Result<()> {
     let mut single = Single::start("backends: [{address: 198.18.0.12, port: 8001}]").await?;
     let mut narrow = single.peers.lan.on("n1", "sysctl");
     narrow.arg("net.ipv4.ip_local_port_range=40000 40019");

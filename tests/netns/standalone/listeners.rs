@@ -22,13 +22,13 @@ async fn bind_to_vip_leaves_the_other_addresses_alone() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_port_of_a_backend_on_this_host_stays_free_and_nftables_leads_the_vip_to_the_balancer()
+async fn local_backend_port_stays_free_and_vip_is_redirected()
 -> Result<()> {
     let backends =
         "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";
     let mut single = Single::start(backends).await?;
     let status = single.up(&[false, true]).await?;
-    ensure!(status.redirected && status.listeners.iter().all(|it| it.port() != 80), "{status:?}");
+    ensure!(status.redirected && status.listeners.iter().all(|listener| listener.port() != 80), "{status:?}");
     let lan = &single.peers.lan;
     let _local = serve(lan, "n1", 80, "local").await?;
     single.up(&[true, true]).await?;
@@ -37,11 +37,11 @@ async fn the_port_of_a_backend_on_this_host_stays_free_and_nftables_leads_the_vi
             Session::open_from(lan, host, FRONT).await?,
             Session::open_from(lan, host, FRONT).await?,
         ];
-        let mut names = pair.each_ref().map(|it| it.backend.as_str());
+        let mut names = pair.each_ref().map(|session| session.backend.as_str());
         names.sort_unstable();
         assert_eq!(names, ["b", "local"], "from {host}");
         drop(pair);
-        single.balancer("no connection", |it| it.connections == 0).await?;
+        single.balancer("no connection", |balancer| balancer.connections == 0).await?;
     }
     assert_eq!(Session::open(lan, SocketAddr::new(address_of("n1"), 80)).await?.backend, "local");
     single.peers.process("n1")?.kill().await?;
@@ -61,28 +61,28 @@ async fn the_port_of_a_backend_on_this_host_stays_free_and_nftables_leads_the_vi
 }
 
 #[tokio::test]
-async fn a_port_that_another_program_has_is_served_on_the_vip_alone() -> Result<()> {
+async fn port_in_use_is_served_only_on_the_vip() -> Result<()> {
     let mut single = Single::backends().await?;
     let _other = serve(&single.peers.lan, "n1", 80, "other").await?;
     single.start_balancer(BOTH).await?;
     single.peers.logs("n1", &["another program has this port"]).await?;
-    ensure!(single.open(2).await?.iter().all(|it| it.backend != "other"));
+    ensure!(single.open(2).await?.iter().all(|session| session.backend != "other"));
     Ok(())
 }
 
 #[tokio::test]
-async fn a_backend_that_leads_back_to_the_balancer_is_left_out_and_named() -> Result<()> {
+async fn looping_backend_is_excluded_and_named() -> Result<()> {
     let backends =
         "backends: [{address: 198.18.0.100, port: 80}, {address: 198.18.0.12, port: 8002}]";
     let mut single = Single::start(backends).await?;
     single.peers.logs("n1", &["198.18.0.100:80", "left out"]).await?;
     let _sessions = single.open(4).await?;
     single.up(&[true]).await?;
-    single.balancer("each connection once", |it| it.connections == 4).await.map(drop)
+    single.balancer("each connection once", |balancer| balancer.connections == 4).await.map(drop)
 }
 
 #[tokio::test]
-async fn without_a_healthy_backend_clients_do_not_reach_the_other_program() -> Result<()> {
+async fn clients_never_reach_other_program_without_healthy_backend() -> Result<()> {
     let mut single = Single::backends().await?;
     let _other = serve(&single.peers.lan, "n1", 80, "other").await?;
     single.start_balancer("backends: [{address: 198.18.0.12, port: 9}]").await?;
@@ -92,7 +92,7 @@ async fn without_a_healthy_backend_clients_do_not_reach_the_other_program() -> R
 }
 
 #[tokio::test]
-async fn a_udp_flow_to_a_redirected_port_goes_on_after_a_restart() -> Result<()> {
+async fn redirected_udp_flow_survives_restart() -> Result<()> {
     let keys = "type: udp, backends: [{address: 198.18.0.11, port: 80}]";
     let mut single = Single::backends().await?;
     let _local = serve(&single.peers.lan, "n1", 80, "local").await?;
@@ -100,7 +100,7 @@ async fn a_udp_flow_to_a_redirected_port_goes_on_after_a_restart() -> Result<()>
     for _ in 0..2 {
         single.start_balancer(keys).await?;
         let has_flow =
-            |it: &LoadBalancerStatus| socket.send_to(b"?", FRONT).is_ok() && it.connections == 1;
+            |balancer: &LoadBalancerStatus| socket.send_to(b"?", FRONT).is_ok() && balancer.connections == 1;
         single.balancer("the flow", has_flow).await?;
     }
     Ok(())

@@ -9,7 +9,7 @@ use tests::process::{Running, output};
 use tokio::process::Command;
 
 #[tokio::test]
-async fn the_package_enables_a_service_that_works_with_its_capabilities_alone() -> Result<()> {
+async fn packaged_service_is_enabled_and_works_with_its_capabilities() -> Result<()> {
     let peers = Peers::make(1).await?;
     let mut pack = Command::new(root().join("packaging/deb.sh"));
     pack.arg(binary("kube-vip")?.with_file_name("")).arg(peers.path("dist"));
@@ -35,7 +35,7 @@ async fn the_package_enables_a_service_that_works_with_its_capabilities_alone() 
     output(verify).await?;
 
     let value =
-        |key: &str| unit.lines().find_map(|it| it.strip_prefix(key)).context(key.to_owned());
+        |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key.to_owned());
     let capabilities =
         value("CapabilityBoundingSet=")?.to_lowercase().replace("cap_", "+").replace(' ', ",");
     let config = host.join("etc/kube-vip/config.yaml");

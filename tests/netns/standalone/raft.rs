@@ -14,7 +14,7 @@ const ALL: [&str; 3] = ["n1", "n2", "n3"];
 const REST: Duration = Duration::from_secs(3);
 
 #[tokio::test]
-async fn start_as_leader_is_a_preference_and_takes_nothing_from_an_owner() -> Result<()> {
+async fn start_as_leader_is_a_preference_and_does_not_preempt() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     for node in ALL {
         peers
@@ -40,7 +40,7 @@ async fn peers_that_all_start_as_leader_form_one_group() -> Result<()> {
 }
 
 #[tokio::test]
-async fn where_hellos_do_not_pass_the_record_decides() -> Result<()> {
+async fn raft_record_decides_when_hellos_are_blocked() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     let _filter = peers.lan.lose(100, peers.hellos()).await?;
     peers.start_all("")?;
@@ -58,13 +58,13 @@ async fn where_hellos_do_not_pass_the_record_decides() -> Result<()> {
 }
 
 #[tokio::test]
-async fn peers_are_found_by_name_over_ipv6_and_one_without_the_key_is_refused() -> Result<()> {
+async fn peers_resolve_over_ipv6_and_peer_without_key_is_refused() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     let (key, vip) = (peers.path("key"), "fd98:18::100".parse()?);
     std::fs::write(&key, "a secret that all peers of this test share\n")?;
     let file = |peers: &Peers, node: &str| {
-        let by_name = |text: String, it| {
-            text.replace(&format!("198.18.0.1{it}'"), &format!("n{it}.example'"))
+        let by_name = |text: String, number| {
+            text.replace(&format!("198.18.0.1{number}'"), &format!("n{number}.example'"))
         };
         (1..=3).fold(peers.peer_file(node), by_name).replace(&VIP.to_string(), "'fd98:18::100'")
     };
@@ -76,7 +76,7 @@ async fn peers_are_found_by_name_over_ipv6_and_one_without_the_key_is_refused() 
     peers.start("n3", &file(&peers, "n3"))?;
     peers.logs("n3", &["problem with a raft peer", "helloKeyFile"]).await?;
     let is_outside =
-        |it: &Status| it.raft.as_ref().is_some_and(|it| it.leader.is_none() && !it.encrypted);
+        |status: &Status| status.raft.as_ref().is_some_and(|raft| raft.leader.is_none() && !raft.encrypted);
     peers.status("n3", "no leader", is_outside).await?;
     let watch = Watch::start(&peers.lan, &[vip]).await?;
     ensure!(watch.steady(REST).await? == owner);
@@ -89,7 +89,7 @@ async fn peers_are_found_by_name_over_ipv6_and_one_without_the_key_is_refused() 
 
 /// keepalived stands for kube-vip 0.x here: both answer for the VIP, and send no hellos.
 #[tokio::test]
-async fn a_host_that_has_the_vip_without_hellos_is_named_and_replaced_when_it_stops() -> Result<()>
+async fn foreign_vip_holder_is_named_and_replaced_when_it_stops() -> Result<()>
 {
     let mut peers = Peers::make(3).await?;
     let mut other = Keepalived::start(&peers.lan, &["n3"], [VIP, "fd98:18::100".parse()?], "0.1")?;

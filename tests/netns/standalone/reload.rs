@@ -11,7 +11,7 @@ use tests::peers::{Peers, VIP};
 const ONLY_A: &str = "backends: [{address: 198.18.0.12, port: 8001}]";
 
 #[tokio::test]
-async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
+async fn reload_of_backends_and_ports_loses_no_connection() -> Result<()> {
     let mut single = Single::start(ONLY_A).await?;
     let mut sessions = single.open(4).await?;
     let mut load = Load::start(
@@ -34,7 +34,7 @@ async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
     // This replaces the socket, so it comes after the load: attempts are refused between the two.
     single.peers.write("n1", &file(&format!("bindToVip: true, {BOTH}")))?;
     single
-        .balancer("a socket on the VIP", |it| it.listeners == [crate::standalone::fixture::FRONT])
+        .balancer("a socket on the VIP", |balancer| balancer.listeners == [crate::standalone::fixture::FRONT])
         .await?;
     sessions.extend(single.open(1).await?);
     for session in &mut sessions {
@@ -44,7 +44,7 @@ async fn backends_and_ports_change_and_no_connection_is_lost() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_faulty_file_changes_nothing_and_says_so() -> Result<()> {
+async fn invalid_file_is_reported_and_changes_nothing() -> Result<()> {
     let mut single = Single::start(BOTH).await?;
     single
         .peers
@@ -54,7 +54,7 @@ async fn a_faulty_file_changes_nothing_and_says_so() -> Result<()> {
     assert_eq!(single.metric("kube_vip_config_file_faulty").await?, 1.0);
     single
         .peers
-        .status("n1", "a note", |it| it.notes.iter().any(|it| it.contains("has faults")))
+        .status("n1", "a note", |status| status.notes.iter().any(|note| note.contains("has faults")))
         .await?;
     single.peers.write("n1", &file(ONLY_A).replace("eth0", "eth9"))?;
     single.peers.logs("n1", &["nothing was changed", "no interface", "eth9"]).await?;
@@ -67,7 +67,7 @@ async fn a_faulty_file_changes_nothing_and_says_so() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_single_node_gets_peers_and_keeps_the_vip() -> Result<()> {
+async fn single_node_keeps_vip_when_peers_are_added() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     peers.start("n1", &format!("{}singleNode: true\n", peers.peer_file("n1")))?;
     let watch = Watch::start(&peers.lan, &[VIP]).await?;

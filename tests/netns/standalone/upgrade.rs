@@ -39,7 +39,7 @@ async fn agreed_owner(peers: &Peers) -> Result<String> {
 }
 
 #[tokio::test]
-async fn static_addresses_stay_while_peers_with_a_key_are_rolled_there_and_back() -> Result<()> {
+async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> {
     let old = released::folder(released::LAST).await?.join("kube-vip");
     let mut peers = Peers::make(3).await?;
     let _backend = serve(&peers.lan, "router", 8001, "a").await?;
@@ -72,7 +72,7 @@ async fn static_addresses_stay_while_peers_with_a_key_are_rolled_there_and_back(
 }
 
 #[tokio::test]
-async fn a_leased_address_stays_while_peers_are_rolled_there_and_back() -> Result<()> {
+async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
     let old = released::folder(released::LAST).await?.join("kube-vip");
     let mut peers = Peers::make(3).await?;
     let server = DhcpServer::dnsmasq(&peers.lan, 100..=120, "--no-ping").await?;

@@ -1,7 +1,7 @@
 //! Processes that start, stand still, end and leave; and the Lease that they stand for.
 
 use super::term::Term;
-use super::{Run, SimEvent, TROUBLE, Violation};
+use super::{Run, SimEvent, FAULT_PERIOD, Violation};
 use crate::candidate::Wire;
 use std::time::Duration;
 use types::leader_election::LeaseInput;
@@ -16,43 +16,43 @@ impl Run {
     pub(super) fn plan_trouble(&mut self) {
         self.begin_with_pools();
         for who in 0..self.providers.len() {
-            let start = self.chance.time(Duration::from_secs(3));
+            let start = self.rng.time(Duration::from_secs(3));
             self.plan(start, SimEvent::Restart(who));
-            for _ in 0..self.chance.between(0, 3) {
-                let at = self.chance.time(TROUBLE);
-                let what = match self.chance.between(0, 3) {
+            for _ in 0..self.rng.between(0, 3) {
+                let at = self.rng.time(FAULT_PERIOD);
+                let what = match self.rng.between(0, 3) {
                     0 => SimEvent::Kill(who),
                     1 => SimEvent::Leave(who),
-                    _ => SimEvent::Pause(who, self.chance.time(Duration::from_secs(40))),
+                    _ => SimEvent::Pause(who, self.rng.time(Duration::from_secs(40))),
                 };
                 self.plan(at, what);
                 self.plan_deeds_around(at);
             }
             // Whatever has become of it, it is there in peace.
-            self.plan(TROUBLE, SimEvent::Restart(who));
+            self.plan(FAULT_PERIOD, SimEvent::Restart(who));
         }
-        for _ in 0..self.chance.between(5, 25) {
-            let at = self.chance.time(TROUBLE);
+        for _ in 0..self.rng.between(5, 25) {
+            let at = self.rng.time(FAULT_PERIOD);
             self.plan(at, SimEvent::User);
         }
     }
 
     /// What users do just before and after something fails is what goes wrong.
     fn plan_deeds_around(&mut self, fault: Duration) {
-        for _ in 0..self.chance.between(0, 3) {
-            let just_before = fault.saturating_sub(self.chance.time(Duration::from_millis(400)));
+        for _ in 0..self.rng.between(0, 3) {
+            let just_before = fault.saturating_sub(self.rng.time(Duration::from_millis(400)));
             self.plan(just_before, SimEvent::User);
         }
-        for _ in 0..self.chance.between(0, 4) {
-            let soon = fault + self.chance.time(Duration::from_secs(20));
-            self.plan(soon.min(TROUBLE), SimEvent::User);
+        for _ in 0..self.rng.between(0, 4) {
+            let soon = fault + self.rng.time(Duration::from_secs(20));
+            self.plan(soon.min(FAULT_PERIOD), SimEvent::User);
         }
     }
 
     pub(super) fn restart(&mut self, who: usize) {
         let now = self.now;
         let Some(provider) = self.providers.get_mut(who) else { return };
-        if now >= TROUBLE && provider.candidate.takes_part() {
+        if now >= FAULT_PERIOD && provider.candidate.takes_part() {
             return;
         }
         provider.restart(now);
@@ -65,12 +65,12 @@ impl Run {
         let Some(provider) = self.providers.get_mut(who) else { return };
         provider.kill(now);
         self.note(|| format!("p{who} is killed"));
-        let away = self.chance.time(Duration::from_secs(8));
+        let away = self.rng.time(Duration::from_secs(8));
         self.plan(away, SimEvent::Restart(who));
     }
 
     pub(super) fn pause(&mut self, who: usize, length: Duration) {
-        let until = (self.now + length).min(TROUBLE);
+        let until = (self.now + length).min(FAULT_PERIOD);
         if let Some(provider) = self.providers.get_mut(who) {
             provider.candidate.pause(until);
         }
@@ -91,7 +91,7 @@ impl Run {
             (term.number, term.writes.running())
         });
         self.note(|| format!("p{who} is asked to leave"));
-        let away = REPLACED + self.chance.time(Duration::from_secs(5));
+        let away = REPLACED + self.rng.time(Duration::from_secs(5));
         self.plan(away, SimEvent::Restart(who));
         match term {
             Some((number, running)) if running > 0 => {
@@ -160,7 +160,7 @@ impl Run {
         let now = self.now;
         let Some(provider) = self.providers.get_mut(who) else { return };
         if let Some(at) = provider.candidate.make_appointment(now) {
-            self.agenda.plan(at, SimEvent::Wake(who));
+            self.queue.plan(at, SimEvent::Wake(who));
         }
         let claims = provider.candidate.leading_until().is_some();
         if std::mem::replace(&mut provider.claims, claims) == claims || provider.leaving {

@@ -39,7 +39,7 @@ pub(super) fn is_marked(service: &Service) -> bool {
 
 /// Whether a provider's finalizer is on it.
 pub(super) fn is_held(service: &Service) -> bool {
-    service.finalizers.iter().any(|it| it == CLEANUP_FINALIZER)
+    service.finalizers.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER)
 }
 
 /// Whether it is one of those that the providers serve.

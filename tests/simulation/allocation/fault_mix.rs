@@ -1,6 +1,6 @@
 //! What a run is inclined to: runs in which everything happens a little find less than runs that overdo something.
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 
 /// How often what happens.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub(super) struct FaultMix {
     pub(super) lossy: u64,
     /// Of so many deliveries of a watch one is very late.
     pub(super) stale: u64,
-    /// Of so many writes one outlives its sender's patience.
+    /// Of so many writes one outlives its sender's timeout.
     pub(super) outliving: u64,
     /// How much users like each of their deeds.
     deeds: Vec<usize>,
@@ -25,36 +25,36 @@ pub(super) struct FaultMix {
 
 impl FaultMix {
     /// The mood of a run with so many kinds of deeds and edits.
-    pub(super) fn new(chance: &mut Chance, deeds: usize, edits: usize) -> Self {
+    pub(super) fn new(rng: &mut Rng, deeds: usize, edits: usize) -> Self {
         Self {
-            slow: odds(chance, [3, 8, 20]),
-            lossy: odds(chance, [6, 15, 40]),
-            stale: odds(chance, [3, 12, 40]),
-            outliving: odds(chance, [3, 10, 30]),
-            deeds: likings(chance, deeds),
-            edits: likings(chance, edits),
-            asking: odds(chance, [2, 4, 20]),
-            last: chance.between(2, 5),
+            slow: odds(rng, [3, 8, 20]),
+            lossy: odds(rng, [6, 15, 40]),
+            stale: odds(rng, [3, 12, 40]),
+            outliving: odds(rng, [3, 10, 30]),
+            deeds: likings(rng, deeds),
+            edits: likings(rng, edits),
+            asking: odds(rng, [2, 4, 20]),
+            last: rng.between(2, 5),
         }
     }
 
     /// Which deed comes next.
-    pub(super) fn deed(&self, chance: &mut Chance) -> usize {
-        pick(chance, &self.deeds)
+    pub(super) fn deed(&self, rng: &mut Rng) -> usize {
+        pick(rng, &self.deeds)
     }
 
     /// Which edit.
-    pub(super) fn edit(&self, chance: &mut Chance) -> usize {
-        pick(chance, &self.edits)
+    pub(super) fn edit(&self, rng: &mut Rng) -> usize {
+        pick(rng, &self.edits)
     }
 }
 
-fn odds(chance: &mut Chance, of: [u64; 3]) -> u64 {
-    of.get(chance.between(0, 2)).copied().unwrap_or(1)
+fn odds(rng: &mut Rng, of: [u64; 3]) -> u64 {
+    of.get(rng.between(0, 2)).copied().unwrap_or(1)
 }
 
-fn likings(chance: &mut Chance, count: usize) -> Vec<usize> {
-    let mut likings: Vec<_> = (0..count).map(|_| chance.between(0, 3).pow(2)).collect();
+fn likings(rng: &mut Rng, count: usize) -> Vec<usize> {
+    let mut likings: Vec<_> = (0..count).map(|_| rng.between(0, 3).pow(2)).collect();
     if let Some(first) = likings.first_mut() {
         *first = first.saturating_add(1);
     }
@@ -62,9 +62,9 @@ fn likings(chance: &mut Chance, count: usize) -> Vec<usize> {
 }
 
 /// The number of one of these, as often as it is liked.
-fn pick(chance: &mut Chance, likings: &[usize]) -> usize {
+fn pick(rng: &mut Rng, likings: &[usize]) -> usize {
     let all: usize = likings.iter().sum();
-    let mut rest = chance.between(1, all.max(1));
+    let mut rest = rng.between(1, all.max(1));
     let found = likings.iter().position(|liking| {
         let here = rest <= *liking;
         rest = rest.saturating_sub(*liking);

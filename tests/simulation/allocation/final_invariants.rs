@@ -2,7 +2,7 @@
 
 use super::expected::{collide, has_its_own, is_held, is_marked, is_served, named, shown};
 use super::user_actions::blank;
-use super::{Run, TROUBLE, Violation};
+use super::{Run, FAULT_PERIOD, Violation};
 use ipam::reconcile::Plan;
 use ipam::refusal::RefusalReason;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,15 +12,15 @@ use types::kubernetes::{Service, ServiceKey};
 
 /// After that somebody leads and everything is done: a Lease that was just taken by one who is gone runs out, what is
 /// under way comes back, lists are read, writes are sent.
-const PEACE: Duration = Duration::from_secs(35);
+const QUIET_PERIOD: Duration = Duration::from_secs(35);
 /// After a change in peace everything is done again.
 const SETTLED: Duration = Duration::from_secs(5);
 
 impl Run {
     pub(super) fn check_peace(&mut self) -> Result<(), Violation> {
-        self.play(TROUBLE + PEACE)?;
+        self.play(FAULT_PERIOD + QUIET_PERIOD)?;
         self.announce_all();
-        self.play(TROUBLE + PEACE + SETTLED)?;
+        self.play(FAULT_PERIOD + QUIET_PERIOD + SETTLED)?;
         self.check_rest()?;
         self.check_leaks()
     }
@@ -28,8 +28,8 @@ impl Run {
     /// The plan of who leads.
     fn plan_of_leader(&mut self) -> Result<Plan, Violation> {
         let now = self.now;
-        let mut leading = self.providers.iter_mut().filter(|it| it.candidate.leads(now));
-        let plan = leading.find_map(|it| Some(it.term.as_mut()?.world.plan().clone()));
+        let mut leading = self.providers.iter_mut().filter(|provider| provider.candidate.leads(now));
+        let plan = leading.find_map(|provider| Some(provider.term.as_mut()?.world.plan().clone()));
         plan.ok_or_else(|| self.violation("nobody leads in peace".to_owned()))
     }
 
@@ -121,7 +121,7 @@ impl Run {
             .plan_of_leader()?
             .refusals
             .values()
-            .any(|it| it.reason == RefusalReason::Exhausted);
+            .any(|refusal| refusal.reason == RefusalReason::Exhausted);
         if waiting && !free.is_empty() {
             return Err(
                 self.violation(format!("somebody waits for an address though {free:?} are free"))

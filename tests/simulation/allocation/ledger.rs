@@ -115,8 +115,8 @@ impl Ledger {
             // What a user has written since, the provider could not know.
             let looks = server.looks_since(&other.key, taking.position);
             let had = looks.into_iter().all(|look| {
-                look.is_some_and(|it| {
-                    shown(it).contains(&taking.vip) && !self.may_share(taking, it)
+                look.is_some_and(|service| {
+                    shown(service).contains(&taking.vip) && !self.may_share(taking, service)
                 })
             });
             return (taking.chosen && had).then(|| "shows it".to_owned());

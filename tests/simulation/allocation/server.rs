@@ -72,8 +72,8 @@ impl Server {
     /// What the Service looked like at `revision` and ever since; nothing where it was not there.
     pub(super) fn looks_since(&self, key: &ServiceKey, revision: usize) -> Vec<Option<&Service>> {
         let before = self.history.get(..revision).unwrap_or_default();
-        let then = before.iter().rev().find_map(|it| it.look_of(key)).flatten();
-        let later = self.since(revision).iter().filter_map(|it| it.look_of(key));
+        let then = before.iter().rev().find_map(|change| change.look_of(key)).flatten();
+        let later = self.since(revision).iter().filter_map(|change| change.look_of(key));
         std::iter::once(then).chain(later).collect()
     }
 

@@ -13,7 +13,7 @@ use types::kubernetes::{
 
 const NAMESPACES: [&str; 2] = ["shop", "lab"];
 /// How many kinds of deeds there are, and how many kinds of edits.
-pub(super) const DEEDS: usize = 7;
+pub(super) const ACTION_KINDS: usize = 7;
 pub(super) const EDITS: usize = 9;
 const FOREIGN_FINALIZER: &str = "example.com/hold";
 
@@ -21,7 +21,7 @@ impl Run {
     /// Somebody does something.
     pub(super) fn user_acts(&mut self) {
         self.outcome.deeds = self.outcome.deeds.saturating_add(1);
-        match self.mood.deed(&mut self.chance) {
+        match self.mood.deed(&mut self.rng) {
             0 => self.create_some(1),
             1 => self.edit_some(),
             2 => self.delete_some(),
@@ -29,7 +29,7 @@ impl Run {
             4 => self.change_nodes(),
             5 => self.announcer_acts(),
             _ => {
-                let many = self.chance.between(2, 5);
+                let many = self.rng.between(2, 5);
                 self.create_some(many);
             }
         }
@@ -37,7 +37,7 @@ impl Run {
 
     fn create_some(&mut self, many: usize) {
         for _ in 0..many {
-            let name = format!("s{}", self.chance.between(0, 5));
+            let name = format!("s{}", self.rng.between(0, 5));
             let key = ServiceKey::new(self.namespace(), name);
             if !self.server.services().contains_key(&key) {
                 self.create(key);
@@ -47,7 +47,7 @@ impl Run {
 
     fn some_service(&mut self) -> Option<Service> {
         let last = self.server.services().len().checked_sub(1)?;
-        let chosen = self.chance.between(0, last);
+        let chosen = self.rng.between(0, last);
         self.server.services().values().nth(chosen).cloned()
     }
 
@@ -64,7 +64,7 @@ impl Run {
     }
 
     fn namespace(&mut self) -> &'static str {
-        NAMESPACES.get(self.chance.between(0, 3)).copied().unwrap_or("shop")
+        NAMESPACES.get(self.rng.between(0, 3)).copied().unwrap_or("shop")
     }
 
     fn store(&mut self, service: Service, what: &str) {
@@ -82,19 +82,19 @@ impl Run {
 
     fn create(&mut self, key: ServiceKey) {
         let (families, family_policy) = self.families();
-        let class = self.chance.one_in(16).then(|| "elsewhere".to_owned());
+        let class = self.rng.one_in(16).then(|| "elsewhere".to_owned());
         let kind =
-            if self.chance.one_in(8) { ServiceType::Other } else { ServiceType::LoadBalancer };
+            if self.rng.one_in(8) { ServiceType::Other } else { ServiceType::LoadBalancer };
         let mut service =
             Service { families, family_policy, load_balancer_class: class, kind, ..blank(key) };
         service.ports = self.ports();
-        if self.chance.one_in(6) {
+        if self.rng.one_in(6) {
             service.traffic_policy = TrafficPolicy::Local;
         }
-        if self.chance.one_in(12) {
+        if self.rng.one_in(12) {
             service.finalizers.push(FOREIGN_FINALIZER.to_owned());
         }
-        match (self.chance.one_in(self.mood.asking), self.chance.one_in(2)) {
+        match (self.rng.one_in(self.mood.asking), self.rng.one_in(2)) {
             (false, _) => {}
             (true, true) => service.loadbalancer_ips = Some(self.wish()),
             (true, false) => service.load_balancer_ip = Some(self.wish()),
@@ -104,7 +104,7 @@ impl Run {
 
     fn delete(&mut self, mut service: Service) {
         if service.deleting {
-            service.finalizers.retain(|it| it != FOREIGN_FINALIZER);
+            service.finalizers.retain(|finalizer| finalizer != FOREIGN_FINALIZER);
             self.store(service, "let go by another controller");
         } else {
             service.deleting = true;
@@ -113,7 +113,7 @@ impl Run {
     }
 
     fn edit(&mut self, mut service: Service) {
-        let what = match self.mood.edit(&mut self.chance) {
+        let what = match self.mood.edit(&mut self.rng) {
             0 => {
                 service.ignored = !service.ignored;
                 "touched"
@@ -159,12 +159,12 @@ impl Run {
     }
 
     fn families(&mut self) -> (Vec<Family>, FamilyPolicy) {
-        let both = if self.chance.one_in(4) {
+        let both = if self.rng.one_in(4) {
             vec![Family::V6, Family::V4]
         } else {
             vec![Family::V4, Family::V6]
         };
-        match self.chance.between(0, 7) {
+        match self.rng.between(0, 7) {
             0 => (both, FamilyPolicy::PreferDualStack),
             1 => (both, FamilyPolicy::RequireDualStack),
             2 => (vec![Family::V6], FamilyPolicy::SingleStack),
@@ -175,7 +175,7 @@ impl Run {
 
     fn ports(&mut self) -> Vec<ServicePort> {
         let port = |protocol, port| ServicePort { protocol, port };
-        match self.chance.between(0, 5) {
+        match self.rng.between(0, 5) {
             0 | 1 => vec![port(Protocol::Tcp, 443)],
             2 => vec![port(Protocol::Udp, 80)],
             3 => vec![port(Protocol::Tcp, 80), port(Protocol::Tcp, 443)],
@@ -185,8 +185,8 @@ impl Run {
 
     /// What a user writes into an annotation or the spec.
     fn wish(&mut self) -> String {
-        let last = self.chance.between(1, self.mood.last);
-        match self.chance.between(0, 11) {
+        let last = self.rng.between(1, self.mood.last);
+        match self.rng.between(0, 11) {
             0 => format!("2001:db8::{last}"),
             1 => format!("10.0.0.{last},2001:db8::{last}"),
             2 => format!(" 10.0.0.{last} , "),
@@ -199,13 +199,13 @@ impl Run {
 
     /// Pools that are there from the start, mostly.
     pub(super) fn begin_with_pools(&mut self) {
-        if !self.chance.one_in(4) {
+        if !self.rng.one_in(4) {
             self.change_pools();
         }
     }
 
     fn change_pools(&mut self) {
-        let pools = if self.chance.one_in(8) { None } else { Some(self.some_pools()) };
+        let pools = if self.rng.one_in(8) { None } else { Some(self.some_pools()) };
         self.store_pools(pools);
     }
 
@@ -220,26 +220,26 @@ impl Run {
 
     fn some_pools(&mut self) -> PoolData {
         let mut data = PoolData::new();
-        let end = self.chance.between(1, self.mood.last);
+        let end = self.rng.between(1, self.mood.last);
         let both = format!("10.0.0.1-10.0.0.{end},2001:db8::1-2001:db8::{end}");
-        let global = match self.chance.between(0, 9) {
+        let global = match self.rng.between(0, 9) {
             0 => "10.0.0.1-10.0.0.y".to_owned(),
             1 => String::new(),
             2 | 3 => format!("10.0.0.1-10.0.0.{end}"),
             _ => both,
         };
         data.insert("range-global".to_owned(), global);
-        if self.chance.one_in(4) {
+        if self.rng.one_in(4) {
             data.insert("cidr-lab".to_owned(), "10.0.0.4/31,2001:db8::4/127".to_owned());
         }
-        if self.chance.one_in(3) {
-            let scope = if self.chance.one_in(3) { "lab" } else { "global" };
+        if self.rng.one_in(3) {
+            let scope = if self.rng.one_in(3) { "lab" } else { "global" };
             data.insert(format!("allow-share-{scope}"), "true".to_owned());
         }
-        if self.chance.one_in(4) {
+        if self.rng.one_in(4) {
             data.insert("search-order".to_owned(), "desc".to_owned());
         }
-        if self.chance.one_in(8) {
+        if self.rng.one_in(8) {
             data.insert("interface-global".to_owned(), "eth1".to_owned());
         }
         data
@@ -247,8 +247,8 @@ impl Run {
 
     /// A node comes to have an address of a pool, or loses it.
     fn change_nodes(&mut self) {
-        let last = self.chance.between(1, self.mood.last);
-        let text = (!self.chance.one_in(2)).then(|| format!("10.0.0.{last}"));
+        let last = self.rng.between(1, self.mood.last);
+        let text = (!self.rng.one_in(2)).then(|| format!("10.0.0.{last}"));
         self.note(|| format!("node n1 has {text:?}"));
         self.server.reserve(Reserver::Node("n1".to_owned()), addresses_in(text.as_deref()));
         self.reserved_changed();
@@ -267,7 +267,7 @@ impl Run {
         let mut vips = if announced { annotated(&service) } else { BTreeSet::new() };
         // Of two on one address and port the announcer keeps to the one that it announces already.
         let rivals = self.server.services().values();
-        for rival in rivals.filter(|it| it.key != *key && collide(it, &service)) {
+        for rival in rivals.filter(|rival| rival.key != *key && collide(rival, &service)) {
             vips.retain(|vip| rival.ingress.iter().all(|entry| entry.ip != vip.ip()));
         }
         let ports = || service.ports.clone();

@@ -25,7 +25,7 @@ impl Run {
             self.plan(delay, SimEvent::ListAgain(listener));
             return;
         }
-        let length = self.chance.between(1, 6);
+        let length = self.rng.between(1, 6);
         let breaks = self.fault(12);
         let mut delay = Duration::ZERO;
         for page in watch::list(&self.server, listener.kind, length) {
@@ -57,7 +57,7 @@ impl Run {
             self.reconnect(listener);
             return;
         }
-        let most = if self.fault(4) { self.chance.between(1, 3) } else { usize::MAX };
+        let most = if self.fault(4) { self.rng.between(1, 3) } else { usize::MAX };
         self.hear(listener, |watch, server| {
             watch.expects = false;
             watch.catch_up(server, most)
@@ -67,7 +67,7 @@ impl Run {
 
     /// The watch goes on where it was, or is told that this is too long ago and lists again.
     fn reconnect(&mut self, mut listener: Listener) {
-        let lists = self.chance.one_in(2);
+        let lists = self.rng.one_in(2);
         let Some(term) = listening(&mut self.providers, listener) else { return };
         let watch = term.watch(listener.kind);
         watch.reconnect(lists);
@@ -111,7 +111,7 @@ impl Run {
 
     pub(super) fn reserved_changed(&mut self) {
         for who in 0..self.providers.len() {
-            let term = self.providers.get(who).and_then(|it| Some(it.term.as_ref()?.number));
+            let term = self.providers.get(who).and_then(|provider| Some(provider.term.as_ref()?.number));
             if let Some(term) = term {
                 let lag = self.lag();
                 self.plan(lag, SimEvent::Reserved(who, term));
@@ -120,7 +120,7 @@ impl Run {
     }
 
     fn expect(&mut self, who: usize, kind: Kind) {
-        let Some(term) = self.providers.get_mut(who).and_then(|it| it.term.as_mut()) else {
+        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut()) else {
             return;
         };
         let number = term.number;

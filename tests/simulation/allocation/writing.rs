@@ -29,33 +29,33 @@ impl Run {
         let until = provider.candidate.leading_until().unwrap_or_default();
         for sending in sending {
             let request = Request { who, term: number, sending };
-            let mut patience = until.saturating_sub(now).min(REQUEST_TIMEOUT);
-            if !self.circumstances.asks {
-                patience = REQUEST_TIMEOUT;
+            let mut timeout = until.saturating_sub(now).min(REQUEST_TIMEOUT);
+            if !self.circumstances.checks_leadership {
+                timeout = REQUEST_TIMEOUT;
             }
-            self.send(request, patience);
+            self.send(request, timeout);
         }
         self.make_appointment(who);
     }
 
     fn make_appointment(&mut self, who: usize) {
         let now = self.now;
-        let Some(term) = self.providers.get_mut(who).and_then(|it| it.term.as_mut()) else {
+        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut()) else {
             return;
         };
         if let Some(at) = term.make_appointment(now) {
-            self.agenda.plan(at, SimEvent::Retry(who, term.number));
+            self.queue.plan(at, SimEvent::Retry(who, term.number));
         }
     }
 
-    fn send(&mut self, request: Request, patience: Duration) {
-        if patience.is_zero() {
+    fn send(&mut self, request: Request, timeout: Duration) {
+        if timeout.is_zero() {
             self.plan(Duration::ZERO, SimEvent::WriteReturns(request, Answer::NotLeading));
             return;
         }
         // Whichever comes first is the answer: this one, or that there is none.
-        self.plan(patience, SimEvent::WriteReturns(request.clone(), Answer::Failed));
-        if let Some(way) = self.way_of_write(patience) {
+        self.plan(timeout, SimEvent::WriteReturns(request.clone(), Answer::Failed));
+        if let Some(way) = self.way_of_write(timeout) {
             self.plan(way, SimEvent::WriteArrives(request));
         }
     }
@@ -86,7 +86,7 @@ impl Run {
         let Sending { key, write, position, .. } = &request.sending;
         let before = self.server.services().get(key).cloned();
         let answer = self.server.write(key, write, !self.circumstances.compares);
-        let term = self.providers.get(request.who).and_then(|it| it.term.as_ref());
+        let term = self.providers.get(request.who).and_then(|provider| provider.term.as_ref());
         let late = term.is_none_or(|term| term.number != request.term);
         self.note(|| {
             let from = if late { "p, in a term that is over," } else { "p" };

@@ -72,8 +72,8 @@ impl Run {
                 PeerOutput::Stopped => {
                     self.speakers[side].session = None;
                     let next = SimEvent::Starts(side, PreviousSpeaker::Reconfigured);
-                    let pause = self.chance.time(Duration::from_secs(1));
-                    self.agenda.plan(self.now + pause, next);
+                    let pause = self.rng.time(Duration::from_secs(1));
+                    self.queue.plan(self.now + pause, next);
                 }
             }
         }
@@ -89,9 +89,9 @@ impl Run {
         };
         let due = self.now.max(speaker.born + next.since_start());
         if speaker.wakes.is_none_or(|at| due < at) {
-            let late = if self.chance.one_in(50) { self.chance.time(LATE) } else { Duration::ZERO };
+            let late = if self.rng.one_in(50) { self.rng.time(LATE) } else { Duration::ZERO };
             speaker.wakes = Some(due + late);
-            self.agenda.plan(due + late, SimEvent::Wakes(side));
+            self.queue.plan(due + late, SimEvent::Wakes(side));
         }
     }
 
@@ -112,7 +112,7 @@ impl Run {
             SessionEvent::Established(_) => {
                 speaker.standing = about;
                 self.outcome.sessions += 1;
-                let reader = about.and_then(|it| speaker.readers.get(&it));
+                let reader = about.and_then(|connection| speaker.readers.get(&connection));
                 if let Some(open) = reader.and_then(|reader| reader.open.as_ref()) {
                     speaker.table.established(open);
                 }
@@ -126,8 +126,8 @@ impl Run {
                     _ => None,
                 };
                 // Whoever gets other settings keeps that to itself.
-                let cause = said.map(|it| it.error_code);
-                let unsaid = cause.is_none_or(|it| it == ErrorCode::OTHER_CONFIGURATION_CHANGE);
+                let cause = said.map(|notification| notification.error_code);
+                let unsaid = cause.is_none_or(|code| code == ErrorCode::OTHER_CONFIGURATION_CHANGE);
                 speaker.table.ended(self.graceful && unsaid);
                 // A neighbour that is silent for so long is taken for dead, and its routes are not missed.
                 speaker.was_whole &= cause != Some(ErrorCode::HOLD_TIMER_EXPIRED);
@@ -142,7 +142,7 @@ impl Run {
         match (load, self.cable.names.get(&end).copied()) {
             (Load::Wish, _) if self.speakers[side].session.is_none() => {
                 // Refused, or lost.
-                if !self.chance.one_in(4) {
+                if !self.rng.one_in(4) {
                     self.send(opposite(end), Load::End);
                 }
                 Ok(())

@@ -2,7 +2,7 @@
 
 use super::table::{Reader, Table};
 use super::{Run, Side, SimEvent, Violation};
-use crate::rng::Chance;
+use crate::rng::Rng;
 use announcer_core::bgp::fsm::{
     ConnectionId, DesiredRoutes, PeerFsm, PeerInput, PreviousSpeaker, SessionSettings,
 };
@@ -77,11 +77,11 @@ impl Speaker {
     }
 
     /// Something else is wanted from now on.
-    pub(super) fn change(&mut self, chance: &mut Chance) {
-        let drawn = chance.between(0, prefixes().count() - 1);
+    pub(super) fn change(&mut self, rng: &mut Rng) {
+        let drawn = rng.between(0, prefixes().count() - 1);
         let Some(prefix) = prefixes().nth(drawn) else { return };
-        let lasts = lasting().any(|it| it == prefix);
-        if !lasts && chance.one_in(2) {
+        let lasts = lasting().any(|other| other == prefix);
+        if !lasts && rng.one_in(2) {
             self.versions.remove(&prefix);
         } else {
             *self.versions.entry(prefix).or_default() += 1;
@@ -89,13 +89,13 @@ impl Speaker {
     }
 
     /// What it wants to be known, as far as it knows; versions stand where routers read them.
-    fn wanted(&self, patient: bool) -> DesiredRoutes {
-        let known = |prefix| self.knows_all || lasting().step_by(2).any(|it| it == prefix);
+    fn wanted(&self, defers_end_of_rib: bool) -> DesiredRoutes {
+        let known = |prefix| self.knows_all || lasting().step_by(2).any(|other| other == prefix);
         let told = self.versions.iter().filter(|(prefix, _)| known(**prefix));
         let told = told.map(|(prefix, version)| {
             (*prefix, Attributes { med: Some(*version), ..Attributes::default() })
         });
-        let complete = self.knows_all || !patient;
+        let complete = self.knows_all || !defers_end_of_rib;
         DesiredRoutes { routes: Arc::new(collect_routes(told)), complete }
     }
 }
@@ -134,7 +134,7 @@ impl Run {
             graceful_restart: self.graceful.then_some(Duration::from_secs(120)),
             previous_speaker: predecessor,
             prefix_limit: 100,
-            seed: self.chance.next(),
+            seed: self.rng.next(),
         }
     }
 
@@ -145,7 +145,7 @@ impl Run {
     }
 
     pub(super) fn want(&mut self, side: Side) -> Result<(), Violation> {
-        let wanted = self.speakers[side].wanted(self.circumstances.patient);
+        let wanted = self.speakers[side].wanted(self.circumstances.defers_end_of_rib);
         self.hand(side, PeerInput::DesiredRoutes(wanted))
     }
 
@@ -160,9 +160,9 @@ impl Run {
         speaker.standing = None;
         self.note(format!("{side:?} crashes"));
         self.drop_all(side);
-        let down = self.chance.time(Duration::from_secs(5));
-        self.agenda.plan(self.now + down, SimEvent::Starts(side, PreviousSpeaker::Crashed));
-        let learns = down + self.chance.time(Duration::from_secs(5));
-        self.agenda.plan(self.now + learns, SimEvent::Knows(side));
+        let down = self.rng.time(Duration::from_secs(5));
+        self.queue.plan(self.now + down, SimEvent::Starts(side, PreviousSpeaker::Crashed));
+        let learns = down + self.rng.time(Duration::from_secs(5));
+        self.queue.plan(self.now + learns, SimEvent::Knows(side));
     }
 }

@@ -42,7 +42,7 @@ pub(super) struct Reader {
 impl Table {
     /// The versions of all routes, and whether each was confirmed.
     pub(super) fn versions(&self) -> BTreeMap<IpNet, (u32, bool)> {
-        self.routes.iter().map(|(prefix, it)| (*prefix, (it.version, !it.stale))).collect()
+        self.routes.iter().map(|(prefix, route)| (*prefix, (route.version, !route.stale))).collect()
     }
 
     pub(super) fn has(&self, prefix: &IpNet) -> bool {
@@ -65,7 +65,7 @@ impl Table {
             match reader.framer.next_message(&mut message.as_slice()) {
                 Ok(Some(BgpMessage::Open(open))) => reader.open = Some(open),
                 Ok(Some(BgpMessage::Update(update))) => self.update(update, med)?,
-                Ok(Some(BgpMessage::RouteRefresh(it))) => self.refresh(it)?,
+                Ok(Some(BgpMessage::RouteRefresh(request))) => self.refresh(request)?,
                 Ok(Some(BgpMessage::Keepalive | BgpMessage::Notification(_))) => {}
                 other => return Err(format!("sent what cannot be read: {other:?}")),
             }
@@ -132,7 +132,7 @@ impl Table {
     pub(super) fn established(&mut self, open: &Open) {
         for family in [Family::V4, Family::V6] {
             let restart = open.graceful_restart.as_ref();
-            let forwarding = restart.and_then(|it| it.families.get(&family));
+            let forwarding = restart.and_then(|restart| restart.families.get(&family));
             if forwarding != Some(&ForwardingState::Preserved) {
                 self.sweep(family);
             }
@@ -143,7 +143,7 @@ impl Table {
 impl Reader {
     /// The octets of the next whole message.
     fn next(&mut self) -> Result<Option<Vec<u8>>, String> {
-        let Some([high, low]) = self.held.get(16..18).and_then(|it| it.first_chunk()) else {
+        let Some([high, low]) = self.held.get(16..18).and_then(|bytes| bytes.first_chunk()) else {
             return Ok(None);
         };
         let length = usize::from(u16::from_be_bytes([*high, *low]));

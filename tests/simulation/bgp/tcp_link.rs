@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long anything takes from one end to the other, at most.
-const LONGEST_WAY: Duration = Duration::from_millis(20);
+const MAX_DELAY: Duration = Duration::from_millis(20);
 /// How long a speaker may take to read what has come, at most.
 const SLOW: Duration = Duration::from_secs(4);
 
@@ -61,30 +61,30 @@ impl Run {
 
     /// Sends something to an end, behind everything else.
     pub(super) fn send(&mut self, to: End, load: Load) {
-        let way = self.chance.time(LONGEST_WAY);
+        let way = self.rng.time(MAX_DELAY);
         let at = self.now.max(self.cable.cut_until) + way;
         let latest = self.cable.latest.entry(to).or_default();
         *latest = at.max(*latest);
-        self.agenda.plan(*latest, SimEvent::Arrives(to, load));
+        self.queue.plan(*latest, SimEvent::Arrives(to, load));
     }
 
     /// Sends octets in several pieces, and says when the kernel has taken them all.
     pub(super) fn write(&mut self, from: End, octets: &[u8]) {
-        let piece = self.chance.between(1, 4096);
+        let piece = self.rng.between(1, 4096);
         for octets in octets.chunks(piece) {
             self.send(opposite(from), Load::Octets(octets.to_vec()));
         }
         // What is short the kernel takes at once.
-        let slow = octets.len() > 100 && self.chance.one_in(5);
-        let time = self.chance.time(if slow { SLOW } else { LONGEST_WAY });
-        self.agenda.plan(self.now + time, SimEvent::Taken(from));
+        let slow = octets.len() > 100 && self.rng.one_in(5);
+        let time = self.rng.time(if slow { SLOW } else { MAX_DELAY });
+        self.queue.plan(self.now + time, SimEvent::Taken(from));
     }
 
     /// Whoever is at the other end of what `side` had will notice, though not always by being told.
     pub(super) fn drop_all(&mut self, side: Side) {
         let gone = self.cable.names.extract_if(.., |(_, of), _| *of == side);
         for (end, _) in gone.collect::<Vec<_>>() {
-            if !self.chance.one_in(4) {
+            if !self.rng.one_in(4) {
                 self.send(opposite(end), Load::End);
             }
         }

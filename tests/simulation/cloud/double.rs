@@ -1,6 +1,6 @@
 //! What all doubles of cloud APIs have in common: the form of a call, and the faults that can happen to it.
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 use serde_json::{Value, json};
 use std::fmt::Debug;
 use std::net::Ipv4Addr;
@@ -42,7 +42,7 @@ impl Call {
             body: request
                 .body
                 .as_deref()
-                .and_then(|it| serde_json::from_str(it).ok())
+                .and_then(|body| serde_json::from_str(body).ok())
                 .unwrap_or_default(),
         }
     }
@@ -59,13 +59,13 @@ impl Call {
             .split_once('?')
             .into_iter()
             .flat_map(|(_, query)| query.split('&'))
-            .filter_map(|it| it.split_once('='))
+            .filter_map(|pair| pair.split_once('='))
     }
 
     /// Returns a value in the query.
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {
-        self.parameters().find(|it| it.0 == name).map(|it| it.1)
+        self.parameters().find(|parameter| parameter.0 == name).map(|parameter| parameter.1)
     }
 
     /// Returns a number in the query.
@@ -77,7 +77,7 @@ impl Call {
     /// Returns the value of a header.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().rev().find(|it| it.0 == name).map(|it| it.1.as_str())
+        self.headers.iter().rev().find(|header| header.0 == name).map(|header| header.1.as_str())
     }
 }
 
@@ -115,9 +115,9 @@ pub enum Fault {
 
 impl Fault {
     /// Returns any fault.
-    pub fn any(chance: &mut Chance) -> Self {
+    pub fn any(rng: &mut Rng) -> Self {
         let statuses = [401, 403, 404, 422, 429, 500, 502, 503];
-        match chance.between(0, statuses.len() + 5) {
+        match rng.between(0, statuses.len() + 5) {
             0 | 1 => Self::ErrorAfterWork,
             2..=4 => Self::ResponseLost,
             5 => Self::RequestLost,

@@ -23,7 +23,7 @@ impl World {
             if !addresses.insert(address) {
                 return Err(format!("two Services have {address}"));
             }
-            if self.api.blocks.iter().all(|it| it.address != address) {
+            if self.api.blocks.iter().all(|block| block.address != address) {
                 return Err(format!("a Service has {address}, which is not reserved"));
             }
         }
@@ -32,7 +32,7 @@ impl World {
         match self
             .api
             .tagged(CLUSTER_TAG)
-            .find(|it| !self.is_bypassed(it) && !tags.insert(&it.tags))
+            .find(|block| !self.is_bypassed(block) && !tags.insert(&block.tags))
         {
             Some(second) => {
                 Err(format!("{} is a second reservation for one Service", second.address))
@@ -48,14 +48,14 @@ impl World {
         {
             return Err(format!("{key} has no address"));
         }
-        if let Some(service) = self.services.by_key.values().find(|it| it.deleting) {
+        if let Some(service) = self.services.by_key.values().find(|service| service.deleting) {
             return Err(format!("{} is still being deleted", service.key));
         }
         let [control_plane, services] = self.owners;
         let owned = self
             .services
             .cloud_addresses()
-            .map(|it| (it, services))
+            .map(|address| (address, services))
             .chain([(CONTROL_PLANE, control_plane)]);
         for (address, owner) in owned {
             let (device, name) = (self.api.server_of(address), NODES.get(owner).copied());
@@ -87,12 +87,12 @@ impl World {
     fn check_no_leak(&self) -> Result<(), String> {
         let used: BTreeSet<Ipv4Addr> = self.services.cloud_addresses().collect();
         let (in_use, leaked): (Vec<_>, Vec<_>) =
-            self.api.tagged(CLUSTER_TAG).partition(|it| used.contains(&it.address));
-        let reported = self.provider.as_ref().map(|it| it.reservations.counts().1);
+            self.api.tagged(CLUSTER_TAG).partition(|block| used.contains(&block.address));
+        let reported = self.provider.as_ref().map(|provider| provider.reservations.counts().1);
         let may_be_left = |block: &&Block| {
             !self.free_unused
                 && self.is_bypassed(block)
-                && in_use.iter().all(|it| it.tags != block.tags)
+                && in_use.iter().all(|other| other.tags != block.tags)
         };
         if reported == Some(leaked.len()) && leaked.iter().all(may_be_left) {
             return Ok(());

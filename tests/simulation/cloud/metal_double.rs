@@ -28,13 +28,24 @@ pub struct Block {
     pub tags: Vec<String>,
     /// Its description.
     pub details: String,
-    /// Its assignments: ID, address, and the index of the device.
-    pub assignments: Vec<(String, Ipv4Addr, usize)>,
+    /// Its assignments.
+    pub assignments: Vec<BlockAssignment>,
+}
+
+/// The assignment of one address of a [`Block`] to a device.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BlockAssignment {
+    /// Its ID.
+    pub id: String,
+    /// The assigned address.
+    pub address: Ipv4Addr,
+    /// The index of the device.
+    pub device: usize,
 }
 
 impl Block {
     fn contains(&self, address: Ipv4Addr) -> bool {
-        ipnet::Ipv4Net::new(self.address, self.cidr).is_ok_and(|it| it.contains(&address))
+        ipnet::Ipv4Net::new(self.address, self.cidr).is_ok_and(|network| network.contains(&address))
     }
 }
 
@@ -74,7 +85,7 @@ impl MetalDouble {
     #[must_use]
     pub fn new(devices: &[&str]) -> Self {
         Self {
-            devices: devices.iter().map(|it| (*it).to_owned()).collect(),
+            devices: devices.iter().map(|device| (*device).to_owned()).collect(),
             blocks: Vec::new(),
             page_size: 1000,
             quota: 1000,
@@ -87,7 +98,7 @@ impl MetalDouble {
 
     /// Adds a reservation, as a user does.
     pub fn add_block(&mut self, address: Ipv4Addr, cidr: u8, tags: &[&str]) {
-        let tags = tags.iter().map(|it| (*it).to_owned()).collect();
+        let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
         let id = self.next_id();
         self.blocks.push(Block {
             details: String::new(),
@@ -102,7 +113,7 @@ impl MetalDouble {
 
     /// Returns the reservations with `tag`.
     pub fn tagged<'a>(&'a self, tag: &'a str) -> impl Iterator<Item = &'a Block> {
-        self.blocks.iter().filter(move |block| block.tags.iter().any(|it| it == tag))
+        self.blocks.iter().filter(move |block| block.tags.iter().any(|other| other == tag))
     }
 
     fn next_id(&mut self) -> String {
@@ -130,7 +141,7 @@ impl MetalDouble {
         let others = (0..3).map(|number| json!({"id": uuid(0xf, number + 2), "name": format!("{PROJECT_NAME}-{number}")}));
         let all = others.chain([json!({"id": PROJECT_ID, "name": PROJECT_NAME})]);
         let found = all
-            .filter(|it| text_at(it, "/name").contains(call.parameter("name").unwrap_or_default()));
+            .filter(|device| text_at(device, "/name").contains(call.parameter("name").unwrap_or_default()));
         self.page(call, "projects", &found.collect::<Vec<_>>(), 10)
     }
 
@@ -148,7 +159,8 @@ impl MetalDouble {
         )
     }
 
-    fn assignment_json((id, address, device): &(String, Ipv4Addr, usize)) -> Value {
+    fn assignment_json(assignment: &BlockAssignment) -> Value {
+        let BlockAssignment { id, address, device } = assignment;
         json!({
             "id": id, "href": href("ips", id), "address": address, "cidr": 32, "management": false, "state": "active",
             "assigned_to": {"href": href("devices", &uuid(0xd, *device))},
@@ -156,11 +168,11 @@ impl MetalDouble {
     }
 
     fn block_json(block: &Block, is_expanded: bool) -> Value {
-        let assignment = |it: &(String, _, _)| {
+        let assignment = |assignment: &BlockAssignment| {
             if is_expanded {
-                Self::assignment_json(it)
+                Self::assignment_json(assignment)
             } else {
-                json!({"href": href("ips", &it.0)})
+                json!({"href": href("ips", &assignment.id)})
             }
         };
         json!({
@@ -183,7 +195,7 @@ impl MetalDouble {
         }
         let tags = body
             .get("tags")
-            .and_then(|it| serde_json::from_value(it.clone()).ok())
+            .and_then(|tags| serde_json::from_value(tags.clone()).ok())
             .unwrap_or_default();
         let id = self.next_id();
         // No address is used twice, so that tests can tell reservations apart.
@@ -199,13 +211,13 @@ impl MetalDouble {
     fn assign(&mut self, device: usize, body: &Value) -> Response {
         let (id, address) =
             (self.next_id(), text_at(body, "/address").parse().unwrap_or(Ipv4Addr::UNSPECIFIED));
-        let Some(block) = self.blocks.iter_mut().find(|it| it.contains(address)) else {
+        let Some(block) = self.blocks.iter_mut().find(|block| block.contains(address)) else {
             return error(422, "the address is not reserved in this project");
         };
-        if block.assignments.iter().any(|it| it.1 == address) {
+        if block.assignments.iter().any(|assignment| assignment.address == address) {
             return error(422, "the address is already assigned");
         }
-        let assignment = (id, address, device);
+        let assignment = BlockAssignment { id, address, device };
         let response = respond(201, &Self::assignment_json(&assignment));
         block.assignments.push(assignment);
         response
@@ -214,14 +226,14 @@ impl MetalDouble {
     /// One request deletes reservations and assignments.
     fn delete(&mut self, id: &str) -> Response {
         let has_id =
-            |block: &Block| block.id == id || block.assignments.iter().any(|it| it.0 == id);
-        match self.blocks.iter_mut().find(|it| has_id(it)) {
+            |block: &Block| block.id == id || block.assignments.iter().any(|assignment| assignment.id == id);
+        match self.blocks.iter_mut().find(|block| has_id(block)) {
             None => return error(404, "not found"),
-            Some(block) if block.id != id => block.assignments.retain(|it| it.0 != id),
+            Some(block) if block.id != id => block.assignments.retain(|assignment| assignment.id != id),
             Some(block) if !block.assignments.is_empty() => {
                 return error(422, "the block has assignments");
             }
-            Some(_) => self.blocks.retain(|it| it.id != id),
+            Some(_) => self.blocks.retain(|block| block.id != id),
         }
         respond(204, &Value::Null)
     }
@@ -264,7 +276,7 @@ impl MetalDouble {
     }
 
     fn handle_device(&mut self, call: &Call, id: &str, path: &[&str]) -> Response {
-        let Some(device) = (0..self.devices.len()).find(|it| uuid(0xd, *it) == id) else {
+        let Some(device) = (0..self.devices.len()).find(|index| uuid(0xd, *index) == id) else {
             return error(404, "no such device");
         };
         match (call.method.as_str(), path) {
@@ -281,7 +293,7 @@ impl Double for MetalDouble {
         let path = call.path();
         // The real metadata server knows a device by its connection.
         if let ["metadata", name] = path.as_slice() {
-            let index = self.devices.iter().position(|it| it == name);
+            let index = self.devices.iter().position(|device| device == name);
             let metadata = |index| {
                 respond(200, &json!({"id": uuid(0xd, index), "hostname": name, "metro": "sv"}))
             };
@@ -304,7 +316,7 @@ impl Double for MetalDouble {
                     &self
                         .blocks
                         .iter()
-                        .map(|it| Self::block_json(it, is_expanded))
+                        .map(|block| Self::block_json(block, is_expanded))
                         .collect::<Vec<_>>(),
                     250,
                 )
@@ -319,8 +331,8 @@ impl Double for MetalDouble {
     }
 
     fn server_of(&self, address: Ipv4Addr) -> Option<String> {
-        let (.., device) =
-            self.blocks.iter().flat_map(|it| &it.assignments).find(|it| it.1 == address)?;
+        let BlockAssignment { device, .. } =
+            self.blocks.iter().flat_map(|block| &block.assignments).find(|assignment| assignment.address == address)?;
         self.devices.get(*device).cloned()
     }
 }

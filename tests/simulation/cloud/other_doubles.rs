@@ -48,7 +48,7 @@ impl CloudDouble {
     ) -> Self {
         let addresses =
             addresses.into_iter().map(|ip| Address { ip, server: Some(0), moving: None }).collect();
-        Self { cloud, servers: servers.iter().map(|it| (*it).to_owned()).collect(), addresses }
+        Self { cloud, servers: servers.iter().map(|server| (*server).to_owned()).collect(), addresses }
     }
 
     fn server_id(&self, index: usize) -> Value {
@@ -74,7 +74,7 @@ impl CloudDouble {
             .servers
             .iter()
             .enumerate()
-            .filter(|(_, name)| filter.is_none_or(|it| name.contains(it)));
+            .filter(|(_, name)| filter.is_none_or(|part| name.contains(part)));
         let server = |(index, name)| match self.cloud {
             Cloud::Hetzner | Cloud::DigitalOcean => {
                 json!({"id": self.server_id(index), "name": name})
@@ -96,7 +96,7 @@ impl CloudDouble {
             }
         }
         let item = |(id, Address { ip, server, moving }): (usize, &Address)| {
-            let server_id = server.map(|it| self.server_id(it));
+            let server_id = server.map(|index| self.server_id(index));
             match self.cloud {
                 Cloud::Hetzner => json!({"id": id, "ip": ip, "type": "ipv4", "server": server_id}),
                 Cloud::DigitalOcean => {
@@ -126,13 +126,13 @@ impl CloudDouble {
 
     /// Moves the address with `id` to the server with the ID `server`, which has to have the right JSON type.
     fn start_move(&mut self, id: &str, server: Option<&Value>, success: u16) -> Response {
-        let server = (0..self.servers.len()).find(|it| Some(&self.server_id(*it)) == server);
+        let server = (0..self.servers.len()).find(|index| Some(&self.server_id(*index)) == server);
         let cloud = self.cloud;
-        let key = |index: usize, it: &Address| {
-            if cloud == Cloud::DigitalOcean { it.ip.to_string() } else { index.to_string() }
+        let key = |index: usize, address: &Address| {
+            if cloud == Cloud::DigitalOcean { address.ip.to_string() } else { index.to_string() }
         };
-        let found = self.addresses.iter_mut().enumerate().find(|(index, it)| key(*index, it) == id);
-        match (found.map(|it| it.1), server) {
+        let found = self.addresses.iter_mut().enumerate().find(|(index, address)| key(*index, address) == id);
+        match (found.map(|entry| entry.1), server) {
             (None, _) => return self.error(404, "no such address"),
             (_, None) => return self.error(422, "no such server"),
             (Some(address), _) if address.moving.is_some() => {
@@ -152,7 +152,7 @@ impl CloudDouble {
 
     fn detach(&mut self, id: &str) -> Response {
         let address = id.parse().ok().and_then(|index: usize| self.addresses.get_mut(index));
-        match address.and_then(|it| it.server.take()) {
+        match address.and_then(|address| address.server.take()) {
             Some(_) => respond(204, &Value::Null),
             None => self.error(400, "not attached"),
         }
@@ -213,6 +213,6 @@ impl Double for CloudDouble {
     }
 
     fn server_of(&self, address: Ipv4Addr) -> Option<String> {
-        self.servers.get(self.addresses.iter().find(|it| it.ip == address)?.server?).cloned()
+        self.servers.get(self.addresses.iter().find(|entry| entry.ip == address)?.server?).cloned()
     }
 }

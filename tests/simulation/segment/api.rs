@@ -187,8 +187,8 @@ impl Run {
             Arc::new(claims.map(|claim| (claim.id, Arc::new(claim.candidacy()))).collect());
         self.api.version += 1;
         for who in 0..self.nodes.len() {
-            let longest = if self.in_trouble() && self.chance.one_in(8) { 3_000 } else { 100 };
-            let delay = ms_between(&mut self.chance, 1, longest);
+            let longest = if self.in_trouble() && self.rng.one_in(8) { 3_000 } else { 100 };
+            let delay = ms_between(&mut self.rng, 1, longest);
             self.plan(delay, SimEvent::Sync(who));
         }
     }

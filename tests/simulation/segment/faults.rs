@@ -23,7 +23,7 @@ impl Run {
     /// One fault, of a kind that this run likes.
     pub(super) fn fault(&mut self) {
         let all: usize = self.scene.likings.iter().sum();
-        let mut rest = self.chance.between(1, all.max(1));
+        let mut rest = self.rng.between(1, all.max(1));
         let found = self.scene.likings.iter().position(|liking| {
             let here = rest <= *liking;
             rest = rest.saturating_sub(*liking);
@@ -36,19 +36,19 @@ impl Run {
 
     /// Mostly short, sometimes long.
     fn length(&mut self) -> Duration {
-        let longest = [60, 200, 700, 2_000, 6_000, 12_000].get(self.chance.between(0, 5)).copied();
-        ms(10) + self.chance.time(ms(longest.unwrap_or(60)))
+        let longest = [60, 200, 700, 2_000, 6_000, 12_000].get(self.rng.between(0, 5)).copied();
+        ms(10) + self.rng.time(ms(longest.unwrap_or(60)))
     }
 
     /// A node; in half of all cases one that owns something.
     fn somebody(&mut self) -> usize {
         let owners: Vec<_> =
             (0..self.nodes.len()).filter(|who| self.judge.owns_any(*who)).collect();
-        if self.chance.one_in(2) && !owners.is_empty() {
-            let one = self.chance.between(0, owners.len() - 1);
+        if self.rng.one_in(2) && !owners.is_empty() {
+            let one = self.rng.between(0, owners.len() - 1);
             return owners.get(one).copied().unwrap_or_default();
         }
-        self.chance.between(0, self.scene.nodes.saturating_sub(1))
+        self.rng.between(0, self.scene.nodes.saturating_sub(1))
     }
 
     /// A fault of this kind.
@@ -90,7 +90,7 @@ impl Run {
                 );
             }
             14 => {
-                let burst = ms_between(&mut self.chance, 20, 400);
+                let burst = ms_between(&mut self.rng, 20, 400);
                 self.net_fault("burst", Fault::new(ALL, ALL, EVERYTHING, 1_000), false, burst);
             }
             15 => self.net_fault(
@@ -129,11 +129,11 @@ impl Run {
     }
 
     fn chance_of_two(&mut self) -> bool {
-        self.chance.one_in(2)
+        self.rng.one_in(2)
     }
 
     fn some_loss(&mut self) -> u64 {
-        20 + self.chance.next() % 281
+        20 + self.rng.next() % 281
     }
 
     /// The process is killed, and perhaps started again.
@@ -193,7 +193,7 @@ impl Run {
         if let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) {
             process.paused_until = process.paused_until.max(until);
         }
-        self.agenda.plan(until, SimEvent::Resumes(who));
+        self.queue.plan(until, SimEvent::Resumes(who));
     }
 
     /// The whole machine stands still; its clock does, or does not.
@@ -239,7 +239,7 @@ impl Run {
         self.plan(ms(2_000), SimEvent::Gone(who, life));
         // The next process may wait for its image.
         let longest = if self.circumstances.faults == FaultMix::Restarts { 20_000 } else { 4_000 };
-        let delay = ms_between(&mut self.chance, 2_100, longest);
+        let delay = ms_between(&mut self.rng, 2_100, longest);
         self.plan(delay, SimEvent::Starts(who));
     }
 
@@ -260,7 +260,7 @@ impl Run {
         if let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) {
             process.tell(Input::InterfaceChanged(interface));
         }
-        let delay = Duration::from_micros(100) + self.chance.time(ms(5));
+        let delay = Duration::from_micros(100) + self.rng.time(ms(5));
         self.plan(delay, SimEvent::Looks(who, life));
     }
 
@@ -280,7 +280,7 @@ impl Run {
 
     /// Some hosts on this side, some on that.
     fn split(&mut self, both: bool, length: Duration) {
-        let side = self.chance.next();
+        let side = self.rng.next();
         self.net_fault("split", Fault::new(side, !side, EVERYTHING, 1_000), both, length);
     }
 
@@ -303,7 +303,7 @@ impl Run {
 
     /// A node stands better or worse than before.
     fn restand(&mut self, who: usize) {
-        let standing = NodeHealth(u8::try_from(self.chance.between(0, 3)).unwrap_or_default());
+        let standing = NodeHealth(u8::try_from(self.rng.between(0, 3)).unwrap_or_default());
         self.note(|| format!("FAULT n{who} is {standing:?}"));
         if let Some(node) = self.nodes.get_mut(who) {
             node.standing = standing;
@@ -313,19 +313,19 @@ impl Run {
 
     /// A Service comes, goes, gets another address, or other endpoints.
     fn edit(&mut self) {
-        let number = self.chance.between(0, self.claims.len().saturating_sub(1));
-        let deed = self.chance.between(0, 3);
+        let number = self.rng.between(0, self.claims.len().saturating_sub(1));
+        let deed = self.rng.between(0, 3);
         let mut only = BTreeMap::new();
         for node in self.nodes.iter().take(self.scene.nodes) {
-            let standing = NodeHealth(u8::from(self.chance.one_in(4)));
-            if self.chance.one_in(2) {
+            let standing = NodeHealth(u8::from(self.rng.one_in(4)));
+            if self.rng.one_in(2) {
                 only.insert(node.name.clone(), standing);
             }
         }
         let Some(claim) = self.claims.get_mut(number) else { return };
         match deed {
             0 => claim.exists = !claim.exists,
-            1 => claim.wanted_vips = self.chance.between(1, claim.vips.len().max(1)),
+            1 => claim.wanted_vips = self.rng.between(1, claim.vips.len().max(1)),
             2 => claim.nodes = EligibleNodes::All,
             _ => claim.nodes = EligibleNodes::Only(only),
         }
@@ -335,7 +335,7 @@ impl Run {
 
     /// Somebody who has nothing to do with the cluster uses an address.
     fn let_stranger_answer(&mut self, length: Duration) {
-        let number = self.chance.between(0, self.claims.len().saturating_sub(1));
+        let number = self.rng.between(0, self.claims.len().saturating_sub(1));
         let Some(vip) = self.claims.get(number).and_then(|claim| claim.vips.first()) else {
             return;
         };
@@ -349,7 +349,7 @@ impl Run {
 
     /// A peer that knows no hellos holds the Lease, if it is free.
     fn let_peer_hold(&mut self, length: Duration) {
-        let number = self.chance.between(0, self.claims.len().saturating_sub(1));
+        let number = self.rng.between(0, self.claims.len().saturating_sub(1));
         self.note(|| format!("FAULT a Go peer would hold c{number} for {length:?}"));
         let until = self.now + length;
         self.plan(Duration::ZERO, SimEvent::PeerRenews(number, until));
@@ -367,9 +367,9 @@ impl Run {
     fn keep_busy(&mut self, who: usize, length: Duration) {
         let mut at = Duration::ZERO;
         while at < length.min(ms(4_000)) {
-            let pause = ms_between(&mut self.chance, 5, 120);
+            let pause = ms_between(&mut self.rng, 5, 120);
             self.plan(at, SimEvent::Pauses(who, pause));
-            at += pause + ms_between(&mut self.chance, 1, 150);
+            at += pause + ms_between(&mut self.rng, 1, 150);
         }
     }
 
@@ -400,12 +400,12 @@ impl Run {
     pub(super) fn others_speak(&mut self) {
         for (there, host) in [(self.scene.gateway, GATEWAY), (self.scene.clients, STRANGER)] {
             if there {
-                let to = if self.chance.one_in(4) { None } else { Some(mac_of(self.somebody())) };
-                let asks = host == STRANGER && to.is_none();
-                self.send(host, to, if asks { client_asks() } else { Said::Other });
+                let to = if self.rng.one_in(4) { None } else { Some(mac_of(self.somebody())) };
+                let is_request = host == STRANGER && to.is_none();
+                self.send(host, to, if is_request { client_asks() } else { Said::Other });
             }
         }
-        let delay = ms_between(&mut self.chance, 50, 2_000);
+        let delay = ms_between(&mut self.rng, 50, 2_000);
         self.plan(delay, SimEvent::OthersSpeak);
     }
 }

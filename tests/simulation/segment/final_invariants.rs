@@ -6,19 +6,19 @@ use super::network::{STRANGER as STRANGER_HOST, each, only};
 use super::ownership_checker::Cut;
 use super::process::ms_between;
 use super::scenario::{FaultPlan, ms};
-use super::time_limits::{CONVERGED, GAP_WITHOUT_WITNESS, IMPOSTOR, PLANNED_MOVES, STRANGER};
+use super::time_limits::{CONVERGED, GAP_WITHOUT_WITNESS, DUPLICATE_NAME_HOLD, PLANNED_MOVES, STRANGER};
 use super::{Records, Run, SimEvent, Violation};
 use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
 use types::kubernetes::{NodeHealth, Role};
 
 /// Until then everything that was away has come back and been told what is wanted.
-const HEALING: Duration = ms(700);
+const RECOVERY_TIME: Duration = ms(700);
 /// How long an owner of the control plane's address whose clients have just come keeps it through its server's silence.
 const CALM: Duration = ms(30_000);
 /// Silences shorter than the longest deadline move a claim away from the same owner so often at most, before the deadline
 /// has outgrown them: 30 ms, doubled from the third on, is longer than [`UNRESPONSIVE_AFTER`] after seven.
-const MOVES_UNTIL_PATIENT: usize = 7;
+const MOVES_UNTIL_BACKED_OFF: usize = 7;
 /// The longest silence that repeats.
 const SILENCE: Duration = ms(1_350);
 
@@ -32,25 +32,25 @@ impl Run {
         self.power_off(self.scene.nodes);
         self.api.away = false;
         if matches!(self.scene.plot, FaultPlan::Trouble | FaultPlan::Repeating) {
-            self.loss = if self.chance.one_in(3) { self.chance.next() % 51 } else { 0 };
+            self.loss = if self.rng.one_in(3) { self.rng.next() % 51 } else { 0 };
         }
         (0..self.claims.len()).for_each(|claim| self.api.peer_releases(claim));
         for who in 0..self.scene.nodes {
             self.heal_node(who);
         }
-        self.patience = self.patience_for_the_past();
+        self.extra_settle_time = self.settle_time_for_history();
         if self.nodes.iter().any(|node| node.process.is_none() && node.kernel.left_open) {
             // The process may not come back, and the others wait for it.
-            self.patience = self.patience.max(RESTART_TIME + ms(2_000));
+            self.extra_settle_time = self.extra_settle_time.max(RESTART_TIME + ms(2_000));
         }
         self.change();
     }
 
     /// What peace has to wait for, because of what is remembered.
-    fn patience_for_the_past(&self) -> Duration {
+    fn settle_time_for_history(&self) -> Duration {
         let haunted = self.network.haunted.values().max();
         let stranger = haunted.map_or(ms(0), |at| (*at + STRANGER).saturating_sub(self.now));
-        let cloned = self.cloned_at.map(|at| (at + IMPOSTOR + ms(1_100)).saturating_sub(self.now));
+        let cloned = self.cloned_at.map(|at| (at + DUPLICATE_NAME_HOLD + ms(1_100)).saturating_sub(self.now));
         let clone = cloned.unwrap_or_default();
         // One that will hear nobody but the gateway may have to wait for a record to lapse.
         let lonely = if self.scene.nodes <= 2 { LEASE + ms(1_000) } else { ms(0) };
@@ -58,7 +58,7 @@ impl Run {
     }
 
     fn heal_node(&mut self, who: usize) {
-        let stays_dead = self.scene.gateway && self.scene.nodes > 1 && self.chance.one_in(8);
+        let stays_dead = self.scene.gateway && self.scene.nodes > 1 && self.rng.one_in(8);
         let Some(node) = self.nodes.get_mut(who) else { return };
         node.api = true;
         let unplugged = !node.carrier;
@@ -77,7 +77,7 @@ impl Run {
         }
         let gone = self.nodes.get(who).is_some_and(|node| node.process.is_none());
         if !gone || !stays_dead {
-            let delay = ms_between(&mut self.chance, 0, 100);
+            let delay = ms_between(&mut self.rng, 0, 100);
             self.plan(delay, SimEvent::Revives(who));
         }
     }
@@ -87,16 +87,16 @@ impl Run {
         let claims = u32::try_from(self.claims.len()).unwrap_or(u32::MAX);
         let pace = u32::try_from(PLANNED_MOVES).unwrap_or(1);
         let worse = self.nodes.iter().any(|node| node.standing != NodeHealth::HEALTHY);
-        let mut patience = HEALING + CONVERGED;
+        let mut settle_time = RECOVERY_TIME + CONVERGED;
         if worse || self.scene.spread {
-            patience += ms(1_000) * claims / pace;
+            settle_time += ms(1_000) * claims / pace;
         }
         if worse && self.scene.role == Role::ControlPlane {
-            patience += CALM;
+            settle_time += CALM;
         }
-        patience += self.patience;
-        self.judge.still_from = Some(self.now + patience);
-        self.play(self.now + patience + self.scene.peace)?;
+        settle_time += self.extra_settle_time;
+        self.judge.still_from = Some(self.now + settle_time);
+        self.play(self.now + settle_time + self.scene.quiet_period)?;
         self.check_silences()?;
         self.check_records()?;
         self.check_remains()?;
@@ -162,7 +162,7 @@ impl Run {
         for ((claim, owner), moves) in &self.judge.silences {
             // A machine that stands still is silent indeed, and moves each time.
             let frozen = self.scene.repeated == 4;
-            let most = if frozen { self.repeated } else { MOVES_UNTIL_PATIENT };
+            let most = if frozen { self.repeated } else { MOVES_UNTIL_BACKED_OFF };
             if *moves > most {
                 let sentence =
                     format!("c{claim} was taken {moves} times for short silences of {owner}");
@@ -234,7 +234,7 @@ impl Run {
         let claims =
             (0..self.claims.len()).filter(|claim| self.judge.owners(*claim) & only(who) != 0);
         let claims: Vec<_> = claims.collect();
-        let kind = [0, 1, 2, 3, 4, 5, 6, 7].get(self.chance.between(0, 7)).copied().unwrap_or(1);
+        let kind = [0, 1, 2, 3, 4, 5, 6, 7].get(self.rng.between(0, 7)).copied().unwrap_or(1);
         // Any host that answers ARP shows the other node that its own cable is not the one that was pulled.
         if self.scene.clients {
             self.send(STRANGER_HOST, None, client_asks());
@@ -250,7 +250,7 @@ impl Run {
             2 | 4 | 6 | 7 => self.gap_after_silence(),
             _ => self.gap_after_fence(),
         };
-        if self.scene.nodes > 4 && witness && self.chance.one_in(3) {
+        if self.scene.nodes > 4 && witness && self.rng.one_in(3) {
             return self.cut_rack(who, claims);
         }
         self.judge.cut = Some(Cut::new(who, claims, kernel_too, bound));
@@ -264,7 +264,7 @@ impl Run {
         let until_peace = self.scene.trouble.1.saturating_sub(self.now);
         let mut others: Vec<usize> = (0..self.scene.nodes).filter(|other| *other != who).collect();
         for _ in 0..3 {
-            let one = self.chance.between(0, others.len().saturating_sub(1));
+            let one = self.rng.between(0, others.len().saturating_sub(1));
             self.fault_of(2, others.swap_remove(one), until_peace);
         }
         self.fault_of(2, who, until_peace);
@@ -276,11 +276,11 @@ impl Run {
             return;
         }
         if let Some(who) = each(self.judge.owners(0)).next() {
-            let length = ms(150) + self.chance.time(SILENCE - ms(150));
+            let length = ms(150) + self.rng.time(SILENCE - ms(150));
             self.repeated += 1;
             self.fault_of(self.scene.repeated, who, length);
         }
-        let delay = ms_between(&mut self.chance, 1_400, 2_500);
+        let delay = ms_between(&mut self.rng, 1_400, 2_500);
         self.plan(delay, SimEvent::Repeats);
     }
 }

@@ -237,9 +237,9 @@ impl Run {
         let kind = frame.kind();
         for to in each(hosts & !only(from)) {
             let loss = self.network.loss(from, to, kind).max(self.loss);
-            if loss == 0 || self.chance.next() % 1_000 >= loss {
+            if loss == 0 || self.rng.next() % 1_000 >= loss {
                 let at = self.arrival(from, to);
-                self.agenda.plan(at, SimEvent::Arrives(to, Rc::clone(&frame)));
+                self.queue.plan(at, SimEvent::Arrives(to, Rc::clone(&frame)));
             }
         }
     }
@@ -257,11 +257,11 @@ impl Run {
 
     /// A frame's way.
     fn delay(&mut self) -> Duration {
-        let longest = match self.chance.one_in(16) {
+        let longest = match self.rng.one_in(16) {
             true => self.scene.jitter,
             false => Duration::from_micros(300),
         };
-        Duration::from_micros(30) + self.chance.time(longest)
+        Duration::from_micros(30) + self.rng.time(longest)
     }
 
     /// Switches that suppress ARP answer broadcast requests from what they have learned, and drop those that they cannot

@@ -106,7 +106,7 @@ impl Run {
     /// A new process on this node.
     pub(super) fn start(&mut self, who: usize) {
         let now = self.now;
-        let (boot, interface) = (BootId(self.chance.next()), self.interface_of(who));
+        let (boot, interface) = (BootId(self.rng.next()), self.interface_of(who));
         let spread = self.scene.spread;
         for process in self.nodes.iter_mut().filter_map(|node| node.process.as_mut()) {
             process.heard &= !only(who);
@@ -153,9 +153,9 @@ impl Run {
         let life = process.life;
         node.process = Some(process);
         self.note(|| format!("n{who} starts, life {life}"));
-        let delay = ms_between(&mut self.chance, 5, 300);
+        let delay = ms_between(&mut self.rng, 5, 300);
         self.plan(delay, SimEvent::Sync(who));
-        let delay = ms_between(&mut self.chance, 5, 300);
+        let delay = ms_between(&mut self.rng, 5, 300);
         self.plan(delay, SimEvent::Records(who, life));
         self.report_placed(who);
         self.step(who);
@@ -221,7 +221,7 @@ impl Run {
     /// Lets a process look at everything that is new, if it runs.
     pub(super) fn step(&mut self, who: usize) {
         let mut wakes = 0;
-        let news_first = self.chance.one_in(2);
+        let news_first = self.rng.one_in(2);
         loop {
             let now = self.now;
             let Some(node) = self.nodes.get_mut(who).filter(|node| node.runs(now)) else { return };
@@ -273,7 +273,7 @@ impl Run {
         {
             process.spoken = hello.interval;
         }
-        if self.diary.is_some() && !(hello.statements.is_empty() && hello.owned_count == 0) {
+        if self.trace.is_some() && !(hello.statements.is_empty() && hello.owned_count == 0) {
             let said: Vec<_> =
                 hello.statements.iter().take(6).map(|statement| self.said(statement)).collect();
             let (sequence, owned, wish) = (hello.sequence, hello.owned_count, hello.kind);
@@ -385,8 +385,8 @@ impl Run {
         if process.alarm.is_none_or(|alarm| at < alarm) {
             process.alarm = Some(at);
             let life = process.life;
-            let late = self.chance.time(self.scene.lateness);
-            self.agenda.plan(at + late, SimEvent::Wake(who, life));
+            let late = self.rng.time(self.scene.lateness);
+            self.queue.plan(at + late, SimEvent::Wake(who, life));
         }
     }
 
@@ -415,15 +415,15 @@ impl Run {
         self.note(|| format!("n{who} goes on"));
         if late {
             // Two threads: which of them is first to run again is chance.
-            let delay = self.chance.time(Duration::from_millis(2));
+            let delay = self.rng.time(Duration::from_millis(2));
             self.plan(delay, SimEvent::Places(who, life));
         }
-        let delay = self.chance.time(Duration::from_millis(1));
+        let delay = self.rng.time(Duration::from_millis(1));
         self.plan(delay, SimEvent::Looks(who, life));
     }
 }
 
 /// So many milliseconds.
-pub(super) fn ms_between(chance: &mut crate::rng::Chance, least: usize, most: usize) -> Duration {
-    Duration::from_millis(u64::try_from(chance.between(least, most)).unwrap_or_default())
+pub(super) fn ms_between(rng: &mut crate::rng::Rng, least: usize, most: usize) -> Duration {
+    Duration::from_millis(u64::try_from(rng.between(least, most)).unwrap_or_default())
 }

@@ -78,7 +78,7 @@ impl Run {
     pub(super) fn replicate(&mut self, who: usize, life: u64) {
         let (now, reaches) = (self.now, self.reaches_majority(who));
         let Some(node) = self.nodes.get_mut(who).filter(|node| node.lives == life) else { return };
-        self.agenda.plan(now + HEARTBEAT, SimEvent::Records(who, life));
+        self.queue.plan(now + HEARTBEAT, SimEvent::Records(who, life));
         let (clock, runs) = (node.clock(now), node.runs(now));
         let Some(process) = node.process.as_mut().filter(|_| runs) else { return };
         let time = process.time(clock);

@@ -1,6 +1,6 @@
 //! What a run is like: how many nodes, what is wanted of them, and what is to happen.
 
-use crate::rng::Chance;
+use crate::rng::Rng;
 use std::time::Duration;
 use types::kubernetes::Role;
 
@@ -65,7 +65,7 @@ pub(super) struct Scenario {
     /// When trouble begins, and when it ends.
     pub(super) trouble: (Duration, Duration),
     /// How long it is watched after that.
-    pub(super) peace: Duration,
+    pub(super) quiet_period: Duration,
     /// How many faults there are.
     pub(super) faults: usize,
     /// How much each kind of fault is liked.
@@ -75,49 +75,49 @@ pub(super) struct Scenario {
 }
 
 /// How long most runs are watched once nothing may move.
-const PEACE: Duration = ms(5_000);
+const QUIET_PERIOD: Duration = ms(5_000);
 /// How many kinds of faults there are.
 pub(super) const FAULTS: usize = 28;
 
 /// How much [`Scenario::with_restarts`] likes each kind of fault: a restart, a kill, a lost port, a deaf and a mute node, a split.
-const RESTART_LIKINGS: [(usize, usize); 6] = [(5, 8), (0, 1), (7, 2), (8, 1), (9, 1), (10, 3)];
+const RESTART_FAULT_WEIGHTS: [(usize, usize); 6] = [(5, 8), (0, 1), (7, 2), (8, 1), (9, 1), (10, 3)];
 
 impl Scenario {
-    pub(super) fn new(chance: &mut Chance) -> Self {
-        let plot = match chance.between(0, 199) {
+    pub(super) fn new(rng: &mut Rng) -> Self {
+        let plot = match rng.between(0, 199) {
             0..=143 => FaultPlan::Trouble,
             144..=167 => FaultPlan::Calm,
             168..=191 => FaultPlan::Cut,
             192..=198 => FaultPlan::Repeating,
             _ => FaultPlan::Even,
         };
-        let nodes = count_nodes(chance, plot);
+        let nodes = count_nodes(rng, plot);
         let mut scene = Self {
             plot,
             nodes,
-            intervals: intervals(chance, nodes, plot),
-            gateway: !chance.one_in(4),
+            intervals: intervals(rng, nodes, plot),
+            gateway: !rng.one_in(4),
             order: match plot {
-                FaultPlan::Trouble if chance.one_in(2) => Order::Mixed,
+                FaultPlan::Trouble if rng.one_in(2) => Order::Mixed,
                 _ => Order::Kept,
             },
-            clients: chance.one_in(2),
-            repeated: [4, 7, 9, 14].get(chance.between(0, 3)).copied().unwrap_or(9),
-            claims: count_claims(chance, nodes),
-            group: if chance.one_in(4) { chance.between(3, 12) } else { chance.between(1, 2) },
-            spread: chance.one_in(2),
+            clients: rng.one_in(2),
+            repeated: [4, 7, 9, 14].get(rng.between(0, 3)).copied().unwrap_or(9),
+            claims: count_claims(rng, nodes),
+            group: if rng.one_in(4) { rng.between(3, 12) } else { rng.between(1, 2) },
+            spread: rng.one_in(2),
             loss: 0,
             jitter: ms(1),
             placing: Duration::from_micros(200),
             lateness: Duration::from_micros(200),
             trouble: (ms(3_000), ms(3_000)),
-            peace: PEACE,
+            quiet_period: QUIET_PERIOD,
             faults: 0,
             likings: vec![1; FAULTS],
             role: Role::Services,
         };
-        scene.direct(chance);
-        if !scene.spread && chance.one_in(3) {
+        scene.direct(rng);
+        if !scene.spread && rng.one_in(3) {
             scene.role = Role::ControlPlane;
         }
         scene
@@ -125,27 +125,27 @@ impl Scenario {
 
     /// The same nodes, whose processes restart while the segment is split; in two runs of three, 15 to 30 % of the frames are
     /// lost.
-    pub(super) fn with_restarts(mut self, chance: &mut Chance) -> Self {
-        (self.plot, self.peace) = (FaultPlan::Trouble, PEACE);
-        self.direct_trouble(chance);
-        self.loss = if chance.one_in(3) { 0 } else { 150 + chance.next() % 151 };
+    pub(super) fn with_restarts(mut self, rng: &mut Rng) -> Self {
+        (self.plot, self.quiet_period) = (FaultPlan::Trouble, QUIET_PERIOD);
+        self.direct_trouble(rng);
+        self.loss = if rng.one_in(3) { 0 } else { 150 + rng.next() % 151 };
         for (kind, liking) in self.likings.iter_mut().enumerate() {
             *liking =
-                RESTART_LIKINGS.iter().find(|entry| entry.0 == kind).map_or(0, |entry| entry.1);
+                RESTART_FAULT_WEIGHTS.iter().find(|entry| entry.0 == kind).map_or(0, |entry| entry.1);
         }
         self
     }
 
     /// Fills in what the plot decides.
-    fn direct(&mut self, chance: &mut Chance) {
-        let lossy = chance.one_in(2);
+    fn direct(&mut self, rng: &mut Rng) {
+        let lossy = rng.one_in(2);
         match self.plot {
-            FaultPlan::Trouble => self.direct_trouble(chance),
+            FaultPlan::Trouble => self.direct_trouble(rng),
             FaultPlan::Calm => {
-                self.loss = if lossy { chance.next() % 51 } else { 0 };
-                self.jitter = ms([1, 3, 5].get(chance.between(0, 2)).copied().unwrap_or(1));
+                self.loss = if lossy { rng.next() % 51 } else { 0 };
+                self.jitter = ms([1, 3, 5].get(rng.between(0, 2)).copied().unwrap_or(1));
                 self.trouble = (ms(5_000), ms(5_000));
-                self.peace = if self.nodes > 10 { ms(4_000) } else { ms(12_000) };
+                self.quiet_period = if self.nodes > 10 { ms(4_000) } else { ms(12_000) };
             }
             FaultPlan::Cut => {
                 // Where nobody is left to be heard, the Lease has to lapse.
@@ -155,65 +155,65 @@ impl Scenario {
             }
             FaultPlan::Repeating => {
                 self.trouble = (ms(3_000), ms(53_000));
-                self.loss = if lossy { chance.next() % 301 } else { 0 };
+                self.loss = if lossy { rng.next() % 301 } else { 0 };
             }
             FaultPlan::Even => {
                 self.spread = true;
-                self.claims = self.nodes * chance.between(10, 15);
-                self.peace = ms(60_000) + ms(10_000);
+                self.claims = self.nodes * rng.between(10, 15);
+                self.quiet_period = ms(60_000) + ms(10_000);
             }
         }
     }
 
-    fn direct_trouble(&mut self, chance: &mut Chance) {
-        let begin = ms(500) + chance.time(ms(3_000));
+    fn direct_trouble(&mut self, rng: &mut Rng) {
+        let begin = ms(500) + rng.time(ms(3_000));
         let lengths = if self.nodes > 10 { (2_000, 4_000) } else { (4_000, 18_000) };
-        let length = ms(lengths.0) + chance.time(ms(lengths.1 - lengths.0));
+        let length = ms(lengths.0) + rng.time(ms(lengths.1 - lengths.0));
         self.trouble = (begin, begin + length);
-        self.faults = if chance.one_in(3) { chance.between(1, 3) } else { chance.between(4, 20) };
-        self.loss = match chance.between(0, 9) {
+        self.faults = if rng.one_in(3) { rng.between(1, 3) } else { rng.between(4, 20) };
+        self.loss = match rng.between(0, 9) {
             0..=5 => 0,
-            6..=7 => chance.next() % 51,
-            _ => chance.next() % 301,
+            6..=7 => rng.next() % 51,
+            _ => rng.next() % 301,
         };
-        self.jitter = ms([1, 1, 3, 8].get(chance.between(0, 3)).copied().unwrap_or(1));
-        if chance.one_in(5) {
+        self.jitter = ms([1, 1, 3, 8].get(rng.between(0, 3)).copied().unwrap_or(1));
+        if rng.one_in(5) {
             self.placing = ms(10);
         }
-        if chance.one_in(5) {
+        if rng.one_in(5) {
             self.lateness = ms(8);
         }
         for liking in &mut self.likings {
-            *liking = chance.between(0, 3).pow(2);
+            *liking = rng.between(0, 3).pow(2);
         }
     }
 }
 
 /// Mostly a few.
-fn count_nodes(chance: &mut Chance, plot: FaultPlan) -> usize {
-    match (plot, chance.between(0, 399)) {
-        (FaultPlan::Even, _) => chance.between(2, 4),
-        (FaultPlan::Trouble | FaultPlan::Calm, 0) => chance.between(20, 50),
-        (FaultPlan::Trouble | FaultPlan::Calm, 1..=8) => chance.between(7, 15),
+fn count_nodes(rng: &mut Rng, plot: FaultPlan) -> usize {
+    match (plot, rng.between(0, 399)) {
+        (FaultPlan::Even, _) => rng.between(2, 4),
+        (FaultPlan::Trouble | FaultPlan::Calm, 0) => rng.between(20, 50),
+        (FaultPlan::Trouble | FaultPlan::Calm, 1..=8) => rng.between(7, 15),
         (FaultPlan::Trouble, 9..=16) => 1,
-        (_, 17..=99) => chance.between(4, 6),
-        _ => chance.between(2, 4),
+        (_, 17..=99) => rng.between(4, 6),
+        _ => rng.between(2, 4),
     }
 }
 
 /// Mostly few.
-fn count_claims(chance: &mut Chance, nodes: usize) -> usize {
-    match chance.between(0, 39) {
-        0 => chance.between(20, 60),
-        1..=5 => chance.between(4, 12),
-        _ if nodes > 10 => chance.between(1, 10),
-        _ => chance.between(1, 3),
+fn count_claims(rng: &mut Rng, nodes: usize) -> usize {
+    match rng.between(0, 39) {
+        0 => rng.between(20, 60),
+        1..=5 => rng.between(4, 12),
+        _ if nodes > 10 => rng.between(1, 10),
+        _ => rng.between(1, 3),
     }
 }
 
 /// Mostly all the same, and mostly the default.
-fn intervals(chance: &mut Chance, nodes: usize, plot: FaultPlan) -> Vec<Duration> {
-    let mut any = || match chance.between(0, 9) {
+fn intervals(rng: &mut Rng, nodes: usize, plot: FaultPlan) -> Vec<Duration> {
+    let mut any = || match rng.between(0, 9) {
         0 if nodes <= 6 => ms(10),
         1..=2 => ms(200),
         _ => ms(50),

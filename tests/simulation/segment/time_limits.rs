@@ -8,7 +8,7 @@ use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
 
 /// Time between two looks at the segment: what is measured is known no finer.
-pub(super) const LOOK: Duration = ms(5);
+pub(super) const SAMPLE_INTERVAL: Duration = ms(5);
 /// The longest deadline: where hellos are lost, or where a judgement was wrong before.
 const DEADLINE: Duration = ms(2_000);
 /// How long an answer by ARP defers a claim, after the fence.
@@ -18,7 +18,7 @@ pub(super) const STRANGER: Duration = ms(5_100);
 /// Statements that are in every hello for sure; an owner of more tells them in turns.
 const STATEMENTS: usize = 40;
 /// How long a node claims nothing after it has heard its own name from elsewhere.
-pub(super) const IMPOSTOR: Duration = ms(3_000);
+pub(super) const DUPLICATE_NAME_HOLD: Duration = ms(3_000);
 /// Claims that are moved on purpose in a second.
 pub(super) const PLANNED_MOVES: usize = 20;
 /// Once faults end, there is one owner within this (invariant 4).
@@ -76,12 +76,12 @@ impl Run {
         let turns = u32::try_from(self.claims.len().div_ceil(STATEMENTS)).unwrap_or(1).max(1);
         let said = interval * turns * self.hellos_needed();
         let known = if by_multicast { Duration::ZERO } else { UNICAST };
-        known + said + self.delivery() * 2 + self.placing() + LOOK * 2
+        known + said + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
     /// Invariant 1: one of the two is dead or stands still: its fence.
     pub(super) fn overlap_paused(&self) -> Duration {
-        FENCE + self.delivery() * 2 + self.placing() + LOOK * 2
+        FENCE + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
     /// Invariant 1: the process of one of the two restarts. The other misses its hello, asks its kernel, and announces when
@@ -92,7 +92,7 @@ impl Run {
 
     /// The same where its kernel is asked first: what is on its way when the fence closes.
     pub(super) fn overlap_asked(&self) -> Duration {
-        ms(40) + self.delivery() * 2 + self.placing() + LOOK * 2
+        ms(40) + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
     /// Invariant 2, whatever happened before: the longest deadline; an answer that defers, which switches may give for
@@ -120,7 +120,7 @@ impl Run {
     /// intervals, two steps, and the placing.
     pub(super) fn gap_after_silence(&self) -> Duration {
         let interval = self.scene.intervals.first().copied().unwrap_or_default();
-        interval * 3 + step(interval) * 2 + self.delivery() * 2 + self.placing() + LOOK * 2
+        interval * 3 + step(interval) * 2 + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
     /// The same where the first three ranks are lost with the owner: the next three wait for a hello of theirs, ask the
@@ -133,12 +133,12 @@ impl Run {
     /// The same where the kernel goes on until the fence: it is asked every interval, three times 10 ms apart.
     pub(super) fn gap_after_fence(&self) -> Duration {
         let interval = self.scene.intervals.first().copied().unwrap_or_default();
-        interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + LOOK * 2
+        interval * 2 + ms(40) + self.delivery() * 4 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
     /// The same for an owner that leaves on purpose.
     pub(super) fn gap_planned(&self) -> Duration {
-        ms(50) + self.delivery() * 2 + self.placing() + LOOK * 2
+        ms(50) + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 }
 

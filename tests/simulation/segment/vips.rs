@@ -39,7 +39,7 @@ impl Run {
 
     /// What is owned has changed: the thread looks soon.
     pub(super) fn look_at_addresses(&mut self, who: usize) {
-        let delay = Duration::from_micros(20) + self.chance.time(self.scene.placing);
+        let delay = Duration::from_micros(20) + self.rng.time(self.scene.placing);
         let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) else {
             return;
         };
@@ -101,7 +101,7 @@ impl Run {
             return self.report_placed(who);
         }
         self.judge.kernels_changed = true;
-        let delay = Duration::from_micros(20) + self.chance.time(self.scene.placing);
+        let delay = Duration::from_micros(20) + self.rng.time(self.scene.placing);
         self.plan(delay, SimEvent::Places(who, life));
         self.report_placed(who);
     }
@@ -162,7 +162,7 @@ impl Run {
         if placed != process.placed {
             process.placed = placed.clone();
             process.tell(Input::InstalledGroups(placed));
-            let delay = Duration::from_micros(10) + self.chance.time(self.scene.lateness);
+            let delay = Duration::from_micros(10) + self.rng.time(self.scene.lateness);
             self.plan(delay, SimEvent::Looks(who, life));
         }
     }

@@ -55,7 +55,7 @@ impl ApiRequest {
 fn verb(method: &Method, uri: &Uri, collection: bool) -> &'static str {
     let watches = uri
         .query()
-        .is_some_and(|query| query.split('&').any(|it| it == "watch=true" || it == "watch=1"));
+        .is_some_and(|query| query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1"));
     match (method.as_str(), collection) {
         ("GET", _) if watches => "watch",
         ("GET", true) => "list",
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_addresses_as_the_api_server_does() {
+    fn request_urls_are_parsed_like_the_api_server() {
         let status = read("PATCH", "/api/v1/namespaces/a/services/b/status");
         let words =
             [&status.verb, &status.resource, &status.subresource, &status.namespace, &status.name];

@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 /// Pause between two attempts.
 const PERIOD: Duration = Duration::from_millis(100);
 /// How long one may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// What is written, in the namespace `default`.
 const NAME: &str = "written";
 
@@ -55,10 +55,10 @@ impl Writer {
     /// None succeeds in time.
     pub async fn first_after(&self, moment: Duration, deadline: Duration) -> Result<Duration> {
         let mut done_rx = self.done_rx.clone();
-        let late = |written: &Option<Written>| written.is_some_and(|it| it.from > moment);
+        let late = |written: &Option<Written>| written.is_some_and(|write| write.from > moment);
         match timeout(deadline, done_rx.wait_for(late)).await {
             Ok(Ok(written)) => {
-                Ok(written.map_or(Duration::ZERO, |it| it.to.saturating_sub(moment)))
+                Ok(written.map_or(Duration::ZERO, |write| write.to.saturating_sub(moment)))
             }
             Ok(Err(_)) => bail!("nobody writes any more"),
             Err(_) => bail!("no write succeeded within {deadline:?}"),
@@ -80,7 +80,7 @@ async fn write_again_and_again(kubeconfig: PathBuf, done_tx: watch::Sender<Optio
         let (kubeconfig, done_tx) = (kubeconfig.clone(), done_tx.clone());
         tokio::spawn(async move {
             let from = now();
-            if let Ok(Ok(())) = timeout(PATIENCE, write(&kubeconfig)).await {
+            if let Ok(Ok(())) = timeout(WRITE_TIMEOUT, write(&kubeconfig)).await {
                 done_tx.send_replace(Some(Written { from, to: now() }));
             }
         });

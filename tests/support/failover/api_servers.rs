@@ -61,7 +61,7 @@ pub async fn break_owners(
 /// When another node than `node` first answered for all VIPs.
 fn first_other(watch: &Watch, mark: &Mark, node: &str) -> Duration {
     let all = watch.answers_since(mark);
-    all.iter().filter_map(|it| Some(it.first_other(node)?.0)).max().unwrap_or_default()
+    all.iter().filter_map(|answers| Some(answers.first_other(node)?.0)).max().unwrap_or_default()
 }
 
 /// The moment of a first TLS handshake with every VIP, from now on.

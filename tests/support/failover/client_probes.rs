@@ -108,7 +108,7 @@ impl Watch {
     pub async fn another(&self, node: &str, mark: &Mark, deadline: Duration) -> Result<()> {
         wait::answer(&format!("another node than {node} that answers"), deadline, || async {
             let all = self.answers_since(mark);
-            ensure!(all.iter().all(|it| it.first_other(node).is_some()), "{all:?}");
+            ensure!(all.iter().all(|answers| answers.first_other(node).is_some()), "{all:?}");
             Ok(())
         })
         .await

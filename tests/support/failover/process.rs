@@ -10,7 +10,7 @@ use anyhow::Result;
 use std::time::Duration;
 
 /// After the takeover.
-const LOOK_ON: Duration = Duration::from_secs(3);
+const OBSERVE_AFTER_TAKEOVER: Duration = Duration::from_secs(3);
 /// Who has not answered for so long at the end does not answer any more.
 const SILENCE: Duration = Duration::from_millis(500);
 
@@ -38,11 +38,11 @@ pub async fn kill(keeper: &mut impl VipOwner, watch: &mut Watch) -> Result<Kille
     let killed = now();
     watch.another(&from, &mark, LATER).await?;
     // How long the old owner goes on is seen by looking on.
-    tokio::time::sleep(LOOK_ON).await;
+    tokio::time::sleep(OBSERVE_AFTER_TAKEOVER).await;
     let end = now();
     let answers = watch.answers_since(&mark);
-    let taken = answers.iter().filter_map(|it| Some(it.first_other(&from)?.0)).max();
-    let last = answers.iter().filter_map(|it| it.last_of(&from)).max();
+    let taken = answers.iter().filter_map(|answers| Some(answers.first_other(&from)?.0)).max();
+    let last = answers.iter().filter_map(|answers| answers.last_of(&from)).max();
     let verdict = watch.since(&mark);
     keeper.revive(&from).await?;
     keeper.settled().await?;

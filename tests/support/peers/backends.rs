@@ -84,7 +84,7 @@ impl Load {
     /// It fails before.
     pub async fn result(&mut self) -> Result<Vec<f64>> {
         let numbers = |line: &str| {
-            line.strip_prefix("result ")?.split(' ').map(|it| it.parse().ok()).collect()
+            line.strip_prefix("result ")?.split(' ').map(|number| number.parse().ok()).collect()
         };
         self.0.line(0, numbers, "the result of the load", LATER).await
     }

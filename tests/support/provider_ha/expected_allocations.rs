@@ -17,7 +17,7 @@ pub(super) fn nothing_is_given_twice<'a>(
     let given = services.filter(|service| is_given(service));
     for (number, one) in given.clone().enumerate() {
         for other in given.clone().skip(number + 1).filter(|other| collide(one, other)) {
-            let both = allocated(one).into_iter().find(|it| allocated(other).contains(it));
+            let both = allocated(one).into_iter().find(|address| allocated(other).contains(address));
             if let Some(address) = both {
                 bail!(
                     "{address} is held by {} and by {}:\n{}\n{}",
@@ -76,7 +76,7 @@ fn has_to_wait(waiting: &Service, services: &[Service]) -> Result<()> {
     let others = || services.iter().filter(|other| name(other) != name(waiting));
     if !asked.is_empty() {
         let mut rivals = others().filter(|other| is_given(other) && collide(waiting, other));
-        let rival = rivals.find(|other| allocated(other).iter().any(|it| asked.contains(it)));
+        let rival = rivals.find(|other| allocated(other).iter().any(|address| asked.contains(address)));
         ensure!(rival.is_some(), "{} waits for {asked:?}, which nobody has", name(waiting));
         return Ok(());
     }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn one_address_for_two_is_a_fault_unless_their_ports_differ() {
+    fn shared_address_is_a_violation_unless_ports_differ() {
         let one = service(SHARED, "one", Some("198.51.100.40"), &json!({}));
         let same = service(SHARED, "same", Some("198.51.100.40"), &json!({}));
         let https = json!({"spec": {"ports": [{"port": 443, "protocol": "TCP"}]}});
@@ -179,16 +179,16 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_only_asked_for_is_not_given() {
+    fn requested_address_does_not_count_as_allocated() {
         let one = service(TIGHT, "one", Some("198.51.100.16"), &json!({}));
         let no_marks = json!({"metadata": {"finalizers": null}});
-        let asks = service(TIGHT, "asks", Some("198.51.100.16"), &no_marks);
-        all_is_well(&[one, asks.clone()]).unwrap();
-        all_is_well(&[asks]).unwrap_err();
+        let requesting = service(TIGHT, "asks", Some("198.51.100.16"), &no_marks);
+        all_is_well(&[one, requesting.clone()]).unwrap();
+        all_is_well(&[requesting]).unwrap_err();
     }
 
     #[test]
-    fn whoever_waits_while_an_address_is_free_is_forgotten() {
+    fn pending_service_with_free_address_is_a_violation() {
         let holder = |address: IpAddr| {
             service(TIGHT, &format!("has-{address}"), Some(&address.to_string()), &json!({}))
         };
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_load_balancer_bears_no_marks() {
+    fn non_load_balancer_with_leftover_metadata_is_a_violation() {
         let cluster_ip = json!({"spec": {"type": "ClusterIP"}});
         let left = service(TIGHT, "left", Some("198.51.100.16"), &cluster_ip);
         all_is_well(&[left]).unwrap_err();

@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::future::try_join_all;
 use kube::api::DeleteParams;
 use serde_json::{Value, json};
-use simulation::rng::Chance;
+use simulation::rng::Rng;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use types::annotations::LOADBALANCER_IPS;
 
@@ -88,14 +88,14 @@ impl ServiceChange {
 
 impl Replicas {
     /// Much happens at once.
-    pub(super) async fn burst(&mut self, chance: &mut Chance) -> Result<()> {
+    pub(super) async fn burst(&mut self, rng: &mut Rng) -> Result<()> {
         let mut deeds = Vec::new();
-        for _ in 0..chance.between(BURST.0, BURST.1) {
+        for _ in 0..rng.between(BURST.0, BURST.1) {
             let standing = self.services.len();
-            let deed = match chance.next() % 12 {
-                _ if standing < FEWEST => self.creation(chance),
+            let deed = match rng.next() % 12 {
+                _ if standing < FEWEST => self.creation(rng),
                 _ if standing > MOST => ServiceChange::Delete,
-                0..=4 => self.creation(chance),
+                0..=4 => self.creation(rng),
                 5..=7 => ServiceChange::Delete,
                 8 => ServiceChange::ChangeType,
                 9 => ServiceChange::ChangeTypeAndDelete,
@@ -106,7 +106,7 @@ impl Replicas {
                 deeds.push((deed, None));
                 continue;
             }
-            let chosen = self.services.swap_remove(chance.between(0, standing.saturating_sub(1)));
+            let chosen = self.services.swap_remove(rng.between(0, standing.saturating_sub(1)));
             let fits = !matches!(deed, ServiceChange::Move(_)) || is_of_ipv4(&chosen);
             deeds.push((if fits { deed } else { ServiceChange::RemoveAnnotation }, Some(chosen)));
         }
@@ -118,19 +118,19 @@ impl Replicas {
     }
 
     /// A new Service, of one of these kinds.
-    fn creation(&mut self, chance: &mut Chance) -> ServiceChange {
+    fn creation(&mut self, rng: &mut Rng) -> ServiceChange {
         self.number += 1;
         let wanted = NewService::called(&format!("web-{}", self.number));
-        let (namespace, wanted) = match chance.next() % 8 {
+        let (namespace, wanted) = match rng.next() % 8 {
             0..=2 => (TIGHT, wanted.with(&of(&["IPv4"], "SingleStack"))),
             3 => (TIGHT, wanted.with(&of(&["IPv6"], "SingleStack"))),
             4 => (TIGHT, wanted.with(&of(&["IPv4", "IPv6"], "RequireDualStack"))),
             5 => {
-                let address = Ipv4Addr::new(198, 51, 100, 16 + (chance.next() % 16) as u8);
+                let address = Ipv4Addr::new(198, 51, 100, 16 + (rng.next() % 16) as u8);
                 let wanted = wanted.annotated(LOADBALANCER_IPS, &address.to_string());
                 (TIGHT, wanted.with(&of(&["IPv4"], "SingleStack")))
             }
-            _ => (SHARED, sharing(wanted, chance)),
+            _ => (SHARED, sharing(wanted, rng)),
         };
         ServiceChange::Create(namespace, wanted)
     }
@@ -151,13 +151,13 @@ fn of(families: &[&str], policy: &str) -> Value {
 }
 
 /// On one of three ports, and now and then for those nodes alone that have an endpoint.
-fn sharing(wanted: NewService, chance: &mut Chance) -> NewService {
-    let (protocol, port) = match chance.next() % 3 {
+fn sharing(wanted: NewService, rng: &mut Rng) -> NewService {
+    let (protocol, port) = match rng.next() % 3 {
         0 => ("TCP", 80),
         1 => ("UDP", 80),
         _ => ("TCP", 443),
     };
-    let policy = if chance.one_in(6) { "Local" } else { "Cluster" };
+    let policy = if rng.one_in(6) { "Local" } else { "Cluster" };
     let ports = json!([{"protocol": protocol, "port": port}]);
     wanted.with(&json!({"spec": {"ports": ports, "externalTrafficPolicy": policy}}))
 }

@@ -37,15 +37,15 @@ fn socket(folder: &ScratchFolder) -> String {
 /// The configuration for these peers.
 pub(super) fn config(peers: &[PeerConfig]) -> Result<String> {
     let own = peers.first().context("a router without peers")?;
-    let neighbours: Vec<_> = peers.iter().map(neighbour).collect();
+    let neighbors: Vec<_> = peers.iter().map(neighbor).collect();
     let config = json!({
         "global": {"config": {"as": own.local_as.0, "router-id": own.router_id.to_string(), "port": 179}},
-        "neighbors": neighbours,
+        "neighbors": neighbors,
     });
     Ok(config.to_string())
 }
 
-fn neighbour(peer: &PeerConfig) -> Value {
+fn neighbor(peer: &PeerConfig) -> Value {
     let mut config = json!({"peer-as": peer.options.peer_as.map(|asn| asn.0)});
     match &peer.name {
         PeerName::Address(address) => config["neighbor-address"] = json!(address),
@@ -121,14 +121,14 @@ pub(super) async fn paths(folder: &ScratchFolder, prefix: IpNet) -> Result<Vec<P
 fn path(path: &Value) -> Result<Path> {
     let mut read = Path::default();
     for attribute in path["attrs"].as_array().context("a path has no attributes")? {
-        let number = |key: &str| attribute[key].as_u64().and_then(|it| u32::try_from(it).ok());
+        let number = |key: &str| attribute[key].as_u64().and_then(|value| u32::try_from(value).ok());
         let all = |key: &str| attribute[key].as_array().into_iter().flatten();
         match attribute["type"].as_u64() {
             Some(2) => {
                 let segments = all("as_paths").filter_map(|segment| segment["asns"].as_array());
                 let numbers = segments.flatten().filter_map(Value::as_u64);
                 read.as_path =
-                    numbers.map(|it| Ok(AsNumber(it.try_into()?))).collect::<Result<_>>()?;
+                    numbers.map(|number| Ok(AsNumber(number.try_into()?))).collect::<Result<_>>()?;
             }
             Some(3 | 14) => {
                 let hop = attribute["nexthop"].as_str().context("a next hop without address")?;
@@ -139,7 +139,7 @@ fn path(path: &Value) -> Result<Path> {
             Some(8) => {
                 let numbers = all("communities").filter_map(Value::as_u64);
                 read.communities =
-                    numbers.map(|it| Ok(Community(it.try_into()?))).collect::<Result<_>>()?;
+                    numbers.map(|number| Ok(Community(number.try_into()?))).collect::<Result<_>>()?;
             }
             Some(16) => {
                 read.extended_communities = all("value").map(extended).collect::<Result<_>>()?

@@ -125,7 +125,7 @@ impl Answers {
             one.node != other.node && other.from <= one.from && one.to <= other.to
         };
         let owned = |span: &&Span| !self.0.iter().any(|other| within(span, other));
-        let mut owners: Vec<_> = self.0.iter().filter(owned).map(|it| it.node.clone()).collect();
+        let mut owners: Vec<_> = self.0.iter().filter(owned).map(|span| span.node.clone()).collect();
         owners.dedup();
         owners
     }
@@ -174,14 +174,14 @@ mod tests {
     }
 
     #[test]
-    fn a_move_with_a_pause_is_one_move_without_an_overlap() {
+    fn move_with_gap_is_one_move_without_overlap() {
         let answers = heard(&[(0, "n1"), (10, "n1"), (100, "n2"), (110, "n2")]);
         assert_eq!((answers.moves(), answers.longest_overlap()), (1, Duration::ZERO));
         assert_eq!(answers.first_other("n1"), Some((Duration::from_millis(100), "n2")));
     }
 
     #[test]
-    fn two_that_answer_at_the_same_time_overlap_and_are_one_move() {
+    fn simultaneous_answers_are_one_move_with_overlap() {
         let answers =
             heard(&[(0, "n1"), (10, "n1"), (12, "n2"), (20, "n1"), (22, "n2"), (32, "n2")]);
         assert_eq!((answers.moves(), answers.longest_overlap()), (1, Duration::from_millis(8)));
@@ -189,14 +189,14 @@ mod tests {
     }
 
     #[test]
-    fn there_and_back_is_two_moves_and_a_pause_is_none() {
+    fn round_trip_is_two_moves_and_gap_is_none() {
         let answers = heard(&[(0, "n1"), (500, "n2"), (1000, "n1"), (2000, "n1")]);
         assert_eq!(answers.moves(), 2);
         assert_eq!(answers.0.len(), 4);
     }
 
     #[test]
-    fn one_that_speaks_up_while_another_answers_has_not_taken_over() {
+    fn brief_second_responder_is_no_takeover() {
         let answers =
             heard(&[(0, "n1"), (100, "n1"), (110, "n2"), (120, "n1"), (150, "n2"), (200, "n1")]);
         assert_eq!((answers.moves(), answers.longest_overlap()), (0, Duration::from_millis(40)));

@@ -116,7 +116,7 @@ impl Capture {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .iter()
-                    .find(|it| wanted(it))
+                    .find(|frame| wanted(frame))
                     .cloned();
                 if found.is_some() || count_rx.changed().await.is_err() {
                     return found;

@@ -52,7 +52,7 @@ impl EchoClients {
         addresses: &[IpAddr],
         count: usize,
     ) -> Result<()> {
-        for address in addresses.iter().flat_map(|it| std::iter::repeat_n(*it, count)) {
+        for address in addresses.iter().flat_map(|address| std::iter::repeat_n(*address, count)) {
             let stream = connect(lan, host, address).await?;
             let state = Arc::default();
             self.tasks.spawn(talk(stream, Arc::clone(&state)));
@@ -69,15 +69,15 @@ impl EchoClients {
         let start = Some(Instant::now());
         wait::answer("an answer or a reset on each connection", SOON, || async {
             let hanging =
-                self.states().filter(|it| it.error.is_none() && it.answered < start).count();
+                self.states().filter(|state| state.error.is_none() && state.answered < start).count();
             ensure!(hanging == 0, "{hanging} of {} hang", self.states.len());
             Ok(())
         })
         .await?;
-        let waits = self.states().map(|mut it| std::mem::take(&mut it.longest_wait));
+        let waits = self.states().map(|mut state| std::mem::take(&mut state.longest_wait));
         let longest_wait = waits.max().unwrap_or_default();
         Ok(EchoReport {
-            broken: self.states().filter(|it| it.error.is_some()).count(),
+            broken: self.states().filter(|state| state.error.is_some()).count(),
             longest_wait,
         })
     }
@@ -103,7 +103,7 @@ impl EchoClients {
     pub async fn await_resets(&self, event: &str) -> Result<()> {
         wait::answer(&format!("resets after {event}"), SOON, || async {
             let others =
-                self.states().filter(|it| it.error != Some(io::ErrorKind::ConnectionReset)).count();
+                self.states().filter(|state| state.error != Some(io::ErrorKind::ConnectionReset)).count();
             ensure!(others == 0, "{others} of {} were not reset", self.states.len());
             Ok(())
         })

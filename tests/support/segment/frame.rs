@@ -127,9 +127,9 @@ fn read_arp(packet: &[u8]) -> Option<Message> {
 
 fn read_advertisement(packet: &[u8]) -> Option<Message> {
     const ICMPV6: u8 = 58;
-    const NEIGHBOUR_ADVERTISEMENT: u8 = 136;
+    const NEIGHBOR_ADVERTISEMENT: u8 = 136;
     let icmp = packet.get(IPV6..)?;
-    if packet.get(6) != Some(&ICMPV6) || icmp.first() != Some(&NEIGHBOUR_ADVERTISEMENT) {
+    if packet.get(6) != Some(&ICMPV6) || icmp.first() != Some(&NEIGHBOR_ADVERTISEMENT) {
         return None;
     }
     let overrides = icmp.get(4)? & 0x20 != 0;

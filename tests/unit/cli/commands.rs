@@ -26,7 +26,7 @@ fn code(ended: &Ended) -> Option<i32> {
 }
 
 #[tokio::test]
-async fn a_command_names_every_fault_at_once_and_ends_with_2() -> Result<()> {
+async fn command_reports_all_errors_at_once_and_exits_with_2() -> Result<()> {
     for command in ["pools", "check"] {
         let ended = ask(&[command, "--nope", "word", "-o", "yaml", "--kubeconfig"]).await?;
         assert_eq!(code(&ended), Some(2), "{ended:?}");
@@ -44,7 +44,7 @@ async fn a_command_names_every_fault_at_once_and_ends_with_2() -> Result<()> {
 }
 
 #[tokio::test]
-async fn help_lists_the_commands_and_each_explains_itself() -> Result<()> {
+async fn help_lists_commands_and_each_has_its_own() -> Result<()> {
     let ended = ask(&["--help"]).await?;
     assert!(
         ended.stdout.contains("\n  pools ") && ended.stdout.contains("\n  check "),
@@ -61,7 +61,7 @@ async fn help_lists_the_commands_and_each_explains_itself() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_exit_status_of_check_is_for_scripts() -> Result<()> {
+async fn check_exit_status_reflects_findings() -> Result<()> {
     for (text, strict, expected) in [
         (GOOD, false, 0),
         (GOOD, true, 0),
@@ -81,7 +81,7 @@ async fn the_exit_status_of_check_is_for_scripts() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_file_that_cannot_be_read_is_not_an_error_of_the_configmap() -> Result<()> {
+async fn unreadable_file_is_not_a_config_map_error() -> Result<()> {
     let binary = ScratchFile::with("")?;
     std::fs::write(binary.path(), [0xff, 0xfe, 0x00])?;
     for (name, part) in [
@@ -119,7 +119,7 @@ async fn standard_input_and_several_files_are_read() -> Result<()> {
 }
 
 #[tokio::test]
-async fn without_a_cluster_pools_fails_and_check_judges_the_file_alone() -> Result<()> {
+async fn pools_fails_and_check_works_without_cluster() -> Result<()> {
     let ended = ask(&["pools"]).await?;
     assert_eq!((code(&ended), ended.stderr.contains("KUBECONFIG")), (Some(1), true), "{ended:?}");
     let file = ScratchFile::with(GOOD)?;
@@ -130,10 +130,10 @@ async fn without_a_cluster_pools_fails_and_check_judges_the_file_alone() -> Resu
 }
 
 /// Longest wait of a person for a cluster that does not answer, and a little.
-const PATIENCE: Duration = Duration::from_secs(15);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[tokio::test]
-async fn a_cluster_that_accepts_and_never_answers_is_not_waited_for_long() -> Result<()> {
+async fn unresponsive_cluster_times_out() -> Result<()> {
     let silent = TcpListener::bind("127.0.0.1:0").await?;
     let cluster = json!({"server": format!("https://{}", silent.local_addr()?)});
     let config = kubeconfig(&cluster, &json!({"token": "t"}))?;
@@ -159,6 +159,6 @@ async fn a_cluster_that_accepts_and_never_answers_is_not_waited_for_long() -> Re
 async fn asked_of(kubeconfig: &Path, words: &[&str]) -> Result<Ended> {
     let mut command = program("kube-vip-cloud-provider")?;
     command.args(words).env("KUBECONFIG", kubeconfig);
-    let ended = tokio::time::timeout(PATIENCE, run(command)).await;
-    ended.with_context(|| format!("it still runs after {PATIENCE:?}"))?
+    let ended = tokio::time::timeout(EXIT_TIMEOUT, run(command)).await;
+    ended.with_context(|| format!("it still runs after {EXIT_TIMEOUT:?}"))?
 }

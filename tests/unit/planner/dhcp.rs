@@ -37,12 +37,12 @@ pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
 }
 
 pub(crate) fn readable(plan: &DhcpPlan) -> Value {
-    let leases = plan.leases.values().map(|it| {
-        let part = if it.is_holder { "held" } else { "standby" };
-        if it.spec.is_control_plane() {
+    let leases = plan.leases.values().map(|lease| {
+        let part = if lease.is_holder { "held" } else { "standby" };
+        if lease.spec.is_control_plane() {
             return ("controlPlane".to_owned(), part.to_owned());
         }
-        (it.spec.macvlan.clone(), format!("{part} for {}", it.spec.service_uids.join(" ")))
+        (lease.spec.macvlan.clone(), format!("{part} for {}", lease.spec.service_uids.join(" ")))
     });
     leases.collect()
 }

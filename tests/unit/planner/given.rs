@@ -102,9 +102,9 @@ struct LinkFact {
     ethernet: bool,
 }
 
-fn assignment((vip, state): (Vip, String)) -> (Vip, Assignment) {
+fn assignment(state: String) -> Assignment {
     let is_assigned = state == "assigned";
-    (vip, Assignment { is_assigned, problem: (!is_assigned).then_some(state) })
+    Assignment { is_assigned, problem: (!is_assigned).then_some(state) }
 }
 
 const fn yes() -> bool {
@@ -324,7 +324,7 @@ impl<'a> Given<'a> {
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
             Fact::Cloud(states) => {
-                let assignments = states.into_iter().map(assignment).collect();
+                let assignments = states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
                 Event::Feature(FeatureEvent::Cloud(CloudState {
                     assignments,
                     is_api_failing: false,

@@ -37,10 +37,10 @@ pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Result<Event> {
 }
 
 pub(crate) fn readable(mappings: &PlannedMappings) -> Value {
-    let here = mappings.iter().filter(|(_, it)| it.interface.is_some());
-    here.map(|(key, it)| match it.spec.remove {
+    let here = mappings.iter().filter(|(_, mapping)| mapping.interface.is_some());
+    here.map(|(key, mapping)| match mapping.spec.remove {
         true => (key.to_string(), "remove".to_owned()),
-        false => (key.to_string(), format!("{}s", it.spec.lease_seconds)),
+        false => (key.to_string(), format!("{}s", mapping.spec.lease_seconds)),
     })
     .collect()
 }

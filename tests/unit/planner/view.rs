@@ -19,76 +19,76 @@ use types::kubernetes::{Ingress, NodeHealth, Role, ServicePort};
 pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     // Without `..`, so that nothing new is forgotten here.
     let Plan {
-        vip_groups: candidacies,
+        vip_groups,
         requested_interfaces,
         probes,
-        health: standings,
-        unhealthy_nodes: unfit,
-        candidate_for: takes,
-        incomplete: partial,
-        routes_incomplete: unsettled,
+        health: own_health,
+        unhealthy_nodes,
+        candidate_for,
+        incomplete,
+        routes_incomplete,
         withdraw_stale_routes,
-        is_only_node: alone,
+        is_only_node,
         traffic_rules: traffic,
         peers,
         routes,
-        draining_routes: drains,
+        draining_routes,
         table_routes: table,
-        routed_vips: placements,
+        routed_vips,
         dns_names,
         dhcp,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,
-        warnings: notices,
-        node_errors: complaints,
+        warnings: service_warnings,
+        node_errors,
     } = plan;
-    let main_groups = takes.iter().map(|(role, name)| {
+    let main_groups = candidate_for.iter().map(|(role, name)| {
         let role = if *role == Role::Services { "services" } else { "controlPlane" };
         (role, group::readable(name, config))
     });
-    let unhealthy = unfit.iter().map(|(node, standing)| (&node.0, health(*standing)));
-    let peers = peers.iter().map(|it| (it.name.to_string(), peer(it)));
-    let mut view = groups(candidacies, config);
+    let unhealthy = unhealthy_nodes.iter().map(|(node, standing)| (&node.0, health(*standing)));
+    let peers = peers.iter().map(|config| (config.name.to_string(), peer(config)));
+    let mut view = groups(vip_groups, config);
     view.extend(object(json!({
         "mainGroups": main_groups.collect::<BTreeMap<_, _>>(),
-        "health": health(standings.services),
-        "controlPlaneHealth": control_plane_health(standings.control_plane),
+        "health": health(own_health.services),
+        "controlPlaneHealth": control_plane_health(own_health.control_plane),
         "unhealthyNodes": unhealthy.collect::<BTreeMap<_, _>>(),
-        "onlyNode": alone,
-        "incomplete": partial,
-        "routesIncomplete": unsettled,
+        "onlyNode": is_only_node,
+        "incomplete": incomplete,
+        "routesIncomplete": routes_incomplete,
         "withdrawStaleRoutes": withdraw_stale_routes,
         "openPorts": by_text(&traffic.open_ports, open_ports),
         "flushConntrack": texts(&traffic.flush_conntrack),
         "peers": peers.collect::<BTreeMap<_, _>>(),
         "routes": by_text(routes, |attributes| route(attributes)),
-        "draining": texts(drains),
+        "draining": texts(draining_routes),
         "tableRoutes": by_link(table),
-        "configured": by_link(placements),
+        "configured": by_link(routed_vips),
         "dhcp": super::dhcp::readable(dhcp),
         "dnsNames": dns_names,
         "portMappings": super::port_mapping::readable(port_mappings),
         "statuses": by_text(statuses, status),
         "labels": labels,
-        "warnings": warnings(notices, false),
-        "delayedWarnings": warnings(notices, true),
+        "warnings": warnings(service_warnings, false),
+        "delayedWarnings": warnings(service_warnings, true),
         "probes": probes.keys().map(ToString::to_string).collect::<Vec<_>>(),
         "requestedInterfaces": texts(requested_interfaces),
-        "problems": complaints.iter().map(problem).collect::<Vec<_>>(),
+        "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
     })));
     view
 }
 
 /// Shows the VIP groups that this node is a candidate for.
 fn groups(
-    candidacies: &BTreeMap<InterfaceName, Arc<VipGroups>>,
+    vip_groups: &BTreeMap<InterfaceName, Arc<VipGroups>>,
     config: &Config,
 ) -> Map<String, Value> {
     let (mut vips, mut routed) = (BTreeMap::new(), BTreeMap::new());
     let (mut candidates, mut services) = (BTreeMap::new(), BTreeMap::new());
     for (link, group) in
-        candidacies.iter().flat_map(|(link, all)| all.values().map(move |group| (link, group)))
+        vip_groups.iter().flat_map(|(link, all)| all.values().map(move |group| (link, group)))
     {
         let name = group::readable(&group.name, config);
         let links = if group.routed { &mut routed } else { &mut vips };
@@ -114,16 +114,16 @@ fn object(value: Value) -> Map<String, Value> {
 }
 
 fn texts<T: Display>(all: impl IntoIterator<Item = T>) -> Vec<String> {
-    all.into_iter().map(|it| it.to_string()).collect()
+    all.into_iter().map(|item| item.to_string()).collect()
 }
 
 fn by_text<K: Display, V>(all: &BTreeMap<K, V>, show: impl Fn(&V) -> Value) -> Value {
     all.iter().map(|(key, value)| (key.to_string(), show(value))).collect()
 }
 
-fn by_link(placements: &BTreeSet<InterfaceVip>) -> BTreeMap<&str, Vec<String>> {
+fn by_link(routed_vips: &BTreeSet<InterfaceVip>) -> BTreeMap<&str, Vec<String>> {
     let mut links = BTreeMap::<_, Vec<_>>::new();
-    for InterfaceVip { interface: link, vip } in placements {
+    for InterfaceVip { interface: link, vip } in routed_vips {
         links.entry(link.0.as_str()).or_default().push(vip.to_string());
     }
     links
@@ -163,24 +163,24 @@ fn peer(peer: &PeerConfig) -> Value {
         PeerDistance::Direct => 1,
         PeerDistance::Multihop(hops) | PeerDistance::TtlSecurity(hops) => hops,
     };
-    let bfd = |it: Bfd| {
-        let (transmit, receive) = (it.transmit.as_millis(), it.receive.as_millis());
-        json!({"transmitMs": transmit, "receiveMs": receive, "multiplier": it.multiplier})
+    let bfd = |timers: Bfd| {
+        let (transmit, receive) = (timers.transmit.as_millis(), timers.receive.as_millis());
+        json!({"transmitMs": transmit, "receiveMs": receive, "multiplier": timers.multiplier})
     };
     json!({
         "port": peer.options.port,
         "localAS": peer.local_as.0,
-        "peerAS": peer.options.peer_as.map(|it| it.0),
+        "peerAS": peer.options.peer_as.map(|number| number.0),
         "routerID": peer.router_id.to_string(),
         "password": peer.options.password.as_ref().map(Password::clear_text),
-        "source": address.map(|it| it.to_string()).or_else(|| interface.clone()),
+        "source": address.map(|address| address.to_string()).or_else(|| interface.clone()),
         "families": texts(&peer.families),
         "nextHops": texts(peer.next_hops.v4).into_iter().chain(texts(peer.next_hops.v6)).collect::<Vec<_>>(),
         "holdSeconds": peer.hold_time.as_secs(),
         "keepaliveSeconds": peer.keepalive.as_secs(),
         "maxHops": max_hops,
         "bfd": peer.options.bfd.map(bfd),
-        "role": peer.options.role.map(|it| it.to_string()),
+        "role": peer.options.role.map(|role| role.to_string()),
         "gracefulNotification": peer.options.graceful_notification,
         "attributes": route(&peer.options.attributes),
     })
@@ -228,13 +228,13 @@ fn status(write: &StatusUpdate) -> Value {
         if shown.len() == 1 { shown.pop() } else { Some(json!(shown)) }
     };
     json!({
-        "ingress": entries(|it| json!(it.ip)),
-        "ports": common(|it| json!(it.ports.iter().map(port).collect::<Vec<_>>())),
-        "ipMode": common(|it| json!(if it.is_vip { "VIP" } else { "Proxy" })),
-        "shared": conditions.as_ref().map(|it| texts(&it.shared)),
+        "ingress": entries(|entry| json!(entry.ip)),
+        "ports": common(|entry| json!(entry.ports.iter().map(port).collect::<Vec<_>>())),
+        "ipMode": common(|entry| json!(if entry.is_vip { "VIP" } else { "Proxy" })),
+        "shared": conditions.as_ref().map(|conditions| texts(&conditions.shared)),
         "dhcp": dhcp,
-        "node": host.as_ref().map(|it| &it.node.0),
-        "epoch": host.as_ref().map(|it| it.epoch.0),
+        "node": host.as_ref().map(|host| &host.node.0),
+        "epoch": host.as_ref().map(|host| host.epoch.0),
         "portMappings": port_mappings,
         "resourceVersion": version.0,
     })
@@ -243,16 +243,16 @@ fn status(write: &StatusUpdate) -> Value {
 /// Shows the warnings that are reported at once, or those that are not. Several of one Service are joined.
 fn warnings(all: &Warnings, is_delayed: bool) -> Value {
     let shown = all.iter().filter_map(|(key, of_service)| {
-        let warnings: Vec<_> = of_service.warnings.iter().filter(|it| it.is_delayed() == is_delayed).collect();
-        let reasons: Vec<_> = warnings.iter().map(|it| it.reason()).collect();
+        let warnings: Vec<_> = of_service.warnings.iter().filter(|warning| warning.is_delayed() == is_delayed).collect();
+        let reasons: Vec<_> = warnings.iter().map(|warning| warning.reason()).collect();
         let shown = json!({"reason": reasons.join(" "), "text": texts(&warnings).join("\n"), "uid": of_service.uid});
         (!warnings.is_empty()).then(|| (key.to_string(), shown))
     });
     shown.collect()
 }
 
-fn problem(complaint: &NodeError) -> String {
-    match complaint {
+fn problem(error: &NodeError) -> String {
+    match error {
         NodeError::NoDefaultRoute => "no default route".to_owned(),
         NodeError::InterfaceMissing(link) => format!("interface {link} is missing"),
         NodeError::RequestedInterfaceMissing(link) => {

@@ -114,11 +114,11 @@ impl Pinned {
     fn to_half(first: bool) -> Result<Self> {
         let all = sched_getaffinity(Pid::from_raw(0))?;
         let numbers: Vec<_> =
-            (0..CpuSet::count()).filter(|it| all.is_set(*it) == Ok(true)).collect();
+            (0..CpuSet::count()).filter(|cpu| all.is_set(*cpu) == Ok(true)).collect();
         ensure!(numbers.len() > 1, "the benchmark of the load balancer takes two processors");
         let (lower, upper) = numbers.split_at(numbers.len() / 2);
         let mut half = CpuSet::new();
-        (if first { lower } else { upper }).iter().try_for_each(|it| half.set(*it))?;
+        (if first { lower } else { upper }).iter().try_for_each(|cpu| half.set(*cpu))?;
         sched_setaffinity(Pid::from_raw(0), &half)?;
         Ok(Self(all))
     }
@@ -210,7 +210,7 @@ impl Stage {
                 [50, 99]
                     .map(Figure::Latency)
                     .into_iter()
-                    .zip(added.iter().map(|it| it * 1e6))
+                    .zip(added.iter().map(|seconds| seconds * 1e6))
                     .collect()
             }
             Figure::Processor => Vec::new(),
@@ -247,7 +247,7 @@ impl Stage {
         turns.rotate_left(first % CONTENDERS.len());
         let mut figures: BTreeMap<_, [f64; 4]> = BTreeMap::new();
         for (step, (column, contender, process)) in
-            STEPS.into_iter().flat_map(|it| repeat(it).zip(&turns))
+            STEPS.into_iter().flat_map(|step| repeat(step).zip(&turns))
         {
             let measured = self.measure(step, contender.front(), process).await;
             for (figure, value) in measured.with_context(|| format!("{step:?} of {contender:?}"))? {
@@ -285,7 +285,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     for (figure, runs) in all {
         let (name, unit) = figure.name_and_unit();
         let values =
-            [0, 1, 2, 3].map(|column| median(runs.iter().filter_map(|it| it.get(column).copied())));
+            [0, 1, 2, 3].map(|column| median(runs.iter().filter_map(|run| run.get(column).copied())));
         medians.line(name.clone(), unit, &values);
         let spliced = median(runs.iter().map(|[ours, theirs, ..]| figure.ratio(*ours, *theirs)));
         let copied = median(runs.iter().map(|[ours, .., theirs]| figure.ratio(*ours, *theirs)));

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use tests::cluster::LATER;
 use tests::e2e_hosts::{ipv4, number_of};
 use tests::l2_cluster::BareSegment;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use tests::stats::percentile;
 use types::bgp::AsNumber;
 
@@ -47,7 +47,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
 
 /// Starts a router on `host` that speaks with the node.
 async fn router(segment: &BareSegment, host: &str, bfd: Option<Bfd>) -> Result<Router> {
-    let node = neighbour(PeerName::Address(ipv4(number_of(NODE)?)), THEIRS, OURS);
+    let node = neighbor(PeerName::Address(ipv4(number_of(NODE)?)), THEIRS, OURS);
     let router_id =
         announcer_core::model::bgp_peer::RouterId(Ipv4Addr::new(10, 0, 0, number_of_host(host)?));
     let options = PeerOptions { bfd, ..node.options.clone() };

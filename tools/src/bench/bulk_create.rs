@@ -27,7 +27,7 @@ const POOL: &str = "198.18.4.0/22";
 /// Requests to create a Service that are under way at a time.
 const AT_ONCE: usize = 32;
 /// Longest wait for all of them; the programs that these replace took eight minutes.
-const PATIENCE: Duration = Duration::from_secs(600);
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(600);
 /// What is asked for, in seconds after the last creation.
 const ASKED: f64 = 10.0;
 const ASKED_ALLOCATED: f64 = 5.0;
@@ -167,7 +167,7 @@ impl BulkServices {
             .await?
             .items
             .into_iter()
-            .filter_map(|it| it.metadata.name);
+            .filter_map(|service| service.metadata.name);
         let delete = |name: String| {
             let services = services.clone();
             async move { services.delete(&name, &DeleteParams::default()).await.map(drop) }
@@ -212,7 +212,7 @@ async fn watch(workspace: &Workspace) -> Result<JoinHandle<Result<Moments>>> {
             services,
             watcher::Config::default(),
             "the status of all Services",
-            PATIENCE,
+            ALLOCATION_TIMEOUT,
             note,
         )
         .await?;

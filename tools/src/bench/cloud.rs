@@ -42,7 +42,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         ] {
             let (looks, moves): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
             let values =
-                [moves, looks].map(|times| [100, 50].map(|it| unit.of(percentile(&times, it))));
+                [moves, looks].map(|times| [100, 50].map(|percent| unit.of(percentile(&times, percent))));
             table.bounded_line(format!("{nodes}, {network}"), unit, values.as_flattened(), LONGEST);
         }
     }
@@ -91,14 +91,21 @@ async fn of_peers(passes_hellos: bool) -> Result<Vec<Round>> {
     Ok(rounds)
 }
 
+/// When the two requests of a move reached the API.
+#[derive(Clone, Copy)]
+struct Arrivals {
+    look: Instant,
+    moved: Instant,
+}
+
 /// Stops the owner, and returns when the next move and the look before it have arrived.
-async fn stop(owner: &mut Running, server: &CloudServer<CloudDouble>) -> Result<[Instant; 2]> {
+async fn stop(owner: &mut Running, server: &CloudServer<CloudDouble>) -> Result<Arrivals> {
     let stopped_at = Instant::now();
     owner.signal("TERM").await?;
     let look_and_move = |state: &State<CloudDouble>| {
         let is_move = |(at, call): &(Instant, Call)| call.method == "POST" && *at > stopped_at;
         let pair = state.calls.windows(2).find(|pair| pair.last().is_some_and(is_move))?;
-        Some([pair.first()?.0, pair.last()?.0])
+        Some(Arrivals { look: pair.first()?.0, moved: pair.last()?.0 })
     };
     let arrivals = server.until("the move", SOON, look_and_move).await?;
     ensure!(owner.ended(SOON).await?.success());
@@ -106,7 +113,8 @@ async fn stop(owner: &mut Running, server: &CloudServer<CloudDouble>) -> Result<
 }
 
 /// The time of the takeover is taken from the status of `owner`. The duration of that request is added to both results.
-async fn since_takeover(lan: &Lan, owner: &str, [look, moved]: [Instant; 2]) -> Result<Round> {
+async fn since_takeover(lan: &Lan, owner: &str, arrivals: Arrivals) -> Result<Round> {
+    let Arrivals { look, moved } = arrivals;
     let taken_at = wait::answer("the time of the takeover", SOON, || async {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 2112));
         let mut stream = netns_socket::connect(lan, owner, address).await?;
@@ -115,7 +123,7 @@ async fn since_takeover(lan: &Lan, owner: &str, [look, moved]: [Instant; 2]) -> 
         stream.read_to_string(&mut response).await?;
         let status: Status =
             serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?;
-        let seconds = status.claims.iter().find(|it| it.ours).and_then(|it| it.since_seconds);
+        let seconds = status.claims.iter().find(|claim| claim.ours).and_then(|claim| claim.since_seconds);
         asked_at
             .checked_sub(Duration::try_from_secs_f64(seconds.context("not the owner")?)?)
             .context("too long ago")

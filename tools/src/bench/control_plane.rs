@@ -76,7 +76,7 @@ async fn cables(control_planes: &ControlPlanes) -> Result<Table> {
     let gaps = |all: &[Verdict], gap: &dyn Fn(&Verdict) -> Duration| {
         worst_and_median(&all.iter().map(gap).collect::<Vec<_>>())
     };
-    let handshakes = |it: &Verdict| it.all_visits().gap;
+    let handshakes = |verdict: &Verdict| verdict.all_visits().gap;
     table.bounded_line("ours: no TLS handshake", unit, &gaps(&ours, &handshakes), ASKED);
     table.line("  no ping", unit, &gaps(&ours, &Verdict::gap));
     table.line(

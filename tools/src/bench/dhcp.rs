@@ -67,7 +67,7 @@ async fn one_by_one() -> Result<Table> {
     for (name, mut times) in names.into_iter().zip(times) {
         times.sort();
         let values = [times.last(), times.get(2)]
-            .map(|it| Unit::Seconds.of(it.copied().unwrap_or_default()));
+            .map(|time| Unit::Seconds.of(time.copied().unwrap_or_default()));
         table.line(name, Unit::Seconds, &values);
     }
     server.stop().await?;
@@ -95,12 +95,12 @@ async fn expiry(segment: &BareSegment, owner: &str) -> Result<f64> {
         .await?
         .metadata
         .annotations
-        .and_then(|it| LeaseRecord::parse(it.get(DHCP_LEASE)?));
-    let (_, lease) = record.and_then(|mut it| it.addresses.pop_first()).context("no record")?;
+        .and_then(|annotations| LeaseRecord::parse(annotations.get(DHCP_LEASE)?));
+    let (_, lease) = record.and_then(|mut record| record.addresses.pop_first()).context("no record")?;
     monitor
         .line(
             0,
-            |it| (it.starts_with("Deleted") && it.contains(&address)).then_some(()),
+            |line| (line.starts_with("Deleted") && line.contains(&address)).then_some(()),
             "the removal",
             LATER,
         )
@@ -110,7 +110,7 @@ async fn expiry(segment: &BareSegment, owner: &str) -> Result<f64> {
 
 async fn addresses(services: &[TestService]) -> Result<Vec<IpAddr>> {
     let all =
-        try_join_all(services.iter().map(|it| it.addresses_within(10 * LATER))).await?.concat();
+        try_join_all(services.iter().map(|service| service.addresses_within(10 * LATER))).await?.concat();
     ensure!(
         all.iter().collect::<BTreeSet<_>>().len() == services.len(),
         "Services share addresses"
@@ -138,11 +138,11 @@ async fn expose_all(
 fn wake_ups(pid: u32) -> Result<f64> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
     let mut statuses =
-        threads.filter_map(|it| std::fs::read_to_string(it.path().join("status")).ok());
-    let status = statuses.find(|it| it.starts_with("Name:\tdhcp\n")).context("no DHCP thread")?;
+        threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
+    let status = statuses.find(|status| status.starts_with("Name:\tdhcp\n")).context("no DHCP thread")?;
     Ok(status
         .lines()
-        .find_map(|it| it.strip_prefix("voluntary_ctxt_switches:"))
+        .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))
         .context("no count")?
         .trim()
         .parse()?)
@@ -168,14 +168,14 @@ async fn failover(is_leased: bool) -> Result<[f64; 4]> {
         .iter()
         .rev()
         .step_by(50)
-        .map(|it| Reach::ping(&segment, *it))
+        .map(|address| Reach::ping(&segment, *address))
         .collect::<Result<Vec<_>>>()?;
-    try_join_all(probes.iter_mut().map(|it| it.first_answer(SOON))).await?;
+    try_join_all(probes.iter_mut().map(|probe| probe.first_answer(SOON))).await?;
     let acks = server.count(&["DHCPACK"]);
     let _cable = segment.cut(&owner).await?;
-    try_join_all(probes.iter_mut().map(|it| it.gap(0, SOON))).await?;
+    try_join_all(probes.iter_mut().map(|probe| probe.gap(0, SOON))).await?;
     server.logs(&["DHCPACK"], acks + if is_leased { services.len() } else { 0 }).await?;
-    let gap = probes.iter().map(|it| it.worst(0)).max().unwrap_or_default();
+    let gap = probes.iter().map(|probe| probe.worst(0)).max().unwrap_or_default();
     for address in &before {
         tests::segment::curl(&segment, *address, 80).await?;
     }

@@ -97,7 +97,7 @@ async fn add_under_load(
 async fn create_objects(segment: &BareSegment, existing_nodes: u32) -> Result<()> {
     let nodes = stream::iter(existing_nodes + 1..=NODES).map(|number| create_node(segment, number));
     all(nodes.buffer_unordered(AT_ONCE)).await?;
-    all(stream::iter(1..=NODES).map(|it| renew_lease(segment, it)).buffer_unordered(AT_ONCE))
+    all(stream::iter(1..=NODES).map(|node| renew_lease(segment, node)).buffer_unordered(AT_ONCE))
         .await?;
     let services = stream::iter(0..SERVICES).map(|number| async move {
         let address = IpAddr::from(Ipv4Addr::from(0x0ac8_0001 + number));
@@ -202,7 +202,7 @@ async fn settle(segment: &BareSegment, renews_leases: bool) -> Result<()> {
         ensure!(!renews_leases || !ours.is_empty(), "nothing is asked for yet");
         // Lists come in parts.
         let is_of_start =
-            |it: &&AuditEntry| it.lists() || REPORTS.iter().any(|resource| it.writes(resource));
+            |entry: &&AuditEntry| entry.lists() || REPORTS.iter().any(|resource| entry.writes(resource));
         ensure!(!ours.iter().any(is_of_start), "objects are still listed, or reports written");
         Ok(())
     })

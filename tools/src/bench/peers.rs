@@ -28,7 +28,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         "process paused for 6 s",
         "process stopped",
     ]
-    .map(|it| (it, Vec::new()));
+    .map(|fault| (fault, Vec::new()));
     for _ in 0..ROUNDS {
         let verdicts = [
             pull(&mut peers, &mut watch, Cut::Cable).await?.verdict,
@@ -44,8 +44,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         Table::new("Raft peers: no answer, and two answer", &["worst", "median", "two"]);
     for (what, verdicts) in seen {
         let gaps: Vec<_> = verdicts.iter().map(Verdict::gap).collect();
-        let overlap = verdicts.iter().map(|it| it.overlap).max().unwrap_or_default();
-        let values = [percentile(&gaps, 100), percentile(&gaps, 50), overlap].map(|it| unit.of(it));
+        let overlap = verdicts.iter().map(|verdict| verdict.overlap).max().unwrap_or_default();
+        let values = [percentile(&gaps, 100), percentile(&gaps, 50), overlap].map(|time| unit.of(time));
         table.bounded_line(what, unit, &values, LONGEST_GAP);
     }
     report.add(table);

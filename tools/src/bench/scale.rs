@@ -22,7 +22,7 @@ const COUNT: usize = 10_000;
 /// Requests to create a Service that are under way at a time.
 const AT_ONCE: usize = 32;
 /// Longest wait for all of them; the reference took two hours.
-const PATIENCE: Duration = Duration::from_secs(900);
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(900);
 /// The time over which rest is measured.
 const REST: Duration = Duration::from_secs(10);
 const ACCOUNT: &str = "kube-vip-cloud-controller";
@@ -76,7 +76,7 @@ async fn speed(bare: &Bare) -> Result<Table> {
     };
     let services = bare.services(NAMESPACE);
     let config = watcher::Config::default();
-    let watching = wait::objects(services, config, "an address for everyone", PATIENCE, note);
+    let watching = wait::objects(services, config, "an address for everyone", ALLOCATION_TIMEOUT, note);
     let first_created = now();
     let creating = async {
         create_all(bare).await?;
@@ -139,7 +139,7 @@ async fn rest(table: &mut Table, bare: &Bare, provider: &Running) -> Result<()> 
     // Events are written at 50 a second; they are the last thing that a burst leaves to be done.
     let asked = || Ok::<_, anyhow::Error>(entries(&bare.audit_log())?.len());
     let events = |entry: &str| entry.starts_with("create events");
-    wait::answer("the end of the Events", PATIENCE, || async {
+    wait::answer("the end of the Events", ALLOCATION_TIMEOUT, || async {
         let before = asked()?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         let new = entries(&bare.audit_log())?.split_off(before);

@@ -112,7 +112,7 @@ async fn one_cut(who: &str, keeper: &mut impl VipOwner, watch: &mut Watch) -> Re
 
 /// Worst and median gap, IPv4 then IPv6.
 fn gaps(verdicts: &[Verdict]) -> Vec<f64> {
-    let of = |ipv4| verdicts.iter().map(|it| it.gap_of(ipv4)).collect::<Vec<_>>();
+    let of = |ipv4| verdicts.iter().map(|verdict| verdict.gap_of(ipv4)).collect::<Vec<_>>();
     [of(true), of(false)].iter().flat_map(|gaps| worst_and_median(gaps)).collect()
 }
 

@@ -79,7 +79,7 @@ impl Lab {
         match words {
             ["start", node, settings @ ..] => {
                 let settings: Vec<_> =
-                    settings.iter().filter_map(|it| it.split_once('=')).collect();
+                    settings.iter().filter_map(|setting| setting.split_once('=')).collect();
                 match *node {
                     "all" => segment.start_announcers(&settings),
                     node => segment.start_announcer(node, &settings),

@@ -3,7 +3,7 @@
 
 use crate::progress::Progress;
 use anyhow::{Context, Result, ensure};
-use simulation::rng::Chance;
+use simulation::rng::Rng;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 use tests::e2e_hosts::{ipv4, ipv6};
@@ -35,11 +35,11 @@ enum Fault {
 impl Fault {
     /// Of the round with this number.
     fn of(number: u64, seed: u64) -> Self {
-        let mut chance = Chance::new(seed.wrapping_add(number));
+        let mut rng = Rng::new(seed.wrapping_add(number));
         let lasts =
-            LASTS_MS.get(chance.between(0, LASTS_MS.len() - 1)).copied().unwrap_or_default();
+            LASTS_MS.get(rng.between(0, LASTS_MS.len() - 1)).copied().unwrap_or_default();
         let time = Duration::from_millis(lasts);
-        match chance.between(0, 10) {
+        match rng.between(0, 10) {
             0 => Self::Cut(Cut::Cable),
             1 => Self::Cut(Cut::Uplink),
             2 => Self::Kill,

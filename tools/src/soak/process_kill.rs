@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use futures::future::try_join;
 use kube::api::DeleteParams;
 use serde_json::json;
-use simulation::rng::Chance;
+use simulation::rng::Rng;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tests::cluster::pools::Pool;
@@ -42,10 +42,10 @@ impl Victim {
     }
 
     /// Of the round with this number.
-    const fn of(number: u64, chance: &mut Chance) -> Self {
+    const fn of(number: u64, rng: &mut Rng) -> Self {
         if (number + 1).is_multiple_of(API_SERVER_EVERY) {
             Self::ApiServer
-        } else if chance.one_in(2) {
+        } else if rng.one_in(2) {
             Self::CloudProvider
         } else {
             Self::Announcer
@@ -130,9 +130,9 @@ pub(crate) async fn play(cluster: &Cluster, count: u64) -> Result<Progress> {
     let mut scene = Scenario::set(cluster, progress.done).await?;
     while progress.done < count {
         let number = progress.done;
-        let mut chance = Chance::new(progress.seed.wrapping_add(number));
-        let victim = Victim::of(number, &mut chance);
-        let moment = chance.time(WORK);
+        let mut rng = Rng::new(progress.seed.wrapping_add(number));
+        let victim = Victim::of(number, &mut rng);
+        let moment = rng.time(WORK);
         let start = Instant::now();
         let what =
             format!("{} killed {} ms after a Service came", victim.name(), moment.as_millis());

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use tests::cluster::wait;
 use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
-use tests::routers::{Program, Router, neighbour};
+use tests::routers::{Program, Router, neighbor};
 use tests::scratch::ScratchFolder;
 use tests::stats::written;
 use types::address::Family;
@@ -25,10 +25,10 @@ const COUNT: u16 = 10_000;
 /// Requests that are under way at a time.
 const AT_ONCE: usize = 32;
 /// Longest wait for all of them.
-const PATIENCE: Duration = Duration::from_secs(120);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The command `gobgp` ends before its daemon has read all that it was sent (osrg/gobgp#3044): the last prefix is said so many times
 /// more, and nothing is missed where those are lost.
-const SAID_AGAIN: usize = 2_000;
+const LAST_PREFIX_REPEATS: usize = 2_000;
 /// What is asked for: seconds, and MiB.
 const ASKED_TOLD: f64 = 2.0;
 const ASKED_WITHDRAWN: f64 = 1.0;
@@ -47,11 +47,11 @@ pub(super) async fn measure() -> Result<Table> {
     let title = format!("{COUNT} prefixes, three routers");
     let mut table = Table::new(title, &["ours", "GoBGP"]);
     let unit = Unit::Seconds;
-    let told = [&ours, &theirs].map(|it| unit.of(it.told));
+    let told = [&ours, &theirs].map(|result| unit.of(result.told));
     table.bounded_line("asked for -> all are in all tables", unit, &told, ASKED_TOLD);
-    let withdrawn = [&ours, &theirs].map(|it| unit.of(it.withdrawn));
+    let withdrawn = [&ours, &theirs].map(|result| unit.of(result.withdrawn));
     table.bounded_line("first is withdrawn -> none is left", unit, &withdrawn, ASKED_WITHDRAWN);
-    let memory = [&ours, &theirs].map(|it| crate::idle_footprint::mebibytes(it.memory));
+    let memory = [&ours, &theirs].map(|result| crate::idle_footprint::mebibytes(result.memory));
     table.bounded_line("VmRSS afterwards", Unit::Mebibytes, &memory, ASKED_MEMORY);
     Ok(table)
 }
@@ -68,7 +68,7 @@ async fn routers(segment: &BareSegment) -> Result<Vec<Router>> {
 
 /// Waits until every router has `count` prefixes.
 async fn have(routers: &[Router], count: usize) -> Result<Instant> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CONVERGENCE_TIMEOUT;
     for router in routers {
         loop {
             let now = router.count(Family::V4).await?;
@@ -84,7 +84,7 @@ async fn have(routers: &[Router], count: usize) -> Result<Instant> {
 /// Waits until they are withdrawn, and says how long that took from the first one on.
 async fn lose_all(routers: &[Router]) -> Result<Duration> {
     let first = routers.first().context("no router")?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + CONVERGENCE_TIMEOUT;
     let mut before = Instant::now();
     while first.count(Family::V4).await? == usize::from(COUNT) {
         before = Instant::now();
@@ -131,17 +131,17 @@ async fn theirs() -> Result<Took> {
     let routers = routers(&segment).await?;
     let peer = |host: &&str| {
         let address = Ipv4Addr::new(198, 18, 0, number_of_host(host)?);
-        Ok(neighbour(PeerName::Address(address.into()), OURS, THEIRS))
+        Ok(neighbor(PeerName::Address(address.into()), OURS, THEIRS))
     };
     let peers = ROUTERS.iter().map(peer).collect::<Result<Vec<_>>>()?;
-    let mut speaker = Router::start(Program::Gobgp, |it| segment.on(NODE, it), &peers).await?;
+    let mut speaker = Router::start(Program::Gobgp, |program| segment.on(NODE, program), &peers).await?;
     let folder = ScratchFolder::new()?;
-    let again = std::iter::repeat_n(COUNT - 1, SAID_AGAIN);
+    let again = std::iter::repeat_n(COUNT - 1, LAST_PREFIX_REPEATS);
     let all: Vec<_> = (0..COUNT).chain(again).map(address).collect();
     let file = folder.join("table.mrt");
     std::fs::write(&file, mrt::table(&all, Ipv4Addr::new(198, 18, 0, 11))?)?;
     // The sessions stand: what is measured is the telling.
-    wait::answer("all sessions of GoBGP", PATIENCE, || async {
+    wait::answer("all sessions of GoBGP", CONVERGENCE_TIMEOUT, || async {
         let sessions = speaker.gobgp(&["neighbor"]).await?;
         ensure!(sessions.matches("Establ").count() == ROUTERS.len(), "{sessions}");
         Ok(())

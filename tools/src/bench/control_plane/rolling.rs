@@ -26,7 +26,7 @@ pub(super) async fn measure(control_planes: &ControlPlanes, report: &mut Report)
     for _ in 0..AT_REST {
         still.push(rest(&mut watch, ROLL).await?);
     }
-    still.iter().for_each(|it| println!("  {}", said("nothing moved", it)));
+    still.iter().for_each(|verdict| println!("  {}", said("nothing moved", verdict)));
     for _ in 0..ROLLED {
         let verdict = roll(control_planes, &mut watch).await?;
         println!("  {}", said("rolled", &verdict));
@@ -38,10 +38,10 @@ pub(super) async fn measure(control_planes: &ControlPlanes, report: &mut Report)
         let values = |time: &dyn Fn(&Verdict) -> Duration| {
             worst_and_median(&verdicts.iter().map(time).collect::<Vec<_>>())
         };
-        let visits = values(&|it| it.all_visits().gap);
+        let visits = values(&|verdict| verdict.all_visits().gap);
         table.bounded_line(format!("{what}: no TLS handshake"), unit, &visits, ASKED);
         table.line("  no ping", unit, &values(&Verdict::gap));
-        table.line("  two nodes answer", unit, &values(&|it| it.overlap));
+        table.line("  two nodes answer", unit, &values(&|verdict| verdict.overlap));
     }
     report.add(table);
     report.add(counts(&still, &rolled));
@@ -63,8 +63,8 @@ async fn roll(control_planes: &ControlPlanes, watch: &mut Watch) -> Result<Verdi
 fn counts(still: &[Verdict], rolled: &[Verdict]) -> Table {
     let mut table = Table::new("Rolling restarts, counted", &["moves", "failed"]);
     for (what, verdicts) in [("nothing moved", still), ("rolled", rolled)] {
-        let moves = verdicts.iter().map(|it| it.moves).sum::<usize>() as f64;
-        let failed = verdicts.iter().map(|it| it.all_visits().failed).sum::<usize>() as f64;
+        let moves = verdicts.iter().map(|verdict| verdict.moves).sum::<usize>() as f64;
+        let failed = verdicts.iter().map(|verdict| verdict.all_visits().failed).sum::<usize>() as f64;
         table.line(what, Unit::Count, &[moves, failed]);
     }
     table

@@ -65,17 +65,17 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
     let mut counts = Table::new(title, &["broken", "resent", "new failed", "at rest"]);
     let columns = ["worst", "median", "rest worst", "rest med."];
     let mut waits = Table::new("Longest wait of any of them during a move", &columns);
-    for (what, it) in kinds {
-        let what = format!("{} {what}", it.waits.len());
+    for (what, result) in kinds {
+        let what = format!("{} {what}", result.waits.len());
         counts.line(
             &what,
             Unit::Count,
-            &[it.broken, it.resent, it.new_failed, it.new_failed_at_rest].map(|it| it as f64),
+            &[result.broken, result.resent, result.new_failed, result.new_failed_at_rest].map(|count| count as f64),
         );
         waits.line(
             what,
             Unit::Milliseconds,
-            &[worst_and_median(&it.waits), worst_and_median(&it.waits_at_rest)].concat(),
+            &[worst_and_median(&result.waits), worst_and_median(&result.waits_at_rest)].concat(),
         );
     }
     report.add(counts);
@@ -171,7 +171,7 @@ async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
     let await_addresses = async |node: &str, has_any: bool| {
         wait::answer(&format!("addresses on {node}: {has_any}"), SPREADS_WITHIN, || async {
             let present = cluster.bed.addresses(node).await?;
-            ensure!(addresses.iter().any(|it| present.contains(it)) == has_any, "{present:?}");
+            ensure!(addresses.iter().any(|address| present.contains(address)) == has_any, "{present:?}");
             Ok(())
         })
         .await

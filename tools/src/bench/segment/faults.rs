@@ -75,7 +75,7 @@ fn tell(what: &str, ours: Verdict, theirs: Option<Verdict>) -> Pair {
         let owners = verdict.owners.join(" > ");
         format!("{owners}, no answer for {gap}, two for {overlap}")
     };
-    let beside = theirs.as_ref().map(|it| format!("; keepalived: {}", said(it)));
+    let beside = theirs.as_ref().map(|verdict| format!("; keepalived: {}", said(verdict)));
     println!("  {what}: {}{}", said(&ours), beside.unwrap_or_default());
     Pair { what: what.to_owned(), ours, theirs }
 }
@@ -97,7 +97,7 @@ fn times(pairs: &[Pair]) -> Table {
     let title = "Faults: no answer, and two nodes answer";
     let mut table = Table::new(title, &["gap", "two", "their gap", "their two"]);
     for pair in pairs {
-        let of = |it: &Verdict| [unit.of(it.gap()), unit.of(it.overlap)];
+        let of = |verdict: &Verdict| [unit.of(verdict.gap()), unit.of(verdict.overlap)];
         let mut values = of(&pair.ours).to_vec();
         values.extend(pair.theirs.iter().flat_map(of));
         table.line(pair.what.clone(), unit, &values);
@@ -110,7 +110,7 @@ fn moves(pairs: &[Pair]) -> Table {
     let mut table = Table::new("Faults: moves", &["ours", "keepalived"]);
     for pair in pairs {
         let mut values = vec![pair.ours.moves as f64];
-        values.extend(pair.theirs.iter().map(|it| it.moves as f64));
+        values.extend(pair.theirs.iter().map(|verdict| verdict.moves as f64));
         // At most one for each fault.
         table.bounded_line(pair.what.clone(), Unit::Count, &values, 1.5);
     }

@@ -94,10 +94,10 @@ fn times(kinds: &[(String, Vec<Verdict>)], theirs: &[Verdict]) -> Table {
         worst_and_median(&verdicts.iter().map(time).collect::<Vec<_>>())
     };
     for (what, verdicts) in kinds {
-        let visits = values(verdicts, &|it| it.all_visits().gap);
+        let visits = values(verdicts, &|verdict| verdict.all_visits().gap);
         table.bounded_line(format!("{what}: new connections"), Unit::Milliseconds, &visits, ASKED);
         table.line("  pings", Unit::Milliseconds, &values(verdicts, &Verdict::gap));
-        table.line("  two nodes answer", Unit::Milliseconds, &values(verdicts, &|it| it.overlap));
+        table.line("  two nodes answer", Unit::Milliseconds, &values(verdicts, &|verdict| verdict.overlap));
     }
     let what = format!("keepalived ended, {DELETED} times: pings");
     table.line(what, Unit::Milliseconds, &values(theirs, &Verdict::gap));
@@ -111,9 +111,9 @@ fn counts(kinds: &[(String, Vec<Verdict>)]) -> Table {
         let sum =
             |count: &dyn Fn(&Verdict) -> usize| verdicts.iter().map(count).sum::<usize>() as f64;
         let counts = [
-            sum(&|it| it.moves),
-            sum(&|it| it.all_visits().failed),
-            sum(&|it| it.all_visits().broken),
+            sum(&|verdict| verdict.moves),
+            sum(&|verdict| verdict.all_visits().failed),
+            sum(&|verdict| verdict.all_visits().broken),
         ];
         table.line(what.clone(), Unit::Count, &counts);
     }
