@@ -120,20 +120,18 @@ fn own_addresses(
 ) -> AddressFilter {
     Arc::new(move |ip| {
         let is_control_plane =
-            control_plane_rx.borrow().as_ref().is_some_and(|it| it.contains(&ip));
+            control_plane_rx.borrow().as_ref().is_some_and(|vips| vips.contains(&ip));
         is_control_plane
-            || network_rx.borrow().addresses().iter().any(|it| it.ip == ip && !it.may_be_vip())
+            || network_rx.borrow().addresses().iter().any(|address| address.ip == ip && !address.may_be_vip())
     })
 }
-
-// Collects the status from the hello thread and the controller loop, with a timeout of one second each.
 
 /// Timeout for each part that is queried.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum age of a cached answer, so that frequent requests do not load the hello thread.
 const CACHE_TTL: Duration = Duration::from_millis(200);
 
-/// Collects the status of the process.
+/// Collects the status from the hello thread and the controller loop, with a timeout of one second each.
 struct StatusCollector {
     /// Name of this node and instance.
     sender: Sender,
@@ -197,7 +195,7 @@ impl StatusCollector {
         let installed = self.installed_rx.borrow();
         let installed = installed
             .iter()
-            .map(|(link, installed_here)| (link.clone(), installed_here.vips.clone()));
+            .map(|(interface, installed_here)| (interface.clone(), installed_here.vips.clone()));
         notes.extend(
             kernel_features::missing().into_iter().filter_map(KernelFeature::cost_sentence),
         );
@@ -225,7 +223,7 @@ impl StatusCollector {
         let interfaces = Arc::clone(&self.interfaces_rx.borrow());
         // Most nodes own nothing and miss nothing; the controller loop of those is not asked.
         let is_concerned = unowned.values().any(|groups| !groups.is_empty())
-            || ownership.values().any(|it| !it.groups.is_empty());
+            || ownership.values().any(|owned| !owned.groups.is_empty());
         let services = if is_concerned { self.services().await } else { None };
         self.address_metrics.set(AddressOwnership::new(
             &interfaces,
@@ -239,15 +237,15 @@ impl StatusCollector {
     /// Returns reports made of what this node owns, without a request to the hello thread.
     fn owned_reports(&self) -> ElectionReports {
         let ownership = Arc::clone(&self.ownership_rx.borrow());
-        let links = Arc::clone(&self.interfaces_rx.borrow());
-        let report = |(name, interface_state): (&_, &InterfaceInput)| {
+        let interfaces = Arc::clone(&self.interfaces_rx.borrow());
+        let report = |(name, input): (&_, &InterfaceInput)| {
             let owned = ownership.get(name).cloned().unwrap_or_default();
             (
                 Clone::clone(name),
-                ElectionReport::from_ownership(&self.sender, &interface_state.desired, &owned),
+                ElectionReport::from_ownership(&self.sender, &input.desired, &owned),
             )
         };
-        links.iter().map(report).collect()
+        interfaces.iter().map(report).collect()
     }
 }
 
@@ -264,21 +262,21 @@ async fn query<R, T>(
     timeout(QUERY_TIMEOUT, request).await.ok().flatten()
 }
 
-// SIGUSR1 writes the complete status to standard output, as in kube-vip; the log limits do not apply.
-
-/// Writes the output of every status provider on each signal; the future never ends.
+/// Writes the output of every status handler on each signal; the future never ends.
+///
+/// The signal is SIGUSR1, as in kube-vip. The text goes to standard output, where the log limits do not apply.
 ///
 /// # Errors
 /// The signal handler cannot be installed.
 fn dump_on_signal(
-    providers: BTreeMap<&'static str, StatusHandler>,
+    handlers: BTreeMap<&'static str, StatusHandler>,
 ) -> io::Result<impl Future<Output = ()> + Send + 'static> {
     let mut signals = signal(SignalKind::user_defined1())?;
     Ok(async move {
         while signals.recv().await.is_some() {
             for command in commands::queries() {
-                let Some(provider) = providers.get(command.path().as_str()) else { continue };
-                let answer = provider().await;
+                let Some(handler) = handlers.get(command.path().as_str()) else { continue };
+                let answer = handler().await;
                 let text = answer.and_then(|answer| {
                     command.format(&answer, OutputFormat::Text).map_err(|error| error.to_string())
                 });

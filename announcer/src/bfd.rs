@@ -139,44 +139,13 @@ fn with_port(address: SocketAddr, port: u16) -> SocketAddr {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn directly_connected_peers_need_the_full_ttl() {
-        for neighbour in
-            [PeerDistance::Direct, PeerDistance::Multihop(1), PeerDistance::TtlSecurity(1)]
-        {
-            assert_eq!(port_and_min_ttl(neighbour), (3784, 255));
-        }
-        assert_eq!(port_and_min_ttl(PeerDistance::Multihop(5)), (4784, 0));
-        assert_eq!(port_and_min_ttl(PeerDistance::TtlSecurity(5)), (4784, 251));
-    }
-
-    #[test]
-    fn an_address_is_the_same_on_every_socket() {
-        let same = |one: &str, other: &str| {
-            assert_eq!(with_port(one.parse().unwrap(), 1), with_port(other.parse().unwrap(), 1));
-        };
-        same("192.0.2.1:179", "[::ffff:192.0.2.1]:50000");
-        same("[2001:db8::1%3]:179", "[2001:db8::1]:50000");
-        assert_ne!(
-            with_port("[fe80::1%3]:1".parse().unwrap(), 1),
-            with_port("[fe80::1%4]:1".parse().unwrap(), 1)
-        );
-    }
-}
-
-// The BFD thread: receives packets, takes session requests and runs timers. It does nothing else, because it must
-// never be late.
-
 /// Maximum sleep without sessions.
 const MAX_SLEEP: Duration = Duration::from_secs(3_600);
 /// Delay from which a wake-up counts as late.
 const LATE_THRESHOLD: Duration = Duration::from_millis(10);
 
-/// State of the BFD thread.
+/// The BFD thread: receives packets, takes session requests and runs timers. It does nothing else, because it must
+/// never be late.
 pub(crate) struct BfdThread {
     clock: Clock,
     metrics: BfdMetrics,
@@ -305,9 +274,7 @@ fn random_seed() -> u64 {
     RandomState::new().build_hasher().finish()
 }
 
-// One BFD session: its state machine and its sending socket.
-
-/// A BFD session.
+/// One BFD session: its state machine and its sending socket.
 pub(crate) struct BfdSession {
     addresses: PathAddresses,
     request: SessionRequest,
@@ -415,8 +382,6 @@ impl BfdSession {
     }
 }
 
-// Metrics of BFD.
-
 /// Counters of the BFD thread.
 #[derive(Debug, Clone)]
 pub struct BfdMetrics {
@@ -451,5 +416,34 @@ impl BfdMetrics {
             metrics.late_wakeups.clone(),
         );
         metrics
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directly_connected_peers_need_the_full_ttl() {
+        for neighbor in
+            [PeerDistance::Direct, PeerDistance::Multihop(1), PeerDistance::TtlSecurity(1)]
+        {
+            assert_eq!(port_and_min_ttl(neighbor), (3784, 255));
+        }
+        assert_eq!(port_and_min_ttl(PeerDistance::Multihop(5)), (4784, 0));
+        assert_eq!(port_and_min_ttl(PeerDistance::TtlSecurity(5)), (4784, 251));
+    }
+
+    #[test]
+    fn addresses_are_normalized_across_sockets() {
+        let same = |one: &str, other: &str| {
+            assert_eq!(with_port(one.parse().unwrap(), 1), with_port(other.parse().unwrap(), 1));
+        };
+        same("192.0.2.1:179", "[::ffff:192.0.2.1]:50000");
+        same("[2001:db8::1%3]:179", "[2001:db8::1]:50000");
+        assert_ne!(
+            with_port("[fe80::1%3]:1".parse().unwrap(), 1),
+            with_port("[fe80::1%4]:1".parse().unwrap(), 1)
+        );
     }
 }

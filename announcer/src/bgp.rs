@@ -269,9 +269,9 @@ fn md5_keys(advertisements: &Advertisements) -> Md5Keys {
 fn matches_peer(name: &PeerName, from: SocketAddr) -> bool {
     match (name, from) {
         (PeerName::Address(address), _) => *address == from.ip(),
-        (PeerName::Interface(link), SocketAddr::V6(from)) => {
+        (PeerName::Interface(interface), SocketAddr::V6(from)) => {
             from.ip().is_unicast_link_local()
-                && unnumbered::interface_index(link).is_ok_and(|index| index == from.scope_id())
+                && unnumbered::interface_index(interface).is_ok_and(|index| index == from.scope_id())
         }
         (PeerName::Interface(_), SocketAddr::V4(_)) => false,
     }

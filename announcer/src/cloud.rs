@@ -99,7 +99,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     if api.is_none() && config.command.is_none() {
         return Ok(());
     }
-    let client = secrets.map(|it| CloudClient::new(it.clone(), metrics.requests.clone()));
+    let client = secrets.map(|secret| CloudClient::new(secret.clone(), metrics.requests.clone()));
     let [high, low, ..] = RandomState::new().hash_one(node).to_be_bytes();
     let mover = api.map(|api| Mover::new(api, limits, u16::from_be_bytes([high, low])));
     let (notes_tx, notes_rx) = watch::channel(Vec::new());
@@ -255,11 +255,11 @@ impl Driver {
             tracing::error!(error, "cannot use the cloud API, retrying");
         }
         let mut notes =
-            Vec::from_iter(api_problem.iter().map(|it| format!("cannot use the cloud API: {it}")));
+            Vec::from_iter(api_problem.iter().map(|problem| format!("cannot use the cloud API: {problem}")));
         for (vip, assignment) in &assignments {
             if self.api.is_some()
                 && assignment.is_assigned
-                && before.get(vip).is_none_or(|it| !it.is_assigned)
+                && before.get(vip).is_none_or(|previous| !previous.is_assigned)
             {
                 tracing::info!(%vip, "cloud has assigned the address to this node");
             }
@@ -272,10 +272,10 @@ impl Driver {
             notes.extend(note);
         }
         send_if_changed(&self.notes_tx, notes);
-        let unassigned = assignments.values().filter(|it| !it.is_assigned).count();
+        let unassigned = assignments.values().filter(|assignment| !assignment.is_assigned).count();
         self.metrics.unassigned.set(i64::try_from(unassigned).unwrap_or(i64::MAX));
         self.metrics.failing.set(
-            (api_problem.is_some() || assignments.values().any(|it| it.problem.is_some())).into(),
+            (api_problem.is_some() || assignments.values().any(|assignment| assignment.problem.is_some())).into(),
         );
         self.reported = (assignments, api_problem);
         true

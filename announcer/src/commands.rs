@@ -197,7 +197,7 @@ mod tests {
             assert!(help.contains(&format!("\n  {} ", command.usage())), "{}", command.name);
             for name in std::iter::once(&command.name).chain(command.aliases) {
                 assert!(names.insert(name), "{name} is listed twice");
-                assert_eq!(Command::by_name(name).map(|it| it.name), Some(command.name));
+                assert_eq!(Command::by_name(name).map(|found| found.name), Some(command.name));
             }
         }
     }

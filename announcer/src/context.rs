@@ -38,7 +38,7 @@ const CONFLICT_QUEUE: usize = 256;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InterfaceEvent {
     /// The interface.
-    pub link: InterfaceName,
+    pub interface: InterfaceName,
     /// The event.
     pub event: ElectionEvent,
 }

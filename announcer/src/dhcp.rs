@@ -90,7 +90,7 @@ impl Driver {
                 self.macvlans.next_timeout(),
                 self.tables.next_timeout(),
             ];
-            let timeout = timeouts.into_iter().flatten().min().map(|it| self.clock.instant(it));
+            let timeout = timeouts.into_iter().flatten().min().map(|time| self.clock.instant(time));
             let mut inputs = Vec::new();
             tokio::select! {
                 biased;
@@ -102,17 +102,17 @@ impl Driver {
             }
             let next_pass = tokio::time::sleep(MIN_PASS_INTERVAL);
             inputs.extend(self.sockets.receive());
-            self.pass(inputs).await;
+            self.process_inputs(inputs).await;
             next_pass.await;
         }
         self.tables.shut_down(&self.leases, self.clock.now()).await;
         self.macvlans.delete_all().await;
     }
 
-    async fn pass(&mut self, inputs: Vec<Input>) {
+    async fn process_inputs(&mut self, inputs: Vec<Input>) {
         let now = self.clock.now();
         self.leases.set_unix_time(now, UNIX_EPOCH.elapsed().unwrap_or_default());
-        let outputs = inputs.into_iter().flat_map(|it| self.leases.handle_input(now, it)).collect();
+        let outputs = inputs.into_iter().flat_map(|input| self.leases.handle_input(now, input)).collect();
         self.send(outputs).await;
         let outputs = self.leases.handle_timeout(self.clock.now());
         self.send(outputs).await;
@@ -147,17 +147,17 @@ impl Driver {
 }
 
 fn log_changes(before: &LeaseStatuses, after: &LeaseStatuses) {
-    for (mac, status) in after.iter().filter(|(_, it)| it.is_writer) {
+    for (mac, status) in after.iter().filter(|(_, status)| status.is_writer) {
         let known = before.get(mac);
         for address in status
             .addresses
             .iter()
-            .filter(|vip| known.is_some_and(|it| !it.addresses.contains(vip)))
+            .filter(|vip| known.is_some_and(|known| !known.addresses.contains(vip)))
         {
             tracing::info!(%mac, %address, "obtained DHCP lease");
         }
         if let Some(problem) =
-            status.problem.as_ref().filter(|_| known.is_none_or(|it| it.problem != status.problem))
+            status.problem.as_ref().filter(|_| known.is_none_or(|known| known.problem != status.problem))
         {
             tracing::warn!(%mac, %problem, "problem with DHCP lease");
         }

@@ -193,9 +193,6 @@ pub fn start_thread(
     Ok((ended_rx, requests_tx))
 }
 
-// The hello thread: waits for frames, inputs and timeouts, and runs the election of each interface. Nothing else runs
-// on it, because it must not be late.
-
 /// Longest sleep: the heartbeat is sent at least this often, and failed sockets are reopened.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// Shortest sleep without received frames, so that timeouts which are always due do not keep the thread busy.
@@ -203,7 +200,8 @@ const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// A timer that expires later than this counts as late.
 const LATE_AFTER: Duration = Duration::from_millis(10);
 
-/// The elections of all interfaces.
+/// The hello thread: waits for frames, inputs and timeouts, and runs the election of each interface. Nothing else runs
+/// on it, because it must not be late.
 pub(crate) struct HelloThread {
     config: HelloThreadConfig,
     codec: HelloCodec,
@@ -286,7 +284,7 @@ impl HelloThread {
             let mut sockets = self.interfaces.values().filter_map(InterfaceElection::socket);
             // All sockets are polled, so that each of them can wake this task.
             let waiting =
-                sockets.by_ref().filter(|it| it.poll_readable(context).is_ready()).count();
+                sockets.by_ref().filter(|socket| socket.poll_readable(context).is_ready()).count();
             if waiting > 0 { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
@@ -327,9 +325,9 @@ impl HelloThread {
         }
     }
 
-    fn election_config(&mut self, link: &InterfaceName) -> ElectionOptions {
+    fn election_config(&mut self, interface: &InterfaceName) -> ElectionOptions {
         // Only the first election on the interface takes them back.
-        let left_to_kernel = self.config.left_to_kernel.remove(link).unwrap_or_default();
+        let left_to_kernel = self.config.left_to_kernel.remove(interface).unwrap_or_default();
         let config = &self.config;
         ElectionOptions {
             sender: config.sender.clone(),
@@ -381,7 +379,7 @@ impl HelloThread {
         for (name, interface) in interfaces {
             for event in interface.execute_outputs(now, codec, &config.metrics) {
                 config.metrics.count_event(&event);
-                send_event(outputs, InterfaceEvent { link: name.clone(), event });
+                send_event(outputs, InterfaceEvent { interface: name.clone(), event });
             }
         }
         self.publish();
@@ -393,7 +391,7 @@ impl HelloThread {
         let has_changed = heard().count() != self.published_heard.len()
             || heard().zip(&self.published_heard).any(|(one, other)| !Arc::ptr_eq(one, other));
         if has_changed {
-            let merged = HeardMembers::merge(heard().map(|it| &**it));
+            let merged = HeardMembers::merge(heard().map(|members| &**members));
             send_if_changed(&self.outputs.heard_tx, Arc::new(merged));
             self.published_heard = heard().cloned().collect();
         }

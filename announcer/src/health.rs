@@ -50,7 +50,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     }
 }
 
-/// Probes `server`, and sends [`|value| Event::Health(HealthEvent::ServerHealthChanged(value))`] to `events_tx` whenever its health changes. Waits while the
+/// Probes `server`, and sends [`HealthEvent::ServerHealthChanged`] to `events_tx` whenever its health changes. Waits while the
 /// queue is full. Ends when the receiver is dropped.
 pub async fn run_api_server_probe(
     server: LocalApiServer,
@@ -149,9 +149,7 @@ fn log_startup_hint(server: &LocalApiServer, reason: &str) {
     );
 }
 
-// Probes the health check URL of the control plane.
-
-/// Probes with `health_client` as `options` says, and sends [`|value| Event::Health(HealthEvent::ControlPlaneHealthChecked(value))`] to `events_tx` at once and whenever
+/// Probes with `health_client` as `options` says, and sends [`HealthEvent::ControlPlaneHealthChecked`] to `events_tx` at once and whenever
 /// the result changes. Waits while the queue is full. Ends when the receiver is dropped.
 pub async fn run_control_plane_check(
     options: ControlPlaneHealthCheck,
@@ -191,8 +189,6 @@ pub async fn run_control_plane_check(
     }
 }
 
-// Health probe of the kube-proxy on this host.
-
 /// Default address of kube-proxy's health endpoint (`--healthz-bind-address`).
 pub const KUBE_PROXY_HEALTHZ: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10_256);
 /// Interval between two probes.
@@ -200,7 +196,7 @@ pub const KUBE_PROXY_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of a probe.
 const KUBE_PROXY_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Probes `address` at the interval `period`, and sends [`|value| Event::Health(HealthEvent::KubeProxyHealthChanged(value))`] to `events_tx` whenever the result changes.
+/// Probes `address` at the interval `period`, and sends [`HealthEvent::KubeProxyHealthChanged`] to `events_tx` whenever the result changes.
 /// Waits while the queue is full. Ends when the receiver is dropped.
 pub async fn run_kube_proxy_probe(
     address: SocketAddr,

@@ -41,6 +41,12 @@ impl Heartbeat {
         self.beat.load(Ordering::Acquire) > 0 && self.age() < self.max_age
     }
 
+    /// Returns the clock of the heartbeats.
+    #[must_use]
+    pub const fn clock(&self) -> Clock {
+        self.clock
+    }
+
     /// Returns the time by the clock of the heartbeats.
     #[must_use]
     pub fn now(&self) -> Time {

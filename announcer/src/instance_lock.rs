@@ -117,7 +117,7 @@ fn held_locks(instance: &str) -> Vec<HeldLock> {
         .collect();
     let names = numbered_names(instance).filter(|name| held.contains(&name.as_str()));
     let scope_of = |name: &str| {
-        let mut scopes = held.iter().filter_map(|it| it.strip_prefix(name)?.strip_prefix('#'));
+        let mut scopes = held.iter().filter_map(|lock| lock.strip_prefix(name)?.strip_prefix('#'));
         scopes.find_map(|scope| u64::from_str_radix(scope, 16).ok())
     };
     names.map(|name| HeldLock { scope: scope_of(&name), name }).collect()
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_for_the_same_addresses_waits_until_the_first_has_ended() {
+    async fn process_for_same_addresses_waits_for_the_first() {
         let instance = instance("same");
         assert_eq!(running_instance(&instance, 1), None);
         let first = InstanceLock::acquire(&instance, 1).await.unwrap();
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn processes_for_other_addresses_get_names_of_their_own() {
+    async fn processes_for_other_addresses_get_distinct_names() {
         let instance = instance("other");
         let first = InstanceLock::acquire(&instance, 1).await.unwrap();
         let second = InstanceLock::acquire(&instance, 2).await.unwrap();
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_process_of_an_older_version_may_be_for_the_same_addresses() {
+    async fn older_version_is_assumed_to_have_same_addresses() {
         let instance = instance("older");
         let older = UnixListener::bind_addr(&lock_address(&instance).unwrap()).unwrap();
         assert_eq!(running_instance(&instance, 1), Some(instance.clone()));

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// The answers so far. Never locked while the kernel is asked.
 static ANSWERS: Mutex<BTreeMap<KernelFeature, bool>> = Mutex::new(BTreeMap::new());
 
-fn answers() -> MutexGuard<'static, BTreeMap<KernelFeature, bool>> {
+fn cached_answers() -> MutexGuard<'static, BTreeMap<KernelFeature, bool>> {
     ANSWERS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -18,7 +18,7 @@ fn answers() -> MutexGuard<'static, BTreeMap<KernelFeature, bool>> {
 ///
 /// Returns true if the kernel refuses for another reason, such as a missing capability: using the feature then names that.
 pub(crate) fn has(feature: KernelFeature) -> bool {
-    let known = answers().get(&feature).copied();
+    let known = cached_answers().get(&feature).copied();
     if let Some(answer) = known {
         return answer;
     }
@@ -34,7 +34,7 @@ pub(crate) fn has(feature: KernelFeature) -> bool {
         )) => false,
         Err(_) => return true,
     };
-    let is_new = answers().insert(feature, answer).is_none();
+    let is_new = cached_answers().insert(feature, answer).is_none();
     if is_new && !answer {
         log_missing(feature);
     }
@@ -43,12 +43,12 @@ pub(crate) fn has(feature: KernelFeature) -> bool {
 
 /// Returns whether [`has`] has found `feature` missing. Never waits for the kernel.
 pub(crate) fn is_known_missing(feature: KernelFeature) -> bool {
-    answers().get(&feature) == Some(&false)
+    cached_answers().get(&feature) == Some(&false)
 }
 
 /// Returns the features that [`has`] has found missing.
 pub(crate) fn missing() -> Vec<KernelFeature> {
-    answers().iter().filter(|(_, has)| !**has).map(|(feature, _)| *feature).collect()
+    cached_answers().iter().filter(|(_, has)| !**has).map(|(feature, _)| *feature).collect()
 }
 
 /// Returns whether the kernel can have a fence, with the egress hook or without.

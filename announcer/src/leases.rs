@@ -297,8 +297,6 @@ async fn next_watch_event(watch: &mut Option<LeaseWatchTask>) -> LeaseWatchEvent
     }
 }
 
-// Combines the VIP groups and the ownership of all interfaces.
-
 /// Receives the groups of this node whenever they change.
 pub(crate) struct GroupsReceiver {
     interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
@@ -343,21 +341,19 @@ impl GroupsReceiver {
 
 fn merge_groups(interfaces: &InterfaceInputs, ownership: &OwnershipByInterface) -> Arc<NodeGroups> {
     let (no_groups, no_ownership) = (VipGroups::new(), Ownership::default());
-    let known = interfaces.iter().map(|(link, interface)| {
-        (&*interface.desired.groups, ownership.get(link).unwrap_or(&no_ownership))
+    let known = interfaces.iter().map(|(interface, input)| {
+        (&*input.desired.groups, ownership.get(interface).unwrap_or(&no_ownership))
     });
     // The hello thread may not have noticed yet that an interface is gone.
-    let gone = ownership.iter().filter(|(link, _)| !interfaces.contains_key(*link));
+    let gone = ownership.iter().filter(|(interface, _)| !interfaces.contains_key(*interface));
     let gone = gone.map(|(_, ownership)| (&no_groups, ownership));
     Arc::new(NodeGroups::from_interfaces(known.chain(gone)))
 }
 
-// Converts between Leases of the API and what the Lease sync needs of them.
-
 /// Extracts the relevant fields of a Lease.
 fn snapshot(lease: &Lease) -> LeaseSnapshot {
     let annotations = lease.metadata.annotations.as_ref();
-    let text = |key: &str| annotations.and_then(|it| it.get(key)).cloned();
+    let text = |key: &str| annotations.and_then(|annotations| annotations.get(key)).cloned();
     let (renewed, renewed_annotation) = (renew_time(lease), text(RENEWED));
     LeaseSnapshot {
         record: lease_record(lease),
@@ -398,78 +394,7 @@ fn renew_time(lease: &Lease) -> Option<String> {
     Some(time.0.strftime("%Y-%m-%dT%H:%M:%S%.6fZ").to_string())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use announcer_core::model::hello::Epoch;
-    use k8s_openapi::api::coordination::v1::LeaseSpec;
-    use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-    use k8s_openapi::jiff::Timestamp;
-    use serde_json::{Value, json};
-
-    /// Configured annotations, one of which has a reserved name.
-    fn configured() -> BTreeMap<String, String> {
-        let pairs = [("example.com/rack", "7"), (EPOCH, "99"), (CONTROL_PLANE_ADDRESS, "x")];
-        pairs.map(|(key, text)| (key.to_owned(), text.to_owned())).into()
-    }
-
-    fn written() -> Lease {
-        let renew_time = Some(MicroTime(Timestamp::now()));
-        let holder_identity = Some("n1".to_owned());
-        let spec = LeaseSpec { renew_time, holder_identity, ..LeaseSpec::default() };
-        let lease = Lease { spec: Some(spec), ..Lease::default() };
-        with_annotations(lease, LeaseAnnotations::Epoch(Epoch(7)), &configured())
-    }
-
-    /// The Lease as the API server returns it, after `change`.
-    fn read_back(change: impl FnOnce(&mut Value)) -> LeaseSnapshot {
-        let mut object = serde_json::to_value(written()).unwrap();
-        change(&mut object);
-        snapshot(&serde_json::from_value(object).unwrap())
-    }
-
-    #[test]
-    fn our_own_lease_is_recognised() {
-        let snapshot = read_back(|_| {});
-        assert!(snapshot.sends_hellos);
-        assert_eq!(snapshot.epoch.as_deref(), Some("7"));
-        assert_eq!(snapshot.record.holder.as_deref(), Some("n1"));
-    }
-
-    #[test]
-    fn only_the_control_plane_lease_has_its_address_and_the_configured_annotations() {
-        let address = "192.0.2.40,2001:db8::40";
-        let note = LeaseAnnotations::ControlPlane { epoch: Epoch(8), address: address.to_owned() };
-        let lease = with_annotations(written(), note, &configured());
-        let snapshot = snapshot(&lease);
-        assert_eq!(
-            (snapshot.epoch.as_deref(), snapshot.address.as_deref()),
-            (Some("8"), Some(address))
-        );
-        assert!(snapshot.sends_hellos);
-        let annotations = lease.metadata.annotations.unwrap();
-        assert_eq!(annotations.get("example.com/rack").map(String::as_str), Some("7"));
-        let other = written().metadata.annotations.unwrap();
-        assert_eq!(other.keys().collect::<Vec<_>>(), [EPOCH, RENEWED]);
-    }
-
-    #[test]
-    fn a_lease_renewed_without_our_annotations_is_of_a_node_without_hellos() {
-        let renewed = |object: &mut Value| {
-            object["spec"]["renewTime"] = json!("2026-05-01T10:00:00.000000Z");
-        };
-        assert!(!read_back(renewed).sends_hellos);
-        let never = |object: &mut Value| {
-            object["metadata"] = json!({});
-            object["spec"]["renewTime"] = Value::Null;
-        };
-        assert!(!read_back(never).sends_hellos);
-    }
-}
-
-// Metrics of the Leases, with the names that kube-vip uses.
-
-/// Gauges and counters of the Lease sync.
+/// Metrics of the Leases, with the names that kube-vip uses.
 #[derive(Debug, Clone)]
 pub struct LeaseMetrics {
     node: String,
@@ -547,13 +472,13 @@ impl LeaseMetrics {
     }
 }
 
-// One watch on the Leases of other nodes and, while there may be any, those by which legacy kube-vip nodes elect owners of
-// Services.
-
 /// Capacity of the event queue; the watch waits while it is full.
 const LEASE_EVENT_QUEUE: usize = 256;
 
 /// A running watch; dropping it stops the watch.
+///
+/// One watch on the Leases of other nodes and, while there may be any, those by which legacy kube-vip nodes elect owners of
+/// Services.
 pub(crate) struct LeaseWatchTask {
     scope: WatchScope,
     events_rx: mpsc::Receiver<LeaseWatchEvent>,
@@ -613,4 +538,73 @@ async fn watch_leases(
         })
     };
     watch_objects(api, selector, to_snapshot, to_event, events_tx).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use announcer_core::model::hello::Epoch;
+    use k8s_openapi::api::coordination::v1::LeaseSpec;
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+    use k8s_openapi::jiff::Timestamp;
+    use serde_json::{Value, json};
+
+    /// Configured annotations, one of which has a reserved name.
+    fn configured() -> BTreeMap<String, String> {
+        let pairs = [("example.com/rack", "7"), (EPOCH, "99"), (CONTROL_PLANE_ADDRESS, "x")];
+        pairs.map(|(key, text)| (key.to_owned(), text.to_owned())).into()
+    }
+
+    fn written() -> Lease {
+        let renew_time = Some(MicroTime(Timestamp::now()));
+        let holder_identity = Some("n1".to_owned());
+        let spec = LeaseSpec { renew_time, holder_identity, ..LeaseSpec::default() };
+        let lease = Lease { spec: Some(spec), ..Lease::default() };
+        with_annotations(lease, LeaseAnnotations::Epoch(Epoch(7)), &configured())
+    }
+
+    /// The Lease as the API server returns it, after `change`.
+    fn read_back(change: impl FnOnce(&mut Value)) -> LeaseSnapshot {
+        let mut object = serde_json::to_value(written()).unwrap();
+        change(&mut object);
+        snapshot(&serde_json::from_value(object).unwrap())
+    }
+
+    #[test]
+    fn own_lease_is_recognized() {
+        let snapshot = read_back(|_| {});
+        assert!(snapshot.sends_hellos);
+        assert_eq!(snapshot.epoch.as_deref(), Some("7"));
+        assert_eq!(snapshot.record.holder.as_deref(), Some("n1"));
+    }
+
+    #[test]
+    fn only_control_plane_lease_has_address_and_annotations() {
+        let address = "192.0.2.40,2001:db8::40";
+        let note = LeaseAnnotations::ControlPlane { epoch: Epoch(8), address: address.to_owned() };
+        let lease = with_annotations(written(), note, &configured());
+        let snapshot = snapshot(&lease);
+        assert_eq!(
+            (snapshot.epoch.as_deref(), snapshot.address.as_deref()),
+            (Some("8"), Some(address))
+        );
+        assert!(snapshot.sends_hellos);
+        let annotations = lease.metadata.annotations.unwrap();
+        assert_eq!(annotations.get("example.com/rack").map(String::as_str), Some("7"));
+        let other = written().metadata.annotations.unwrap();
+        assert_eq!(other.keys().collect::<Vec<_>>(), [EPOCH, RENEWED]);
+    }
+
+    #[test]
+    fn lease_renewed_without_our_annotations_means_no_hellos() {
+        let renewed = |object: &mut Value| {
+            object["spec"]["renewTime"] = json!("2026-05-01T10:00:00.000000Z");
+        };
+        assert!(!read_back(renewed).sends_hellos);
+        let never = |object: &mut Value| {
+            object["metadata"] = json!({});
+            object["spec"]["renewTime"] = Value::Null;
+        };
+        assert!(!read_back(never).sends_hellos);
+    }
 }

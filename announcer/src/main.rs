@@ -47,7 +47,7 @@ async fn run_command() -> ExitCode {
         Some(Action::Diagnose) => {
             let (arguments, has_c) = standalone::start_arguments(rest);
             // For manager, -c is the name of a ConfigMap.
-            let is_file = |it: ConfigFile| it.text.is_ok() || it.path.contains('/');
+            let is_file = |file: ConfigFile| file.text.is_ok() || file.path.contains('/');
             let is_start = has_c && ConfigFile::load(&arguments, &[]).is_some_and(is_file);
             let arguments = if is_start { &arguments } else { rest };
             let env =

@@ -151,22 +151,22 @@ impl PortFilterManager {
     ) {
         let mut wanted: BTreeMap<InterfaceName, AllowedPorts> = BTreeMap::new();
         let nothing_to_filter = port_rules.open_ports.is_empty() && self.installed.is_empty();
-        for (link, vip) in vips.filter(|_| !nothing_to_filter) {
+        for (interface, vip) in vips.filter(|_| !nothing_to_filter) {
             let allowed_ports = match port_rules.open_ports.get(&vip) {
                 Some(OpenPorts::All) => None,
                 Some(OpenPorts::Only(allowed_ports)) => Some(allowed_ports),
-                None => self.installed.get(link).and_then(|filter| filter.rules.get(&vip.ip())),
+                None => self.installed.get(interface).and_then(|filter| filter.rules.get(&vip.ip())),
             };
             if let Some(allowed_ports) = allowed_ports {
-                let rules = wanted.entry(link.clone()).or_default();
+                let rules = wanted.entry(interface.clone()).or_default();
                 rules.insert(vip.ip(), Arc::clone(allowed_ports));
             }
         }
-        let unused = self.installed.extract_if(.., |link, _| !wanted.contains_key(link));
+        let unused = self.installed.extract_if(.., |interface, _| !wanted.contains_key(interface));
         unused.for_each(|(_, filter)| uninstall(filter));
         self.all_installed = true;
-        for (link, rules) in wanted {
-            self.install(link, rules);
+        for (interface, rules) in wanted {
+            self.install(interface, rules);
         }
         if !std::mem::replace(&mut self.cleaned_up, true) {
             self.tables.remove_stale(self.installed.keys());
@@ -174,19 +174,19 @@ impl PortFilterManager {
     }
 
     /// A failed change is retried with every change and every second.
-    fn install(&mut self, link: InterfaceName, rules: AllowedPorts) {
-        if self.installed.get(&link).is_some_and(|filter| filter.rules == rules)
+    fn install(&mut self, interface: InterfaceName, rules: AllowedPorts) {
+        if self.installed.get(&interface).is_some_and(|filter| filter.rules == rules)
             || !kernel_features::has(KernelFeature::PortFilter)
         {
             return;
         }
         let installed = self.tables.install(
-            &link.0,
+            &interface.0,
             |name| PortFilter::install(name, rules),
             |error, cause| tracing::error!(%error, cause, "failed to install port filter"),
         );
         self.all_installed &= installed.is_some();
-        self.installed.extend(installed.map(|filter| (link, filter)));
+        self.installed.extend(installed.map(|filter| (interface, filter)));
     }
 
     /// Checks all port filters. Returns whether all are installed; [`PortFilterManager::sync`] installs missing ones
@@ -198,20 +198,20 @@ impl PortFilterManager {
     }
 
     /// Forgets an interface that is gone; its port filter went with it.
-    pub(crate) fn forget_interface(&mut self, link: &InterfaceName) {
-        self.installed.remove(link);
+    pub(crate) fn forget_interface(&mut self, interface: &InterfaceName) {
+        self.installed.remove(interface);
     }
 
     /// Removes all port filters, also those of a previous process. Only those on `restarting` interfaces stay for as long as
     /// the kernel may have addresses there.
     pub(crate) fn uninstall_all(&mut self, restarting: &BTreeSet<InterfaceName>) {
         let mut left = Vec::new();
-        for (link, filter) in std::mem::take(&mut self.installed) {
-            if !restarting.contains(&link) {
+        for (interface, filter) in std::mem::take(&mut self.installed) {
+            if !restarting.contains(&interface) {
                 uninstall(filter);
                 continue;
             }
-            left.push(link);
+            left.push(interface);
             let (name, rules) = (filter.table.name().clone(), filter.rules);
             if let Err(error) =
                 PortFilter::install_for(Some(Lifetime::FENCE_ENTRY_TIMEOUT), name, rules)

@@ -46,7 +46,7 @@ async fn run(
     let mut drivers: BTreeMap<LinkKey, Driver> = BTreeMap::new();
     let mut reported = Outcomes::new();
     loop {
-        let next_timeout = drivers.values().filter_map(|it| it.client.next_timeout()).min();
+        let next_timeout = drivers.values().filter_map(|driver| driver.client.next_timeout()).min();
         let has_changed = tokio::select! {
             // A VIP that has moved must not be used for one more request.
             biased;
@@ -64,7 +64,7 @@ async fn run(
             let outputs = driver.client.handle_timeout(clock.now());
             driver.execute(outputs);
         }
-        let outcomes: Outcomes = drivers.values().flat_map(|it| it.client.outcomes()).collect();
+        let outcomes: Outcomes = drivers.values().flat_map(|driver| driver.client.outcomes()).collect();
         if outcomes != reported {
             log_changes(&reported, &outcomes);
             reported.clone_from(&outcomes);
@@ -102,7 +102,7 @@ impl Driver {
 async fn handle_next_reply(drivers: &mut BTreeMap<LinkKey, Driver>, clock: Clock) {
     std::future::poll_fn(|context| {
         for driver in drivers.values_mut() {
-            if let Some(Poll::Ready(reply)) = driver.open.as_mut().map(|it| it.poll_unpin(context))
+            if let Some(Poll::Ready(reply)) = driver.open.as_mut().map(|exchange| exchange.poll_unpin(context))
             {
                 driver.open = None;
                 driver.handle_input(clock.now(), Input::Replied(reply));
@@ -136,7 +136,7 @@ fn apply(
             drivers.remove(&(name, family));
             continue;
         };
-        let link = link(network, &name, family);
+        let link = gateway_and_subnets(network, &name, family);
         let new =
             || Driver { client: Client::default(), exchange: Exchange::new(family), open: None };
         let driver = drivers.entry((name, family)).or_insert_with(new);
@@ -145,17 +145,17 @@ fn apply(
     }
 }
 
-fn link(network: &HostNetwork, interface: &InterfaceName, family: Family) -> Link {
+fn gateway_and_subnets(network: &HostNetwork, interface: &InterfaceName, family: Family) -> Link {
     let addresses =
-        network.addresses().iter().filter(|it| !it.is_host_prefix() && it.interface == *interface);
+        network.addresses().iter().filter(|address| !address.is_host_prefix() && address.interface == *interface);
     Link {
         gateway: network.gateways(interface).into_iter().find(|ip| Family::of(*ip) == family),
-        subnets: addresses.filter_map(|it| IpNet::new(it.ip, it.prefix_len).ok()).collect(),
+        subnets: addresses.filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok()).collect(),
     }
 }
 
 fn log_changes(before: &Outcomes, after: &Outcomes) {
-    for (port, outcome) in after.iter().filter(|(key, it)| before.get(key) != Some(it)) {
+    for (port, outcome) in after.iter().filter(|(key, outcome)| before.get(key) != Some(outcome)) {
         match *outcome {
             Outcome { problem: Some(error), .. } => {
                 tracing::warn!(%port, %error, "port mapping request failed")

@@ -182,7 +182,7 @@ impl RaftTask {
                 biased;
                 Ok(()) = self.channels.ownership_rx.changed() => {
                     let ownership = Arc::clone(&self.channels.ownership_rx.borrow_and_update());
-                    let owned = ownership.values().flat_map(|it| &it.groups);
+                    let owned = ownership.values().flat_map(|owned| &owned.groups);
                     let owned = owned.map(|(id, group)| (*id, group.epoch)).collect();
                     self.sync.handle_input(self.clock.now(), Input::OwnershipChanged(owned))
                 }
@@ -219,7 +219,7 @@ impl RaftTask {
 
     fn publish_status(&mut self, member: &Member, records: &OwnerRecords) {
         let (leader, term) = member.leader_and_term();
-        let leader = leader.map(|it| it.id.0.clone());
+        let leader = leader.map(|peer| peer.id.0.clone());
         if leader != self.leader {
             match &leader {
                 Some(leader) => tracing::info!(leader, term, "raft leader elected"),
@@ -234,7 +234,7 @@ impl RaftTask {
         let status = RaftStatus {
             leader,
             term,
-            recorded_owner: records.latest().filter(|it| !it.released).map(|it| it.node.0.clone()),
+            recorded_owner: records.latest().filter(|record| !record.released).map(|record| record.node.0.clone()),
             encrypted: self.encryption.is_some(),
             peers: member.peers().map(ToString::to_string).collect(),
             problems: self.problems.current(),

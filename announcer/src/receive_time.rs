@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wall_clock_timestamp_becomes_a_monotonic_time() {
+    fn wall_clock_timestamp_becomes_monotonic_time() {
         let (now, wall) = (Time::at(Duration::from_secs(10)), Duration::from_secs(1_000_000));
         let at = |timestamp| monotonic_time(now, wall, timestamp).since_start();
         assert_eq!(at(Some(wall - Duration::from_millis(30))), Duration::from_millis(9_970));

@@ -129,8 +129,8 @@ impl Reloader {
         let (path, mut parsed) = (&file.path, self.parse(file));
         // Check referenced files, too, so that a reload rejects what the next start would reject.
         parsed.load_files();
-        let checked = parsed.daemon_config.map_err(|it| it.0).and_then(|new| {
-            conflict(&self.config_tx.borrow(), &new).map_or(Ok(new), |it| Err(vec![it]))
+        let checked = parsed.daemon_config.map_err(|errors| errors.0).and_then(|new| {
+            rejection_reason(&self.config_tx.borrow(), &new).map_or(Ok(new), |error| Err(vec![error]))
         });
         self.metrics.is_faulty.set(checked.is_err().into());
         let new = match checked {
@@ -149,12 +149,12 @@ impl Reloader {
             }
         };
         for warning in
-            new.warnings.iter().filter(|it| !self.config_tx.borrow().warnings.contains(it))
+            new.warnings.iter().filter(|warning| !self.config_tx.borrow().warnings.contains(warning))
         {
             shared::log::warn_unlimited(warning);
         }
         let later =
-            needing_restart(&at_start.options, &parsed.options, new.mode.standalone().is_some())
+            keys_needing_restart(&at_start.options, &parsed.options, new.mode.standalone().is_some())
                 .join(", ");
         if !later.is_empty() {
             tracing::warn!(
@@ -172,8 +172,8 @@ impl Reloader {
 }
 
 /// Returns why the running process cannot change from `old` to `new`.
-fn conflict(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
-    let interface = |it: &DaemonConfig| it.config.control_plane.as_ref()?.interface.clone();
+fn rejection_reason(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
+    let interface = |config: &DaemonConfig| config.config.control_plane.as_ref()?.interface.clone();
     if old.mode.standalone().is_some() != new.mode.standalone().is_some() {
         Some("a change between a cluster and peers needs a restart".to_owned())
     } else if old.config.node != new.config.node {
@@ -182,23 +182,23 @@ fn conflict(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
             old.config.node, new.config.node
         ))
     } else {
-        let changed = interface(new).filter(|it| Some(it) != interface(old).as_ref());
-        let missing = changed.filter(|it| nix::net::if_::if_nametoindex(it.0.as_str()).is_err());
-        missing.map(|it| format!("interface: this host has no interface {:?}", it.0))
+        let changed = interface(new).filter(|name| Some(name) != interface(old).as_ref());
+        let missing = changed.filter(|name| nix::net::if_::if_nametoindex(name.0.as_str()).is_err());
+        missing.map(|name| format!("interface: this host has no interface {:?}", name.0))
     }
 }
 
 /// Returns the keys that differ from those at the start and cannot be changed while the process runs.
-fn needing_restart(
+fn keys_needing_restart(
     at_start: &ParsedSettings,
     now: &ParsedSettings,
     is_standalone: bool,
 ) -> Vec<&'static str> {
-    let is_reloadable = |it: &Setting| {
-        RELOADABLE.contains(it) || is_standalone && RELOADABLE_STANDALONE.contains(it)
+    let is_reloadable = |setting: &Setting| {
+        RELOADABLE.contains(setting) || is_standalone && RELOADABLE_STANDALONE.contains(setting)
     };
     let changed = all_options()
         .into_iter()
-        .filter(|it| !is_reloadable(it) && at_start.text(it) != now.text(it));
-    changed.map(|it| it.key()).collect()
+        .filter(|setting| !is_reloadable(setting) && at_start.text(setting) != now.text(setting));
+    changed.map(|setting| setting.key()).collect()
 }

@@ -120,9 +120,6 @@ pub async fn run_route_sync(
     }
 }
 
-// Reports when the routing table has to be compared again: a route of ours was removed, or an interface has changed,
-// which adds and removes routes silently.
-
 const LOAD_HALF: u16 = 0x28;
 const LOAD_OCTET: u16 = 0x30;
 const JUMP_IF_EQUAL: u16 = 0x15;
@@ -134,6 +131,9 @@ const PROTOCOL_OFFSET: u32 = 21;
 const RECEIVE_BUFFER_LEN: usize = 32 << 10;
 
 /// A netlink socket that receives changes.
+///
+/// Reports when the routing table has to be compared again: a route of ours was removed, or an interface has changed,
+/// which adds and removes routes silently.
 pub(crate) struct RouteEvents {
     socket: TokioSocket,
     buffer: Vec<u8>,
@@ -144,7 +144,7 @@ impl RouteEvents {
     fn subscribe(protocol: u8) -> io::Result<Self> {
         let mut socket = TokioSocket::new(NETLINK_ROUTE)?;
         // Bound last, so that no message is queued that has not passed the filter.
-        SockRef::from(socket.socket_ref()).attach_filter(&filter(protocol))?;
+        SockRef::from(socket.socket_ref()).attach_filter(&bpf_program(protocol))?;
         let groups =
             group_mask(&[libc::RTNLGRP_LINK, libc::RTNLGRP_IPV4_ROUTE, libc::RTNLGRP_IPV6_ROUTE]);
         socket.socket_mut().bind(&SocketAddr::new(0, groups))?;
@@ -164,7 +164,7 @@ impl RouteEvents {
 }
 
 /// A classic BPF program. It drops new routes, because most of them are our own.
-fn filter(protocol: u8) -> [SockFilter; 7] {
+fn bpf_program(protocol: u8) -> [SockFilter; 7] {
     // The program loads numbers in network byte order; these are in that of the host.
     let message_type = |number: u16| u32::from(number.to_be());
     [
@@ -178,8 +178,6 @@ fn filter(protocol: u8) -> [SockFilter; 7] {
     ]
 }
 
-// Compares the routing table with the wanted routes, and changes it.
-
 /// Requests that are sent before the first response is read; limits memory, not speed.
 const MAX_PENDING_REQUESTS: usize = 1_024;
 /// Errors that are logged per comparison.
@@ -190,7 +188,7 @@ const MAX_LOGGED_ERRORS: usize = 5;
 struct KernelRoute {
     prefix: IpNet,
     kind: RouteType,
-    link: Option<u32>,
+    interface_index: Option<u32>,
 }
 
 /// Synchronises one routing table.
@@ -217,15 +215,15 @@ impl RouteSync {
 
     /// Adds missing routes and removes unwanted ones. Returns whether the table is correct.
     async fn sync(&mut self, wanted_routes: &WantedRoutes) -> bool {
-        let wanted_route: BTreeSet<_> =
-            wanted_routes.vips.iter().map(|(vip, link)| self.wanted_route(*vip, *link)).collect();
+        let wanted: BTreeSet<_> =
+            wanted_routes.vips.iter().map(|(vip, interface_index)| self.wanted_route(*vip, *interface_index)).collect();
         let mut current_errors = BTreeSet::new();
-        match self.present().await {
+        match self.list_routes().await {
             Ok(present) => {
-                self.ever_wanted.extend(&wanted_route);
-                wanted_route.iter().for_each(|route| self.readd_detector.forget(route));
-                let unwanted = self.unwanted(&present, &wanted_route, wanted_routes.complete);
-                let adds = wanted_route.iter().filter(|route| !present.contains_key(route));
+                self.ever_wanted.extend(&wanted);
+                wanted.iter().for_each(|route| self.readd_detector.forget(route));
+                let unwanted = self.routes_to_remove(&present, &wanted, wanted_routes.complete);
+                let adds = wanted.iter().filter(|route| !present.contains_key(route));
                 let adds: Vec<_> = adds.map(|route| self.new_route_message(route)).collect();
                 // Removed first, because the kernel has one route per prefix, not one per interface.
                 let remaining = self.remove(unwanted.values().cloned().collect()).await;
@@ -247,14 +245,14 @@ impl RouteSync {
 
 impl RouteSync {
     /// Returns those of the routes in the table that have to be removed.
-    fn unwanted(
+    fn routes_to_remove(
         &mut self,
         present: &BTreeMap<KernelRoute, RouteMessage>,
-        wanted_route: &BTreeSet<KernelRoute>,
+        wanted: &BTreeSet<KernelRoute>,
         complete: bool,
     ) -> BTreeMap<KernelRoute, RouteMessage> {
         let is_unwanted = |route: &KernelRoute| {
-            !wanted_route.contains(route)
+            !wanted.contains(route)
                 && complete
                 && (self.table.clean_up || self.ever_wanted.contains(route))
         };
@@ -276,13 +274,13 @@ impl RouteSync {
         to_remove
     }
 
-    fn wanted_route(&self, vip: Vip, link: u32) -> KernelRoute {
+    fn wanted_route(&self, vip: Vip, interface_index: u32) -> KernelRoute {
         let kind = self.table.route_type;
-        KernelRoute { prefix: vip.ip().into(), kind, link: kind.has_interface().then_some(link) }
+        KernelRoute { prefix: vip.ip().into(), kind, interface_index: kind.has_interface().then_some(interface_index) }
     }
 
     /// Returns all our routes in the table, each with the message of the kernel.
-    async fn present(&self) -> io::Result<BTreeMap<KernelRoute, RouteMessage>> {
+    async fn list_routes(&self) -> io::Result<BTreeMap<KernelRoute, RouteMessage>> {
         let mut present = BTreeMap::new();
         for family in [AddressFamily::Inet, AddressFamily::Inet6] {
             let mut dump_request = RouteMessage::default();
@@ -294,7 +292,7 @@ impl RouteSync {
             match listed.try_collect::<Vec<_>>().await {
                 Ok(messages) => {
                     let ours = messages.into_iter();
-                    present.extend(ours.filter_map(|it| Some((self.decode_route(&it)?, it))));
+                    present.extend(ours.filter_map(|message| Some((self.decode_route(&message)?, message))));
                 }
                 // An empty table does not exist.
                 Err(error) if error.raw_os_error() == Some(libc::ENOENT) => {}
@@ -307,7 +305,7 @@ impl RouteSync {
     /// Decodes a message of the kernel; `None` if it is not about a route of ours.
     fn decode_route(&self, message: &RouteMessage) -> Option<KernelRoute> {
         let header = &message.header;
-        let (mut table, mut link) = (u32::from(header.table), None);
+        let (mut table, mut interface_index) = (u32::from(header.table), None);
         let mut address: IpAddr = match header.address_family {
             AddressFamily::Inet => Ipv4Addr::UNSPECIFIED.into(),
             AddressFamily::Inet6 => Ipv6Addr::UNSPECIFIED.into(),
@@ -316,7 +314,7 @@ impl RouteSync {
         for attribute in &message.attributes {
             match attribute {
                 RouteAttribute::Table(id) => table = *id,
-                RouteAttribute::Oif(index) => link = Some(*index),
+                RouteAttribute::Oif(index) => interface_index = Some(*index),
                 RouteAttribute::Destination(RouteAddress::Inet(ip)) => address = (*ip).into(),
                 RouteAttribute::Destination(RouteAddress::Inet6(ip)) => address = (*ip).into(),
                 _ => {}
@@ -326,13 +324,13 @@ impl RouteSync {
         let prefix = IpNet::new(address, header.destination_prefix_length).ok()?;
         let kind = RouteType(header.kind.into());
         // For routes that drop packets, IPv6 reports the loopback interface.
-        let link = link.filter(|_| kind.has_interface());
-        is_ours.then_some(KernelRoute { prefix, kind, link })
+        let interface_index = interface_index.filter(|_| kind.has_interface());
+        is_ours.then_some(KernelRoute { prefix, kind, interface_index })
     }
 
     /// Builds the message that adds `route`.
     fn new_route_message(&self, route: &KernelRoute) -> RouteMessage {
-        let KernelRoute { prefix, kind, link } = route;
+        let KernelRoute { prefix, kind, interface_index } = route;
         let mut message = match prefix {
             IpNet::V4(prefix) => RouteMessageBuilder::<Ipv4Addr>::new()
                 .destination_prefix(prefix.network(), prefix.prefix_len())
@@ -348,7 +346,7 @@ impl RouteSync {
             message.header.scope = RouteScope::Host;
         }
         message.attributes.push(RouteAttribute::Table(self.table.id));
-        message.attributes.extend(link.map(RouteAttribute::Oif));
+        message.attributes.extend(interface_index.map(RouteAttribute::Oif));
         message
     }
 
@@ -395,9 +393,9 @@ fn route_error_hint(error: &io::Error) -> &'static str {
     }
 }
 
-// Detects another process that adds routes with our protocol number: both would remove each other's routes forever.
-
 /// Routes that were removed because they are not wanted, with the time.
+///
+/// Detects another process that adds routes with our protocol number: both would remove each other's routes forever.
 #[derive(Debug)]
 pub(crate) struct ReaddDetector<R> {
     removed: BTreeMap<R, Instant>,
@@ -438,7 +436,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_readded_route_is_kept_for_a_minute() {
+    fn readded_route_is_kept_for_a_minute() {
         let started = Instant::now();
         let after = |seconds| started + Duration::from_secs(seconds);
         let mut detector = ReaddDetector::new();

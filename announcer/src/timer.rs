@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_timer_expires_when_set_and_can_be_set_again() {
+    async fn timer_expires_and_can_be_set_again() {
         let clock = Clock::start();
         let mut timer = OneShotTimer::new(clock).unwrap();
         for _ in 0..3 {
@@ -96,14 +96,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_past_time_expires_at_once() {
+    async fn past_time_expires_at_once() {
         let mut timer = OneShotTimer::new(Clock::start()).unwrap();
         timer.set(Time::START).unwrap();
         timer.expired().await;
     }
 
     #[tokio::test]
-    async fn a_later_set_replaces_the_earlier_one() {
+    async fn later_set_replaces_earlier_one() {
         let clock = Clock::start();
         let mut timer = OneShotTimer::new(clock).unwrap();
         let soon = clock.now() + Duration::from_millis(20);

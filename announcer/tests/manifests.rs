@@ -21,7 +21,7 @@ fn cases() -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_command_prints_the_golden_manifest_or_error() {
+fn commands_print_golden_manifest_or_error() {
     let update = std::env::var_os("UPDATE").is_some();
     let cases = cases();
     assert!(cases.len() > 20, "{} cases", cases.len());
@@ -47,7 +47,7 @@ fn every_command_prints_the_golden_manifest_or_error() {
 
 #[test]
 fn every_manifest_can_be_read() {
-    for path in cases().iter().filter(|path| path.extension().is_some_and(|it| it == "yaml")) {
+    for path in cases().iter().filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
         let text = fs::read_to_string(path).unwrap();
         let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
         for object in objects {
@@ -69,7 +69,7 @@ fn objects(text: &str) -> BTreeMap<[String; 3], Value> {
 }
 
 #[test]
-fn services_and_the_control_plane_have_objects_of_their_own() {
+fn services_and_control_plane_have_separate_objects() {
     let control_plane = ["rbac-control-plane", "daemonset-control-plane"];
     let control_plane =
         control_plane.map(|name| fs::read_to_string(format!("{CASES}/{name}.yaml")).unwrap());
@@ -83,7 +83,7 @@ fn services_and_the_control_plane_have_objects_of_their_own() {
 }
 
 #[test]
-fn the_script_for_k3s_prints_what_the_program_prints() {
+fn k3s_script_prints_same_as_program() {
     let (address, interface) = ("192.0.2.10", "ens192");
     let output = std::process::Command::new("sh")
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/../manifests/k3s.sh"))

@@ -52,7 +52,7 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     let cloud_client = config
         .metal
         .as_ref()
-        .map(|it| CloudClient::new(it.key.clone(), metrics.cloud_requests.clone()));
+        .map(|metal| CloudClient::new(metal.key.clone(), metrics.cloud_requests.clone()));
     let cloud_client = cloud_client.transpose().map_err(anyhow::Error::msg)?;
     let context = TermContext { client, cloud_client, clock, recorder, metrics, ready_tx };
     let mut all_writes_confirmed = true;
@@ -94,11 +94,11 @@ fn start_election(
 ) -> (watch::Receiver<Leadership>, AbortOnDrop<()>) {
     match &config.lease {
         Some((key, settings)) => {
-            let (powerless_tx, powerless_rx) = watch::channel(false);
-            let rights = original_provider::check_rights(client.clone(), powerless_tx);
+            let (original_lacks_rbac_tx, original_lacks_rbac_rx) = watch::channel(false);
+            let rights = original_provider::check_rights(client.clone(), original_lacks_rbac_tx);
             let (election, leadership_rx) =
                 LeaderElection::new(client, key.clone(), settings.clone(), clock);
-            let election = election.deposing(original_provider::may_depose(powerless_rx));
+            let election = election.deposing(original_provider::may_depose(original_lacks_rbac_rx));
             let election = async move {
                 let _rights = AbortOnDrop::spawn("rights of the original", rights);
                 election.run(resign_rx).await;

@@ -43,8 +43,6 @@ pub fn help() -> String {
     format!("{intro}{}\n{}", command_list(), help_table(SETTINGS))
 }
 
-// Parsing of the arguments of a command.
-
 /// A command and its flags.
 #[derive(Debug)]
 pub struct Command {
@@ -96,7 +94,7 @@ impl Command {
         format!("kube-vip-cloud-provider {name}: {about}\n\n{notes}\n\n{flags}")
     }
 
-    /// Parses the arguments and the environment. `own` reads the flags of this command and builds the result.
+    /// Parses the arguments and the environment. `parse_own_flags` reads the flags of this command and builds the result.
     fn parse<T>(
         &self,
         arguments: &[String],

@@ -135,7 +135,7 @@ struct Term<'a> {
     ipam: IpamState,
     metal: Option<MetalDriver>,
     writes: PatchQueue<AddressPatch>,
-    notices: EventDeduplicator,
+    service_events: EventDeduplicator,
     /// Whether the ConfigMap with the address pools does not exist, which is logged once.
     config_map_missing: bool,
     invalid_pools: LogOnce<String>,
@@ -168,7 +168,7 @@ impl<'a> Term<'a> {
             config_map_missing: false,
             invalid_pools: LogOnce::new(),
             writes: PatchQueue::new(writer),
-            notices: EventDeduplicator::new(context.recorder.clone()),
+            service_events: EventDeduplicator::new(context.recorder.clone()),
             unqueued: BTreeMap::new(),
         }
     }
@@ -227,7 +227,7 @@ impl<'a> Term<'a> {
         let warning = AllocationWarning::of_service(plan, &key);
         let event =
             warning.as_ref().map(|warning| warning.warning_event(&key, self.ipam.uid(&key)));
-        if self.notices.set(&key, event)
+        if self.service_events.set(&key, event)
             && let Some(AllocationWarning::Refused(refusal)) = warning
         {
             self.context.metrics.count_refusal(refusal.reason);
@@ -283,7 +283,7 @@ impl<'a> Term<'a> {
             WriteResult::Rejected(error) => {
                 metrics.write_errors.inc();
                 let event = change.rejection_event(service, error);
-                self.notices.set(service, Some(event));
+                self.service_events.set(service, Some(event));
             }
             WriteResult::Failed(error) => {
                 metrics.write_errors.inc();
@@ -293,8 +293,6 @@ impl<'a> Term<'a> {
         self.queue_patches();
     }
 }
-
-// Turns the plan into patches of Services and Kubernetes Events.
 
 /// A planned write of a Service, as a patch for the API server.
 #[derive(Debug, Clone)]
@@ -370,7 +368,7 @@ impl Display for AddressPatch {
             (Edit::Set(addresses), _) => write!(f, "assigned {addresses}"),
             (Edit::Remove, _) => f.write_str("removed address"),
             (Edit::Keep, None) if self.write.fence != Edit::Keep => f.write_str("fencing update"),
-            (Edit::Keep, Some(list)) if !list.iter().any(|it| it == CLEANUP_FINALIZER) => {
+            (Edit::Keep, Some(list)) if !list.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER) => {
                 f.write_str("removed finalizer")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),
@@ -465,8 +463,6 @@ impl AllocationWarning {
         }
     }
 }
-
-// Watches of the Services and of the ConfigMap with the address pools.
 
 /// Watches all Services, of any type: one that stops being a load balancer has to lose its address.
 pub async fn watch_services(client: Client, events_tx: mpsc::Sender<Event>) {

@@ -87,30 +87,31 @@ impl MetalDriver {
             self.open = Some(send.boxed());
         }
         self.reservations.take_reports().into_iter().for_each(log);
-        metrics.set_reservations(self.reservations.counts());
+        let (all, unused) = self.reservations.counts();
+        metrics.set_reservations(all, unused);
     }
 }
 
 fn log(report: Report) {
     let address =
-        |reservation: &Reservation| reservation.block.map(|it| tracing::field::display(it.addr()));
+        |reservation: &Reservation| reservation.block.map(|block| tracing::field::display(block.addr()));
     match report {
-        Report::Reserved(service, it) => {
-            tracing::info!(%service, address = address(&it), id = it.id, "reserved an address")
+        Report::Reserved(service, reservation) => {
+            tracing::info!(%service, address = address(&reservation), id = reservation.id, "reserved an address")
         }
-        Report::Released(it) => {
-            tracing::info!(address = address(&it), id = it.id, "released a reservation")
+        Report::Released(reservation) => {
+            tracing::info!(address = address(&reservation), id = reservation.id, "released a reservation")
         }
-        Report::Unused(it, true) => {
+        Report::Unused(reservation, true) => {
             tracing::warn!(
-                address = address(&it),
-                id = it.id,
+                address = address(&reservation),
+                id = reservation.id,
                 "reservation belongs to no Service, releasing it in 30 s"
             );
         }
-        Report::Unused(it, false) => tracing::warn!(
-            address = address(&it),
-            id = it.id,
+        Report::Unused(reservation, false) => tracing::warn!(
+            address = address(&reservation),
+            id = reservation.id,
             "reservation belongs to no Service and costs money; delete it, or set --free-unused-reservations"
         ),
         Report::Audited(reservations, unused) => {

@@ -138,21 +138,21 @@ impl Metrics {
     }
 
     /// Sets the numbers of all reservations and of the unused ones.
-    pub fn set_reservations(&self, (all, unused): (usize, usize)) {
+    pub fn set_reservations(&self, all: usize, unused: usize) {
         self.reservations.set(i64::try_from(all).unwrap_or(i64::MAX));
         self.unused_reservations.set(i64::try_from(unused).unwrap_or(i64::MAX));
     }
 
     /// Clears the gauges of pools, reservations and waiting Services: only the leader knows their values.
     pub fn clear_pools(&self) {
-        self.set_reservations((0, 0));
+        self.set_reservations(0, 0);
         self.pool_gauges.set(Vec::new(), std::collections::BTreeMap::new());
     }
 }
 
-// Gauges of pool usage and of Services that wait for an address. They are updated together, and only by the leader.
-
 /// Exports the latest values. Clones share them.
+///
+/// Gauges of pool usage and of Services that wait for an address. They are updated together, and only by the leader.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PoolCollector {
     values: Arc<RwLock<PoolGaugeValues>>,

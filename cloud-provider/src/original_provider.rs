@@ -17,8 +17,8 @@ use tokio::time::sleep;
 /// Pause before the API server is asked again after an error.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Sets `powerless_tx` if the ServiceAccount may not update Services, as the original provider does.
-pub(crate) async fn check_rights(client: Client, powerless_tx: watch::Sender<bool>) {
+/// Sets `original_lacks_rbac_tx` if the ServiceAccount may not update Services, as the original provider does.
+pub(crate) async fn check_rights(client: Client, original_lacks_rbac_tx: watch::Sender<bool>) {
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client);
     let attributes = ResourceAttributes {
         resource: Some("services".to_owned()),
@@ -34,7 +34,7 @@ pub(crate) async fn check_rights(client: Client, powerless_tx: watch::Sender<boo
         match reviews.create(&PostParams::default(), &review).await {
             Ok(answer) => {
                 let is_allowed = answer.status.is_none_or(|status| status.allowed);
-                powerless_tx.send_replace(!is_allowed);
+                original_lacks_rbac_tx.send_replace(!is_allowed);
                 return;
             }
             Err(_) => sleep(RETRY_DELAY).await,
@@ -42,14 +42,14 @@ pub(crate) async fn check_rights(client: Client, powerless_tx: watch::Sender<boo
     }
 }
 
-/// Returns whether the Lease may be taken from `holder`, for
+/// Returns the function that says whether the Lease may be taken from its holder, for
 /// [`LeaderElection::deposing`](shared::leader_election::LeaderElection::deposing). Logs what is left to do.
 pub(crate) fn may_depose(
-    powerless_rx: watch::Receiver<bool>,
+    original_lacks_rbac_rx: watch::Receiver<bool>,
 ) -> impl Fn(&str) -> bool + Send + Sync {
     let logged = Once::new();
     move |holder| {
-        let may_depose = *powerless_rx.borrow() && is_original(holder);
+        let may_depose = *original_lacks_rbac_rx.borrow() && is_original(holder);
         if may_depose {
             logged.call_once(|| {
                 tracing::warn!(
@@ -67,7 +67,7 @@ pub(crate) fn may_depose(
 fn is_original(holder: &str) -> bool {
     let Some((_, suffix)) = holder.rsplit_once('_') else { return false };
     let lengths = suffix.split('-').map(str::len);
-    lengths.eq([8, 4, 4, 4, 12]) && suffix.bytes().all(|it| it == b'-' || it.is_ascii_hexdigit())
+    lengths.eq([8, 4, 4, 4, 12]) && suffix.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
     const ORIGINAL: &str = "kube-vip-cloud-provider-5d4f_0e4a1f0c-9a55-4c5a-8d1e-2f6f4c1f9b10";
 
     #[test]
-    fn an_original_provider_is_known_by_its_identity() {
+    fn original_provider_is_recognized_by_identity() {
         assert!(is_original(ORIGINAL));
         let others =
             [unique_name("host").as_str(), "host", "", "host_0e4a1f0c-9a55"].map(is_original);
@@ -95,13 +95,13 @@ mod tests {
     /// Returns the holder of the Lease after the first write, if there is one within a second.
     async fn taken_by(may_update: bool) -> Option<Value> {
         let (client, mut server) = mock_client();
-        let (powerless_tx, powerless_rx) = watch::channel(false);
+        let (original_lacks_rbac_tx, original_lacks_rbac_rx) = watch::channel(false);
         let answer = async {
             let request = server.next_request().await;
             assert_eq!(request.body["spec"]["resourceAttributes"]["verb"], "update");
             request.respond(201, &json!({"spec": {}, "status": {"allowed": may_update}}));
         };
-        tokio::join!(check_rights(client.clone(), powerless_tx), answer);
+        tokio::join!(check_rights(client.clone(), original_lacks_rbac_tx), answer);
         let settings = LeaseSettings {
             identity: "ours".to_owned(),
             duration: Duration::from_secs(15),
@@ -111,7 +111,7 @@ mod tests {
         let key = ObjectKey::new("kube-system", "kube-vip-cloud-controller");
         let (election, _leadership_rx) = LeaderElection::new(client, key, settings, Clock::start());
         let (_shutdown_tx, shutdown_rx) = watch::channel(false);
-        let election = election.deposing(may_depose(powerless_rx)).run(shutdown_rx);
+        let election = election.deposing(may_depose(original_lacks_rbac_rx)).run(shutdown_rx);
         let _election = AbortOnDrop::spawn("election of the original", election);
         let spec = json!({"holderIdentity": ORIGINAL, "leaseDurationSeconds": 15});
         let lease = json!({"metadata": {"name": "x", "resourceVersion": "7"}, "spec": spec});
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_provider_without_rights_is_deposed_and_one_that_works_is_not() {
+    async fn original_provider_is_deposed_only_without_rights() {
         assert_eq!(taken_by(false).await, Some(json!("ours")));
         assert_eq!(taken_by(true).await, None);
     }

@@ -107,7 +107,7 @@ async fn watch_control_plane_endpoint(client: Client, observations_tx: mpsc::Sen
     );
 }
 
-/// Watches the objects that `selected` selects. `slim` returns the owner of an object and its addresses; `reserver`
+/// Watches the objects that `selected` selects. `extract` returns the owner of an object and its addresses; `reserver`
 /// returns the owner that has none any more when the object with this key is deleted.
 async fn watch_source<K>(
     source: Source,
@@ -152,8 +152,6 @@ pub(crate) fn control_plane_addresses(object: Lease) -> Option<(Reserver, BTreeS
     Some((Reserver::ControlPlaneVip, reserved_addresses::control_plane_vips(&object)))
 }
 
-// The addresses of kubeadm's `controlPlaneEndpoint`. A host name is resolved once, with retries until that succeeds.
-
 /// Timeout of one DNS lookup.
 const DNS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a failed DNS lookup is repeated.
@@ -161,6 +159,8 @@ const DNS_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Sends the addresses of the endpoint whenever the ConfigMap changes. After an error, such as a name that cannot be
 /// resolved, the previous addresses stay reserved.
+///
+/// The addresses of kubeadm's `controlPlaneEndpoint`. A host name is resolved once, with retries until that succeeds.
 async fn watch_endpoint_addresses(
     mut watch_events_rx: mpsc::Receiver<WatchUpdate<ControlPlaneEndpoint>>,
     observations_tx: mpsc::Sender<Observation>,
@@ -239,8 +239,6 @@ pub(crate) async fn endpoint_addresses(
         }
     }
 }
-
-// Collects the reserved addresses of all sources, and forwards only changes.
 
 /// How long to wait for a source that sends nothing, after another source has sent something.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -34,7 +34,7 @@ fn assert_table_in_page(page: &str, name: &str, settings: &[Setting]) {
 }
 
 #[test]
-fn the_documentation_lists_every_setting_with_its_default() {
+fn documentation_lists_every_setting_with_its_default() {
     assert_table_in_page("reference/cloud-provider.md", "cloud provider settings", SETTINGS);
     // Not in parallel: both tables are on one page.
     assert_table_in_page("reference/cli.md", "pools flags", pools::COMMAND.settings);
@@ -42,7 +42,7 @@ fn the_documentation_lists_every_setting_with_its_default() {
 }
 
 #[test]
-fn the_documentation_lists_every_finding_with_its_severity() {
+fn documentation_lists_every_finding_with_its_severity() {
     let text = std::fs::read_to_string(format!("{ROOT}/docs/reference/cli.md")).unwrap();
     let rows: Vec<_> =
         text.lines().skip_while(|line| !line.starts_with("| finding |")).skip(2).collect();

@@ -10,15 +10,15 @@ use std::collections::BTreeMap;
 fn registry() -> Registry {
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
-    let mut world = IpamState::new(None);
+    let mut state = IpamState::new(None);
     let pools = BTreeMap::from([("cidr-global".to_owned(), "192.0.2.0/24".to_owned())]);
-    world.apply(Event::PoolsChanged(Some(pools)));
-    metrics.update_pools(&world);
+    state.apply(Event::PoolsChanged(Some(pools)));
+    metrics.update_pools(&state);
     registry
 }
 
 #[test]
-fn the_documentation_lists_exactly_what_is_counted() {
+fn documentation_lists_exactly_the_exported_metrics() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     let text = std::fs::read_to_string(path).unwrap();
     let (begin, end) =

@@ -78,8 +78,6 @@ pub fn unique_name(host: &str) -> String {
     format!("{host}_{random:016x}")
 }
 
-// Output formats of commands: `-o text` and `-o json`.
-
 /// Output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OutputFormat {
@@ -112,8 +110,6 @@ pub fn to_json(value: &impl Serialize) -> String {
     let text = serde_json::to_string_pretty(value);
     text.map_or_else(|error| error.to_string(), |text| text + "\n")
 }
-
-// Text tables in the style of kubectl.
 
 /// Number of spaces between two columns.
 const COLUMN_SPACING: usize = 3;
@@ -181,7 +177,7 @@ a
     }
 
     #[test]
-    fn a_cell_is_one_short_line() {
+    fn cell_is_limited_to_one_short_line() {
         let rows =
             [["a\nb\u{1b}".to_owned(), "1".to_owned()], ["x".repeat(250_000), "2".to_owned()]];
         let table = format_table(["NAME", "SIZE"], &rows);
@@ -190,7 +186,7 @@ a
     }
 
     #[test]
-    fn lengths_of_time_have_their_two_largest_units() {
+    fn durations_show_their_two_largest_units() {
         let each = [
             (0.0004, "0ms"),
             (0.75, "750ms"),

@@ -45,7 +45,7 @@ mod tests {
     use tokio::time::timeout;
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_deadline_ends_the_sleep() {
+    async fn sleep_ends_only_with_a_deadline() {
         let start = Instant::now();
         sleep_until(Some(start + Duration::from_secs(3))).await;
         assert_eq!(start.elapsed(), Duration::from_secs(3));

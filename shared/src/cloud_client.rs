@@ -218,7 +218,7 @@ impl CloudClient {
 /// Follows a redirect only to the same scheme, host and port, because it is sent with the secrets again.
 fn follow_within_origin(attempt: Attempt<'_>) -> Action {
     let is_same =
-        attempt.previous().first().is_some_and(|it| it.origin() == attempt.url().origin());
+        attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
     if !is_same {
         attempt.stop()
     } else if attempt.previous().len() > MAX_REDIRECTS {
@@ -236,7 +236,7 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     // Times in the headers are by the server's clock, which may differ from that of this host.
     let now =
-        header(headers, "date").and_then(|it| httpdate::parse_http_date(it).ok()).unwrap_or(now);
+        header(headers, "date").and_then(|date| httpdate::parse_http_date(date).ok()).unwrap_or(now);
     let until = |time: SystemTime| time.duration_since(now).unwrap_or_default();
     let seconds = |text: &str| text.parse().ok().map(Duration::from_secs);
     let asked = header(headers, "retry-after")
@@ -248,7 +248,7 @@ fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
 
 /// Returns the innermost error; the outer ones only name layers of the client.
 fn root_cause(error: &(dyn Error + 'static)) -> String {
-    std::iter::successors(Some(error), |it| (*it).source()).last().unwrap_or(error).to_string()
+    std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error).to_string()
 }
 
 #[cfg(test)]

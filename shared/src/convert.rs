@@ -59,10 +59,10 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let conditions = status.conditions.iter().flatten().flat_map(serde_json::to_value).collect();
     let annotations = metadata.annotations.unwrap_or_default();
     let labels = metadata.labels.unwrap_or_default();
-    let entries = status.load_balancer.and_then(|it| it.ingress).unwrap_or_default();
-    let has_vip = entries.iter().any(|it| it.ip_mode.as_deref() == Some("VIP"));
+    let entries = status.load_balancer.and_then(|balancer| balancer.ingress).unwrap_or_default();
+    let has_vip = entries.iter().any(|entry| entry.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
-        entries.iter().partition(|it| has_vip && it.ip_mode.as_deref() == Some("Proxy"));
+        entries.iter().partition(|entry| has_vip && entry.ip_mode.as_deref() == Some("Proxy"));
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -102,15 +102,15 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
             .ports
             .unwrap_or_default()
             .iter()
-            .filter_map(|it| parse_port(it.protocol.as_deref(), it.port))
+            .filter_map(|port| parse_port(port.protocol.as_deref(), port.port))
             .collect(),
         // Collecting into a box first avoids unused capacity in the `Vec`, which nearly all Services would
         // keep.
         ingress: own.into_iter().filter_map(parse_ingress).collect::<Box<_>>().into_vec(),
         proxy_ingress: proxies.into_iter().filter_map(parse_ingress).collect(),
-        lacks_ip_mode: entries.iter().any(|it| it.ip.is_some() && it.ip_mode.is_none()),
+        lacks_ip_mode: entries.iter().any(|entry| entry.ip.is_some() && entry.ip_mode.is_none()),
         deleting: metadata.deletion_timestamp.is_some(),
-        created: metadata.creation_timestamp.map_or(0, |it| it.0.as_second()),
+        created: metadata.creation_timestamp.map_or(0, |time| time.0.as_second()),
         conditions: StatusConditions::parse(conditions).map(Box::new),
         exceeded_limit: exceeded_limit.map(String::into_boxed_str),
     }
@@ -178,7 +178,7 @@ fn parse_ingress(entry: &core::LoadBalancerIngress) -> Option<Ingress> {
             .ports
             .iter()
             .flatten()
-            .filter_map(|it| parse_port(Some(&it.protocol), it.port))
+            .filter_map(|port| parse_port(Some(&port.protocol), port.port))
             .collect(),
     })
 }
@@ -189,7 +189,7 @@ pub fn api_server_addresses(object: &discovery::EndpointSlice) -> Option<Vec<Soc
     let labels = object.metadata.labels.as_ref()?;
     let is_api_server_slice = object.metadata.namespace.as_deref() == Some("default")
         && labels.get("kubernetes.io/service-name").is_some_and(|name| name == "kubernetes");
-    let server_port = object.ports.iter().flatten().find_map(|it| it.port)?;
+    let server_port = object.ports.iter().flatten().find_map(|port| port.port)?;
     let server_port = u16::try_from(server_port).ok().filter(|_| is_api_server_slice)?;
     let addresses = object.endpoints.iter().flat_map(|endpoint| &endpoint.addresses);
     Some(
@@ -210,8 +210,8 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
         let Some(node) = &endpoint.node_name else { continue };
         let conditions = endpoint.conditions.as_ref();
         // discovery.k8s.io/v1: an absent `serving` defaults to `ready`, and an absent `ready` to true.
-        let ready = conditions.and_then(|it| it.ready);
-        let serving = conditions.and_then(|it| it.serving).or(ready).unwrap_or(true);
+        let ready = conditions.and_then(|conditions| conditions.ready);
+        let serving = conditions.and_then(|conditions| conditions.serving).or(ready).unwrap_or(true);
         serving_on.extend(serving.then_some(node));
         ready_on.extend(ready.unwrap_or(true).then_some(node));
     }
@@ -225,9 +225,7 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
     })
 }
 
-// Converts Nodes. Parses only the fields in use, because the list of images is most of the object.
-
-/// The fields of a Node in use.
+/// The fields of a Node in use. Only these are parsed, because the list of images is most of the object.
 #[derive(Debug, Clone, Default, Deserialize)]
 pub struct NodeObject {
     /// Object metadata without `managedFields`.
@@ -276,13 +274,13 @@ impl NodeObject {
     /// Returns `spec.providerID`, if it is set.
     #[must_use]
     pub fn provider_id(&self) -> Option<&str> {
-        Some(self.spec.provider_id.as_str()).filter(|it| !it.is_empty())
+        Some(self.spec.provider_id.as_str()).filter(|id| !id.is_empty())
     }
 
     /// Returns the addresses of the type `kind` in its status, such as `InternalIP`.
     pub fn addresses(&self, kind: &str) -> impl Iterator<Item = IpAddr> {
-        let listed = self.status.addresses.iter().filter(move |it| it.kind == kind);
-        listed.flat_map(|it| it.address.parse())
+        let listed = self.status.addresses.iter().filter(move |address| address.kind == kind);
+        listed.flat_map(|address| address.address.parse())
     }
 }
 
@@ -322,7 +320,7 @@ pub fn convert_node(object: NodeObject) -> Node {
     let labels = object.metadata.labels.unwrap_or_default();
     let is_ours = |label: &str| {
         label == HAS_IP_LABEL
-            || label.split_once('/').is_some_and(|(it, _)| it == SERVICE_PROVIDED_LABEL)
+            || label.split_once('/').is_some_and(|(prefix, _)| prefix == SERVICE_PROVIDED_LABEL)
     };
     Node {
         addresses,
@@ -335,14 +333,14 @@ pub fn convert_node(object: NodeObject) -> Node {
 /// Health from conditions, labels and cordon. A missing condition has no effect; `Unknown` means that the
 /// kubelet has stopped reporting.
 fn node_health(object: &NodeObject) -> NodeHealth {
-    let condition = |kind: &str| object.status.conditions.iter().find(|it| it.kind == kind);
-    let ready = condition("Ready").is_none_or(|it| it.status == "True");
-    let unreachable = condition("NetworkUnavailable").is_some_and(|it| it.status == "True");
+    let condition = |kind: &str| object.status.conditions.iter().find(|condition| condition.kind == kind);
+    let ready = condition("Ready").is_none_or(|condition| condition.status == "True");
+    let unreachable = condition("NetworkUnavailable").is_some_and(|condition| condition.status == "True");
     let labels = object.metadata.labels.as_ref();
     if !ready || unreachable {
         NodeHealth::FAILING
     } else if object.spec.unschedulable
-        || labels.is_some_and(|it| it.contains_key(EXCLUDE_NODE_LABEL))
+        || labels.is_some_and(|labels| labels.contains_key(EXCLUDE_NODE_LABEL))
     {
         NodeHealth::EXCLUDED
     } else {

@@ -198,8 +198,6 @@ impl SharedEventQueue {
     }
 }
 
-// Bounded queue of Events: warnings first, and only the latest Event per subject.
-
 /// Maximum number of queued Events per severity.
 const EVENT_QUEUE_CAPACITY: usize = 1024;
 
@@ -214,6 +212,8 @@ pub(crate) struct QueuedEvent {
 }
 
 /// Event queue. All operations take O(log n).
+///
+/// Bounded queue of Events: warnings first, and only the latest Event per subject.
 #[derive(Debug)]
 pub(crate) struct EventQueue {
     events: BTreeMap<Subject, (DueKey, QueuedEvent)>,
@@ -254,11 +254,11 @@ impl EventQueue {
     }
 
     fn enqueue(&mut self, queued: QueuedEvent, due: Instant) -> Result<(), EventQueueFull> {
-        let queue_for = self.queue_for(queued.request.severity);
-        if queue_for.len() >= EVENT_QUEUE_CAPACITY {
+        let queue = self.queue_for(queued.request.severity);
+        if queue.len() >= EVENT_QUEUE_CAPACITY {
             return Err(EventQueueFull);
         }
-        let queue_key = queue_for.insert(due, queued.request.subject.clone());
+        let queue_key = queue.insert(due, queued.request.subject.clone());
         self.events.insert(queued.request.subject.clone(), (queue_key, queued));
         Ok(())
     }
@@ -281,8 +281,6 @@ impl EventQueue {
         }
     }
 }
-
-// Task that writes queued Events at a limited rate, with retries.
 
 /// Interval between Events: at most 50 per second.
 const EVENT_INTERVAL: Duration = Duration::from_millis(20);
@@ -464,9 +462,9 @@ fn object_reference(subject: &Subject) -> ObjectReference {
     }
 }
 
-// Reports a problem of a Service once: when it starts or changes, not while it persists.
-
 /// Records Events on Services and skips those already reported. All operations take O(log n).
+///
+/// Reports a problem of a Service once: when it starts or changes, not while it persists.
 pub struct EventDeduplicator {
     recorder: EventRecorder,
     /// Hash of the last Event per Service; the texts would need more memory than the Services themselves.

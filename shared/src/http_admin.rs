@@ -90,7 +90,7 @@ pub async fn serve_probes(address: SocketAddr, handlers: Handlers) {
 
 /// Serves health checks only when `registry` is `None`.
 async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handlers: Handlers) {
-    let is_bound = listener.local_addr().is_ok_and(|it| !it.ip().is_unspecified());
+    let is_bound = listener.local_addr().is_ok_and(|local| !local.ip().is_unspecified());
     let mut connections: Vec<(Client, AbortOnDrop<()>)> = Vec::new();
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
@@ -98,7 +98,7 @@ async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handle
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let Ok(local) = stream.local_addr().map(|it| it.ip().to_canonical()) else { continue };
+        let Ok(local) = stream.local_addr().map(|local| local.ip().to_canonical()) else { continue };
         connections.retain(|(_, task)| !task.is_finished());
         if connections.len() >= MAX_CONNECTIONS {
             let clients: Vec<Client> = connections.iter().map(|(client, _)| *client).collect();
@@ -131,7 +131,7 @@ fn index_to_close(clients: &[Client]) -> usize {
     let ranked = clients
         .iter()
         .enumerate()
-        .min_by_key(|(_, it)| (std::cmp::Reverse(count(it)), it.is_local));
+        .min_by_key(|(_, client)| (std::cmp::Reverse(count(client)), client.is_local));
     ranked.map_or(0, |(index, _)| index)
 }
 
@@ -236,8 +236,6 @@ fn build_response(
         .insert("content-type", hyper::header::HeaderValue::from_static(content_type));
     response
 }
-
-// Client for the admin server of another process on this host.
 
 /// Time limit for the complete response.
 const HTTP_GET_TIMEOUT: Duration = Duration::from_secs(3);

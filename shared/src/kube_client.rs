@@ -155,8 +155,6 @@ pub fn pod_namespace() -> Option<String> {
     Some(text.trim().to_owned()).filter(|namespace| !namespace.is_empty())
 }
 
-// Selects the source of credentials: service account or kubeconfig.
-
 /// Administrator kubeconfig files of kubeadm; the second has all rights before any RBAC rule exists.
 const ADMIN_CONF: &str = "admin.conf";
 const SUPER_ADMIN_CONF: &str = "super-admin.conf";
@@ -268,7 +266,7 @@ fn select_with_account(
     account: Option<(String, String)>,
 ) -> Result<CredentialSource, ConnectError> {
     let existing = |path: &PathBuf| existing_or_fallback(path, account.as_ref());
-    let has_admin_conf = options.defaults.iter().any(|it| it.ends_with(ADMIN_CONF) && it.exists());
+    let has_admin_conf = options.defaults.iter().any(|path| path.ends_with(ADMIN_CONF) && path.exists());
     let service_account = account.clone().filter(|_| !has_admin_conf);
     let explicit_file = options.explicit.clone().map(CredentialSource::Kubeconfig);
     explicit_file
@@ -310,8 +308,6 @@ fn searched_files(options: &KubeClientOptions) -> String {
     let names: Vec<_> = all.map(|path| path.display().to_string()).collect();
     names.join(", ")
 }
-
-// Options of the Kubernetes client: kubeconfig files and API server addresses.
 
 /// Kubeconfig files to use. If a preferred or default file is named `admin.conf` and is missing or its
 /// credentials are rejected, `super-admin.conf` next to it is used instead: since Kubernetes 1.29 `admin.conf`
@@ -363,7 +359,7 @@ impl FromStr for ServerAddress {
         let is_http = matches!(url.scheme_str(), Some("http" | "https"));
         let host = url.host().unwrap_or_default();
         // Reject user information in the URL: it would have no effect and appear in logs.
-        let port = url.authority().and_then(|it| it.as_str().strip_prefix(host));
+        let port = url.authority().and_then(|authority| authority.as_str().strip_prefix(host));
         let port =
             port.filter(|_| !host.is_empty()).is_some_and(|port| match port.strip_prefix(':') {
                 Some(port) => port.parse::<u16>().is_ok(),
@@ -373,8 +369,6 @@ impl FromStr for ServerAddress {
         if is_http && port && is_base_url { Ok(Self(url)) } else { Err(invalid()) }
     }
 }
-
-// Detects changed files.
 
 /// Metadata of files at the time they were read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -407,10 +401,10 @@ impl FileStamps {
 }
 
 fn read_stamp(path: &PathBuf) -> Option<FileStamp> {
-    let stamp = |it: Metadata| FileStamp {
-        modified: (it.mtime(), it.mtime_nsec()),
-        size: it.size(),
-        inode: it.ino(),
+    let stamp = |metadata: Metadata| FileStamp {
+        modified: (metadata.mtime(), metadata.mtime_nsec()),
+        size: metadata.size(),
+        inode: metadata.ino(),
     };
     std::fs::metadata(path).ok().map(stamp)
 }

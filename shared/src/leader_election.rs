@@ -186,7 +186,7 @@ impl LeaderElection {
         match response {
             LeaseResponse::Read(lease) => {
                 let mut record = lease_record(&lease);
-                let other = record.holder.clone().filter(|it| *it != self.builder.name);
+                let other = record.holder.clone().filter(|holder| *holder != self.builder.name);
                 for holder in self.other_holder.update(other) {
                     tracing::info!(lease = %self.key, holder, "another process holds the Lease, waiting");
                 }
@@ -224,9 +224,9 @@ async fn response_or_pending(
     }
 }
 
-// Reads and writes Leases, always with a time limit.
-
 /// Client for Leases. Its methods return requests in progress; dropping one stops waiting for the response.
+///
+/// Reads and writes Leases, always with a time limit.
 #[derive(Clone)]
 pub struct LeaseClient {
     client: kube::Client,

@@ -105,16 +105,14 @@ pub fn warn_unlimited(warning: &str) {
     tracing::warn!(target: SUMMARY_TARGET, "{warning}");
 }
 
-// Rate limit for log lines: at most [`MAX_LINES_PER_CALL_SITE`] a second per call site, none of them twice. The number of
-// suppressed lines is logged a second later. Debug lines are not limited.
-
 /// Maximum number of lines per call site in [`RATE_LIMIT_WINDOW`].
 const MAX_LINES_PER_CALL_SITE: usize = 5;
 const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(1);
 /// Target of the lines that are not limited, such as those about suppressed messages.
 const SUMMARY_TARGET: &str = "left_out";
 
-/// Layer that suppresses log lines over the limit.
+/// Rate limit for log lines: at most `MAX_LINES_PER_CALL_SITE` a second per call site, none of them twice. The number of
+/// suppressed lines is logged a second later. Debug lines are not limited.
 pub(crate) struct RateLimitLayer {
     clock: Clock,
     call_sites: Arc<Mutex<CallSites>>,
@@ -253,6 +251,9 @@ impl CallSites {
 }
 
 #[cfg(test)]
+pub(crate) mod capture;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::log::capture::CapturedLog;
@@ -262,7 +263,7 @@ mod tests {
     use tracing::subscriber::Interest;
 
     #[test]
-    fn a_filter_selects_by_level_module_span_and_field() {
+    fn filter_selects_by_level_module_span_and_field() {
         let text = "WARN, announcer::bgp=debug,kube_client=off, [peer{asn=65001}]=trace,";
         let filter = parse_filter(text).unwrap().unwrap();
         tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
@@ -278,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_filter_is_none_and_a_misspelt_one_an_error() {
+    fn empty_filter_is_none_and_invalid_filter_is_an_error() {
         assert!(parse_filter(" , ").unwrap().is_none());
         assert!(parse_filter("announcer=loud").is_err());
         for level in [LogLevel::Debug, LogLevel::Info, LogLevel::Warn, LogLevel::Error] {
@@ -311,7 +312,7 @@ mod tests {
     static OTHER_CALL_SITE: TestCallSite = TestCallSite(1);
 
     #[test]
-    fn a_thousand_lines_of_one_place_are_five_and_a_number() {
+    fn call_site_is_limited_to_five_lines_and_a_count() {
         let (call_site, other) = (Identifier(&CALL_SITE), Identifier(&OTHER_CALL_SITE));
         let mut call_sites = CallSites::default();
         let allows = |call_sites: &mut CallSites, number: u64| {
@@ -333,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn no_line_is_written_twice_within_a_second() {
+    fn repeated_line_is_suppressed_for_a_second() {
         let call_site = Identifier(&CALL_SITE);
         let mut call_sites = CallSites::default();
         let mut allows = |millis, message: &str| {
@@ -347,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_limited_and_lines_for_debugging_are_not() {
+    fn rate_limit_applies_to_output_except_debug_lines() {
         let limit = RateLimitLayer::start().unwrap();
         let log = CapturedLog::capture_with_rate_limit(limit);
         for number in 0..100 {
@@ -357,6 +358,3 @@ mod tests {
         assert_eq!((log.count("many"), log.count("the same")), (5, 100));
     }
 }
-
-#[cfg(test)]
-pub(crate) mod capture;

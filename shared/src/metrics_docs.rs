@@ -26,11 +26,11 @@ fn format_metrics_table(exposition: &str) -> String {
             _ => name.to_owned(),
         };
         let samples = exposition.lines().filter(|line| line.starts_with(name));
-        let label_names: BTreeSet<_> =
+        let labels: BTreeSet<_> =
             samples.flat_map(label_names).filter(|label| *label != "le").collect();
-        let label_names: Vec<_> = label_names.iter().map(|label| format!("`{label}`")).collect();
+        let labels: Vec<_> = labels.iter().map(|label| format!("`{label}`")).collect();
         let help = helps.get(name).map_or("", |help| help.trim_end_matches('.'));
-        format!("| `{sample_name}` | {kind} | {} | {help} |\n", label_names.join(", "))
+        format!("| `{sample_name}` | {kind} | {} | {help} |\n", labels.join(", "))
     });
     let lines: String = lines.collect::<BTreeSet<_>>().into_iter().collect();
     format!("| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n{lines}")

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_followed_closely_at_first_and_seldom_later() {
+    fn retries_are_frequent_at_first_and_rare_later() {
         for status in [None, Some(&error(500)), Some(&error(503))] {
             let delays = delays(status, u16::MAX, Duration::from_mins(5));
             assert_eq!(delays[..5], [100, 200, 400, 800, 800]);
@@ -193,23 +193,23 @@ mod tests {
     }
 
     #[test]
-    fn an_overloaded_server_is_spared_at_once() {
+    fn overloaded_server_gets_backoff_from_first_retry() {
         let delays = delays(Some(&error(429)), u16::MAX, Duration::from_mins(2));
         assert_eq!(delays[..6], [999, 1999, 3999, 7999, 15_999, 19_999]);
     }
 
     #[test]
-    fn no_retry_comes_before_the_server_allows_it() {
+    fn retry_waits_for_retry_after() {
         let text = b"Too many requests, please try again later.\n";
         let status = with_retry_after(text, 429, 7);
         assert_eq!(status.message, "Too many requests, please try again later.");
-        assert!(delays(Some(&status), 0, Duration::from_mins(5)).iter().all(|it| *it == 7000));
+        assert!(delays(Some(&status), 0, Duration::from_mins(5)).iter().all(|delay| *delay == 7000));
         let long = with_retry_after(text, 503, u32::MAX);
         assert_eq!(retry_after(&long), Some(MAX_RETRY_AFTER));
     }
 
     #[test]
-    fn the_error_of_the_server_is_kept() {
+    fn server_error_is_preserved() {
         let body = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "code": 503,
             "reason": "ServiceUnavailable", "message": "starting", "details": {"kind": "nodes"},
@@ -218,7 +218,7 @@ mod tests {
         assert_eq!((status.message.as_str(), status.code), ("starting", 503));
         assert_eq!(status.reason, "ServiceUnavailable");
         assert_eq!(
-            status.details.map(|it| (it.kind, it.retry_after_seconds)),
+            status.details.map(|details| (details.kind, details.retry_after_seconds)),
             Some(("nodes".to_owned(), 5))
         );
         for odd in [&b"[1]"[..], b"\xff", b"", b"null", b"{}"] {

@@ -135,8 +135,6 @@ impl MockRequest {
     }
 }
 
-// Fake API server on a local port that can succeed, fail, hang, stop and return.
-
 /// Time limit for the next request, longer than all delays and timeouts of the programs.
 const FAKE_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -155,6 +153,8 @@ pub struct ReceivedRequest {
 pub type Behaviour = Arc<dyn Fn(&ReceivedRequest) -> Option<u16> + Send + Sync>;
 
 /// The server. It stops shortly after it is dropped.
+///
+/// Fake API server on a local port that can succeed, fail, hang, stop and return.
 pub struct FakeHttpServer {
     /// Listening address.
     pub address: SocketAddr,
@@ -200,8 +200,8 @@ impl FakeHttpServer {
 
     /// Waits for the next request.
     pub async fn next_request(&mut self) -> ReceivedRequest {
-        let next_request = timeout(FAKE_REQUEST_TIMEOUT, self.requests_rx.recv()).await;
-        next_request.expect("no request has arrived").expect("the server is dead")
+        let request = timeout(FAKE_REQUEST_TIMEOUT, self.requests_rx.recv()).await;
+        request.expect("no request has arrived").expect("the server is dead")
     }
 
     /// All requests received since the last call.
@@ -238,7 +238,7 @@ async fn serve_connection(
     let service = service_fn(|request: Request<Incoming>| {
         let (mut behaviour_rx, requests_tx) = (behaviour_rx.clone(), requests_tx.clone());
         async move {
-            let header = request.headers().get(AUTHORIZATION).and_then(|it| it.to_str().ok());
+            let header = request.headers().get(AUTHORIZATION).and_then(|value| value.to_str().ok());
             let token = header.unwrap_or_default().trim_start_matches("Bearer ").to_owned();
             let received = ReceivedRequest { connection, uri: request.uri().to_string(), token };
             // The test may have dropped the server handle.

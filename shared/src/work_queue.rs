@@ -185,18 +185,18 @@ fn retry_delay(result: &WriteResult, failures: u32, random: u16) -> Duration {
     }
 }
 
-// Order of writes: at most one in progress per key, and a delay after each failure.
-//
-// ```text
-//             set                start_next            response: accepted
-//   (nothing) --> Due at a time -----------> InProgress -----------------> Done
-//                      ^                         |
-//                      +-------------------------+ response: failed, or another change is desired now
-// ```
-//
-// All operations take O(log n).
-
 /// Desired changes and the state of each.
+///
+/// Order of writes: at most one in progress per key, and a delay after each failure.
+///
+/// ```text
+///             set                start_next            response: accepted
+///   (nothing) --> Due at a time -----------> InProgress -----------------> Done
+///                      ^                         |
+///                      +-------------------------+ response: failed, or another change is desired now
+/// ```
+///
+/// All operations take O(log n).
 #[derive(Debug)]
 pub(crate) struct RetryQueue<K, C> {
     entries: BTreeMap<K, QueueEntry<C>>,
@@ -334,8 +334,6 @@ impl<K: Ord + Clone, C: Clone + PartialEq> RetryQueue<K, C> {
         self.unsent.len()
     }
 }
-
-// Queue ordered by due time, first in, first out for equal times.
 
 /// Key of an item in a [`DueQueue`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

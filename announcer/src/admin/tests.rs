@@ -25,7 +25,7 @@ fn sender(node: &str) -> Sender {
     Sender { node: NodeName(node.to_owned()), instance: "svc".to_owned() }
 }
 
-fn link() -> InterfaceName {
+fn interface() -> InterfaceName {
     InterfaceName("eth0".to_owned())
 }
 
@@ -90,12 +90,12 @@ fn reports() -> ElectionReports {
         ],
         groups: vec![theirs, unowned_group("vip:192.0.2.4"), ours],
     };
-    BTreeMap::from([(link(), report)])
+    BTreeMap::from([(interface(), report)])
 }
 
 fn installed() -> InstalledByInterface {
     let here = InstalledVips { vips: BTreeSet::from([vip(1)]), ..InstalledVips::default() };
-    InstalledByInterface::from([(link(), here)])
+    InstalledByInterface::from([(interface(), here)])
 }
 
 fn services() -> ServiceReport {
@@ -143,7 +143,7 @@ n3          eth0        1s ago       50ms       fit      1        no hellos
 #[test]
 fn text_output_has_a_line_for_each_vip_and_each_node() {
     let context = announcer_core::status::StatusContext {
-        installed_vips: installed().into_iter().map(|(link, here)| (link, here.vips)).collect(),
+        installed_vips: installed().into_iter().map(|(interface, here)| (interface, here.vips)).collect(),
         services: services(),
         notes: Vec::new(),
     };
@@ -158,7 +158,7 @@ fn text_output_has_a_line_for_each_vip_and_each_node() {
 }
 
 #[test]
-fn the_answer_of_an_older_process_is_read() {
+fn status_of_older_version_is_parsed() {
     let answer = r#"{"node": "n1", "instance": "svc", "links": [], "claims": [], "members": [], "notes": []}"#;
     let status: Status = serde_json::from_str(answer).unwrap();
     assert_eq!(status::render_status(&status), "No VIPs.\n");
@@ -191,7 +191,7 @@ fn controller_loop(reply_tx: oneshot::Sender<ServiceReport>) {
 }
 
 fn collector(
-    segment: mpsc::Sender<ElectionRequest>,
+    hello_requests_tx: mpsc::Sender<ElectionRequest>,
     services: mpsc::Sender<oneshot::Sender<ServiceReport>>,
 ) -> StatusCollector {
     let owned = OwnedGroup {
@@ -228,10 +228,10 @@ fn collector(
     StatusCollector {
         sender: sender("n1"),
         clock: Clock::start(),
-        hello_requests_tx: segment,
+        hello_requests_tx,
         service_requests_tx: services,
-        interfaces_rx: watch::channel(Arc::new(InterfaceInputs::from([(link(), facts)]))).1,
-        ownership_rx: watch::channel(Arc::new(OwnershipByInterface::from([(link(), ownership)]))).1,
+        interfaces_rx: watch::channel(Arc::new(InterfaceInputs::from([(interface(), facts)]))).1,
+        ownership_rx: watch::channel(Arc::new(OwnershipByInterface::from([(interface(), ownership)]))).1,
         installed_rx: watch::channel(Arc::new(installed())).1,
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),
@@ -246,11 +246,11 @@ async fn status(collector: &StatusCollector) -> Status {
 
 #[tokio::test]
 async fn status_combines_hello_thread_and_controller_loop() {
-    let (segment, _, _thread) = answer_requests(hello_thread);
+    let (hello_requests_tx, _, _thread) = answer_requests(hello_thread);
     let (services, _, _loop) = answer_requests(controller_loop);
-    let status = status(&collector(segment, services)).await;
+    let status = status(&collector(hello_requests_tx, services)).await;
     assert_eq!((status.node.as_str(), status.notes.len()), ("n1", 0));
-    let names: Vec<_> = status.claims.iter().map(|it| it.claim.as_str()).collect();
+    let names: Vec<_> = status.claims.iter().map(|group| group.claim.as_str()).collect();
     assert_eq!(names, ["lease:kube-system/plndr-svcs-lock", "vip:192.0.2.3", "vip:192.0.2.4"]);
     let first = &status.claims[0].addresses[0];
     assert_eq!(first.services, ["default/api", "default/web"]);
@@ -261,9 +261,9 @@ async fn status_combines_hello_thread_and_controller_loop() {
 
 #[tokio::test]
 async fn status_is_cached_for_concurrent_requests() {
-    let (segment, count_rx, _thread) = answer_requests(hello_thread);
+    let (hello_requests_tx, count_rx, _thread) = answer_requests(hello_thread);
     let (services, _, _loop) = answer_requests(controller_loop);
-    let collector = collector(segment, services);
+    let collector = collector(hello_requests_tx, services);
     let answers = futures::future::join_all((0..50).map(|_| collector.status())).await;
     assert!(answers.iter().all(Result::is_ok));
     assert!(*count_rx.borrow() <= 2, "asked {} times", *count_rx.borrow());
@@ -271,13 +271,13 @@ async fn status_is_cached_for_concurrent_requests() {
 
 #[tokio::test(start_paused = true)]
 async fn status_falls_back_to_own_groups_after_a_timeout() {
-    let (segment, _asks_rx) = mpsc::channel(1);
+    let (hello_requests_tx, _requests_rx) = mpsc::channel(1);
     let (services, _) = mpsc::channel(1);
-    let status = status(&collector(segment, services)).await;
+    let status = status(&collector(hello_requests_tx, services)).await;
     assert_eq!(status.notes.len(), 2, "{:?}", status.notes);
-    let claim = &status.claims[0];
-    assert_eq!((claim.owner.as_deref(), claim.ours, claim.epoch), (Some("n1"), true, 7));
-    assert_eq!(claim.why.as_deref(), Some("no owner"));
+    let group = &status.claims[0];
+    assert_eq!((group.owner.as_deref(), group.ours, group.epoch), (Some("n1"), true, 7));
+    assert_eq!(group.why.as_deref(), Some("no owner"));
 }
 
 /// Returns the metrics of single addresses after an update.
@@ -292,7 +292,7 @@ async fn address_metrics(mut collector: StatusCollector) -> Vec<String> {
 
 #[tokio::test]
 async fn addresses_are_counted_with_their_services() {
-    let (segment, _, _thread) = answer_requests(hello_thread);
+    let (hello_requests_tx, _, _thread) = answer_requests(hello_thread);
     let by_vip = BTreeMap::from([(
         vip(9),
         ["api", "web"].map(|name| ServiceKey::new("default", name)).into(),
@@ -301,7 +301,7 @@ async fn addresses_are_counted_with_their_services() {
         drop(reply_tx.send(ServiceReport { by_vip: by_vip.clone(), ..ServiceReport::default() }));
     };
     let (services, _, _loop) = answer_requests(answer);
-    let lines = address_metrics(collector(segment, services)).await;
+    let lines = address_metrics(collector(hello_requests_tx, services)).await;
     let [api, web] = lines.as_slice() else { panic!("{lines:?}") };
     for (line, name) in [(api, "api"), (web, "web")] {
         let series = format!(
@@ -313,9 +313,9 @@ async fn addresses_are_counted_with_their_services() {
 
 #[tokio::test(start_paused = true)]
 async fn metrics_do_not_wait_for_a_stuck_thread() {
-    let (segment, _asks_rx) = mpsc::channel(1);
+    let (hello_requests_tx, _requests_rx) = mpsc::channel(1);
     let (services, _) = mpsc::channel(1);
-    let lines = address_metrics(collector(segment, services)).await;
+    let lines = address_metrics(collector(hello_requests_tx, services)).await;
     assert_eq!(lines.len(), 1, "what this node owns is known without them: {lines:?}");
 }
 
@@ -350,11 +350,11 @@ fn heartbeat_without_a_beat_is_as_old_as_the_process() {
 #[tokio::test]
 async fn readiness_reports_what_is_missing() {
     let (not_ready_tx, not_ready_rx) = watch::channel(Some("a list is missing".to_owned()));
-    let (segment, services) = (mpsc::channel(1).0, mpsc::channel(1).0);
+    let (hello_requests_tx, services) = (mpsc::channel(1).0, mpsc::channel(1).0);
     let answers = http_handlers(
         Vec::new(),
         not_ready_rx,
-        collector(segment, services),
+        collector(hello_requests_tx, services),
         BTreeMap::new(),
         Arc::new(|_| true),
     );

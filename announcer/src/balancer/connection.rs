@@ -121,10 +121,10 @@ impl Connection {
             assignment.settings.proxy_protocol.map_or_else(Relay::default, |version| {
                 // Behind a redirect the socket has another port than the client has asked for.
                 let port = assignment.pool.frontend.port;
-                let asked = local_address(&client.socket).map(|it| SocketAddr::new(it.ip(), port));
+                let asked = local_address(&client.socket).map(|local| SocketAddr::new(local.ip(), port));
                 Relay::with_header(proxy_header(
                     version,
-                    asked.ok().map(|it| (assignment.client, it)),
+                    asked.ok().map(|destination| (assignment.client, destination)),
                 ))
             });
         let now = assignment.opened_at;
@@ -187,8 +187,8 @@ impl Connection {
         let Self { client, backend, to_backend, to_client, assignment, .. } = self;
         let (splice, metrics) = (assignment.settings.splice, &assignment.metrics);
         let before = [to_backend.progress, to_client.progress];
-        to_backend.run((client, backend), buffers, splice, &metrics.sent);
-        to_client.run((backend, client), buffers, splice, &metrics.received);
+        to_backend.run(client, backend, buffers, splice, &metrics.sent);
+        to_client.run(backend, client, buffers, splice, &metrics.received);
         let after = [to_backend.progress, to_client.progress];
         let is_over = |sender: &Endpoint, its_data: Progress, data_for_it: Progress| {
             its_data.has_ended() && (sender.has_failed() || data_for_it == Progress::Failed)
@@ -268,7 +268,7 @@ impl Connection {
 
     /// Returns the address of this host that the client has connected to.
     pub(super) fn local_ip(&self) -> Option<IpAddr> {
-        local_address(&self.client.socket).ok().map(|it| it.ip())
+        local_address(&self.client.socket).ok().map(|local| local.ip())
     }
 
     /// Lets the reset leave although this host has lost the address. Without it, a client that only waits would never learn

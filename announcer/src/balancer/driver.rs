@@ -132,7 +132,7 @@ impl Driver {
             tokio::select! {
                 Ok(()) = self.inputs.network_rx.changed() => {
                     let network = Arc::clone(&self.inputs.network_rx.borrow_and_update());
-                    self.local_addresses = network.addresses().iter().map(|it| it.ip).collect();
+                    self.local_addresses = network.addresses().iter().map(|address| address.ip).collect();
                     self.reset_connections_of_lost_vips().await?;
                 }
                 Ok(()) = self.inputs.settings_rx.changed() => {}
@@ -169,7 +169,7 @@ impl Driver {
     /// Takes the latest settings once all their names were looked up: which ports may be bound depends on the answers.
     fn adopt_settings(&mut self) {
         let names_of = |settings: &BalancerSettings| -> BTreeSet<String> {
-            let backends = settings.load_balancers.iter().flat_map(|it| it.backends.names());
+            let backends = settings.load_balancers.iter().flat_map(|config| config.backends.names());
             let peers = settings.peers.iter().filter(|_| !settings.load_balancers.is_empty());
             backends.chain(peers.filter_map(Host::name)).map(str::to_owned).collect()
         };
@@ -178,7 +178,7 @@ impl Driver {
         if names.iter().all(|name| self.resolved_rx.borrow().contains_key(name)) {
             if latest != self.settings {
                 self.ports_in_use
-                    .retain(|it| latest.load_balancers.iter().any(|lb| lb.frontend == *it));
+                    .retain(|frontend| latest.load_balancers.iter().any(|lb| lb.frontend == *frontend));
             }
             self.settings = latest;
         }
@@ -197,7 +197,7 @@ impl Driver {
         }
         self.warn_of_file_limit();
         let bound =
-            self.balancers.iter().filter(|(_, it)| !it.listeners.is_empty() && !it.is_redirected());
+            self.balancers.iter().filter(|(_, balancer)| !balancer.listeners.is_empty() && !balancer.is_redirected());
         let around = Surroundings {
             bound: bound.map(|(frontend, _)| *frontend).collect(),
             vips,
@@ -243,7 +243,7 @@ impl Driver {
 
     /// Returns the sum of `maxConnections`.
     fn wanted_connections(&self) -> u64 {
-        self.settings.load_balancers.iter().map(|it| u64::from(it.max_connections)).sum()
+        self.settings.load_balancers.iter().map(|config| u64::from(config.max_connections)).sum()
     }
 
     fn warn_of_file_limit(&mut self) {
@@ -277,10 +277,10 @@ impl Driver {
             pool.update(now, limited, &plan.backends);
             pool.has_usable_backend()
         });
-        for backend in plan.backends.keys().filter(|it| !balancer.plan.backends.contains_key(it)) {
+        for backend in plan.backends.keys().filter(|backend| !balancer.plan.backends.contains_key(backend)) {
             tracing::info!(%listener, %backend, "backend added");
         }
-        for backend in balancer.plan.backends.keys().filter(|it| !plan.backends.contains_key(it)) {
+        for backend in balancer.plan.backends.keys().filter(|backend| !plan.backends.contains_key(backend)) {
             tracing::info!(%listener, %backend, "backend removed");
         }
         match (std::mem::replace(&mut balancer.has_backend, has_backend), has_backend) {
@@ -293,7 +293,7 @@ impl Driver {
         let mut running = std::mem::take(&mut balancer.checks);
         for backend in plan.backends.keys() {
             let has_address =
-                |name: &&str| resolved.get(*name).is_some_and(|it| it.contains(&backend.ip()));
+                |name: &&str| resolved.get(*name).is_some_and(|addresses| addresses.contains(&backend.ip()));
             let name = config.backends.names().find(has_address);
             let Some(target) = CheckTarget::new(config, *backend, name) else { continue };
             let check = running.remove(backend).filter(|(known, _)| *known == target);
@@ -355,14 +355,14 @@ impl Driver {
         let served = self.balancers.values().flat_map(|balancer| {
             let is_served =
                 balancer.has_backend || balancer.pool.frontend.protocol == Protocol::Udp;
-            balancer.listeners.values().filter(move |it| it.is_listening && is_served)
+            balancer.listeners.values().filter(move |bound| bound.is_listening && is_served)
         });
-        let served: Vec<_> = served.map(|it| Arc::clone(&it.listener)).collect();
-        if !served.iter().map(|it| &it.id).eq(&self.served) {
-            self.served = served.iter().map(|it| it.id).collect();
+        let served: Vec<_> = served.map(|bound| Arc::clone(&bound.listener)).collect();
+        if !served.iter().map(|listener| &listener.id).eq(&self.served) {
+            self.served = served.iter().map(|listener| listener.id).collect();
             self.execute(Command::Listen(served)).await?;
         }
-        for bound in self.balancers.values_mut().flat_map(|it| it.listeners.values_mut()) {
+        for bound in self.balancers.values_mut().flat_map(|balancer| balancer.listeners.values_mut()) {
             if bound.is_listening && !self.served.contains(&bound.listener.id) {
                 bound.is_listening = bound.listener.set_listening(false).is_err();
             }
@@ -374,7 +374,7 @@ impl Driver {
     fn sync_redirects(&mut self) -> bool {
         let wanted = self.balancers.values().flat_map(Balancer::redirects).collect();
         if let Err(error) = self.redirects.sync(&wanted, &self.local_vips) {
-            for balancer in self.balancers.values_mut().filter(|it| it.is_redirected()) {
+            for balancer in self.balancers.values_mut().filter(|balancer| balancer.is_redirected()) {
                 balancer
                     .problems
                     .push(format!("cannot install the nftables rule for its port: {error}"));
@@ -385,18 +385,18 @@ impl Driver {
     }
 
     fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>, has_redirects: bool) {
-        let ports = self.balancers.values().flat_map(|it| it.ports(vips)).collect();
+        let ports = self.balancers.values().flat_map(|balancer| balancer.ports(vips)).collect();
         let accepting = self
             .balancers
             .iter()
-            .filter(|(_, it)| it.is_accepting() && (has_redirects || !it.is_redirected()));
+            .filter(|(_, balancer)| balancer.is_accepting() && (has_redirects || !balancer.is_redirected()));
         let served = accepting
             .flat_map(|(frontend, _)| {
                 self.local_vips.iter().map(|vip| (*frontend, Family::of(*vip)))
             })
             .collect();
         let blocked = self.firewall.blocked(&ports, &served, self.clock.now());
-        for (frontend, balancer) in self.balancers.iter_mut().filter(|(it, _)| blocked.contains(it))
+        for (frontend, balancer) in self.balancers.iter_mut().filter(|(frontend, _)| blocked.contains(frontend))
         {
             balancer.problems.push(firewall::problem(*frontend));
         }
@@ -410,15 +410,15 @@ impl Driver {
             tracing::warn!(%listener, problem, "problem of a load balancer");
         }
         let all: Vec<_> = self.balancers.values().map(Balancer::published).collect();
-        let summary = |it: &PublishedBalancer| {
-            let name = it.pool.lock().rules.config().name.clone();
-            (it.listeners.clone(), name, it.accepting, it.problems.clone())
+        let summary = |published: &PublishedBalancer| {
+            let name = published.pool.lock().rules.config().name.clone();
+            (published.listeners.clone(), name, published.accepting, published.problems.clone())
         };
         let summaries: Vec<_> = all.iter().map(summary).collect();
         if summaries != self.published {
             let shown = all.iter().zip(&summaries);
             self.metrics.set_accepting(
-                shown.map(|(it, (_, name, ..))| (it.pool.frontend, name.as_str(), it.accepting)),
+                shown.map(|(published, (_, name, ..))| (published.pool.frontend, name.as_str(), published.accepting)),
             );
             self.published = summaries;
         }
@@ -464,11 +464,11 @@ impl Balancer {
     }
 
     fn is_redirected(&self) -> bool {
-        self.plan.bindings.iter().any(|it| matches!(it, Binding::Redirected(_)))
+        self.plan.bindings.iter().any(|binding| matches!(binding, Binding::Redirected(_)))
     }
 
     fn is_accepting(&self) -> bool {
-        self.has_backend && self.listeners.values().any(|it| it.is_listening)
+        self.has_backend && self.listeners.values().any(|bound| bound.is_listening)
     }
 
     fn redirects(&self) -> Vec<Redirect> {
@@ -496,7 +496,7 @@ impl Balancer {
     fn published(&self) -> PublishedBalancer {
         PublishedBalancer {
             pool: Arc::clone(&self.pool),
-            listeners: self.listeners.values().map(|it| it.listener.address).collect(),
+            listeners: self.listeners.values().map(|bound| bound.listener.address).collect(),
             redirected: self.is_redirected(),
             accepting: self.is_accepting(),
             problems: self.problems.clone(),

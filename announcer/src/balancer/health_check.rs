@@ -113,7 +113,7 @@ impl Checker {
             }
             CheckKind::Http => self.request(stream, deadline).await,
             CheckKind::Tls | CheckKind::Https => {
-                let name = self.target.name.clone().and_then(|it| ServerName::try_from(it).ok());
+                let name = self.target.name.clone().and_then(|name| ServerName::try_from(name).ok());
                 let name = name.unwrap_or_else(|| address.ip().into());
                 let connector = tls::unverified_connector()?;
                 let mut stream = timeout_at(deadline, connector.connect(name, stream)).await??;
@@ -133,7 +133,7 @@ impl Checker {
     ) -> io::Result<()> {
         let CheckTarget { check, address, name, .. } = &self.target;
         let host =
-            name.as_ref().map_or(address.to_string(), |it| format!("{it}:{}", address.port()));
+            name.as_ref().map_or(address.to_string(), |name| format!("{name}:{}", address.port()));
         let request = format!(
             "GET {} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: kube-vip\r\nConnection: close\r\n\r\n",
             check.path
@@ -148,7 +148,7 @@ impl Checker {
         let (mut rest, mut sink) = (stream.take(MAX_RESPONSE), tokio::io::sink());
         let _ = tokio::time::timeout(LINGER_TIME, tokio::io::copy(&mut rest, &mut sink)).await;
         match parse_status(&start) {
-            Some(status) if check.expect_status.iter().any(|it| it.contains(&status)) => Ok(()),
+            Some(status) if check.expect_status.iter().any(|range| range.contains(&status)) => Ok(()),
             Some(status) => {
                 Err(io::Error::other(format!("GET {} has status {status}", check.path)))
             }

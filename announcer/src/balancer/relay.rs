@@ -143,7 +143,8 @@ impl Relay {
     /// Moves what can be moved now, and counts it in `moved`.
     pub(super) fn run(
         &mut self,
-        (from, to): (&mut Endpoint, &mut Endpoint),
+        from: &mut Endpoint,
+        to: &mut Endpoint,
         buffers: &mut Buffers,
         may_splice: bool,
         moved: &Counter,
@@ -152,7 +153,7 @@ impl Relay {
             return;
         }
         let mut count = 0;
-        let progress = self.transfer((from, to), buffers, may_splice, &mut count);
+        let progress = self.transfer(from, to, buffers, may_splice, &mut count);
         self.progress = progress.unwrap_or_else(|_| {
             self.discard(buffers);
             Progress::Failed
@@ -176,7 +177,8 @@ impl Relay {
 
     fn transfer(
         &mut self,
-        (from, to): (&mut Endpoint, &mut Endpoint),
+        from: &mut Endpoint,
+        to: &mut Endpoint,
         buffers: &mut Buffers,
         may_splice: bool,
         count: &mut usize,

@@ -239,7 +239,7 @@ impl Worker {
                         self.flows.forward_answers(now, index, &mut self.buffers.bytes);
                     }
                     Token::Connection { index, side, serial } => {
-                        self.handle_event(now, index, (side, serial), event.events());
+                        self.handle_event(now, index, side, serial, event.events());
                     }
                 }
             }
@@ -276,7 +276,7 @@ impl Worker {
             match command {
                 Command::Listen(listeners) => self.set_listeners(listeners),
                 Command::ResetConnectionsTo(ips) => {
-                    self.reset_connections(|it| it.local_ip().is_some_and(|ip| ips.contains(&ip)));
+                    self.reset_connections(|connection| connection.local_ip().is_some_and(|ip| ips.contains(&ip)));
                 }
                 Command::ResetAll => self.reset_connections(|_| true),
             }
@@ -286,32 +286,32 @@ impl Worker {
 
     fn set_listeners(&mut self, mut listeners: Vec<Arc<Listener>>) {
         // The datagrams of a flow have to reach the worker that knows it.
-        listeners.retain(|it| it.pool.frontend.protocol == Protocol::Tcp || self.number == 0);
+        listeners.retain(|listener| listener.pool.frontend.protocol == Protocol::Tcp || self.number == 0);
         // Connections that wait to be accepted would be reset with their listener.
         let gone = self
             .listeners
             .iter()
-            .map(|it| it.id)
-            .filter(|id| listeners.iter().all(|it| it.id != *id));
+            .map(|listener| listener.id)
+            .filter(|id| listeners.iter().all(|listener| listener.id != *id));
         for id in gone.collect::<Vec<_>>() {
             self.handle_listener(self.clock.now(), id, EVENTS_PER_ROUND);
         }
-        self.listeners.iter().for_each(|it| self.poller.remove_listener(it));
-        listeners.iter().for_each(|it| self.poller.add_listener(it));
+        self.listeners.iter().for_each(|listener| self.poller.remove_listener(listener));
+        listeners.iter().for_each(|listener| self.poller.add_listener(listener));
         self.listeners = listeners;
         self.paused.clear();
     }
 
     fn reset_connections(&mut self, is_affected: impl Fn(&Connection) -> bool) {
-        let affected = self.connections.iter().filter(|(_, it)| is_affected(it));
-        let affected = affected.inspect(|(_, it)| it.allow_foreign_source());
+        let affected = self.connections.iter().filter(|(_, connection)| is_affected(connection));
+        let affected = affected.inspect(|(_, connection)| connection.allow_foreign_source());
         for index in affected.map(|(index, _)| index).collect::<Vec<_>>() {
             self.close(index, true);
         }
     }
 
     fn handle_listener(&mut self, now: Time, id: u32, max_accepts: usize) {
-        let Some(listener) = self.listeners.iter().find(|it| it.id == id).cloned() else { return };
+        let Some(listener) = self.listeners.iter().find(|listener| listener.id == id).cloned() else { return };
         if listener.pool.frontend.protocol == Protocol::Udp {
             let register = |socket: &_, index| {
                 self.poller.add(socket, EpollFlags::EPOLLIN, Token::Flow(index))
@@ -321,8 +321,9 @@ impl Worker {
         for _ in 0..max_accepts {
             match listener.socket.accept4(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
                 Ok((socket, client)) => {
-                    let client = client.as_socket().map(canonical);
-                    client.into_iter().zip([socket]).for_each(|it| self.open(now, &listener, it));
+                    if let Some(client) = client.as_socket().map(canonical) {
+                        self.open(now, &listener, client, socket);
+                    }
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -333,21 +334,21 @@ impl Worker {
                 }
             }
         }
-        let least = self.loads.iter().map(|it| it.load(Ordering::Relaxed)).min().unwrap_or(0);
+        let least = self.loads.iter().map(|load| load.load(Ordering::Relaxed)).min().unwrap_or(0);
         if self.loads.len() > 1 && self.connections.len() > least + least / 8 + MAX_IMBALANCE {
             self.poller.remove_listener(&listener);
             self.poller.add_listener(&listener);
         }
     }
 
-    fn open(&mut self, now: Time, listener: &Listener, (client, socket): (SocketAddr, Socket)) {
+    fn open(&mut self, now: Time, listener: &Listener, client: SocketAddr, socket: Socket) {
         let assigned = listener.pool.assign(now, client);
-        let connecting = assigned.and_then(|mut it| Some((connect(&mut it, now)?, it)));
+        let connecting = assigned.and_then(|mut assignment| Some((connect(&mut assignment, now)?, assignment)));
         let Some((backend, assignment)) = connecting else { return reset_on_close(&socket) };
         let index = self.connections.vacant_key();
         let client = self.poller.add_endpoint(socket, index, Side::Client);
         match client
-            .and_then(|it| Ok((it, self.poller.add_endpoint(backend, index, Side::Backend)?)))
+            .and_then(|client| Ok((client, self.poller.add_endpoint(backend, index, Side::Backend)?)))
         {
             Ok((client, backend)) => {
                 self.connections.insert(Connection::new(client, backend, assignment));
@@ -361,7 +362,8 @@ impl Worker {
         &mut self,
         now: Time,
         index: usize,
-        (side, serial): (Side, u32),
+        side: Side,
+        serial: u32,
         mut ready: EpollFlags,
     ) {
         let Some(connection) = self.connections.get_mut(index) else { return };
@@ -383,10 +385,10 @@ impl Worker {
         let Some(connection) = self.connections.get_mut(index) else { return };
         let next = connection.run(now, &mut self.buffers);
         connection.is_queued = next == Next::RunAgain;
-        self.proceed(now, index, next);
+        self.apply_next_step(now, index, next);
     }
 
-    fn proceed(&mut self, now: Time, index: usize, next: Next) {
+    fn apply_next_step(&mut self, now: Time, index: usize, next: Next) {
         match next {
             Next::Wait => {}
             Next::RunAgain => self.yielded.push(index),
@@ -419,7 +421,7 @@ impl Worker {
             connecting.retain(|index| {
                 let deadline = self.connections.get(*index).and_then(Connection::connect_deadline);
                 if deadline.is_some_and(|deadline| now >= deadline) {
-                    self.proceed(now, *index, Next::Retry);
+                    self.apply_next_step(now, *index, Next::Retry);
                 }
                 deadline.is_some()
             });
@@ -427,15 +429,15 @@ impl Worker {
         }
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
-            self.paused.drain(..).for_each(|it| self.poller.add_listener(&it));
+            self.paused.drain(..).for_each(|listener| self.poller.add_listener(&listener));
             self.flows.check(now);
             if self.connections.is_empty() {
                 self.connections.shrink_to_fit();
             }
             // One after the other: whether the next one is drained depends on those that are closed.
             for index in 0..self.connections.capacity() {
-                let next = self.connections.get_mut(index).map_or(Next::Wait, |it| it.check(now));
-                self.proceed(now, index, next);
+                let next = self.connections.get_mut(index).map_or(Next::Wait, |connection| connection.check(now));
+                self.apply_next_step(now, index, next);
             }
         }
     }
@@ -446,7 +448,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_comes_back_from_epoll_as_it_was() {
+    fn epoll_token_round_trips() {
         let index = (1 << 29) - 1;
         for token in [
             Token::Wakeup,

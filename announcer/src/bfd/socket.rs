@@ -173,8 +173,8 @@ fn receive_datagram(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<Datagra
         }
     }
     let from = message.address.and_then(|from| {
-        let v4 = from.as_sockaddr_in().map(|it| SocketAddr::from(*it));
-        v4.or_else(|| from.as_sockaddr_in6().map(|it| SocketAddr::from(*it)))
+        let v4 = from.as_sockaddr_in().map(|address| SocketAddr::from(*address));
+        v4.or_else(|| from.as_sockaddr_in6().map(|address| SocketAddr::from(*address)))
     });
     Ok(DatagramInfo { from, length: message.bytes, ttl, timestamp })
 }
@@ -197,8 +197,6 @@ fn open_rx_socket(address: SocketAddr) -> io::Result<UdpSocket> {
     socket.bind(&address.into())?;
     UdpSocket::from_std(socket.into())
 }
-
-// Sending socket of a BFD session.
 
 /// Maximum number of source ports to try.
 const MAX_PORT_ATTEMPTS: u16 = 64;

@@ -77,13 +77,13 @@ impl ConnectionHandle {
         Self { commands_tx, task }
     }
 
-    /// Writes `octets`; [`PeerInput::Written`] follows.
+    /// Writes `bytes`; [`PeerInput::Written`] follows.
     pub(super) fn write(&self, bytes: Vec<u8>) {
         // A closed connection reports that itself.
         let _ = self.commands_tx.try_send(WriteCommand::Write(bytes));
     }
 
-    /// Writes `octets` after pending data and closes the connection so that the peer can still read them. Takes two
+    /// Writes `bytes` after pending data and closes the connection so that the peer can still read them. Takes two
     /// seconds at most.
     pub(super) async fn close_after(mut self, bytes: Vec<u8>) {
         let _ = self.commands_tx.try_send(WriteCommand::Last(bytes));

@@ -19,7 +19,7 @@ pub struct PeerEvent {
     pub event: SessionEvent,
 }
 
-/// Reports all events from `news_rx` until its senders are gone.
+/// Reports all events from `events_rx` until its senders are gone.
 pub async fn run_event_reporter(
     node: NodeName,
     recorder: EventRecorder,
@@ -207,18 +207,18 @@ pub(super) mod tests {
         let mut config = peer();
         let received =
             CloseReason::NotificationReceived(Notification::from(ErrorCode::BAD_PEER_AS));
-        let event_message = sent(&config, received);
+        let message = sent(&config, received);
         assert_eq!(
-            event_message,
+            message,
             "BGP peer 192.0.2.1: cannot establish session: received notification: OPEN message error, bad peer AS (2/2); \
              the peer expects another AS number of this node"
         );
         assert!(sent(&config, CloseReason::ConnectTimeout).contains("firewall"));
         config.options.password = Some("secret".to_owned().into());
-        let event_message = sent(&config, CloseReason::ConnectTimeout);
+        let message = sent(&config, CloseReason::ConnectTimeout);
         assert!(
-            event_message.contains("password") && !event_message.contains("secret"),
-            "{event_message}"
+            message.contains("password") && !message.contains("secret"),
+            "{message}"
         );
     }
 }

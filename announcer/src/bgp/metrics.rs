@@ -141,7 +141,7 @@ impl PeerMetrics {
             PeerName::Address(address) => {
                 SocketAddr::new(*address, config.options.port).to_string()
             }
-            PeerName::Interface(link) => format!("{link}:{}", config.options.port),
+            PeerName::Interface(interface) => format!("{interface}:{}", config.options.port),
         };
         let (sent, received) = (MessageCounts::default(), MessageCounts::default());
         let new = Self {

@@ -87,8 +87,8 @@ impl PeerHandle {
     }
 
     /// Replaces the desired session.
-    pub(super) fn set_desired(&self, set_desired: DesiredSession) {
-        tasks::send_if_changed(&self.desired_tx, set_desired);
+    pub(super) fn set_desired(&self, desired: DesiredSession) {
+        tasks::send_if_changed(&self.desired_tx, desired);
     }
 
     /// Closes the session; [`Self::is_stopped`] waits for it.
@@ -205,8 +205,6 @@ fn input_for(config: &PeerConfig, desired: &DesiredSession) -> PeerInput {
         }),
     }
 }
-
-// Drives the state machine of one BGP session with its connections, timers and BFD.
 
 /// Capacity of the queue of connection events; connections wait while it is full.
 const CONNECTION_EVENT_QUEUE: usize = 4;
@@ -377,8 +375,8 @@ async fn path_changed(path_watch: &mut Option<([IpAddr; 2], PathWatch)>) -> Path
 async fn connect(config: Arc<PeerConfig>) -> io::Result<(TcpStream, LocalAddresses)> {
     let remote = match &config.name {
         PeerName::Address(ip) => SocketAddr::new(*ip, config.options.port),
-        PeerName::Interface(link) => {
-            let (ip, index) = unnumbered::discover_link_local_peer(link).await?;
+        PeerName::Interface(interface) => {
+            let (ip, index) = unnumbered::discover_link_local_peer(interface).await?;
             SocketAddrV6::new(ip, config.options.port, 0, index).into()
         }
     };
@@ -416,7 +414,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     #[tokio::test]
-    async fn the_last_message_is_sent_while_another_write_is_pending() {
+    async fn last_message_is_sent_despite_pending_write() {
         let clock = Clock::start();
         let metrics = BfdMetrics::register(&mut Registry::default());
         let (bfd, _ended) = bfd::start(clock, metrics).unwrap();

@@ -143,9 +143,7 @@ const fn total_messages(messages: &MessageCounts) -> u64 {
         .saturating_add(refreshes)
 }
 
-// Text output of `kube-vip bgp`: a summary line per peer, then a line per advertised route and peer.
-
-/// Returns the tables of peers and of advertised routes.
+/// Returns the text output of `kube-vip bgp`: a summary line per peer, then a line per advertised route and peer.
 #[must_use]
 pub fn render_bgp_status(status: &BgpStatus) -> String {
     if status.peers.is_empty() {
@@ -284,7 +282,7 @@ PREFIX            PEER        NEXT HOP   LOCAL-PREF   MED   PREPEND   COMMUNITIE
         let docs_page = std::fs::read_to_string(docs_page).unwrap();
         let line =
             |line: &str| if line.is_empty() { "\n".to_owned() } else { format!("    {line}\n") };
-        let or_dash: String = PRINTED.lines().map(line).collect();
-        assert!(docs_page.contains(&or_dash), "docs/reference/cli.md shows something else");
+        let indented: String = PRINTED.lines().map(line).collect();
+        assert!(docs_page.contains(&indented), "docs/reference/cli.md shows something else");
     }
 }

@@ -46,7 +46,7 @@ async fn execute(
     command.args(["INSTANCE", &vip.to_string(), state.name()]).env("KUBE_VIP_NODE", &node.0);
     for name in SECRET_VARIABLES {
         let is_harmless =
-            name == "bgp_peers" && std::env::var(name).is_ok_and(|it| !contains_password(&it));
+            name == "bgp_peers" && std::env::var(name).is_ok_and(|peers| !contains_password(&peers));
         if !is_harmless {
             command.env_remove(name);
         }
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_arguments_are_those_of_keepalived_and_the_exit_status_counts() {
+    async fn command_gets_keepalived_arguments_and_exit_status_counts() {
         let check =
             script("arguments", r#"[ "$*|$KUBE_VIP_NODE" = "INSTANCE 192.0.2.7 BACKUP|n 1;" ]"#)
                 .await;
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_command_that_hangs_is_killed_with_its_children() {
+    async fn hanging_command_is_killed_with_its_children() {
         let fifo = std::env::temp_dir().join(format!("notify-fifo-{}", std::process::id()));
         nix::unistd::mkfifo(&fifo, nix::sys::stat::Mode::S_IRWXU).unwrap();
         let mut reader = pipe::OpenOptions::new().open_receiver(&fifo).unwrap();

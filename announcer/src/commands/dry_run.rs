@@ -94,10 +94,10 @@ impl OptionRow {
 /// derived from other options.
 fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<String> {
     let (config, timings) = (&daemon_config.config, &daemon_config.election.settings);
-    let link = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
+    let interface = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
     let standalone = daemon_config.mode.standalone();
     Some(match variable {
-        "vip_arp" => (config.arp && standalone.is_none_or(|it| it.announces)).to_string(),
+        "vip_arp" => (config.arp && standalone.is_none_or(|standalone| standalone.announces)).to_string(),
         "vip_localpeer" => standalone?.local_peer.as_ref()?.to_string(),
         "vip_peers" => {
             standalone?.remote_peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
@@ -111,7 +111,7 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
         "vip_leaderelection" => daemon_config.leader_election.to_string(),
         "cp_enable" => config.control_plane.is_some().to_string(),
         "vip_nodename" => config.node.0.clone(),
-        "vip_servicesinterface" => link?.to_string(),
+        "vip_servicesinterface" => interface?.to_string(),
         "instance_name" => daemon_config.hello.sender.instance.clone(),
         "cp_namespace" => daemon_config.lease_namespace.name().to_owned(),
         "lb_class_name" => config.class.name.clone(),
@@ -119,7 +119,7 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
         "vip_renewdeadline" => timings.renew_deadline.as_secs().to_string(),
         "vip_retryperiod" => timings.retry_period.as_secs().to_string(),
         "vip_hello_interval" => {
-            daemon_config.hello.interval.map_or("0".to_owned(), |it| format!("{it:?}"))
+            daemon_config.hello.interval.map_or("0".to_owned(), |interval| format!("{interval:?}"))
         }
         _ => return None,
     })
@@ -127,7 +127,7 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
 
 fn describe_balancer(config: &LoadBalancerConfig) -> String {
     let backends: Vec<_> = match &config.backends {
-        Backends::Configured(all) => all.iter().map(|it| it.host.with_port(it.port)).collect(),
+        Backends::Configured(all) => all.iter().map(|backend| backend.host.with_port(backend.port)).collect(),
         Backends::ApiServers { .. } => vec!["the API servers".to_owned()],
     };
     let addresses = if config.bind_to_vip { "the VIP" } else { "all addresses" };
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn namespace_is_that_of_leases_without_one() {
+    fn cp_namespace_row_ignores_namespace_of_lease_name() {
         let flags = ["--address=192.0.2.2", "--leaseName", "other/lock"];
         let env = Environment { host_name: "node".to_owned(), ..Environment::default() };
         let row = |value: &str, from: &str| ["cp_namespace", value, from].map(str::to_owned);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn with_bgp_the_election_is_on_only_if_configured() {
+    fn election_with_bgp_is_on_only_if_configured() {
         let flags = ["--services", "--bgp", "--bgppeers=192.0.2.1:65000", "--leaderElection"];
         let row = |value: &str, from: &str| ["vip_leaderelection", value, from].map(str::to_owned);
         let env = Environment { host_name: "node".to_owned(), ..Environment::default() };
@@ -203,19 +203,19 @@ mod tests {
     }
 
     #[test]
-    fn an_unset_secret_is_not_hidden() {
+    fn unset_secret_is_not_hidden() {
         let env = Environment { host_name: "node".to_owned(), ..Environment::default() };
-        let option_rows = rows_of(&["--services"], &env);
+        let rows = rows_of(&["--services"], &env);
         for name in ["bgp_peerpass", "bgp_peers"] {
             assert!(
-                option_rows.contains(&[name, "", "default"].map(str::to_owned)),
-                "{name}: {option_rows:#?}"
+                rows.contains(&[name, "", "default"].map(str::to_owned)),
+                "{name}: {rows:#?}"
             );
         }
     }
 
     #[test]
-    fn the_effective_value_is_printed() {
+    fn effective_value_is_printed() {
         let variable = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let variables =
             [("lb_class_name", ""), ("vip_arpRate", "100"), ("vip_leaderelection", "0")];
@@ -230,7 +230,7 @@ mod tests {
             "--interface=eth1",
             "--prometheusHTTPServer=",
         ];
-        let option_rows = rows_of(&flags, &env);
+        let rows = rows_of(&flags, &env);
         for expected in [
             ["lb_class_name", "", "variable lb_class_name"],
             ["vip_arpRate", "3000", "default"],
@@ -244,8 +244,8 @@ mod tests {
             ["prometheus_server", "", "flag --prometheusHTTPServer"],
         ] {
             assert!(
-                option_rows.contains(&expected.map(str::to_owned)),
-                "{expected:?} in {option_rows:#?}"
+                rows.contains(&expected.map(str::to_owned)),
+                "{expected:?} in {rows:#?}"
             );
         }
     }
@@ -265,7 +265,7 @@ mod tests {
             host_name: "Node".to_owned(),
             ..Environment::default()
         };
-        let option_rows = rows_of(&["--address=192.0.2.2"], &env);
+        let rows = rows_of(&["--address=192.0.2.2"], &env);
         for expected in [
             ["address", "192.0.2.2", "flag --address"],
             ["vip_leasename", "ns/lock", "variable vip_leasename"],
@@ -277,8 +277,8 @@ mod tests {
             ["bgp_peers", "(hidden)", "variable bgp_peers"],
         ] {
             assert!(
-                option_rows.contains(&expected.map(str::to_owned)),
-                "{expected:?} in {option_rows:#?}"
+                rows.contains(&expected.map(str::to_owned)),
+                "{expected:?} in {rows:#?}"
             );
         }
     }

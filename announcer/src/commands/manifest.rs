@@ -115,7 +115,7 @@ pub fn generate(
     let namespace = parsed_config.options.text(&NAMESPACE).unwrap_or("kube-system");
     let cloud_hint = cloud_files
         .filter(|_| manifest_kind != ManifestKind::Rbac)
-        .map(|it| it.hint(namespace, &target));
+        .map(|files| files.hint(namespace, &target));
     let yaml = render_manifest(
         &accepted_options,
         &parsed_config.options,
@@ -328,7 +328,7 @@ fn render_manifest(
             &RbacOptions { scope: target.rbac_scope, ..rbac_options(daemon_config) },
         );
     }
-    let parent_dir = |path: &Path| path.parent().map(|it| it.to_string_lossy().into_owned());
+    let parent_dir = |path: &Path| path.parent().map(|parent| parent.to_string_lossy().into_owned());
     let hello_key =
         daemon_config.hello_key.as_deref().and_then(parent_dir).map(SecretDir::hello_key);
     let password = options.text(&PEER_PASSWORD_FILE).and_then(|path| parent_dir(Path::new(path)));
@@ -349,7 +349,7 @@ fn render_manifest(
         secret_variables: SecretOptions::from_options(accepted_options, options).variables(),
         secret_dirs: hello_key.into_iter().chain(password).chain(target.cloud_dir).collect(),
         binds_low_port: daemon_config.config.bgp.as_ref().is_some_and(|bgp| bgp.listen)
-            || daemon_config.load_balancers.iter().any(|it| it.frontend.port < 1024),
+            || daemon_config.load_balancers.iter().any(|balancer| balancer.frontend.port < 1024),
         has_load_balancer: !daemon_config.load_balancers.is_empty(),
     };
     let nodes = if target.taint { NodeSelection::ControlPlanes } else { NodeSelection::All };
@@ -393,9 +393,7 @@ fn rbac_scope(options: &mut ParsedSettings) -> RbacScope {
     }
 }
 
-// Secret options: they are left out of the manifest, and the pod reads them from a Secret.
-
-/// Secret options that are set.
+/// Secret options: they are left out of the manifest, and the pod reads them from a Secret.
 pub(crate) struct SecretOptions {
     configured: Vec<Setting>,
     /// Whether BGP is on. The secrets that become variables belong to BGP and have no effect without it.
@@ -421,8 +419,8 @@ impl SecretOptions {
 
     /// Returns the variables that the pod reads from a Secret.
     fn variables(&self) -> Vec<&'static str> {
-        let is_effective = |it: &&Setting| self.bgp && SETTINGS.contains(it) && **it != METAL_KEY;
-        self.configured.iter().filter(is_effective).map(|it| it.variable).collect()
+        let is_effective = |setting: &&Setting| self.bgp && SETTINGS.contains(setting) && **setting != METAL_KEY;
+        self.configured.iter().filter(is_effective).map(|setting| setting.variable).collect()
     }
 
     /// Returns an error message if a pod with these credentials cannot read a Secret.
@@ -440,8 +438,8 @@ impl SecretOptions {
     /// Returns warnings: the command that creates the Secret, and the options that are left out.
     fn warnings(&self, namespace: &str) -> Vec<String> {
         let in_secret = self.variables();
-        let left_out = self.configured.iter().filter(|it| !in_secret.contains(&it.variable));
-        let left_out: Vec<_> = left_out.map(|it| it.name()).collect();
+        let left_out = self.configured.iter().filter(|setting| !in_secret.contains(&setting.variable));
+        let left_out: Vec<_> = left_out.map(|setting| setting.name()).collect();
         let mut warnings = Vec::new();
         if !in_secret.is_empty() {
             let literals: Vec<_> =
@@ -458,8 +456,6 @@ impl SecretOptions {
         warnings
     }
 }
-
-// Environment variables of the pod in a manifest: every option that is set, and the defaults of a manifest.
 
 /// Variables that come first, in the order of kube-vip's manifests.
 const LEADING_VARIABLES: &[&str] = &[

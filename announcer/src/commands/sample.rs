@@ -56,7 +56,7 @@ fn manifest(flags: &[String]) -> Result<GeneratedManifest, ConfigErrors> {
     let image = options.get(&IMAGE);
     options
         .errors
-        .extend(options.positional.iter().map(|it| format!("unexpected argument {it:?}")));
+        .extend(options.positional.iter().map(|argument| format!("unexpected argument {argument:?}")));
     if !options.errors.is_empty() {
         return Err(ConfigErrors(options.errors));
     }
@@ -83,18 +83,18 @@ fn config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, Conf
                 .to_owned(),
         ])
     })?;
-    let is_printed = |it: &Setting| CONFIG_OPTIONS.iter().any(|(printed, _)| printed == it);
+    let is_printed = |setting: &Setting| CONFIG_OPTIONS.iter().any(|(printed, _)| printed == setting);
     let left_out =
-        all_options().into_iter().filter(|it| !is_printed(it) && given.text(it).is_some());
+        all_options().into_iter().filter(|setting| !is_printed(setting) && given.text(setting).is_some());
     let warnings =
-        left_out.map(|it| format!("{} is not part of the sample; add it to the file", it.name()));
+        left_out.map(|setting| format!("{} is not part of the sample; add it to the file", setting.name()));
     Ok(GeneratedManifest { yaml, warnings: warnings.collect() })
 }
 
 /// Returns `text` without quotes if YAML reads it as the same string.
 fn scalar(text: &str) -> String {
-    let is_plain = text.chars().all(|it| it.is_ascii_alphanumeric() || " ./-_".contains(it))
-        && serde_saphyr::from_str::<serde_json::Value>(text).is_ok_and(|it| it == text)
+    let is_plain = text.chars().all(|character| character.is_ascii_alphanumeric() || " ./-_".contains(character))
+        && serde_saphyr::from_str::<serde_json::Value>(text).is_ok_and(|parsed| parsed == text)
         && !text.starts_with('-');
     if is_plain { text.to_owned() } else { yaml_string(text) }
 }
@@ -109,7 +109,7 @@ fn render_config(daemon_config: &DaemonConfig, is_single: bool) -> Option<String
         )
     };
     let local = peer("  ", standalone.local_peer.as_ref()?);
-    let remote: String = standalone.remote_peers.iter().map(|it| peer("- ", it)).collect();
+    let remote: String = standalone.remote_peers.iter().map(|remote| peer("- ", remote)).collect();
     let remote = if remote.is_empty() { remote } else { format!("remotePeers:\n{remote}") };
     let addresses = standalone.addresses.iter().map(|address| match address {
         ControlPlaneAddress::Vip(vip) => vip.to_string(),
@@ -134,8 +134,8 @@ fn render_balancer(config: &LoadBalancerConfig) -> String {
     let backends: String = match backends {
         Backends::Configured(all) => all
             .iter()
-            .map(|it| {
-                format!("  - port: {}\n    address: {}\n", it.port, scalar(&it.host.to_string()))
+            .map(|backend| {
+                format!("  - port: {}\n    address: {}\n", backend.port, scalar(&backend.host.to_string()))
             })
             .collect(),
         Backends::ApiServers { .. } => String::new(),

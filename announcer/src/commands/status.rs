@@ -138,8 +138,8 @@ impl QueryCommand {
     ///
     /// # Errors
     /// `answer` is not the JSON that this query returns.
-    pub fn format(&self, query: &str, output: OutputFormat) -> serde_json::Result<String> {
-        (self.formatter)(query, output)
+    pub fn format(&self, answer: &str, output: OutputFormat) -> serde_json::Result<String> {
+        (self.formatter)(answer, output)
     }
 
     /// Returns the text of `--help`.
@@ -187,7 +187,7 @@ fn parse_args(
     // Nodes have lower-case names, as in vip_nodename.
     let simulated_drain = options.text(&SIMULATE_DRAIN).map(str::to_lowercase);
     // A host service reads the file at the usual place.
-    let usual = || Some(ConfigFile::read(CONFIG_PATH.to_owned())).filter(|it| it.text.is_ok());
+    let usual = || Some(ConfigFile::read(CONFIG_PATH.to_owned())).filter(|file| file.text.is_ok());
     let address = match ConfigFile::load(&[], environment).or_else(usual) {
         Some(file) if options.source_and_value(&HTTP_ADDRESS).is_none() => {
             address_from_file(file, environment)
@@ -217,13 +217,12 @@ fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Opti
     http_address(&mut config::parse_sources(&config::all_options(), &arguments, &env))
 }
 
-// Text output of `kube-vip status`: one line per VIP, complete in itself so that `grep` finds everything about it,
-// then one line per Service that is not announced, and one per node and interface.
-
 /// Returns the tables of VIPs, of Services that are not announced, of former owners, and of nodes.
+///
+/// The line of a VIP is complete in itself, so that `grep` finds everything about it.
 pub(crate) fn render_status(status: &Status) -> String {
     let mut parts = Vec::new();
-    let rows: Vec<_> = status.claims.iter().flat_map(claim_rows).collect();
+    let rows: Vec<_> = status.claims.iter().flat_map(group_rows).collect();
     if rows.is_empty() {
         parts.push("No VIPs.\n".to_owned());
     } else {
@@ -237,7 +236,7 @@ pub(crate) fn render_status(status: &Status) -> String {
         parts.push(format_table(["SERVICE", "NOT ANNOUNCED BECAUSE"], &rows));
     }
     let rows: Vec<_> =
-        status.kept_connections.iter().map(|it| kept_connections_row(status, it)).collect();
+        status.kept_connections.iter().map(|kept| kept_connections_row(status, kept)).collect();
     if !rows.is_empty() {
         parts.push(format_table(["FORMER OWNER", "INTERFACE", "ADDRESS", "CONNECTIONS"], &rows));
     }
@@ -245,7 +244,7 @@ pub(crate) fn render_status(status: &Status) -> String {
     parts.extend(port_mapping::status::render(&status.services));
     parts.extend(balancer::status::render(&status.load_balancers));
     parts.extend(status.raft.as_ref().map(raft::status::render));
-    let own_rows = status.links.iter().map(|link| own_row(status, link));
+    let own_rows = status.links.iter().map(|interface| own_row(status, interface));
     let member_rows = status.members.iter().map(|member| member_row(status, member));
     let mut rows: Vec<_> = own_rows.chain(member_rows).collect();
     rows.sort_by(|a, b| a.get(1).cmp(&b.get(1)));
@@ -258,39 +257,39 @@ pub(crate) fn render_status(status: &Status) -> String {
 }
 
 /// Returns one row per VIP. A VIP group without VIPs has a row, too, because it has an owner.
-fn claim_rows(claim: &VipGroupStatus) -> Vec<[String; 9]> {
-    if claim.addresses.is_empty() {
-        return vec![claim_row(claim, None)];
+fn group_rows(group: &VipGroupStatus) -> Vec<[String; 9]> {
+    if group.addresses.is_empty() {
+        return vec![group_row(group, None)];
     }
-    claim.addresses.iter().map(|address| claim_row(claim, Some(address))).collect()
+    group.addresses.iter().map(|address| group_row(group, Some(address))).collect()
 }
 
-fn claim_row(claim: &VipGroupStatus, address: Option<&AddressStatus>) -> [String; 9] {
+fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String; 9] {
     let or_dash = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
-    let owner = match &claim.owner {
-        Some(owner) if claim.ours => format!("{owner} (here)"),
+    let owner = match &group.owner {
+        Some(owner) if group.ours => format!("{owner} (here)"),
         owner => owner.clone().unwrap_or_else(|| "(none)".to_owned()),
     };
     let note = match address {
-        _ if claim.owner_silent => "no hellos from owner",
-        Some(address) if claim.ours && !address.here => "not configured yet",
-        Some(address) if !claim.ours && address.here => "still configured here",
+        _ if group.owner_silent => "no hellos from owner",
+        Some(address) if group.ours && !address.here => "not configured yet",
+        Some(address) if !group.ours && address.here => "still configured here",
         _ => "",
     };
-    let services = address.map(|it| it.services.join(",")).filter(|names| !names.is_empty());
-    let services = match claim.role {
+    let services = address.map(|address| address.services.join(",")).filter(|names| !names.is_empty());
+    let services = match group.role {
         Role::Services => services,
         Role::ControlPlane => Some("(control plane)".to_owned()),
     };
     [
-        address.map_or_else(|| "(none)".to_owned(), |it| it.address.to_string()),
+        address.map_or_else(|| "(none)".to_owned(), |address| address.address.to_string()),
         or_dash(&services),
-        claim.link.clone(),
+        group.link.clone(),
         owner,
-        claim.since_seconds.map_or_else(|| "-".to_owned(), format_age),
-        or_dash(&claim.why),
-        or_dash(&claim.next),
-        claim.claim.clone(),
+        group.since_seconds.map_or_else(|| "-".to_owned(), format_age),
+        or_dash(&group.why),
+        or_dash(&group.next),
+        group.claim.clone(),
         note.to_owned(),
     ]
 }
@@ -311,19 +310,19 @@ fn kept_connections_row(status: &Status, kept: &KeptConnections) -> [String; 4] 
     ]
 }
 
-fn own_row(status: &Status, link: &InterfaceStatus) -> [String; 7] {
-    let note = match link {
+fn own_row(status: &Status, interface: &InterfaceStatus) -> [String; 7] {
+    let note = match interface {
         InterfaceStatus { settled: false, .. } => "discovering",
         InterfaceStatus { unfenced: true, .. } => "no fence",
         _ => "",
     };
     [
         format!("{} (here)", status.node),
-        link.link.clone(),
+        interface.link.clone(),
         "-".to_owned(),
-        format_duration(link.interval_seconds),
-        link.standing.clone(),
-        link.owned.to_string(),
+        format_duration(interface.interval_seconds),
+        interface.standing.clone(),
+        interface.owned.to_string(),
         note.to_owned(),
     ]
 }
@@ -395,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn the_configured_address_is_queried() {
+    fn configured_address_is_queried() {
         assert_eq!(port(parse_words(&[], &[])), 2112);
         let variable = [("prometheus_server", ":2113"), ("vip_arp", "true")];
         assert_eq!(port(parse_words(&[], &variable)), 2113);
@@ -405,8 +404,8 @@ mod tests {
             let file = ConfigFile { path: "f.yaml".to_owned(), text };
             address_from_file(file, &[("config_file".to_owned(), "f.yaml".to_owned())])
         };
-        assert_eq!(address_in_file("prometheusHTTPServer: :2114").map(|it| it.port()), Some(2114));
-        assert_eq!(address_in_file("port: 1").map(|it| it.port()), Some(2112));
+        assert_eq!(address_in_file("prometheusHTTPServer: :2114").map(|address| address.port()), Some(2114));
+        assert_eq!(address_in_file("port: 1").map(|address| address.port()), Some(2112));
         assert_eq!(address_in_file("prometheusHTTPServer: ''"), None);
         assert_eq!(parse_words(&["-o", "json"], &[]).unwrap().output, OutputFormat::Json);
     }
@@ -425,23 +424,23 @@ mod tests {
 
     #[test]
     fn the_documented_drain_is_current() {
-        let claim = |address: &str, service: &str, more: serde_json::Value| {
-            let mut claim = serde_json::json!({
+        let group = |address: &str, service: &str, more: serde_json::Value| {
+            let mut group = serde_json::json!({
                 "claim": address, "link": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "sinceSeconds": 1.0,
                 "addresses": [{"address": address, "services": [service], "here": true}], "cause": null, "why": null,
                 "next": null, "epoch": 1,
             });
-            let fields = claim.as_object_mut().unwrap();
+            let fields = group.as_object_mut().unwrap();
             fields.extend(more.as_object().unwrap().clone());
-            claim
+            group
         };
         let node = |name: &str| serde_json::json!({"node": name, "standing": "fit"});
         let status = serde_json::json!({
             "node": "n2", "instance": "svc", "links": [], "members": [], "notes": [],
             "claims": [
-                claim("192.0.2.1", "default/web", serde_json::json!({"next": "n2", "nextStanding": "fit"})),
-                claim("192.0.2.2", "default/db", serde_json::json!({"noNext": "noEndpoint"})),
-                claim("192.0.2.75", "", serde_json::json!({"role": "controlPlane", "next": "n3", "nextStanding": "fit"})),
+                group("192.0.2.1", "default/web", serde_json::json!({"next": "n2", "nextStanding": "fit"})),
+                group("192.0.2.2", "default/db", serde_json::json!({"noNext": "noEndpoint"})),
+                group("192.0.2.75", "", serde_json::json!({"role": "controlPlane", "next": "n3", "nextStanding": "fit"})),
             ],
             "routed": [{
                 "address": "192.0.2.99", "services": ["default/dns"], "nodes": [node("n1"), node("n2"), node("n3")],

@@ -60,34 +60,34 @@ impl OwnershipReporter {
     /// Reports one event of the election. `find_group` returns the VIP group that it is about.
     pub(crate) fn report(
         &mut self,
-        InterfaceEvent { link, event }: &InterfaceEvent,
+        InterfaceEvent { interface, event }: &InterfaceEvent,
         state: &PlannerState,
         find_group: impl Fn(&InterfaceName, GroupId) -> Option<Arc<VipGroup>>,
     ) {
-        let group = |group_id: &GroupId| find_group(link, *group_id);
-        let link = link.clone();
+        let group = |group_id: &GroupId| find_group(interface, *group_id);
+        let interface = interface.clone();
         match event {
             ElectionEvent::TakenOver { group_id, reason, owner_silence: after } => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::TakenOver(link, reason.clone()), &group, *after);
+                self.batch_group(LogKind::TakenOver(interface, reason.clone()), &group, *after);
                 self.emit_events(&group, reason, state);
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::Released(link, reason.clone()), &group, Duration::ZERO);
+                self.batch_group(LogKind::Released(interface, reason.clone()), &group, Duration::ZERO);
             }
             ElectionEvent::NetworkSplit(group_id) => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::SplitSegment(link), &group, Duration::ZERO);
+                self.batch_group(LogKind::SplitSegment(interface), &group, Duration::ZERO);
             }
             ElectionEvent::AddressConflict { ip, mac, .. } => {
-                self.report_conflict(link, *ip, *mac, state)
+                self.report_conflict(interface, *ip, *mac, state)
             }
             ElectionEvent::DuplicateNodeName(mac) => {
-                self.batch_item(LogKind::NameConflict(link, *mac), mac)
+                self.batch_item(LogKind::NameConflict(interface, *mac), mac)
             }
             ElectionEvent::HelloIntervalRaised(interval) => {
-                self.batch_item(LogKind::HelloIntervalRaised(link.clone(), *interval), &link);
+                self.batch_item(LogKind::HelloIntervalRaised(interface.clone(), *interval), &interface);
             }
             ElectionEvent::HellosLost(_) => {}
         }
@@ -126,9 +126,9 @@ impl OwnershipReporter {
     }
 
     fn batch_item(&mut self, kind: LogKind, name: &impl ToString) {
-        let batch_item =
+        let item =
             LogItem { kind, name: name.to_string(), addresses: 0, duration: Duration::ZERO };
-        self.log_batcher.handle_input(self.clock.now(), batch_item);
+        self.log_batcher.handle_input(self.clock.now(), item);
     }
 
     fn emit_events(&self, group: &VipGroup, reason: &TakeoverReason, state: &PlannerState) {
@@ -151,7 +151,7 @@ impl OwnershipReporter {
 
     fn report_conflict(
         &mut self,
-        link: InterfaceName,
+        interface: InterfaceName,
         ip: IpAddr,
         mac: MacAddress,
         state: &PlannerState,
@@ -167,7 +167,7 @@ impl OwnershipReporter {
         let is_control_plane = control_plane.into_iter().any(|vip| vip.ip() == ip);
         let kind =
             if is_control_plane { LogKind::ControlPlaneConflict } else { LogKind::AddressConflict };
-        self.batch_item(kind(link, mac), &ip);
+        self.batch_item(kind(interface, mac), &ip);
         let has_address =
             |service: &&Service| state.vips_of(service).iter().any(|vip| vip.ip() == ip);
         for service in state.common.cluster.services().filter(has_address) {
@@ -195,46 +195,46 @@ fn subject(service: &Service, topic: &str) -> Subject {
 fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
     let LogLine { kind, count, addresses, duration: after, names } = line;
     match kind {
-        LogKind::NameConflict(link, mac) => {
+        LogKind::NameConflict(interface, mac) => {
             tracing::error!(
-                interface = %link, %mac, %node,
+                %interface, %mac, %node,
                 "duplicate node name on the network, not taking over VIPs"
             );
         }
-        LogKind::AddressConflict(link, mac) => {
+        LogKind::AddressConflict(interface, mac) => {
             tracing::error!(
-                interface = %link, %mac, addresses = %names,
+                %interface, %mac, addresses = %names,
                 "address conflict: a host outside this cluster uses addresses of Services"
             );
         }
-        LogKind::ControlPlaneConflict(link, mac) => {
+        LogKind::ControlPlaneConflict(interface, mac) => {
             tracing::error!(
-                interface = %link, %mac, addresses = %names,
+                %interface, %mac, addresses = %names,
                 "address conflict: a host that sends no hellos answers for the VIP, such as one with kube-vip 0.x or keepalived"
             );
         }
-        LogKind::TakenOver(link, reason) => {
+        LogKind::TakenOver(interface, reason) => {
             let owner_silence = after.map(|time| tracing::field::display(format!("{time:.1?}")));
             tracing::info!(
-                interface = %link, groups = %names, count, addresses, owner_silence, reason = %reason,
+                %interface, groups = %names, count, addresses, owner_silence, reason = %reason,
                 "took over VIPs"
             );
         }
-        LogKind::Released(link, reason) => {
+        LogKind::Released(interface, reason) => {
             tracing::info!(
-                interface = %link, groups = %names, count, addresses, reason = %reason,
+                %interface, groups = %names, count, addresses, reason = %reason,
                 "released VIPs"
             );
         }
-        LogKind::SplitSegment(link) => {
+        LogKind::SplitSegment(interface) => {
             tracing::warn!(
-                interface = %link, groups = %names, count,
+                %interface, groups = %names, count,
                 "VIPs have two owners: the holder of their Lease is alive, but its hellos do not arrive on this interface"
             );
         }
-        LogKind::HelloIntervalRaised(link, interval) => {
+        LogKind::HelloIntervalRaised(interface, interval) => {
             tracing::warn!(
-                interface = %link, hello_interval = ?interval,
+                %interface, hello_interval = ?interval,
                 "hello interval increased because of the number of nodes"
             );
         }

@@ -118,7 +118,7 @@ impl Macvlans {
     /// it, and a lease may be released by a node that does not hold it any more.
     pub(super) async fn sending_interface(&mut self, wanted: &WantedLease) -> Option<u32> {
         if wanted.spec.uses_node_mac {
-            return wanted.parent.as_ref().ok().map(|it| it.index);
+            return wanted.parent.as_ref().ok().map(|parent| parent.index);
         }
         let state = match self.links.get(&wanted.spec.mac)? {
             (_, LinkState::Foreign(index)) => return Some(*index),
@@ -140,7 +140,7 @@ impl Macvlans {
     ) -> Vec<(MacAddress, Result<(), String>)> {
         let now = clock.now();
         let has_time = || clock.now().since(now) < MAX_SYNC_TIME;
-        let wanted_spec = |mac| leases.all().get(mac).and_then(|it| LinkSpec::of(it.wanted()));
+        let wanted_spec = |mac| leases.all().get(mac).and_then(|lease| LinkSpec::of(lease.wanted()));
         let unwanted =
             self.links.iter().filter(|(mac, (spec, _))| wanted_spec(*mac).as_ref() != Some(spec));
         for mac in
@@ -199,7 +199,7 @@ impl Macvlans {
                     .network_rx
                     .borrow()
                     .interface(&InterfaceName(spec.name.clone()))
-                    .is_some_and(|it| it.carrier);
+                    .is_some_and(|interface| interface.carrier);
                 if is_listed {
                     Ok(LinkState::Up(index, None))
                 } else {
@@ -220,9 +220,9 @@ impl Macvlans {
     /// Looks for an interface of another program that has the hardware address of the lease.
     fn find_other(&self, wanted: &WantedLease) -> Result<Option<LinkState>, String> {
         let (mac, network) = (wanted.spec.mac, self.network_rx.borrow());
-        let same_mac = network.interfaces().find(|it| it.mac == Some(mac));
+        let same_mac = network.interfaces().find(|interface| interface.mac == Some(mac));
         // The link monitor may not know yet that we have deleted one.
-        let Some(other) = same_mac.filter(|it| if_nametoindex(it.name.0.as_str()) == Ok(it.index))
+        let Some(other) = same_mac.filter(|interface| if_nametoindex(interface.name.0.as_str()) == Ok(interface.index))
         else {
             return Ok(None);
         };
@@ -320,7 +320,7 @@ fn rp_filter_option(value: u8) -> AfSpecUnspec {
 /// Without the permission to delete interfaces, none was created.
 fn log_failed_deletion(result: io::Result<()>) {
     if let Some(error) =
-        result.err().filter(|it| !matches!(it.raw_os_error(), Some(libc::ENODEV | libc::EPERM)))
+        result.err().filter(|error| !matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EPERM)))
     {
         tracing::warn!(%error, "failed to delete macvlan interfaces of DHCP leases");
     }

@@ -49,8 +49,8 @@ impl Listener {
     /// A group that the kernel has no memory for is joined when others are left.
     fn set_groups(&mut self, index: u32, mut groups: BTreeSet<Ipv6Addr>) {
         let Some(socket) = &self.membership else { return };
-        self.groups.difference(&groups).for_each(|it| drop(socket.leave_multicast_v6(it, index)));
-        groups.retain(|it| self.groups.contains(it) || socket.join_multicast_v6(it, index).is_ok());
+        self.groups.difference(&groups).for_each(|group| drop(socket.leave_multicast_v6(group, index)));
+        groups.retain(|group| self.groups.contains(group) || socket.join_multicast_v6(group, index).is_ok());
         self.groups = groups;
     }
 }
@@ -69,7 +69,7 @@ impl Sockets {
     /// Opens and closes sockets as the leases need them.
     pub(super) fn sync(&mut self, leases: &Leases) {
         let mut wanted: BTreeMap<u32, BTreeSet<Ipv6Addr>> = BTreeMap::new();
-        for (mac, lease) in leases.all().iter().filter(|(_, it)| it.is_listening()) {
+        for (mac, lease) in leases.all().iter().filter(|(_, lease)| lease.is_listening()) {
             let Ok(parent) = &lease.wanted().parent else { continue };
             let has_ipv6 = lease.wanted().spec.families.contains(&Family::V6);
             wanted
@@ -118,7 +118,7 @@ impl Sockets {
                     Err(ReceiveFrameError::Failed { .. }) => return false,
                 };
                 inputs
-                    .extend(frame.and_then(Incoming::decode).map(|it| Input::Received(*index, it)));
+                    .extend(frame.and_then(Incoming::decode).map(|incoming| Input::Received(*index, incoming)));
             }
             self.has_more = true;
             true
@@ -129,7 +129,7 @@ impl Sockets {
     /// Sends a frame. One that fails is like one that is lost: the client repeats it.
     pub(super) fn send(&mut self, index: u32, frame: &[u8]) {
         self.sender = self.sender.take().or_else(|| PacketSocket::open(index).ok());
-        if let Some(Err(error)) = self.sender.as_ref().map(|it| it.send_on(index, frame)) {
+        if let Some(Err(error)) = self.sender.as_ref().map(|sender| sender.send_on(index, frame)) {
             tracing::debug!(%error, "failed to send for DHCP lease");
         }
     }
@@ -142,7 +142,7 @@ impl Sockets {
         for ip in hosts
             .iter()
             .copied()
-            .chain(neighbors.filter(|it| !hosts.contains(it)))
+            .chain(neighbors.filter(|ip| !hosts.contains(ip)))
             .take(MAX_PROBED_HOSTS)
         {
             self.send(parent.index, &frames::probe(ip, parent.mac));

@@ -6,14 +6,14 @@ use shared::cli::format_table;
 
 /// Returns the table; `None` without leases.
 pub(crate) fn render(leases: &[DhcpLeaseStatus]) -> Option<String> {
-    let problems = if leases.iter().any(|it| it.problem.is_some()) { "PROBLEM" } else { "" };
+    let problems = if leases.iter().any(|lease| lease.problem.is_some()) { "PROBLEM" } else { "" };
     let rows: Vec<_> = leases.iter().map(row).collect();
     (!rows.is_empty())
         .then(|| format_table(["DHCP LEASE OF", "MAC", "ADDRESS", "LEASED UNTIL", problems], &rows))
 }
 
 fn row(lease: &DhcpLeaseStatus) -> [String; 5] {
-    let until = lease.expires_at.and_then(|it| Timestamp::from_second(it.try_into().ok()?).ok());
+    let until = lease.expires_at.and_then(|seconds| Timestamp::from_second(seconds.try_into().ok()?).ok());
     [
         if lease.services.is_empty() {
             "(control plane)".to_owned()
@@ -21,8 +21,8 @@ fn row(lease: &DhcpLeaseStatus) -> [String; 5] {
             lease.services.join(",")
         },
         lease.mac.clone().unwrap_or_else(|| "(of the node)".to_owned()),
-        lease.address.map_or_else(|| format!("(no {})", lease.family), |it| it.to_string()),
-        until.map_or_else(|| "-".to_owned(), |it| it.to_string()),
+        lease.address.map_or_else(|| format!("(no {})", lease.family), |address| address.to_string()),
+        until.map_or_else(|| "-".to_owned(), |time| time.to_string()),
         lease.problem.clone().unwrap_or_default(),
     ]
 }

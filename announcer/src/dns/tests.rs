@@ -48,23 +48,23 @@ async fn reported_addresses(
     let started = Instant::now();
     let (events_tx, mut events_rx) = mpsc::channel(4);
     let collect_events = async {
-        let mut reported_addresses = Vec::new();
-        while reported_addresses.len() < count {
+        let mut reported = Vec::new();
+        while reported.len() < count {
             let event = events_rx.recv().await.unwrap();
             let Event::ControlPlaneAddressesResolved(vips) = event else { panic!("{event:?}") };
             let all: Vec<String> = vips.iter().map(Vip::to_string).collect();
-            reported_addresses.push((started.elapsed().as_secs(), all.join(" ")));
+            reported.push((started.elapsed().as_secs(), all.join(" ")));
         }
-        reported_addresses
+        reported
     };
     tokio::select! {
-        reported_addresses = collect_events => reported_addresses,
+        reported = collect_events => reported,
         () = resolve_control_plane(names.to_vec(), DnsMode::First, Clock::start(), answers, events_tx) => panic!("it ended"),
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_literal_address_is_reported_before_any_lookup() {
+async fn literal_address_is_reported_before_any_lookup() {
     let answers = FakeResolver::of(&[(2, Some(&["192.0.2.41"]))]);
     let both = [literal("192.0.2.40"), dns_name()];
     let expected = [(0, "192.0.2.40"), (2, "192.0.2.40 192.0.2.41")];
@@ -75,7 +75,7 @@ async fn a_literal_address_is_reported_before_any_lookup() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changed_address_is_reported_within_three_seconds_and_the_old_one_goes_a_minute_later() {
+async fn changed_address_is_reported_and_old_one_expires_later() {
     let (first, second) = (Some(&["192.0.2.40"][..]), Some(&["192.0.2.41"][..]));
     let answers = FakeResolver::of(&[(0, first), (0, first), (0, second)]);
     let expected = [(0, "192.0.2.40"), (6, "192.0.2.40 192.0.2.41"), (66, "192.0.2.41")];
@@ -86,7 +86,7 @@ async fn a_changed_address_is_reported_within_three_seconds_and_the_old_one_goes
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lookup_that_fails_or_hangs_is_retried() {
+async fn failed_or_hanging_lookup_is_retried() {
     // The first lookup fails at once. The second one, three seconds later, hangs and is cancelled after three more.
     let answers = FakeResolver::of(&[(0, None), (3600, None), (1, Some(&["192.0.2.40"]))]);
     let expected = [(0, ""), (10, "192.0.2.40")];
@@ -97,7 +97,7 @@ async fn a_lookup_that_fails_or_hangs_is_retried() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_empty_set_is_reported_only_after_the_first_lookup() {
+async fn empty_set_is_reported_only_after_first_lookup() {
     let answers = FakeResolver::of(&[(2, None), (0, Some(&["192.0.2.40"]))]);
     let expected = [(2, ""), (5, "192.0.2.40")];
     assert_eq!(
@@ -107,7 +107,7 @@ async fn an_empty_set_is_reported_only_after_the_first_lookup() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_ends_when_the_receiver_is_dropped() {
+async fn resolver_ends_when_receiver_is_dropped() {
     let (events_tx, events_rx) = mpsc::channel(4);
     drop(events_rx);
     let answers = FakeResolver::of(&[]);
@@ -117,8 +117,6 @@ async fn it_ends_when_the_receiver_is_dropped() {
     drop(events_rx);
     resolve_control_plane(vec![literal("192.0.2.40")], first, clock, &answers, events_tx).await;
 }
-
-// Names of Services.
 
 /// Records that can change. Each lookup takes a second.
 #[derive(Default)]
@@ -160,7 +158,7 @@ async fn next_names(events_rx: &mut mpsc::Receiver<Event>) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn names_of_services_are_looked_up_while_they_are_wanted() {
+async fn service_names_are_resolved_while_wanted() {
     let (names_tx, names_rx) = watch::channel(Vec::new());
     let (events_tx, mut events_rx) = mpsc::channel(4);
     let zone = Zone::default();
@@ -186,7 +184,7 @@ async fn names_of_services_are_looked_up_while_they_are_wanted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn four_names_of_services_are_looked_up_at_a_time() {
+async fn service_names_are_resolved_four_at_a_time() {
     let names: Vec<String> = (0..10).map(|number| format!("n{number}.example")).collect();
     let (names_tx, names_rx) = watch::channel(Vec::new());
     names_tx.send_replace(names);

@@ -100,11 +100,11 @@ impl LeaseFollower {
 
     fn publish(&mut self, term: Option<LeadershipTerm>) {
         let interfaces = Arc::clone(&self.interfaces_rx.borrow_and_update());
-        let owned = interfaces.iter().map(|(link, interface)| {
-            let wanted = &interface.desired;
-            let term = term.filter(|_| interface.state.carrier);
+        let owned = interfaces.iter().map(|(interface, input)| {
+            let wanted = &input.desired;
+            let term = term.filter(|_| input.state.carrier);
             (
-                link.clone(),
+                interface.clone(),
                 ownership_of_leader(&self.node, &wanted.groups, term, wanted.shutting_down),
             )
         });
@@ -124,19 +124,19 @@ impl LeaseFollower {
     ) {
         let before = self.ownership_tx.borrow();
         let not_owned = Ownership::default();
-        for link in before.keys().chain(owned.keys()).collect::<BTreeSet<_>>() {
-            let reason = match interfaces.get(link) {
+        for interface in before.keys().chain(owned.keys()).collect::<BTreeSet<_>>() {
+            let reason = match interfaces.get(interface) {
                 None => ReleaseReason::NotNeeded,
-                Some(interface) if interface.desired.shutting_down => ReleaseReason::ShutDown,
-                Some(interface) if !interface.state.carrier => ReleaseReason::NoCarrier,
+                Some(input) if input.desired.shutting_down => ReleaseReason::ShutDown,
+                Some(input) if !input.state.carrier => ReleaseReason::NoCarrier,
                 Some(_) if !is_leader => ReleaseReason::LeaseHeldElsewhere,
                 Some(_) => ReleaseReason::NotNeeded,
             };
             let ownership_on =
-                |all: &OwnershipByInterface| all.get(link).unwrap_or(&not_owned).clone();
+                |all: &OwnershipByInterface| all.get(interface).unwrap_or(&not_owned).clone();
             for event in ownership_events(&ownership_on(&before), &ownership_on(owned), &reason) {
                 self.metrics.count_event(&event);
-                let _ = self.events_tx.try_send(InterfaceEvent { link: link.clone(), event });
+                let _ = self.events_tx.try_send(InterfaceEvent { interface: interface.clone(), event });
             }
         }
     }

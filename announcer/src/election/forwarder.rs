@@ -22,8 +22,8 @@ impl KernelChanges {
     /// Without `channels` nothing ever changes.
     pub(super) fn new(channels: Option<&ForwarderChannels>) -> Self {
         match channels {
-            Some(it) => {
-                Self { tables_rx: it.tables_rx.clone(), connections_rx: it.connections_rx.clone() }
+            Some(channels) => {
+                Self { tables_rx: channels.tables_rx.clone(), connections_rx: channels.connections_rx.clone() }
             }
             None => Self {
                 tables_rx: watch::channel(BTreeMap::new()).1,

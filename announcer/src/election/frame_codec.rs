@@ -113,10 +113,10 @@ fn decode_ndp(mac: MacAddress, payload: &[u8]) -> DecodedFrame {
     let Ok(message) = NdpMessage::decode(payload) else { return DecodedFrame::InvalidMessage(mac) };
     DecodedFrame::Input(match message {
         NdpMessage::Solicitation(_) => Input::FrameReceived(mac),
-        NdpMessage::Advertisement(it) => Input::NeighborReceived {
-            ip: it.target.into(),
-            mac: it.target_mac.unwrap_or(mac),
-            gratuitous: !it.solicited,
+        NdpMessage::Advertisement(advertisement) => Input::NeighborReceived {
+            ip: advertisement.target.into(),
+            mac: advertisement.target_mac.unwrap_or(mac),
+            gratuitous: !advertisement.solicited,
         },
     })
 }
@@ -144,7 +144,7 @@ mod tests {
         [&header.encode()[..], packet].concat()
     }
 
-    fn neighbour_seen(ip: impl Into<IpAddr>, gratuitous: bool) -> DecodedFrame {
+    fn neighbor_seen(ip: impl Into<IpAddr>, gratuitous: bool) -> DecodedFrame {
         DecodedFrame::Input(Input::NeighborReceived { ip: ip.into(), mac: MAC, gratuitous })
     }
 
@@ -167,23 +167,23 @@ mod tests {
     }
 
     #[test]
-    fn arp_tells_the_address_of_its_sender_and_whether_it_is_gratuitous() {
+    fn arp_yields_sender_address_and_gratuitous_flag() {
         let announced = ArpMessage::gratuitous_request(IPV4, MAC);
         assert_eq!(
             CODEC.decode(&announced.frame(MacAddress::BROADCAST)),
-            neighbour_seen(IPV4, true)
+            neighbor_seen(IPV4, true)
         );
         let asked = ArpMessage { target_ip: Ipv4Addr::new(192, 0, 2, 9), ..announced };
-        assert_eq!(CODEC.decode(&asked.frame(MacAddress::BROADCAST)), neighbour_seen(IPV4, false));
+        assert_eq!(CODEC.decode(&asked.frame(MacAddress::BROADCAST)), neighbor_seen(IPV4, false));
         let probe = ArpMessage::probe(IPV4, MAC).frame(MacAddress::BROADCAST);
         assert_eq!(CODEC.decode(&probe), DecodedFrame::Input(Input::FrameReceived(MAC)));
     }
 
     #[test]
-    fn an_advertisement_tells_the_address_of_its_target_and_a_solicitation_only_a_live_host() {
+    fn ndp_advertisement_yields_target_and_solicitation_does_not() {
         assert_eq!(
             CODEC.decode(&ndp::unsolicited_advertisement(IPV6, MAC)),
-            neighbour_seen(IPV6, true)
+            neighbor_seen(IPV6, true)
         );
         let answer = NeighborAdvertisement {
             source: IPV6,
@@ -194,7 +194,7 @@ mod tests {
             overrides: true,
             target_mac: None,
         };
-        assert_eq!(CODEC.decode(&ipv6_frame(&answer.encode())), neighbour_seen(IPV6, false));
+        assert_eq!(CODEC.decode(&ipv6_frame(&answer.encode())), neighbor_seen(IPV6, false));
         let question = NeighborSolicitation {
             source: OTHER_IPV6,
             destination: solicited_node_address(IPV6),
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hello_is_accepted_only_with_the_same_key() {
+    fn hello_is_accepted_only_with_same_key() {
         let key = |text: &str| Some(Arc::new(HelloKey::new(text.as_bytes()).unwrap()));
         let codec = HelloCodec { port: 2119, key: key("0123456789abcdef") };
         let source = FrameSource { mac: MAC, ip: Ipv4Addr::UNSPECIFIED };

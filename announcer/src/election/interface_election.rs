@@ -107,7 +107,7 @@ impl InterfaceElection {
     /// Returns the state of the election for the status command.
     pub(super) fn report(&self, now: Time) -> Option<ElectionReport> {
         let forwarding =
-            self.forwarding.as_ref().map(|it| it.forwarder.report()).unwrap_or_default();
+            self.forwarding.as_ref().map(|forwarding| forwarding.forwarder.report()).unwrap_or_default();
         (!self.is_idle()).then(|| ElectionReport { forwarding, ..self.election.report(now) })
     }
 
@@ -131,7 +131,7 @@ impl InterfaceElection {
             return None;
         }
         let reopen_at = self.socket.is_none().then_some(self.open_at);
-        let forwarding_at = self.forwarding.as_ref().and_then(|it| it.forwarder.next_timeout());
+        let forwarding_at = self.forwarding.as_ref().and_then(|forwarding| forwarding.forwarder.next_timeout());
         [self.election.next_timeout(), forwarding_at, reopen_at, self.closes_at]
             .into_iter()
             .flatten()
@@ -274,7 +274,7 @@ impl InterfaceElection {
                 driver.forwarder.complete_hello(now, hello, to.is_none());
             }
             match output {
-                Output::Report(it) => events.push(it),
+                Output::Report(event) => events.push(event),
                 output => self.send(now, &output, codec, metrics),
             }
         }
@@ -310,8 +310,8 @@ impl InterfaceElection {
     }
 
     /// Passes on which groups are installed.
-    pub(super) fn update_installed(&mut self, now: Time, update_installed: InstalledGroups) {
-        self.handle_input(now, Input::InstalledGroups(update_installed));
+    pub(super) fn update_installed(&mut self, now: Time, installed: InstalledGroups) {
+        self.handle_input(now, Input::InstalledGroups(installed));
     }
 
     /// Passes on what the Leases say.

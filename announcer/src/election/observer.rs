@@ -34,14 +34,15 @@ pub async fn observe_segment(
     key: Option<Arc<HelloKey>>,
     vips: &BTreeSet<Vip>,
 ) -> SegmentFacts {
-    observe(interface, HelloCodec { port, key }, vips, (PROBE_INTERVAL, LISTEN_TIME)).await
+    observe(interface, HelloCodec { port, key }, vips, PROBE_INTERVAL, LISTEN_TIME).await
 }
 
 /// Asks quickly for the first of `vips`, and returns for each of those whether a host answers.
 pub async fn answered_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> ProbeResults {
-    let times = (QUICK_PROBE_INTERVAL, QUICK_PROBE_INTERVAL * PROBES);
+    let listen_time = QUICK_PROBE_INTERVAL * PROBES;
     // Nothing is sent to port 0, so the socket gets no hellos.
-    let facts = observe(interface, HelloCodec { port: 0, key: None }, vips, times).await;
+    let codec = HelloCodec { port: 0, key: None };
+    let facts = observe(interface, codec, vips, QUICK_PROBE_INTERVAL, listen_time).await;
     if let Some(error) = &facts.error {
         tracing::warn!(interface = %interface.name, error, "failed to probe addresses, taking them for free");
     }
@@ -52,7 +53,8 @@ async fn observe(
     interface: &Interface,
     codec: HelloCodec,
     vips: &BTreeSet<Vip>,
-    (probe_interval, listen_time): (Duration, Duration),
+    probe_interval: Duration,
+    listen_time: Duration,
 ) -> SegmentFacts {
     let mut facts = SegmentFacts {
         probed: vips.iter().copied().take(MAX_PROBED).collect(),
@@ -70,7 +72,7 @@ async fn observe(
     loop {
         tokio::select! {
             () = poll_fn(|context| socket.poll_readable(context)) => {
-                let read = socket.receive_queued(|_, frame| record(&mut facts, codec.decode(frame)));
+                let read = socket.receive_queued(|_, frame| record_frame(&mut facts, codec.decode(frame)));
                 if let Err(error) = read {
                     facts.error = Some(error.to_string());
                     return facts;
@@ -103,7 +105,7 @@ fn send_probes(
     }
 }
 
-fn record(facts: &mut SegmentFacts, frame: DecodedFrame) {
+fn record_frame(facts: &mut SegmentFacts, frame: DecodedFrame) {
     match frame {
         DecodedFrame::Input(Input::HelloReceived { hello, mac }) => {
             let macs = facts.members.entry(hello.sender).or_default();

@@ -109,13 +109,13 @@ impl HelloSocket {
     }
 }
 
-// Socket filter that lets only hellos, ARP, neighbour solicitations and advertisements pass, so that a busy interface
-// does not cost this thread any time.
-//
-// A classic BPF program (<https://docs.kernel.org/networking/filter.html>). It drops frames to other hosts and
-// outgoing frames, and also those of a VLAN: they are received on the interface of the VLAN.
-
 /// Returns the program for hellos to `port`.
+///
+/// Socket filter that lets only hellos, ARP, neighbor solicitations and advertisements pass, so that a busy interface
+/// does not cost this thread any time.
+///
+/// A classic BPF program (<https://docs.kernel.org/networking/filter.html>). It drops frames to other hosts and
+/// outgoing frames, and also those of a VLAN: they are received on the interface of the VLAN.
 fn bpf_program(port: u16) -> [SockFilter; 23] {
     // A jump counts the instructions to skip; the last instruction drops the frame.
     let instruction = SockFilter::new;

@@ -120,15 +120,15 @@ impl FenceManager {
 
     /// Makes the fences match `wanted`.
     pub(crate) fn sync(&mut self, wanted: &WantedFences) {
-        for (link, installed) in self.installed.extract_if(.., |link, _| !wanted.contains_key(link))
+        for (interface, installed) in self.installed.extract_if(.., |interface, _| !wanted.contains_key(interface))
         {
-            self.metrics.remove(&link);
+            self.metrics.remove(&interface);
             uninstall(installed);
         }
         self.blind
-            .retain(|link, index| wanted.get(link).is_some_and(|fence| fence.index == *index));
+            .retain(|interface, index| wanted.get(interface).is_some_and(|fence| fence.index == *index));
         if let Some(hello) = self.own_hello {
-            wanted.iter().for_each(|(link, wanted)| self.sync_one(link, wanted, &hello));
+            wanted.iter().for_each(|(interface, wanted)| self.sync_one(interface, wanted, &hello));
         }
         // After the addresses that a previous process left behind are fenced.
         if !std::mem::replace(&mut self.cleaned_up, true) {
@@ -136,13 +136,13 @@ impl FenceManager {
         }
     }
 
-    fn sync_one(&mut self, link: &InterfaceName, wanted: &WantedFence, hello: &HelloMatch) {
-        if wanted.role == FenceRole::Undecided && self.left_open.contains(link) {
+    fn sync_one(&mut self, interface: &InterfaceName, wanted: &WantedFence, hello: &HelloMatch) {
+        if wanted.role == FenceRole::Undecided && self.left_open.contains(interface) {
             return;
         }
         // Where this node still owns something, the new fence begins open, so that the kernel never stops answering.
-        let mut begins_open = self.left_open.remove(link) && wanted.role == FenceRole::Owner;
-        match self.installed.get_mut(link) {
+        let mut begins_open = self.left_open.remove(interface) && wanted.role == FenceRole::Owner;
+        match self.installed.get_mut(interface) {
             Some(None) => return,
             Some(Some(old)) if old.index == wanted.index && old.fence.layout == layout(wanted) => {
                 let Err(error) = old.update(&wanted.addresses) else { return };
@@ -153,16 +153,16 @@ impl FenceManager {
             }
             None => {}
         }
-        let is_possible = !self.blind.contains_key(link) && kernel_features::has_fence();
+        let is_possible = !self.blind.contains_key(interface) && kernel_features::has_fence();
         let installed =
-            is_possible.then(|| self.install(link, wanted, hello, begins_open)).flatten();
-        self.metrics.set(link, installed.is_some());
-        self.installed.insert(link.clone(), installed);
+            is_possible.then(|| self.install(interface, wanted, hello, begins_open)).flatten();
+        self.metrics.set(interface, installed.is_some());
+        self.installed.insert(interface.clone(), installed);
     }
 
     fn install(
         &mut self,
-        link: &InterfaceName,
+        interface: &InterfaceName,
         wanted: &WantedFence,
         hello: &HelloMatch,
         begins_open: bool,
@@ -171,7 +171,7 @@ impl FenceManager {
         let addresses = Vec::from_iter(wanted.addresses.iter().copied());
         let opening = Opening { hello: *hello, timeout: self.timeout, begins_open };
         let fence = self.tables.install(
-            &link.0,
+            &interface.0,
             |name| Fence::install(name, layout(wanted), &opening, &addresses, ENTRY_TIMEOUT),
             |error, cause| {
                 tracing::warn!(%error, cause, "nftables fence unavailable, using short address lifetimes");
@@ -201,20 +201,20 @@ impl FenceManager {
         let max_checks =
             u32::try_from(self.timeout.as_secs()).unwrap_or(u32::MAX).saturating_add(2);
         let sends_hellos = |fence: &WantedFence| fence.role == FenceRole::Owner && fence.carrier;
-        for (link, _) in wanted.iter().filter(|(_, fence)| sends_hellos(fence)) {
-            let Some(slot) = self.installed.get_mut(link) else { continue };
+        for (interface, _) in wanted.iter().filter(|(_, fence)| sends_hellos(fence)) {
+            let Some(slot) = self.installed.get_mut(interface) else { continue };
             let Some(InstalledFence { fence, index, .. }) =
                 slot.take_if(|installed| installed.count_closed_check() >= max_checks)
             else {
                 continue;
             };
             tracing::warn!(
-                interface = %link,
+                %interface,
                 "nftables fence does not recognise hellos, removing it and using short address lifetimes"
             );
-            self.metrics.set(link, false);
+            self.metrics.set(interface, false);
             match fence.uninstall() {
-                Ok(()) => drop(self.blind.insert(link.clone(), index)),
+                Ok(()) => drop(self.blind.insert(interface.clone(), index)),
                 // It is installed again, and found closed again.
                 Err(error) => tracing::warn!(%error, "failed to remove nftables fence, retrying"),
             }
@@ -224,7 +224,7 @@ impl FenceManager {
     /// Returns the addresses behind each fence; `None` for interfaces that should have one and have none.
     pub(crate) fn fenced(&self) -> BTreeMap<InterfaceName, Option<FencedAddresses>> {
         let entries = |slot: &Option<InstalledFence>| Some(slot.as_ref()?.entries.clone());
-        self.installed.iter().map(|(link, slot)| (link.clone(), entries(slot))).collect()
+        self.installed.iter().map(|(interface, slot)| (interface.clone(), entries(slot))).collect()
     }
 
     /// Leaves the fences of `restarting` interfaces open, and the addresses behind them to the kernel, and removes all
@@ -232,12 +232,12 @@ impl FenceManager {
     pub(crate) fn shut_down(&mut self, restarting: &BTreeSet<InterfaceName>) {
         // Nothing is awaited any more that the process before this one has left.
         self.left_open.clear();
-        for (link, installed) in std::mem::take(&mut self.installed) {
+        for (interface, installed) in std::mem::take(&mut self.installed) {
             match installed {
-                Some(installed) if restarting.contains(&link) => match installed.leave_open() {
-                    Ok(()) => drop(self.left_open.insert(link)),
+                Some(installed) if restarting.contains(&interface) => match installed.leave_open() {
+                    Ok(()) => drop(self.left_open.insert(interface)),
                     Err(error) => tracing::warn!(
-                        interface = %link, %error,
+                        %interface, %error,
                         "failed to leave VIPs to the kernel for the restart, another node takes over"
                     ),
                 },
@@ -250,7 +250,7 @@ impl FenceManager {
     /// Removes fences of a previous process that this one does not use.
     fn uninstall_stale(&self) {
         let installed =
-            self.installed.iter().filter_map(|(link, slot)| slot.as_ref().and(Some(link)));
+            self.installed.iter().filter_map(|(interface, slot)| slot.as_ref().and(Some(interface)));
         self.tables.remove_stale(installed.chain(&self.left_open));
     }
 }

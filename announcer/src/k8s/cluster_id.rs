@@ -263,7 +263,7 @@ fn read_service(client: Client) -> BoxFuture<'static, Response> {
         let selector = ListParams::default().fields("metadata.name=kubernetes");
         Response::Other(match timeout(REQUEST_TIMEOUT, api.list_metadata(&selector)).await {
             Ok(Ok(found)) => {
-                Input::ServiceRead(found.items.into_iter().find_map(|it| it.metadata.uid))
+                Input::ServiceRead(found.items.into_iter().find_map(|service| service.metadata.uid))
             }
             Ok(Err(kube::Error::Api(status))) if status.code == 403 => Input::Forbidden,
             Ok(Err(_)) | Err(_) => Input::Failed,

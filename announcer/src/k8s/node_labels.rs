@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn all_changes_go_in_one_patch_which_is_not_repeated() {
+    async fn label_changes_go_in_one_patch_sent_once() {
         let first = changes(&[("a", Some("192.0.2.1")), ("b", None)]);
         let (changes_tx, mut server, mut task) = start_labeler(first);
         let request = server.next_request().await;
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_changes_in_a_second_are_one_patch() {
+    async fn changes_within_a_second_are_one_patch() {
         let (changes_tx, mut server, _task) = start_labeler(changes(&[("a", None)]));
         accept(server.next_request().await);
         for value in ["1", "2", "3"] {
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_failed_patch_is_retried_with_the_latest_changes() {
+    async fn failed_patch_is_retried_with_latest_changes() {
         let (changes_tx, mut server, _task) = start_labeler(changes(&[("a", Some("1"))]));
         server.next_request().await.respond_error(403);
         tokio::task::yield_now().await;

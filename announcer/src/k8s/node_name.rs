@@ -65,11 +65,11 @@ async fn find_by_address(
 /// Returns the addresses of all interfaces but loopback.
 fn host_addresses() -> BTreeSet<IpAddr> {
     let address = |address: nix::sys::socket::SockaddrStorage| -> Option<IpAddr> {
-        let ipv4 = address.as_sockaddr_in().map(|it| it.ip().into());
-        ipv4.or_else(|| address.as_sockaddr_in6().map(|it| it.ip().into()))
+        let ipv4 = address.as_sockaddr_in().map(|ipv4| ipv4.ip().into());
+        ipv4.or_else(|| address.as_sockaddr_in6().map(|ipv6| ipv6.ip().into()))
     };
     let interfaces = getifaddrs().into_iter().flatten();
-    interfaces.filter_map(|it| address(it.address?)).filter(|it| !it.is_loopback()).collect()
+    interfaces.filter_map(|interface| address(interface.address?)).filter(|ip| !ip.is_loopback()).collect()
 }
 
 #[cfg(test)]
@@ -78,7 +78,7 @@ mod tests {
     use serde_json::{Value, json};
     use shared::testing::mock_client;
 
-    /// Returns what is found on a host with the address 192.0.2.11 where the API server has `nodes`.
+    /// Returns what is found on a host with the address 192.0.2.11 where the API server answers with `by_name`, then `pages`.
     async fn find(by_name: Value, pages: &[Value]) -> Option<NodeName> {
         let (client, mut server) = mock_client();
         let addresses = BTreeSet::from(["192.0.2.11".parse().unwrap()]);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_with_another_name_is_found_by_its_address() {
+    async fn node_with_other_name_is_found_by_address() {
         let (other, ours) = ([node("n2", "192.0.2.12")], [node("custom", "192.0.2.11")]);
         let none = list(&[], "");
         let name = Some(NodeName("custom".to_owned()));

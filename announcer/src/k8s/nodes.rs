@@ -56,7 +56,7 @@ pub async fn watch_nodes(
 ) {
     let (client, mut selector) = (unwatched.client.clone(), watcher::Config::default());
     if let NodeScope::OwnOfMany(own) = scope
-        && let Some(name) = other_of_many(&client, &own, &events_tx).await
+        && let Some(name) = other_node_if_many(&client, &own, &events_tx).await
     {
         // A node that is alone does not wait for neighbors.
         let other = Node {
@@ -78,7 +78,7 @@ pub async fn watch_nodes(
 }
 
 /// Returns the name of another Node than `own` if there are more than [`MAX_WATCHED`]. Waits until the API server answers.
-async fn other_of_many(
+async fn other_node_if_many(
     client: &Client,
     own: &NodeName,
     events_tx: &mpsc::Sender<Event>,
@@ -89,7 +89,7 @@ async fn other_of_many(
     while !events_tx.is_closed() {
         let error = match timeout(REQUEST_TIMEOUT, nodes.list(&first_page)).await {
             Ok(Ok(page)) => {
-                page.metadata.continue_.filter(|it| !it.is_empty())?;
+                page.metadata.continue_.filter(|token| !token.is_empty())?;
                 let mut names = page.items.into_iter().filter_map(|node| node.metadata.name);
                 return names.find(|name| *name != own.0).map(NodeName);
             }
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unchanged_node_is_not_reported_again() {
+    fn unchanged_node_is_not_reported_again() {
         let mut reported = BTreeMap::new();
         for (health, expected) in [
             (NodeHealth::HEALTHY, true),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn all_nodes_are_watched_where_their_health_matters() {
+    fn all_nodes_are_watched_if_their_health_matters() {
         let own = Config::new(name("n1"));
         let without_hellos = Config { arp: false, ..own.clone() };
         let all_announce = Config { ownership_mode: OwnershipMode::AllNodes, ..own.clone() };
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn of_many_nodes_one_is_watched() {
+    async fn large_cluster_has_one_node_watched() {
         let (mut server, mut events_rx, _task) = watch();
         server.next_request().await.respond(200, &list(&["n1", "n2"], "more"));
         assert_eq!(
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_few_nodes_are_all_watched() {
+    async fn small_cluster_has_all_nodes_watched() {
         let (mut server, mut events_rx, _task) = watch();
         server.next_request().await.respond(200, &list(&["n1", "n2"], ""));
         let request = server.next_request().await;
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_role_without_nodes_does_not_keep_the_program_from_starting() {
+    async fn forbidden_nodes_do_not_block_startup() {
         let (mut server, mut events_rx, _task) = watch();
         server.next_request().await.respond_error(403);
         assert_eq!(events_rx.recv().await, Some(Event::Cluster(ClusterEvent::NodesForbidden)));

@@ -42,7 +42,7 @@ impl VersionedPatch for StatusPatch {
         });
         let now = || Timestamp::now().strftime("%FT%TZ").to_string();
         let conditions =
-            self.0.conditions.as_ref().map(|it| ("conditions".to_owned(), it.to_json(&now())));
+            self.0.conditions.as_ref().map(|conditions| ("conditions".to_owned(), conditions.to_json(&now())));
         let status: Map<_, _> = ingress.into_iter().chain(conditions).collect();
         let status = (!status.is_empty()).then(|| object("status", status));
         let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));
@@ -60,7 +60,7 @@ impl Display for StatusPatch {
         match (&self.0.ingress, &self.0.vip_host) {
             (Some(ingress), _) if ingress.is_empty() => f.write_str("no address"),
             (Some(ingress), _) => {
-                let addresses: Vec<_> = ingress.iter().map(|it| it.ip.to_string()).collect();
+                let addresses: Vec<_> = ingress.iter().map(|entry| entry.ip.to_string()).collect();
                 f.write_str(&addresses.join(", "))
             }
             (None, Some(host)) => write!(f, "node {}", host.node),
@@ -73,7 +73,7 @@ fn ingress_json(ingress: &Ingress) -> Value {
     let ports: Vec<_> = ingress
         .ports
         .iter()
-        .map(|it| json!({"port": it.port, "protocol": it.protocol.to_string()}))
+        .map(|port| json!({"port": port.port, "protocol": port.protocol.to_string()}))
         .collect();
     json!({"ip": ingress.ip.to_string(), "ipMode": if ingress.is_vip { "VIP" } else { "Proxy" }, "ports": ports})
 }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_address_mode_ports_and_node_in_one_patch() {
+    fn status_patch_has_address_mode_ports_and_node() {
         let patch = StatusPatch(write(ingress("2001:db8::1"), 1));
         let expected = json!({
             "status": {"loadBalancer": {"ingress": [

@@ -97,7 +97,7 @@ impl UnwatchedAddresses {
         let installed = Arc::clone(&self.installed_rx.borrow_and_update());
         let before = std::mem::replace(
             announced,
-            installed.values().flat_map(|it| it.vips.iter().copied()).collect(),
+            installed.values().flat_map(|installed| installed.vips.iter().copied()).collect(),
         );
         !announced.is_subset(&before)
     }

@@ -133,7 +133,7 @@ async fn watch_endpoint_slices(
     events_tx: mpsc::Sender<Event>,
 ) {
     let api_server_endpoints = async {
-        if namespace.as_deref().is_some_and(|it| it != "default") {
+        if namespace.as_deref().is_some_and(|namespace| namespace != "default") {
             watch_api_server_endpoints(client.clone(), servers.clone(), events_tx.clone()).await;
         }
     };
@@ -166,7 +166,7 @@ async fn watch_endpoint_slices(
             api,
             selector,
             trim,
-            |it| to_events(it).into_iter().flatten(),
+            |change| to_events(change).into_iter().flatten(),
             events_tx.clone()
         ),
         api_server_endpoints

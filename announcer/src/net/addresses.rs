@@ -82,10 +82,10 @@ pub struct AddressClient {
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeAddressError {
     /// The address was not added or renewed.
-    #[error("cannot add {ip}/{length} to interface {link}: {}", error_hint(.source))]
+    #[error("cannot add {ip}/{length} to interface {interface}: {}", error_hint(.source))]
     Add {
         /// The interface name.
-        link: String,
+        interface: String,
         /// The address.
         ip: IpAddr,
         /// Its prefix length.
@@ -95,10 +95,10 @@ pub enum ChangeAddressError {
         source: io::Error,
     },
     /// The address was not removed.
-    #[error("cannot remove {ip}/{length} from interface {link}: {}", error_hint(.source))]
+    #[error("cannot remove {ip}/{length} from interface {interface}: {}", error_hint(.source))]
     Remove {
         /// The interface name.
-        link: String,
+        interface: String,
         /// The address.
         ip: IpAddr,
         /// Its prefix length.
@@ -149,13 +149,13 @@ impl AddressClient {
         &self,
         addresses: &[InterfaceAddress],
         valid: Duration,
-        add_or_renew: AddMode,
+        mode: AddMode,
     ) -> Vec<ChangeAddressError> {
         let mut errors = Vec::new();
         for batch in addresses.chunks(MAX_PENDING_REQUESTS) {
             errors.extend(
                 join_all(
-                    batch.iter().map(|address| self.add_or_renew_one(address, valid, add_or_renew)),
+                    batch.iter().map(|address| self.add_or_renew_one(address, valid, mode)),
                 )
                 .await
                 .into_iter()
@@ -186,14 +186,14 @@ impl AddressClient {
         &self,
         address: &InterfaceAddress,
         valid: Duration,
-        add_or_renew: AddMode,
+        mode: AddMode,
     ) -> Option<ChangeAddressError> {
-        let InterfaceAddress { interface: link, index, ip, prefix_len: length } = address;
+        let InterfaceAddress { interface, index, ip, prefix_len: length } = address;
         let mut request = self.handle.address().add(*index, *ip, *length);
-        if add_or_renew == AddMode::Renew {
+        if mode == AddMode::Renew {
             request = request.replace();
         }
-        if link.0 == LOOPBACK {
+        if interface.0 == LOOPBACK {
             request.message_mut().header.scope = self.loopback_scope;
         }
         self.set_attributes(request.message_mut(), valid);
@@ -201,7 +201,7 @@ impl AddressClient {
             Ok(()) => None,
             Err(error) if error.raw_os_error() == Some(libc::EEXIST) => None,
             Err(source) => Some(ChangeAddressError::Add {
-                link: link.0.clone(),
+                interface: interface.0.clone(),
                 ip: *ip,
                 length: *length,
                 source,
@@ -224,7 +224,7 @@ impl AddressClient {
     }
 
     async fn remove_one(&self, address: &InterfaceAddress) -> Option<ChangeAddressError> {
-        let InterfaceAddress { interface: link, index, ip, prefix_len: length } = address;
+        let InterfaceAddress { interface, index, ip, prefix_len: length } = address;
         match self
             .handle
             .address()
@@ -240,7 +240,7 @@ impl AddressClient {
                 None
             }
             Err(source) => Some(ChangeAddressError::Remove {
-                link: link.0.clone(),
+                interface: interface.0.clone(),
                 ip: *ip,
                 length: *length,
                 source,

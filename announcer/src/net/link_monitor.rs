@@ -222,17 +222,15 @@ impl LinkMonitor {
     }
 }
 
-// Copy of the kernel's interfaces and addresses, and the events for its changes.
-//
-// The kernel identifies interfaces by index, events by name. An address whose interface is not known yet is kept and
-// reported as soon as the interface is; an interface that is renamed is reported as removed, with its addresses, and
-// as added again.
-//
-// A bridge has a carrier as long as any port has, and the port of a pod always has. What matters is whether the bridge
-// reaches the segment: if it has uplinks, which are all ports except those to pods and virtual machines, their carrier
-// counts.
-
-/// The kernel's interfaces and addresses, and what was last reported of them.
+/// Copy of the kernel's interfaces and addresses, and the events for its changes.
+///
+/// The kernel identifies interfaces by index, events by name. An address whose interface is not known yet is kept and
+/// reported as soon as the interface is; an interface that is renamed is reported as removed, with its addresses, and
+/// as added again.
+///
+/// A bridge has a carrier as long as any port has, and the port of a pod always has. What matters is whether the bridge
+/// reaches the segment: if it has uplinks, which are all ports except those to pods and virtual machines, their carrier
+/// counts.
 #[derive(Debug)]
 pub(crate) struct KernelState {
     mark: AddressMark,
@@ -465,7 +463,7 @@ impl KernelState {
             return Vec::new();
         }
         let owner_changed =
-            |known: &HostAddress| current.as_ref().map(|it| it.owner) != Some(known.owner);
+            |known: &HostAddress| current.as_ref().map(|address| address.owner) != Some(known.owner);
         let gone = known.filter(owner_changed).map(NetworkEvent::AddressRemoved);
         gone.into_iter().chain(current.map(NetworkEvent::AddressUpdated)).collect()
     }
@@ -498,8 +496,6 @@ impl KernelState {
         Some(HostAddress { interface: link, ip, prefix_len: length, owner, is_temporary: passing })
     }
 }
-
-// Netlink sockets of the link monitor: one for changes, one for dumps.
 
 /// Why the link monitor has to restart.
 #[derive(Debug, thiserror::Error)]
@@ -601,7 +597,7 @@ impl DumpSocket {
 
     /// Lists all interfaces and addresses.
     async fn interfaces_and_addresses(&mut self) -> Result<KernelTables, LinkMonitorError> {
-        let mut interfaces_and_addresses = KernelTables::default();
+        let mut tables = KernelTables::default();
         // ifinfomsg and ifaddrmsg of zeros select all interfaces, and all addresses of every family.
         for (kind, what, header) in [
             (libc::RTM_GETLINK, "links", &[0; 16][..]),
@@ -610,9 +606,9 @@ impl DumpSocket {
             self.dump(kind, what, header)
                 .await?
                 .into_iter()
-                .for_each(|kernel_event| interfaces_and_addresses.insert(kernel_event));
+                .for_each(|kernel_event| tables.insert(kernel_event));
         }
-        Ok(interfaces_and_addresses)
+        Ok(tables)
     }
 
     /// Lists the default routes. The default interface is that of IPv4 if there is one, else that of IPv6; of several

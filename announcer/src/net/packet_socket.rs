@@ -174,8 +174,6 @@ fn link_layer_address(
     Ok(unsafe { SockAddr::new(storage, length) })
 }
 
-// Receiving side of packet sockets: filter, multicast groups and receive timestamps.
-
 /// `ETH_P_ALL`, which libc defines with another type.
 const ETH_P_ALL: EtherType = EtherType(0x0003);
 /// Receive buffer in bytes, enough for some thousand frames; more are dropped.

@@ -18,13 +18,13 @@ impl StrictArpCheck {
     /// Checks the interfaces that carry VIPs.
     pub(crate) fn run<'a>(
         &mut self,
-        mut links: impl Iterator<Item = &'a InterfaceName> + Clone,
+        mut interfaces: impl Iterator<Item = &'a InterfaceName> + Clone,
         network: &HostNetwork,
     ) {
         if self.is_logged || !has_ipvs(network) {
             return;
         }
-        if let Some(interface) = links.clone().find(|link| sysctl(link, "arp_ignore") == Some(0)) {
+        if let Some(interface) = interfaces.clone().find(|interface| sysctl(interface, "arp_ignore") == Some(0)) {
             self.is_logged = true;
             tracing::warn!(
                 %interface,
@@ -32,7 +32,7 @@ impl StrictArpCheck {
                  in its configuration and restart it on all nodes"
             );
         } else if let Some(interface) =
-            links.find(|link| matches!(sysctl(link, "arp_announce"), Some(0 | 1)))
+            interfaces.find(|interface| matches!(sysctl(interface, "arp_announce"), Some(0 | 1)))
         {
             self.is_logged = true;
             tracing::warn!(
@@ -53,11 +53,11 @@ pub(crate) fn has_ipvs_with_strict_arp(interface: &InterfaceName, network: &Host
     has_ipvs(network) && matches!(sysctl(interface, "arp_ignore"), Some(1 | 2))
 }
 
-/// Returns the value that applies to `link`: the higher one of its own and that of `all`.
-fn sysctl(link: &InterfaceName, parameter: &str) -> Option<u8> {
+/// Returns the value that applies to `interface`: the higher one of its own and that of `all`.
+fn sysctl(interface: &InterfaceName, parameter: &str) -> Option<u8> {
     let read = |name: &str| {
         let path = format!("/proc/sys/net/ipv4/conf/{name}/{parameter}");
         fs::read_to_string(path).ok()?.trim().parse().ok()
     };
-    read("all").max(read(&link.0))
+    read("all").max(read(&interface.0))
 }

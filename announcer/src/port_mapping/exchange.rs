@@ -48,7 +48,7 @@ impl Exchange {
         self.port_offset = (self.port_offset + 1) % CLIENT_PORTS.len();
         let exchange = self.clone();
         async move {
-            let result = timeout(REQUEST_TIMEOUT, exchange.make(&request)).await;
+            let result = timeout(REQUEST_TIMEOUT, exchange.perform_request(&request)).await;
             result.unwrap_or_else(|late| Err(late.into())).unwrap_or_else(|error| {
                 tracing::debug!(?request, error = format!("{error:#}"), "no answer from router");
                 Reply::None
@@ -56,7 +56,7 @@ impl Exchange {
         }
     }
 
-    async fn make(&self, request: &Request) -> Result<Reply> {
+    async fn perform_request(&self, request: &Request) -> Result<Reply> {
         Ok(match request {
             Request::Datagram { source, server, payload } => {
                 Reply::Data(self.datagram(*source, *server, payload).await?)
@@ -65,7 +65,7 @@ impl Exchange {
             Request::Http { source, url, call } => {
                 Reply::Data(self.http(*source, url, call.as_ref()).await?)
             }
-            Request::Neighbor(ip) => Reply::Data(self.neighbor(*ip).await?),
+            Request::Neighbor(ip) => Reply::Data(self.neighbor_mac(*ip).await?),
         })
     }
 
@@ -170,7 +170,7 @@ impl Exchange {
         Ok(body.to_bytes().into())
     }
 
-    async fn neighbor(&self, ip: IpAddr) -> Result<Vec<u8>> {
+    async fn neighbor_mac(&self, ip: IpAddr) -> Result<Vec<u8>> {
         let (connection, handle, _) = rtnetlink::new_connection()?;
         let _connection = AbortOnDrop::spawn("UPnP connection", connection);
         let destination = NeighbourAttribute::Destination(match ip {
@@ -178,10 +178,10 @@ impl Exchange {
             IpAddr::V6(ip) => NeighbourAddress::Inet6(ip),
         });
         let neighbors: Vec<_> = handle.neighbours().get().execute().try_collect().await?;
-        let entries = neighbors.into_iter().filter(|it| {
-            it.header.ifindex == self.interface_index && it.attributes.contains(&destination)
+        let entries = neighbors.into_iter().filter(|neighbor| {
+            neighbor.header.ifindex == self.interface_index && neighbor.attributes.contains(&destination)
         });
-        let mac = entries.flat_map(|it| it.attributes).find_map(|attribute| match attribute {
+        let mac = entries.flat_map(|neighbor| neighbor.attributes).find_map(|attribute| match attribute {
             NeighbourAttribute::LinkLayerAddress(mac) => Some(mac),
             _ => None,
         });
@@ -193,7 +193,7 @@ async fn receive_answer(socket: &UdpSocket, request: &[u8]) -> io::Result<Vec<u8
     let mut buffer = [0; MAX_DATAGRAM_LEN];
     loop {
         let length = socket.recv(&mut buffer).await?;
-        if let Some(answer) = buffer.get(..length).filter(|it| is_answer(request, it)) {
+        if let Some(answer) = buffer.get(..length).filter(|datagram| is_answer(request, datagram)) {
             return Ok(answer.to_vec());
         }
     }

@@ -114,7 +114,7 @@ impl Member {
         let lacks_majority = metrics.state == ServerState::Leader
             && metrics.millis_since_quorum_ack.is_none_or(|age| age > 2 * ELECTION_TIMEOUT_MS);
         let leader = metrics.current_leader.filter(|_| !lacks_majority);
-        (self.peers().find(|it| Some(raft_id(&it.id)) == leader), metrics.current_term)
+        (self.peers().find(|peer| Some(raft_id(&peer.id)) == leader), metrics.current_term)
     }
 
     /// Has the leader append `write`. Without one it is dropped, or the log would grow for as long as the majority is gone.
@@ -148,7 +148,7 @@ impl Member {
             Request::Snapshot { vote, last_log_id, records } => {
                 let snapshot = self.store.snapshot(last_log_id, records);
                 let installed = self.raft.install_full_snapshot(vote, snapshot).await;
-                installed.ok().map(|it| Response::Snapshot(it.vote))
+                installed.ok().map(|response| Response::Snapshot(response.vote))
             }
             Request::Write(write) => {
                 if self.leader_and_term().0 == Some(&self.config.local) {
@@ -189,7 +189,7 @@ impl Member {
             () = self.diverged.notified() => {
                 tracing::info!("the other peers have restarted, replacing the raft log by that of their leader");
             }
-            _ = metrics_rx.wait_for(|it| it.running_state.is_err()) => {
+            _ = metrics_rx.wait_for(|metrics| metrics.running_state.is_err()) => {
                 tracing::warn!("raft has stopped, starting it again");
             }
         }
@@ -202,13 +202,13 @@ impl Member {
 }
 
 async fn end_abstention(raft: Raft<RaftTypes>, may_vote_tx: watch::Sender<bool>) {
-    let _ = tokio::time::timeout(ABSTENTION_TIME, may_vote_tx.subscribe().wait_for(|it| *it)).await;
+    let _ = tokio::time::timeout(ABSTENTION_TIME, may_vote_tx.subscribe().wait_for(|may_vote| *may_vote)).await;
     may_vote_tx.send_replace(true);
     raft.runtime_config().elect(true);
 }
 
 fn log_ids(request: &AppendEntriesRequest<RaftTypes>) -> Vec<LogId<u64>> {
-    request.prev_log_id.into_iter().chain(request.entries.iter().map(|it| it.log_id)).collect()
+    request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id)).collect()
 }
 
 /// Checks what openraft takes for granted of its peers.
@@ -238,7 +238,7 @@ fn is_well_formed(request: &Request, from: &NodeName) -> bool {
             };
             is_of_leader(&request.vote, &ids)
                 && request.entries.iter().all(is_in_place)
-                && (request.prev_log_id.is_some() || ids.first().is_none_or(|it| it.index == 0))
+                && (request.prev_log_id.is_some() || ids.first().is_none_or(|id| id.index == 0))
         }
         Request::Snapshot { vote, last_log_id, .. } => {
             last_log_id.is_some() && is_of_leader(vote, last_log_id.as_slice())

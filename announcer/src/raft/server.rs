@@ -90,7 +90,7 @@ async fn handle(member: Arc<Member>, stream: TcpStream, from: IpAddr) {
         }
     }
     .await;
-    if let Some(error) = result.err().filter(|it| it.kind() == io::ErrorKind::InvalidData) {
+    if let Some(error) = result.err().filter(|error| error.kind() == io::ErrorKind::InvalidData) {
         member.problems.report(&from.to_string(), &error.to_string());
     }
 }

@@ -84,7 +84,7 @@ impl Store {
         let is_our_leader = stored.vote.is_none_or(|ours| *vote >= ours);
         // In one log, IDs and indexes have the same order.
         let contradicts =
-            |ours: LogId<u64>| log_ids.iter().any(|it| it.index.cmp(&ours.index) != it.cmp(&ours));
+            |ours: LogId<u64>| log_ids.iter().any(|theirs| theirs.index.cmp(&ours.index) != theirs.cmp(&ours));
         is_our_leader && stored.committed.max(stored.applied).is_some_and(contradicts)
     }
 }
@@ -95,7 +95,7 @@ impl RaftLogReader<RaftTypes> for Store {
         range: R,
     ) -> StoreResult<Vec<Entry<RaftTypes>>> {
         let stored = self.lock();
-        Ok(stored.log.values().filter(|it| range.contains(&it.log_id.index)).cloned().collect())
+        Ok(stored.log.values().filter(|entry| range.contains(&entry.log_id.index)).cloned().collect())
     }
 }
 
@@ -104,7 +104,7 @@ impl RaftLogStorage<RaftTypes> for Store {
 
     async fn get_log_state(&mut self) -> StoreResult<LogState<RaftTypes>> {
         let stored = self.lock();
-        let last_log_id = stored.log.last_key_value().map(|(_, it)| it.log_id).or(stored.purged);
+        let last_log_id = stored.log.last_key_value().map(|(_, entry)| entry.log_id).or(stored.purged);
         Ok(LogState { last_purged_log_id: stored.purged, last_log_id })
     }
 
@@ -130,7 +130,7 @@ impl RaftLogStorage<RaftTypes> for Store {
     where
         I: IntoIterator<Item = Entry<RaftTypes>, IntoIter: Send> + Send,
     {
-        self.lock().log.extend(entries.into_iter().map(|it| (it.log_id.index, it)));
+        self.lock().log.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         callback.log_io_completed(Ok(()));
         Ok(())
     }

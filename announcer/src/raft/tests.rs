@@ -30,7 +30,7 @@ fn configs(count: usize) -> Vec<RaftConfig> {
         host: Host::Address(Ipv4Addr::LOCALHOST.into()),
         port: listeners[number].local_addr().unwrap().port(),
     };
-    let others = |own| (0..count).filter(|it| *it != own).map(peer).collect();
+    let others = |own| (0..count).filter(|index| *index != own).map(peer).collect();
     (0..count).map(|own| RaftConfig { local: peer(own), remote: others(own) }).collect()
 }
 
@@ -50,7 +50,7 @@ impl RunningPeer {
         let (shutdown_tx, shutdown_rx) = watch::channel(false);
         let options = RaftOptions {
             config_rx: watch::channel(Some(config.clone())).1,
-            key: key.map(|it| HelloKey::new(it.as_bytes()).unwrap()),
+            key: key.map(|key| HelloKey::new(key.as_bytes()).unwrap()),
             status_tx,
             metrics: RaftMetrics::default(),
         };
@@ -83,7 +83,7 @@ impl RunningPeer {
     async fn await_owner(&mut self, number: usize, epoch: u64) {
         let holder = GroupHolder::HelloNode { node: name(number), epoch: Epoch(epoch) };
         let is_recorded = |view: &Option<Arc<RecordedOwners>>| {
-            view.as_ref().and_then(|it| it.get(&GROUP)).is_some_and(|it| it.holder == holder)
+            view.as_ref().and_then(|owners| owners.get(&GROUP)).is_some_and(|record| record.holder == holder)
         };
         let is_seen = timeout(DEADLINE, self.view_rx.wait_for(is_recorded)).await.is_ok();
         assert!(is_seen, "{holder:?}: {:?}", *self.status_rx.borrow());
@@ -91,7 +91,7 @@ impl RunningPeer {
 
     async fn await_problem(&mut self, part: &str) {
         let has_it = |status: &Option<RaftStatus>| {
-            status.iter().flat_map(|it| &it.problems).any(|it| it.contains(part))
+            status.iter().flat_map(|status| &status.problems).any(|problem| problem.contains(part))
         };
         let is_seen = timeout(DEADLINE, self.status_rx.wait_for(has_it)).await.is_ok();
         assert!(is_seen, "{part}: {:?}", *self.status_rx.borrow());
@@ -104,9 +104,9 @@ impl RunningPeer {
 }
 
 #[tokio::test]
-async fn every_peer_learns_the_owner_also_after_a_restart_and_from_a_snapshot() {
+async fn peers_learn_owner_also_after_restart_and_from_snapshot() {
     let configs = configs(3);
-    let mut peers: Vec<_> = configs.iter().map(|it| RunningPeer::start(it, None)).collect();
+    let mut peers: Vec<_> = configs.iter().map(|config| RunningPeer::start(config, None)).collect();
     let last = SNAPSHOT_ENTRIES * 2;
     for epoch in 1..=last {
         peers[0].own(epoch);
@@ -130,7 +130,7 @@ async fn only_peers_with_the_same_key_take_part() {
     let (right, wrong) = (Some("0123456789abcdef"), Some("0123456789abcdeX"));
     let keys = [right, right, right, wrong, None];
     let mut peers: Vec<_> =
-        configs.iter().zip(keys).map(|(it, key)| RunningPeer::start(it, key)).collect();
+        configs.iter().zip(keys).map(|(config, key)| RunningPeer::start(config, key)).collect();
     peers[3].own(9);
     peers[4].own(9);
     peers[0].own(1);
@@ -142,7 +142,7 @@ async fn only_peers_with_the_same_key_take_part() {
 }
 
 #[tokio::test]
-async fn the_raft_of_kube_vip_0_is_noticed() {
+async fn raft_of_kube_vip_0_is_detected() {
     let configs = configs(2);
     let mut peer = RunningPeer::start(&configs[0], None);
     peer.await_problem("no answer at").await;
@@ -177,20 +177,20 @@ fn append(from: usize, term: u64, indexes: &[u64]) -> Request {
     Request::Append(AppendEntriesRequest {
         vote: Vote::new_committed(term, id),
         prev_log_id: Some(LogId::default()),
-        leader_commit: entries.last().map(|it| it.log_id),
+        leader_commit: entries.last().map(|entry| entry.log_id),
         entries,
     })
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_that_starts_does_not_vote_until_a_leader_speaks_or_two_timeouts_pass() {
+async fn new_member_abstains_until_leader_or_two_timeouts() {
     let waiting = lone_member().await;
     tokio::time::sleep(ABSTENTION_TIME - Duration::from_millis(10)).await;
     assert!(matches!(ask(&waiting, 1, vote_request(1, 9)).await, Response::Later));
     assert_eq!(waiting.leader_and_term().1, 0, "it has voted for itself");
     tokio::time::sleep(Duration::from_millis(20)).await;
     let response = ask(&waiting, 1, vote_request(1, 9)).await;
-    assert!(matches!(&response, Response::Vote(it) if it.vote_granted), "{response:?}");
+    assert!(matches!(&response, Response::Vote(vote) if vote.vote_granted), "{response:?}");
 
     let told = lone_member().await;
     ask(&told, 2, append(2, 3, &[])).await;
@@ -198,7 +198,7 @@ async fn a_member_that_starts_does_not_vote_until_a_leader_speaks_or_two_timeout
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_member_starts_anew_if_its_leader_lacks_what_is_committed() {
+async fn member_restarts_if_leader_lacks_committed_entries() {
     let member = lone_member().await;
     let response = ask(&member, 1, append(1, 5, &[1, 2, 3])).await;
     assert!(matches!(response, Response::Append(AppendEntriesResponse::Success)), "{response:?}");
@@ -214,7 +214,7 @@ async fn a_member_starts_anew_if_its_leader_lacks_what_is_committed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn strangers_and_malformed_requests_are_refused() {
+async fn unknown_peers_and_malformed_requests_are_refused() {
     let member = lone_member().await;
     let write = RecordWrite { group: GROUP, node: name(2), epoch: Epoch(1), released: false };
     for (from, request) in [

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_released_versions_are_encoded_as_they_are_decoded() {
+    fn messages_of_released_versions_round_trip() {
         let versions =
             std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compatibility"));
         let paths = versions.unwrap().map(|version| version.unwrap().path().join("raft.json"));

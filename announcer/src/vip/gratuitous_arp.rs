@@ -1,4 +1,4 @@
-//! Announces VIPs by gratuitous ARP and unsolicited neighbour advertisements, as scheduled by
+//! Announces VIPs by gratuitous ARP and unsolicited neighbor advertisements, as scheduled by
 //! [`announcer_core::vip::announce_schedule`].
 //!
 //! One task that always works with the latest set of VIPs. A frame that cannot be sent is not queued, because the
@@ -181,9 +181,9 @@ impl AnnounceError {
 impl AnnounceSender {
     /// Drops sockets and errors of VIPs that are not announced any more.
     fn retain_sockets(&mut self, announced_vips: &BTreeSet<AnnouncedVip>) {
-        let links: BTreeSet<u32> =
+        let used_indexes: BTreeSet<u32> =
             announced_vips.iter().map(|announced_vip| announced_vip.index).collect();
-        self.sockets.retain(|index, _| links.contains(index));
+        self.sockets.retain(|index, _| used_indexes.contains(index));
         self.failing.retain(|_, failing| {
             failing.retain(|announced_vip| announced_vips.contains(announced_vip));
             !failing.is_empty()
@@ -225,9 +225,9 @@ impl AnnounceSender {
     fn log_failure(&mut self, announced_vip: &AnnouncedVip, error: &AnnounceError) {
         let failing = self.failing.entry((announced_vip.index, error.kind())).or_default();
         if failing.is_empty() {
-            let (vip, link) = (announced_vip.vip, &announced_vip.interface);
+            let (vip, interface) = (announced_vip.vip, &announced_vip.interface);
             let cause = std::error::Error::source(error).map(ToString::to_string);
-            tracing::warn!(interface = %link, %vip, %error, cause, "failed to announce VIP, retrying");
+            tracing::warn!(%interface, %vip, %error, cause, "failed to announce VIP, retrying");
         }
         failing.insert(announced_vip.clone());
     }

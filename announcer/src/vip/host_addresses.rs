@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unmarked_address_is_ours_if_a_previous_process_had_it_in_its_fence() {
+    fn unmarked_address_in_previous_fence_is_ours() {
         let deprecated =
             || NetworkEvent::AddressUpdated(HostAddress { is_temporary: true, ..unmarked() });
         let inheriting = || HostAddresses::new([(vip("eth0").interface, vip("eth0").ip)].into());
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_address_is_gone_before_the_link_monitor_reports_it() {
+    fn removed_address_is_gone_before_link_monitor_reports_it() {
         let mut host = HostAddresses::default();
         host.mark_installed(&vip("eth0"));
         host.mark_removed(&vip("eth0"));

@@ -171,12 +171,12 @@ async fn run_vip_manager(
     );
     let (announced_tx, announced_rx) = watch::channel(BTreeSet::new());
     let takeover_timer = TakeoverTimer::new(metrics.first_frame);
-    let (election_heartbeat, clock) =
-        (config.election_heartbeat.clone(), config.election_heartbeat.clone());
+    let election_heartbeat = config.election_heartbeat.clone();
+    let clock = election_heartbeat.clock();
     let may_announce = move || election_heartbeat.is_fresh();
     let pending_takeovers = takeover_timer.clone();
-    let on_sent = move |claim: &_| pending_takeovers.observe_first_frame(claim, clock.now());
-    let gateway_of = move |link: &_| first_ipv4(&network_rx.borrow().gateways(link));
+    let on_sent = move |announced: &_| pending_takeovers.observe_first_frame(announced, clock.now());
+    let gateway_of = move |interface: &_| first_ipv4(&network_rx.borrow().gateways(interface));
     let _announcer = config.announce_interval.map(|interval| {
         let frames = metrics.frames;
         AbortOnDrop::spawn(
@@ -248,21 +248,6 @@ fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
     })
 }
 
-// The VIP manager: installs owned addresses with a lifetime, behind a fence, and announces each as soon as it is
-// installed.
-//
-// ```text
-//   ownership (election) ------+
-//   routed VIPs (plan) --------+
-//   port rules (plan) ---------+--> request: tell the nftables thread all addresses, also those to come
-//   addresses (kernel) --------+    remove:  remove addresses
-//   tables (nftables thread) --+    add:     add addresses whose tables are there or late; announce each at once
-//                                   publish: report what is installed
-// ```
-//
-// Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
-// hellos nor the API must wait for that.
-
 /// Time for which an address whose owner was lost waits for its fence.
 const TAKEOVER_WAIT: Duration = Duration::from_millis(25);
 /// The same for any other address. Its former owner mostly still answers, or has connections that need the forwarding table.
@@ -274,7 +259,20 @@ const MAX_LOGGED_ERRORS: usize = 5;
 /// Addresses that are added before the first of them is announced.
 const VIP_BATCH_SIZE: usize = 256;
 
-/// Owner of all VIPs on the interfaces of this node.
+/// The VIP manager: installs owned addresses with a lifetime, behind a fence, and announces each as soon as it is
+/// installed.
+///
+/// ```text
+///   ownership (election) ------+
+///   routed VIPs (plan) --------+
+///   port rules (plan) ---------+--> request: tell the nftables thread all addresses, also those to come
+///   addresses (kernel) --------+    remove:  remove addresses
+///   tables (nftables thread) --+    add:     add addresses whose tables are there or late; announce each at once
+///                                   publish: report what is installed
+/// ```
+///
+/// Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
+/// hellos nor the API must wait for that.
 pub(crate) struct VipManager {
     config: VipManagerConfig,
     addresses: AddressClient,
@@ -323,7 +321,7 @@ struct Waiting {
 impl Waiting {
     fn is_over(&self, tables: &InstalledTables, now: Instant) -> bool {
         let done = if self.needs_flush { tables.flushed_revision } else { tables.revision };
-        done >= self.revision || self.deadline.is_some_and(|it| now >= it)
+        done >= self.revision || self.deadline.is_some_and(|deadline| now >= deadline)
     }
 }
 
@@ -357,8 +355,8 @@ impl VipManager {
             }
             let started_at = Instant::now();
             self.sync().await;
-            let deadlines = self.waiting.values().filter_map(|it| it.deadline);
-            next_deadline = deadlines.filter(|it| *it > started_at).min();
+            let deadlines = self.waiting.values().filter_map(|waiting| waiting.deadline);
+            next_deadline = deadlines.filter(|deadline| *deadline > started_at).min();
             if self.shutting_down && self.has_only_vips_that_stay() {
                 self.uninstall_tables().await;
                 return Ok(());
@@ -373,7 +371,7 @@ impl VipManager {
 
     /// Takes the latest report of the nftables thread. Returns whether the addresses have to be compared again.
     fn read_tables(&mut self) -> bool {
-        let reported = |it: &Self| (it.unfenced_interfaces(), it.tables.can_restart);
+        let reported = |manager: &Self| (manager.unfenced_interfaces(), manager.tables.can_restart);
         let before = reported(self);
         self.tables = self.tables_rx.borrow_and_update().clone();
         !self.waiting.is_empty() || reported(self) != before
@@ -384,7 +382,7 @@ impl VipManager {
         let fenced = self.tables.lifetime(&address.interface, address.ip, now.into_std());
         let is_leaving = || {
             let since = self.leaving_fence.get(&(address.interface.clone(), address.ip));
-            since.is_some_and(|it| *it > self.tables.revision)
+            since.is_some_and(|revision| *revision > self.tables.revision)
         };
         fenced
             .filter(|_| self.leaving_fence.is_empty() || !is_leaving())
@@ -406,10 +404,10 @@ impl VipManager {
     /// Returns the interfaces that should have a fence and have none, or have an address that it did not cover in time.
     fn unfenced_interfaces(&self) -> BTreeSet<InterfaceName> {
         let missing =
-            self.tables.fences.iter().filter(|(_, it)| it.is_none()).map(|(name, _)| name);
+            self.tables.fences.iter().filter(|(_, fence)| fence.is_none()).map(|(name, _)| name);
         let late = self.lifetime_tracker.interfaces_with(self.unfenced_lifetime);
-        let late = self.host.network().interfaces().filter(|it| late.contains(&it.index));
-        missing.chain(late.map(|it| &it.name)).filter(|_| self.needs_fence).cloned().collect()
+        let late = self.host.network().interfaces().filter(|interface| late.contains(&interface.index));
+        missing.chain(late.map(|interface| &interface.name)).filter(|_| self.needs_fence).cloned().collect()
     }
 
     /// Returns what this node owns; at shutdown only what stays installed while the process restarts.
@@ -417,7 +415,7 @@ impl VipManager {
         let mut ownership = Arc::clone(&self.ownership_rx.borrow_and_update());
         if self.shutting_down {
             Arc::make_mut(&mut ownership)
-                .retain(|_, it| it.shutdown == ShutdownProgress::LeftToKernel);
+                .retain(|_, owned| owned.shutdown == ShutdownProgress::LeftToKernel);
         }
         ownership
     }
@@ -427,7 +425,7 @@ impl VipManager {
     fn has_only_vips_that_stay(&mut self) -> bool {
         let staying = self.ownership();
         let network = self.host.network();
-        network.is_synced() && network.our_addresses().all(|it| staying.contains_key(&it.interface))
+        network.is_synced() && network.our_addresses().all(|address| staying.contains_key(&address.interface))
     }
 
     /// Removes fences and port filters, except where addresses stay while the process restarts.
@@ -453,7 +451,7 @@ impl VipManager {
         self.takeover_timer.update(&ownership);
         let wanted = self.wanted(&ownership);
         let network = self.host.network();
-        let index_of = |name: &_| network.interface(name).map(|link| link.index);
+        let index_of = |name: &_| network.interface(name).map(|interface| interface.index);
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
         self.in_sync = changes.to_remove.is_empty() && changes.to_add.is_empty();
         self.count_expired(&changes.to_add);
@@ -466,7 +464,7 @@ impl VipManager {
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {
         let now = self.config.election_heartbeat.now();
-        let mut expired = missing.iter().filter(|it| self.lifetime_tracker.take_expired(it, now));
+        let mut expired = missing.iter().filter(|address| self.lifetime_tracker.take_expired(address, now));
         let Some(first) = expired.next() else { return };
         let count = expired.count().saturating_add(1);
         self.expired.inc_by(count as u64);
@@ -485,7 +483,7 @@ impl VipManager {
         let (revision, rules) =
             (before.revision.saturating_add(1), port_rules.clone().unwrap_or_default());
         let (known, now) = (std::mem::take(&mut self.waiting), Instant::now());
-        let has_new = to_add.iter().any(|it| !known.contains_key(it));
+        let has_new = to_add.iter().any(|address| !known.contains_key(address));
         for address in to_add {
             let Ok(vip) = Vip::new(address.ip) else { continue };
             let waiting = known.get(&address).copied().unwrap_or_else(|| {
@@ -509,8 +507,8 @@ impl VipManager {
             || before.port_rules != port_rules
         {
             self.note_leaving(&before.fences, &fences, revision);
-            let to_flush = self.waiting.iter().filter(|(_, it)| it.needs_flush);
-            let to_flush = to_flush.map(|(address, it)| (address.clone(), it.revision)).collect();
+            let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
+            let to_flush = to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
             let tables = WantedTables { revision, fences, port_rules, to_flush, restarting: None };
             self.wanted_tables_tx.send_replace(Arc::new(tables));
         }
@@ -519,35 +517,35 @@ impl VipManager {
     fn note_leaving(&mut self, before: &WantedFences, after: &WantedFences, revision: u64) {
         self.leaving_fence.retain(|_, since| *since > self.tables.revision);
         for (interface, old) in before {
-            let new = after.get(interface).filter(|it| it.index == old.index);
+            let new = after.get(interface).filter(|fence| fence.index == old.index);
             let gone =
-                old.addresses.iter().filter(|ip| new.is_none_or(|it| !it.addresses.contains(ip)));
+                old.addresses.iter().filter(|ip| new.is_none_or(|fence| !fence.addresses.contains(ip)));
             self.leaving_fence.extend(gone.map(|ip| ((interface.clone(), *ip), revision)));
         }
     }
 
     /// Returns whether a former owner may still serve connections to `vip`. One packet without the forwarding table would reset them.
     fn is_forwarded(&self, interface: &InterfaceName, vip: Vip) -> bool {
-        let rules = self.forwarding_rx.as_ref().and_then(|it| it.borrow().get(interface).cloned());
-        rules.is_some_and(|it| it.next_hops.values().any(|vips| vips.contains(&vip)))
+        let rules = self.forwarding_rx.as_ref().and_then(|rules_rx| rules_rx.borrow().get(interface).cloned());
+        rules.is_some_and(|rules| rules.next_hops.values().any(|vips| vips.contains(&vip)))
     }
 
     /// Addresses that should be installed: those that are owned or routed and, where the election has not settled yet,
     /// those that a previous process left behind.
     fn wanted(&self, ownership: &OwnershipByInterface) -> BTreeSet<InterfaceVip> {
-        let is_settled = |link: &InterfaceName| {
-            self.shutting_down || ownership.get(link).is_some_and(|it| it.settled)
+        let is_settled = |interface: &InterfaceName| {
+            self.shutting_down || ownership.get(interface).is_some_and(|owned| owned.settled)
         };
-        let owned = ownership.iter().filter(|(link, _)| is_settled(link)).flat_map(|(link, it)| {
-            let vips = it.groups.values().flat_map(|group| group.vips.iter());
-            vips.map(|vip| InterfaceVip { interface: link.clone(), vip: *vip })
+        let owned = ownership.iter().filter(|(interface, _)| is_settled(interface)).flat_map(|(interface, owned)| {
+            let vips = owned.groups.values().flat_map(|group| group.vips.iter());
+            vips.map(|vip| InterfaceVip { interface: interface.clone(), vip: *vip })
         });
         let installed = self.host.network().our_addresses();
-        let left_behind = installed.filter(|it| !is_settled(&it.interface)).filter_map(|it| {
-            let vip = Vip::new(it.ip).ok()?;
-            let released = self.installed_state.was_released(&it.interface, vip, ownership)
-                || self.routed_vips.was_released(&it.interface, vip);
-            (!released).then(|| InterfaceVip { interface: it.interface.clone(), vip })
+        let left_behind = installed.filter(|address| !is_settled(&address.interface)).filter_map(|address| {
+            let vip = Vip::new(address.ip).ok()?;
+            let released = self.installed_state.was_released(&address.interface, vip, ownership)
+                || self.routed_vips.was_released(&address.interface, vip);
+            (!released).then(|| InterfaceVip { interface: address.interface.clone(), vip })
         });
         owned.chain(left_behind).chain(self.routed_vips.wanted().cloned()).collect()
     }
@@ -557,7 +555,7 @@ impl VipManager {
             return;
         }
         // Stop announcing first: an address that is not ours any more must not be announced again.
-        let removed: BTreeSet<_> = removes.iter().map(|it| (&it.interface, it.ip)).collect();
+        let removed: BTreeSet<_> = removes.iter().map(|address| (&address.interface, address.ip)).collect();
         self.announced_tx.send_if_modified(|announced| {
             let before = announced.len();
             announced.retain(|announced_vip| {
@@ -568,8 +566,8 @@ impl VipManager {
         self.keep_former_vips_local().await;
         match timeout(NETLINK_TIMEOUT, self.addresses.remove(removes)).await {
             Ok(errors) if errors.is_empty() => {
-                for it in removes {
-                    self.host.mark_removed(it);
+                for address in removes {
+                    self.host.mark_removed(address);
                 }
             }
             Ok(errors) => self.log_errors(&errors),
@@ -591,7 +589,7 @@ impl VipManager {
         }
         self.tables = self.tables_rx.borrow_and_update().clone();
         let now = Instant::now();
-        let ready = self.waiting.iter().filter(|(_, it)| it.is_over(&self.tables, now));
+        let ready = self.waiting.iter().filter(|(_, waiting)| waiting.is_over(&self.tables, now));
         for (lifetime, batch) in self.batches(ready.map(|(address, _)| address.clone()).collect()) {
             let now = self.config.election_heartbeat.now();
             match timeout(NETLINK_TIMEOUT, self.addresses.add(&batch, lifetime.valid)).await {
@@ -629,8 +627,8 @@ impl VipManager {
         let (announced, mut installed) =
             self.installed_state.announceable_and_installed(ownership, self.host.network());
         let unfenced = self.unfenced_interfaces();
-        for (link, vips) in &mut installed {
-            vips.groups.unfenced = unfenced.contains(link);
+        for (interface, vips) in &mut installed {
+            vips.groups.unfenced = unfenced.contains(interface);
             vips.groups.must_hand_over = self.needs_fence && !self.tables.can_restart;
         }
         self.installed_state.prune(ownership, &installed);
@@ -657,12 +655,12 @@ impl VipManager {
     }
 
     async fn renew_lifetimes(&mut self, ownership: &OwnershipByInterface) {
-        let routed_vips = |link: &InterfaceName, vip| self.routed_vips.contains(link, vip);
+        let routed_vips = |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
         let our_addresses =
             self.installed_state.renewable(ownership, routed_vips, self.host.network());
         let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
         let due = tracker
-            .due(our_addresses, self.config.election_heartbeat.now(), |it| self.lifetime(it, now));
+            .due(our_addresses, self.config.election_heartbeat.now(), |address| self.lifetime(address, now));
         self.lifetime_tracker = tracker;
         for (lifetime, batch) in self.batches(due) {
             // Checked for each batch: a late renewal would restore an address that has expired.
@@ -676,7 +674,7 @@ impl VipManager {
                 Ok(errors) if errors.is_empty() => {
                     batch
                         .iter()
-                        .for_each(|it| self.lifetime_tracker.mark_renewed(it, now, lifetime));
+                        .for_each(|address| self.lifetime_tracker.mark_renewed(address, now, lifetime));
                 }
                 Ok(errors) => self.log_errors(&errors),
                 Err(_) => tracing::warn!("renewing the lifetime of VIPs timed out, retrying"),

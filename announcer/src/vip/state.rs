@@ -27,8 +27,8 @@ pub(super) struct InstalledState {
 impl InstalledState {
     /// Adds the groups that are owned now; earlier ones are remembered.
     pub(super) fn update(&mut self, ownership: &OwnershipByInterface) {
-        for (link, owned) in ownership {
-            let known = self.vips.entry(link.clone()).or_default();
+        for (interface, owned) in ownership {
+            let known = self.vips.entry(interface.clone()).or_default();
             for (id, group) in &owned.groups {
                 known.entry(*id).or_default().extend(group.vips.iter().copied());
             }
@@ -38,16 +38,16 @@ impl InstalledState {
     /// Returns whether this process has owned `vip` and does not any more.
     pub(super) fn was_released(
         &self,
-        link: &InterfaceName,
+        interface: &InterfaceName,
         vip: Vip,
         ownership: &OwnershipByInterface,
     ) -> bool {
         let owned = ownership
-            .get(link)
+            .get(interface)
             .is_some_and(|owned| owned.groups.values().any(|group| group.vips.contains(&vip)));
         let known = self
             .vips
-            .get(link)
+            .get(interface)
             .is_some_and(|groups| groups.values().any(|vips| vips.contains(&vip)));
         known && !owned
     }
@@ -59,13 +59,13 @@ impl InstalledState {
         network: &HostNetwork,
     ) -> (BTreeSet<AnnouncedVip>, InstalledByInterface) {
         let present: HashSet<(&InterfaceName, IpAddr)> =
-            network.addresses().iter().map(|it| (&it.interface, it.ip)).collect();
-        let has = |link, vip: &Vip| present.contains(&(link, vip.ip()));
+            network.addresses().iter().map(|address| (&address.interface, address.ip)).collect();
+        let has = |interface, vip: &Vip| present.contains(&(interface, vip.ip()));
         let mut announced = BTreeSet::new();
         let mut installed = InstalledByInterface::new();
         for (name, owned) in ownership {
             let on_interface = installed.entry(name.clone()).or_default();
-            let Some(link) = network.interface(name) else { continue };
+            let Some(interface) = network.interface(name) else { continue };
             for (id, group) in &owned.groups {
                 let present_vips: Vec<Vip> =
                     group.vips.iter().filter(|vip| has(name, vip)).copied().collect();
@@ -73,11 +73,11 @@ impl InstalledState {
                     on_interface.groups.complete.insert(*id);
                 }
                 on_interface.vips.extend(present_vips.iter().copied());
-                let Some(mac) = link.mac.filter(|_| owned.settled) else { continue };
+                let Some(mac) = interface.mac.filter(|_| owned.settled) else { continue };
                 announced.extend(present_vips.into_iter().map(|vip| AnnouncedVip {
                     vip,
                     interface: name.clone(),
-                    index: link.index,
+                    index: interface.index,
                     mac,
                     announce_generation: group.announce_generation,
                 }));
@@ -103,24 +103,24 @@ impl InstalledState {
     ) -> Vec<InterfaceAddress> {
         let owned: HashSet<(&InterfaceName, IpAddr)> = ownership
             .iter()
-            .flat_map(|(link, it)| {
-                let vips = it.groups.values().flat_map(|group| group.vips.iter());
-                vips.map(move |vip| (link, vip.ip()))
+            .flat_map(|(interface, owned)| {
+                let vips = owned.groups.values().flat_map(|group| group.vips.iter());
+                vips.map(move |vip| (interface, vip.ip()))
             })
             .collect();
-        let owned = |it: &&HostAddress| {
-            let is_routed = || Vip::new(it.ip).is_ok_and(|vip| is_routed(&it.interface, vip));
-            let wanted = owned.contains(&(&it.interface, it.ip)) || is_routed();
-            it.is_host_prefix() && wanted
+        let owned = |address: &&HostAddress| {
+            let is_routed = || Vip::new(address.ip).is_ok_and(|vip| is_routed(&address.interface, vip));
+            let wanted = owned.contains(&(&address.interface, address.ip)) || is_routed();
+            address.is_host_prefix() && wanted
         };
         let ours = network.our_addresses().filter(owned);
-        ours.filter_map(|it| {
-            let index = network.interface(&it.interface)?.index;
+        ours.filter_map(|address| {
+            let index = network.interface(&address.interface)?.index;
             Some(InterfaceAddress {
-                interface: it.interface.clone(),
+                interface: address.interface.clone(),
                 index,
-                ip: it.ip,
-                prefix_len: it.prefix_len,
+                ip: address.ip,
+                prefix_len: address.prefix_len,
             })
         })
         .collect()
@@ -132,20 +132,20 @@ impl InstalledState {
         ownership: &OwnershipByInterface,
         installed: &InstalledByInterface,
     ) {
-        for (link, groups) in &mut self.vips {
-            let owned = ownership.get(link);
-            let on_interface = installed.get(link);
+        for (interface, groups) in &mut self.vips {
+            let owned = ownership.get(interface);
+            let on_interface = installed.get(interface);
             groups.retain(|id, _| {
-                owned.is_some_and(|it| it.groups.contains_key(id))
-                    || on_interface.is_some_and(|it| it.groups.present.contains(id))
+                owned.is_some_and(|owned| owned.groups.contains_key(id))
+                    || on_interface.is_some_and(|installed| installed.groups.present.contains(id))
             });
         }
     }
 }
 
-// VIPs that routers send traffic for: the plan wants them installed, and they are not announced by ARP or NDP.
-
 /// VIPs that the plan wants installed, and those that it has wanted since the start of this process.
+///
+/// VIPs that routers send traffic for: the plan wants them installed, and they are not announced by ARP or NDP.
 #[derive(Debug)]
 pub(super) struct RoutedVips {
     routed_vips_rx: watch::Receiver<Arc<BTreeSet<InterfaceVip>>>,
@@ -179,19 +179,17 @@ impl RoutedVips {
         self.current.iter()
     }
 
-    pub(super) fn contains(&self, link: &InterfaceName, vip: Vip) -> bool {
-        self.current.contains(&InterfaceVip { interface: link.clone(), vip })
+    pub(super) fn contains(&self, interface: &InterfaceName, vip: Vip) -> bool {
+        self.current.contains(&InterfaceVip { interface: interface.clone(), vip })
     }
 
     /// Returns whether the VIP was wanted before and is not any more. Addresses of a previous process do not count:
     /// they may be wanted again in a moment, and packets are on their way to them.
-    pub(super) fn was_released(&self, link: &InterfaceName, vip: Vip) -> bool {
-        let placement = InterfaceVip { interface: link.clone(), vip };
-        self.previous.contains(&placement) && !self.current.contains(&placement)
+    pub(super) fn was_released(&self, interface: &InterfaceName, vip: Vip) -> bool {
+        let routed_vip = InterfaceVip { interface: interface.clone(), vip };
+        self.previous.contains(&routed_vip) && !self.current.contains(&routed_vip)
     }
 }
-
-// Lifetimes of addresses in the kernel, and when to renew them; an address that is not renewed expires.
 
 /// Lower limit for the renewals in one round; the kernel takes a third of a millisecond for each IPv6 address.
 const MIN_RENEWALS: usize = 100;
@@ -200,7 +198,7 @@ const ROUNDS: u32 = 5;
 /// Interval of the rounds.
 pub(super) const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The last renewal of every address.
+/// Lifetimes of addresses in the kernel, and when to renew them; an address that is not renewed expires.
 #[derive(Debug, Default)]
 pub(super) struct LifetimeTracker {
     /// Its time and the lifetime that it gave, by interface index and address.
@@ -261,14 +259,12 @@ impl LifetimeTracker {
         }
         urgent.sort_by_key(|(last, _)| *last);
         due.sort_by_key(|(last, _)| *last);
-        urgent.into_iter().chain(due.into_iter().take(max_renewals)).map(|(_, it)| it).collect()
+        urgent.into_iter().chain(due.into_iter().take(max_renewals)).map(|(_, address)| address).collect()
     }
 }
 
-// Measures how long addresses of a failed owner are not announced: from its last hello to our first frame. The VIP
-// manager reports takeovers, the announcer reports frames.
-
-/// Addresses that were taken over and not yet announced.
+/// Measures how long addresses of a failed owner are not announced: from its last hello to our first frame. The VIP
+/// manager reports takeovers, the announcer reports frames.
 #[derive(Debug, Clone)]
 pub(super) struct TakeoverTimer {
     first_frame: Histogram,
@@ -293,21 +289,21 @@ impl TakeoverTimer {
     /// Reads which groups are owned now. An address that is added to a group later was not lost with the owner.
     pub(super) fn update(&self, ownership: &OwnershipByInterface) {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.retain(|link, _| ownership.contains_key(link));
-        for (link, owned) in ownership {
-            if !pending.contains_key(link) {
-                pending.insert(link.clone(), PendingTakeovers::default());
+        pending.retain(|interface, _| ownership.contains_key(interface));
+        for (interface, owned) in ownership {
+            if !pending.contains_key(interface) {
+                pending.insert(interface.clone(), PendingTakeovers::default());
             }
-            let Some(PendingTakeovers { known_epochs, lost_at }) = pending.get_mut(link) else {
+            let Some(PendingTakeovers { known_epochs, lost_at }) = pending.get_mut(interface) else {
                 continue;
             };
             known_epochs.retain(|id, _| owned.groups.contains_key(id));
-            for (id, claim) in &owned.groups {
-                if known_epochs.insert(*id, claim.epoch) == Some(claim.epoch) {
+            for (id, group) in &owned.groups {
+                if known_epochs.insert(*id, group.epoch) == Some(group.epoch) {
                     continue;
                 }
-                for vip in &claim.vips {
-                    match claim.owner_lost_at {
+                for vip in &group.vips {
+                    match group.owner_lost_at {
                         Some(at) => drop(lost_at.insert(*vip, at)),
                         None => drop(lost_at.remove(vip)),
                     }
@@ -319,14 +315,14 @@ impl TakeoverTimer {
     /// Returns whether the owner of `vip` on `interface` was lost, and it has not been announced since.
     pub(super) fn is_pending(&self, interface: &InterfaceName, vip: Vip) -> bool {
         let pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.get(interface).is_some_and(|it| it.lost_at.contains_key(&vip))
+        pending.get(interface).is_some_and(|losses| losses.lost_at.contains_key(&vip))
     }
 
-    /// Records that a frame for `claim` was sent at `now`.
-    pub(super) fn observe_first_frame(&self, claim: &AnnouncedVip, now: Time) {
+    /// Records that a frame for `announced` was sent at `now`.
+    pub(super) fn observe_first_frame(&self, announced: &AnnouncedVip, now: Time) {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         let lost_at =
-            pending.get_mut(&claim.interface).and_then(|it| it.lost_at.remove(&claim.vip));
+            pending.get_mut(&announced.interface).and_then(|losses| losses.lost_at.remove(&announced.vip));
         if let Some(at) = lost_at {
             self.first_frame.observe(Duration::as_secs_f64(&now.since(at)));
         }

@@ -68,7 +68,7 @@ impl InstalledTables {
         now: Instant,
     ) -> Option<Lifetime> {
         let fenced =
-            self.fences.get(interface)?.as_ref().filter(|it| it.addresses.contains(&ip))?;
+            self.fences.get(interface)?.as_ref().filter(|fence| fence.addresses.contains(&ip))?;
         Lifetime::behind_fence(fenced.until.saturating_duration_since(now))
     }
 }
@@ -143,9 +143,9 @@ impl TableManager {
             forwarding.sync();
         }
         self.fences.sync(&wanted.fences);
-        for (link, fence) in &wanted.fences {
-            if before.fences.get(link).is_some_and(|it| it.index != fence.index) {
-                self.port_filters.forget_interface(link);
+        for (interface, fence) in &wanted.fences {
+            if before.fences.get(interface).is_some_and(|previous| previous.index != fence.index) {
+                self.port_filters.forget_interface(interface);
             }
         }
         self.sync_port_filters(wanted);
@@ -153,8 +153,8 @@ impl TableManager {
 
     fn sync_port_filters(&mut self, wanted: &WantedTables) {
         let Some(port_rules) = &wanted.port_rules else { return };
-        let vips = wanted.fences.iter().flat_map(|(link, fence)| {
-            fence.addresses.iter().filter_map(move |ip| Some((link, Vip::new(*ip).ok()?)))
+        let vips = wanted.fences.iter().flat_map(|(interface, fence)| {
+            fence.addresses.iter().filter_map(move |ip| Some((interface, Vip::new(*ip).ok()?)))
         });
         self.port_filters.sync(vips, port_rules);
     }

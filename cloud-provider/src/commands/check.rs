@@ -36,13 +36,13 @@ const FILENAME: Setting = Setting::new(
 )
 .with_aliases(&["f"]);
 const OFFLINE: TypedSetting<bool> =
-    switch("offline", "Check the files only, without reading the cluster.");
-const STRICT: TypedSetting<bool> = switch("strict", "Exit with status 1 on warnings, too.");
+    bool_flag("offline", "Check the files only, without reading the cluster.");
+const STRICT: TypedSetting<bool> = bool_flag("strict", "Exit with status 1 on warnings, too.");
 
 /// Files have to be smaller than this, in bytes: ten times the largest object that an API server stores.
 const MAX_FILE_LEN: u64 = 15 << 20;
 
-const fn switch(flag: &'static str, help: &'static str) -> TypedSetting<bool> {
+const fn bool_flag(flag: &'static str, help: &'static str) -> TypedSetting<bool> {
     Setting::new(flag, "", ValueKind::Bool, "false", help).parsed_by(parse_go_bool)
 }
 
@@ -171,7 +171,7 @@ impl CheckResult {
     /// Text output: one line per finding, then the totals.
     pub(super) fn text(&self) -> String {
         let file = &self.file;
-        let line = |it: &Finding| format!("{file}: {}: {it} [{}]\n", it.rule.severity(), it.rule);
+        let line = |finding: &Finding| format!("{file}: {}: {finding} [{}]\n", finding.rule.severity(), finding.rule);
         let lines: String = self.findings.iter().map(line).collect();
         let (errors, warnings) = (self.count(Severity::Error), self.count(Severity::Warning));
         let plural = |count: usize| if count == 1 { "" } else { "s" };
@@ -184,11 +184,11 @@ impl CheckResult {
 
     /// JSON output.
     pub(super) fn json(&self) -> String {
-        let finding = |it: &Finding| FindingJson {
-            severity: it.rule.severity().to_string(),
-            rule: it.rule.to_string(),
-            key: it.key.clone(),
-            message: it.message.clone(),
+        let finding = |finding: &Finding| FindingJson {
+            severity: finding.rule.severity().to_string(),
+            rule: finding.rule.to_string(),
+            key: finding.key.clone(),
+            message: finding.message.clone(),
         };
         cli::to_json(&CheckJson {
             file: &self.file,
@@ -209,13 +209,12 @@ impl CheckResult {
     }
 }
 
-// Finds the ConfigMap with the address pools in files as `kubectl apply` reads them: YAML or JSON, with any number of
-// objects and lists of objects.
-
 /// Maximum length of a ConfigMap key.
 const MAX_KEY_LEN: usize = 253;
 
 /// A file and its contents.
+///
+/// It is read as `kubectl apply` reads it: YAML or JSON, with any number of objects and lists of objects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct InputFile {
     /// The name given on the command line.
@@ -265,7 +264,7 @@ impl Object<'_> {
     fn describe(&self) -> String {
         let name = self.metadata("name").unwrap_or("without a name");
         let name =
-            self.metadata("namespace").map_or_else(|| name.to_owned(), |it| format!("{it}/{name}"));
+            self.metadata("namespace").map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"));
         match (self.text("kind"), self.text("apiVersion")) {
             ("", _) => format!("an object without a kind ({name})"),
             ("ConfigMap", version) if version != "v1" => {
@@ -284,7 +283,7 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
     for file in files {
         match serde_saphyr::from_multiple::<Value>(&file.text) {
             Ok(documents) => {
-                documents.into_iter().for_each(|it| collect_objects(it, &file.name, &mut objects))
+                documents.into_iter().for_each(|document| collect_objects(document, &file.name, &mut objects))
             }
             Err(error) => {
                 let why = error.without_snippet().render_with_formatter(&UserMessageFormatter);
@@ -369,7 +368,7 @@ fn data(object: &Object<'_>, findings: &mut Vec<Finding>) -> BTreeMap<String, St
     if object
         .fields
         .get("binaryData")
-        .is_some_and(|it| it.as_object().is_some_and(|it| !it.is_empty()))
+        .is_some_and(|data| data.as_object().is_some_and(|keys| !keys.is_empty()))
     {
         findings.push(Finding::for_config_map(
             Rule::NotRead,

@@ -47,7 +47,7 @@ fn command_output(case: &Path) -> Vec<(&'static str, String)> {
     let snapshot: Option<Snapshot> = snapshot.ok().map(|text| serde_json::from_str(&text).unwrap());
     let files: Vec<_> = sorted_entries(case)
         .into_iter()
-        .filter(|path| path.extension().is_some_and(|it| it == "yaml"))
+        .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
         .map(read)
         .collect();
     if files.is_empty() {

@@ -97,7 +97,7 @@ pub(super) fn text_report(report: &Report, summary: bool) -> String {
     }
     if !report.faults.is_empty() {
         let rows: Vec<_> =
-            report.faults.iter().map(|it| [it.pool.clone(), it.message.clone()]).collect();
+            report.faults.iter().map(|fault| [fault.pool.clone(), fault.message.clone()]).collect();
         parts.push(format_table(["POOL", "ERROR"], &rows));
     }
     if summary {
@@ -131,17 +131,17 @@ fn holder_rows(held: &HeldAddress) -> Vec<[String; 4]> {
     let row =
         |holder: String, ports: String| [held.address.to_string(), pools.clone(), holder, ports];
     let shared = held.services.len() > 1;
-    let services = held.services.iter().map(|it| {
-        let ports = it.ports.iter().map(|port| format!("{}/{}", port.port, port.protocol));
+    let services = held.services.iter().map(|service| {
+        let ports = service.ports.iter().map(|port| format!("{}/{}", port.port, port.protocol));
         let ports: Vec<_> = ports.filter(|_| shared).collect();
-        row(format!("{}/{}", it.namespace, it.name), ports.join(","))
+        row(format!("{}/{}", service.namespace, service.name), ports.join(","))
     });
-    services.chain(held.reservers.iter().map(|it| row(it.clone(), String::new()))).collect()
+    services.chain(held.reservers.iter().map(|reserver| row(reserver.clone(), String::new()))).collect()
 }
 
 fn waiting_table(waiting: &[WaitingService]) -> Option<String> {
-    let row = |it: &WaitingService| {
-        [format!("{}/{}", it.namespace, it.name), it.reason.clone(), it.message.clone()]
+    let row = |service: &WaitingService| {
+        [format!("{}/{}", service.namespace, service.name), service.reason.clone(), service.message.clone()]
     };
     let rows: Vec<_> = waiting.iter().map(row).collect();
     (!rows.is_empty()).then(|| format_table(["WAITING", "REASON", "MESSAGE"], &rows))
@@ -171,9 +171,6 @@ pub(super) fn json_report(report: &Report, notes: &[String]) -> String {
     }
     cli::to_json(&PoolsJson { report, notes })
 }
-
-// Reads everything that address assignment depends on, once, with all lists in parallel. Lists that fail are
-// reported, and the others are still used.
 
 /// Objects per page of a list.
 const PAGE_SIZE: u32 = 500;
@@ -214,7 +211,10 @@ impl ListError {
     }
 }
 
-/// Reads the cluster of `target`, with `namespaces` also the names of its namespaces.
+/// Reads the cluster of `cluster_options`, with `namespaces` also the names of its namespaces.
+///
+/// Reads everything that address assignment depends on, once, with all lists in parallel. Lists that fail are
+/// reported, and the others are still used.
 pub(super) async fn read_cluster(
     cluster_options: &ClusterOptions,
     namespaces: bool,
@@ -355,7 +355,7 @@ async fn resolve_kubeadm_endpoint(
     }
 }
 
-/// Lists all objects that `params` select, page by page. `slim` is applied to each page before the next is requested,
+/// Lists all objects that `params` select, page by page. `extract` is applied to each page before the next is requested,
 /// which limits the memory needed.
 async fn list<K, T>(
     api: Api<K>,

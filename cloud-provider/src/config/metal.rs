@@ -49,7 +49,7 @@ pub(super) fn config(
     options
         .errors
         .extend(missing.map(|(_, message)| format!("--provider-config: {file}: {message}")));
-    options.errors.extend(key.as_ref().and_then(|it| it.read(API_KEY).err()));
+    options.errors.extend(key.as_ref().and_then(|key| key.read(API_KEY).err()));
     options.warnings.extend(settings.url.as_deref().and_then(plain_http_warning));
     if !settings.unused_keys.is_empty() {
         options

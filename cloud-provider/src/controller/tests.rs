@@ -1,2 +1,2 @@
-mod apply;
+mod patch;
 mod term;

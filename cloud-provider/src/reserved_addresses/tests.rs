@@ -1,2 +1,2 @@
 mod endpoint;
-mod sightings;
+mod forwarding;

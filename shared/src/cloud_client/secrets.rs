@@ -40,7 +40,7 @@ impl Secrets {
             Self::MetalFile(path) => {
                 let settings = MetalSettings::parse(Some(&read_file(path)?), &[]);
                 let key = settings.map_err(|error| format!("{}: {error}", path.display()))?.api_key;
-                let key = key.map(|it| it.clear_text().to_owned()).unwrap_or_default();
+                let key = key.map(|key| key.clear_text().to_owned()).unwrap_or_default();
                 (key, format!("{name} in {}", path.display()))
             }
             Self::Directory(directory) => {
@@ -50,7 +50,7 @@ impl Secrets {
         };
         match text.trim() {
             "" => Err(format!("{place} is empty")),
-            secret if secret.chars().all(|it| it.is_ascii_graphic() || it == ' ') => {
+            secret if secret.chars().all(|character| character.is_ascii_graphic() || character == ' ') => {
                 Ok(secret.to_owned())
             }
             _ => Err(format!("{place} has several lines, or a character that is not ASCII")),
@@ -78,8 +78,8 @@ pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 pub fn read_file(path: &Path) -> Result<String, String> {
     let error =
         |reason: &dyn std::fmt::Display| format!("cannot read {}: {reason}", path.display());
-    let bytes = read_bytes(path).map_err(|it| error(&it))?;
-    let text = String::from_utf8(bytes).ok().filter(|it| !it.contains('\0'));
+    let bytes = read_bytes(path).map_err(|cause| error(&cause))?;
+    let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| error(&"it is not UTF-8 text; save it as UTF-8"))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }

@@ -59,7 +59,7 @@ async fn send(request: &Request) -> Reply {
 }
 
 #[tokio::test]
-async fn a_key_that_the_api_quotes_is_hidden() {
+async fn key_quoted_by_api_is_redacted() {
     let server =
         Server::start(vec![response(401, "", r#"{"error": "s3cret or s\u0033cret is invalid"}"#)])
             .await;
@@ -70,7 +70,7 @@ async fn a_key_that_the_api_quotes_is_hidden() {
 }
 
 #[tokio::test]
-async fn a_redirect_is_followed_within_the_origin_only() {
+async fn redirect_is_followed_only_within_origin() {
     let other = Server::start(vec![response(200, "", "")]).await;
     let elsewhere = format!("location: {}/stolen\r\n", other.url);
     let server = Server::start(vec![
@@ -86,7 +86,7 @@ async fn a_redirect_is_followed_within_the_origin_only() {
 }
 
 #[tokio::test]
-async fn a_request_without_a_complete_response_is_lost_and_not_repeated() {
+async fn request_with_incomplete_response_is_lost_and_not_retried() {
     let truncated = "HTTP/1.1 201 X\r\ncontent-length: 9\r\n\r\n{".to_owned();
     for broken in [String::new(), truncated, response(200, "", &"x".repeat(MAX_BODY_SIZE + 1))] {
         let server = Server::start(vec![broken, response(200, "", "")]).await;
@@ -101,7 +101,7 @@ async fn a_request_without_a_complete_response_is_lost_and_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_refused_connection_proves_that_nothing_was_sent() {
+async fn refused_connection_counts_as_not_sent() {
     // A socket that is bound and does not listen keeps other tests off its port.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -110,13 +110,13 @@ async fn a_refused_connection_proves_that_nothing_was_sent() {
 }
 
 #[test]
-fn the_pause_is_read_from_retry_after_and_then_from_the_reset_time() {
+fn retry_delay_comes_from_retry_after_then_reset_time() {
     let pause = |headers: &[(&'static str, &str)]| {
         let headers = headers
             .iter()
             .map(|(name, value)| (HeaderName::from_static(name), value.parse().unwrap()));
         retry_after(&headers.collect(), UNIX_EPOCH + Duration::from_secs(1000))
-            .map(|it| it.as_secs())
+            .map(|delay| delay.as_secs())
     };
     assert_eq!(pause(&[("retry-after", "7"), ("x-ratelimit-reset", "1020")]), Some(7));
     assert_eq!(pause(&[("retry-after", "soon"), ("x-ratelimit-reset", "1020")]), Some(20));
@@ -130,7 +130,7 @@ fn the_pause_is_read_from_retry_after_and_then_from_the_reset_time() {
 }
 
 #[test]
-fn a_changed_file_is_used_for_the_next_request() {
+fn changed_secret_file_is_used_for_next_request() {
     let directory = std::env::temp_dir().join(format!("cloud-secrets-{}", std::process::id()));
     std::fs::create_dir_all(&directory).unwrap();
     let read = |secrets: &Secrets, text: &str| {

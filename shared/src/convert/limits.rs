@@ -14,7 +14,7 @@ use types::limits::{
 pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
     let mut exceeded = None;
     let mut passes =
-        |result: Result<(), String>| result.map_err(|it| exceeded.get_or_insert(it)).is_ok();
+        |result: Result<(), String>| result.map_err(|message| exceeded.get_or_insert(message)).is_ok();
     let annotations = object.metadata.annotations.get_or_insert_default();
     annotations.retain(|name, value| {
         let limit = max_annotation_len(name).unwrap_or(usize::MAX);
@@ -38,9 +38,9 @@ pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
         ports.truncate(MAX_PORTS.min(MAX_ADDRESS_PORTS / addresses));
     }
     let finalizers = &mut object.metadata.finalizers;
-    finalizers.take_if(|it| !passes(check("the Service", it.len(), "finalizers", MAX_FINALIZERS)));
-    let status = object.status.as_mut().and_then(|it| it.load_balancer.as_mut());
-    status.and_then(|it| it.ingress.as_mut()).into_iter().for_each(limit_status);
+    finalizers.take_if(|finalizers| !passes(check("the Service", finalizers.len(), "finalizers", MAX_FINALIZERS)));
+    let status = object.status.as_mut().and_then(|status| status.load_balancer.as_mut());
+    status.and_then(|balancer| balancer.ingress.as_mut()).into_iter().for_each(limit_status);
     exceeded
 }
 
@@ -51,7 +51,7 @@ fn elements(list: &str) -> impl Iterator<Item = &str> {
 fn check_addresses(field: &str, list: &str) -> Result<(), String> {
     check(field, elements(list).count(), "addresses and names", MAX_ADDRESSES)?;
     let sources = parse_address_sources(list).unwrap_or_default();
-    let names = sources.iter().filter(|it| matches!(it, AddressSource::DnsName(_)));
+    let names = sources.iter().filter(|source| matches!(source, AddressSource::DnsName(_)));
     check(field, names.count(), "DNS names", MAX_DNS_NAMES)
 }
 
@@ -83,29 +83,29 @@ mod tests {
     }
 
     #[test]
-    fn a_service_at_a_limit_is_whole_and_one_past_it_says_which() {
+    fn service_at_limit_is_kept_and_excess_names_the_limit() {
         type ServiceOfSize<'a> = &'a dyn Fn(usize) -> Service;
-        let addresses = |count| list(count, |it| format!("192.0.2.{it}"));
-        let names = |count| list(count, |it| format!("n{it}.example"));
+        let addresses = |count| list(count, |index| format!("192.0.2.{index}"));
+        let names = |count| list(count, |index| format!("n{index}.example"));
         let annotated = |name: &str, len| json!({"annotations": {name: "x".repeat(len)}});
         let none = || json!({});
         let cases: [(ServiceOfSize<'_>, usize, &str); 8] = [
-            (&|it| service(&addresses(it), 1, none()), 32, "33 addresses and names"),
-            (&|it| service(&names(it), 1, none()), 8, "9 DNS names"),
-            (&|it| service(&" ".repeat(it), 1, none()), 4_096, "4097 bytes"),
-            (&|it| service("", it as u16, none()), 2_048, "2049 ports, and the limit is 2048"),
+            (&|count| service(&addresses(count), 1, none()), 32, "33 addresses and names"),
+            (&|count| service(&names(count), 1, none()), 8, "9 DNS names"),
+            (&|length| service(&" ".repeat(length), 1, none()), 4_096, "4097 bytes"),
+            (&|count| service("", count as u16, none()), 2_048, "2049 ports, and the limit is 2048"),
             (
-                &|it| service(&addresses(32), it as u16, none()),
+                &|count| service(&addresses(32), count as u16, none()),
                 128,
                 "4128 ports on all its addresses",
             ),
             (
-                &|it| service("", 1, annotated("kube-vip.io/leaseName", it)),
+                &|length| service("", 1, annotated("kube-vip.io/leaseName", length)),
                 1_024,
                 "leaseName has 1025",
             ),
-            (&|it| service("", 1, annotated("bgp.kube-vip.io/med", it)), 1_024, "med has 1025"),
-            (&|it| service("", 1, json!({"finalizers": vec!["a/b"; it]})), 64, "65 finalizers"),
+            (&|length| service("", 1, annotated("bgp.kube-vip.io/med", length)), 1_024, "med has 1025"),
+            (&|count| service("", 1, json!({"finalizers": vec!["a/b"; count]})), 64, "65 finalizers"),
         ];
         for (with, limit, message) in cases {
             assert_eq!(with(limit).exceeded_limit, None, "{message}");
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_exceeds_a_limit_is_not_stored_and_the_address_is() {
+    fn excess_is_not_stored_but_address_is() {
         let annotations =
             json!({"annotations": {"kube-vip.io/serviceInterface": "x".repeat(250_000)}});
         let service = service("192.0.2.1", 20_000, annotations);

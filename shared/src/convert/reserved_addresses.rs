@@ -13,8 +13,8 @@ use types::annotations::CONTROL_PLANE_ADDRESS;
 pub fn node_addresses(object: Node) -> (String, BTreeSet<Vip>) {
     let listed = object.status.and_then(|status| status.addresses).unwrap_or_default();
     let is_address = |kind: &str| matches!(kind, "InternalIP" | "ExternalIP");
-    let addresses = listed.iter().filter(|it| is_address(&it.type_));
-    let addresses = addresses.filter_map(|it| it.address.parse().ok()).collect();
+    let addresses = listed.iter().filter(|entry| is_address(&entry.type_));
+    let addresses = addresses.filter_map(|entry| entry.address.parse().ok()).collect();
     (object.metadata.name.unwrap_or_default(), addresses)
 }
 
@@ -63,15 +63,15 @@ pub fn control_plane_endpoint(object: &ConfigMap) -> ControlPlaneEndpoint {
 }
 
 fn parse_endpoint(text: &str) -> ControlPlaneEndpoint {
-    let host_name = strip_port(text);
-    if host_name.is_empty() {
+    let host = strip_port(text);
+    if host.is_empty() {
         return ControlPlaneEndpoint::Unset;
     }
-    match host_name.parse::<IpAddr>() {
+    match host.parse::<IpAddr>() {
         Ok(address) => {
             Vip::new(address).map_or(ControlPlaneEndpoint::Unset, ControlPlaneEndpoint::Address)
         }
-        Err(_) => ControlPlaneEndpoint::Host(host_name.to_owned()),
+        Err(_) => ControlPlaneEndpoint::Host(host.to_owned()),
     }
 }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_the_addresses_of_its_status_and_nothing_else() {
+    fn node_reserves_only_its_status_addresses() {
         let object = json!({
             "metadata": {"name": "n1", "annotations": {"alpha.kubernetes.io/provided-node-ip": "192.0.2.9"}},
             "spec": {"podCIDR": "10.244.0.0/24"},
@@ -129,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_status_has_no_address() {
+    fn node_without_status_has_no_address() {
         let object = json!({"metadata": {"name": "n1"}});
         assert_eq!(node_addresses(serde_json::from_value(object).unwrap()).1, set(&[]));
     }
 
     #[test]
-    fn a_lease_names_the_addresses_that_its_holder_noted() {
+    fn lease_reserves_addresses_noted_by_holder() {
         let annotation = |annotations: Value| {
             let object = json!({"metadata": {"annotations": annotations}});
             control_plane_vips(&serde_json::from_value(object).unwrap())
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn an_endpoint_is_an_address_or_a_name_with_or_without_a_port() {
+    fn endpoint_is_address_or_name_with_optional_port() {
         for (text, expected) in [
             ("192.0.2.10", address("192.0.2.10")),
             ("192.0.2.10:6443", address("192.0.2.10")),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn kubeadms_own_text_is_read() {
+    fn kubeadm_configuration_is_parsed() {
         let text = "apiServer: {}\napiVersion: kubeadm.k8s.io/v1beta4\ncaCertificateValidityPeriod: 87600h0m0s\n\
                     clusterName: kubernetes\ncontrolPlaneEndpoint: api.example:6443\ndns: {}\netcd:\n  local:\n    \
                     dataDir: /var/lib/etcd\nkind: ClusterConfiguration\nnetworking:\n  dnsDomain: cluster.local\n";
@@ -184,13 +184,13 @@ mod tests {
     }
 
     #[test]
-    fn a_configmap_without_an_endpoint_names_nothing() {
+    fn config_map_without_endpoint_reserves_nothing() {
         assert_eq!(read_endpoint("kind: ClusterConfiguration"), ControlPlaneEndpoint::Unset);
         assert_eq!(control_plane_endpoint(&ConfigMap::default()), ControlPlaneEndpoint::Unset);
     }
 
     #[test]
-    fn text_that_is_no_configuration_is_said_to_be_so() {
+    fn invalid_configuration_is_an_error() {
         for text in ["controlPlaneEndpoint: [1, 2]", "a: b: c", "- x", "a: 1\n---\nb: 2"] {
             assert!(matches!(read_endpoint(text), ControlPlaneEndpoint::Invalid(_)), "{text}");
         }

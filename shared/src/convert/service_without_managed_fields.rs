@@ -88,7 +88,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_managed_fields_say_is_passed_over_whatever_it_is() {
+    fn managed_fields_are_ignored_whatever_they_contain() {
         let object: ServiceObject = serde_json::from_value(json!({
             "metadata": {"name": "web", "managedFields": "not even a list", "generation": 7},
         }))

@@ -1,2 +1,2 @@
 mod node;
-mod slim;
+mod service;

@@ -1,2 +1,2 @@
+mod deduplicator;
 mod events;
-mod notices;

@@ -27,7 +27,7 @@ fn error_response(answer: Result<String, HttpGetError>) -> (StatusCode, String) 
 }
 
 #[tokio::test]
-async fn what_is_known_is_asked_for_when_somebody_wants_to_know() {
+async fn status_is_computed_on_request() {
     let status: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
     let (address, _server) =
         serve_all(Handlers { status_handlers: [("/status", status)].into(), ..healthy() }).await;
@@ -52,7 +52,7 @@ async fn metrics_are_updated_before_they_are_sent() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_said_now_is_a_sentence() {
+async fn status_error_is_returned_as_text() {
     let status: StatusHandler = Arc::new(|| Box::pin(async { Err("asleep".to_owned()) }));
     let (address, _server) =
         serve_all(Handlers { status_handlers: [("/status", status)].into(), ..healthy() }).await;
@@ -61,13 +61,13 @@ async fn what_cannot_be_said_now_is_a_sentence() {
 }
 
 #[tokio::test]
-async fn a_process_that_knows_nothing_has_no_such_page() {
+async fn status_page_is_absent_without_handler() {
     let (address, _server) = serve_all(healthy()).await;
     assert_eq!(error_response(http_get(address, "/status").await).0, StatusCode::NOT_FOUND);
 }
 
 #[tokio::test]
-async fn where_probes_are_answered_nothing_else_is() {
+async fn probe_server_serves_only_probes() {
     let status: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
     let (address, _server) = serve_on_free_port(
         None,
@@ -98,14 +98,14 @@ async fn probes_fail_with_the_reason() {
 }
 
 #[tokio::test]
-async fn an_unspecified_address_is_this_host() {
+async fn unspecified_address_means_this_host() {
     let (address, _server) = serve_all(healthy()).await;
     let everywhere = SocketAddr::new(std::net::Ipv6Addr::UNSPECIFIED.into(), address.port());
     assert_eq!(http_get(everywhere, "/livez").await.unwrap(), "ok\n");
 }
 
 #[tokio::test]
-async fn where_nobody_listens_the_sentence_says_where_it_was_asked() {
+async fn connection_error_names_the_address() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -115,7 +115,7 @@ async fn where_nobody_listens_the_sentence_says_where_it_was_asked() {
 }
 
 #[tokio::test]
-async fn somebody_who_speaks_otherwise_is_not_taken_for_the_program() {
+async fn foreign_server_is_not_taken_for_the_program() {
     use tokio::io::AsyncWriteExt;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -128,7 +128,7 @@ async fn somebody_who_speaks_otherwise_is_not_taken_for_the_program() {
 }
 
 #[tokio::test]
-async fn no_number_of_idle_clients_fails_a_probe() {
+async fn idle_clients_never_fail_a_probe() {
     let (address, _server) = serve_all(healthy()).await;
     let mut idle = Vec::new();
     for _ in 0..10 * MAX_CONNECTIONS {
@@ -138,7 +138,7 @@ async fn no_number_of_idle_clients_fails_a_probe() {
 }
 
 #[test]
-fn the_client_with_most_connections_loses_its_oldest_and_the_kubelet_comes_last() {
+fn eviction_closes_oldest_of_busiest_client_and_kubelet_last() {
     let client = |host, is_local| Client { ip: IpAddr::from([192, 0, 2, host]), is_local };
     let (kubelet, scraper, flood) = (client(1, true), client(2, false), client(3, false));
     assert_eq!(index_to_close(&[kubelet, scraper, flood, flood]), 2);

@@ -55,59 +55,9 @@ impl ApiServers {
     /// All addresses to try: `first`, then the others.
     fn with_first(&self, first: SocketAddr) -> Vec<SocketAddr> {
         let addresses = self.addresses_tx.borrow();
-        std::iter::once(first).chain(addresses.iter().copied().filter(|it| *it != first)).collect()
+        std::iter::once(first).chain(addresses.iter().copied().filter(|address| *address != first)).collect()
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use hyper_util::rt::TokioIo;
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-    fn address(text: &str) -> SocketAddr {
-        text.parse().unwrap()
-    }
-
-    #[test]
-    fn servers_that_were_seen_are_tried_after_the_first_and_not_forgotten() {
-        let servers = ApiServers::default();
-        servers.set(vec![address("198.18.0.11:6443"), address("198.18.0.12:6443")]);
-        servers.set(Vec::new());
-        let all = servers.with_first(address("10.96.0.1:443"));
-        let seen = ["10.96.0.1:443", "198.18.0.11:6443", "198.18.0.12:6443"];
-        assert_eq!(all, seen.map(address));
-        let all = servers.with_first(address("198.18.0.12:6443"));
-        assert_eq!(all, ["198.18.0.12:6443", "198.18.0.11:6443"].map(address), "no duplicates");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_connection_ends_when_the_server_has_sent_nothing_for_longer_than_bookmarks_take() {
-        let (client, mut server) = tokio::io::duplex(64);
-        let connection = AbortableConnection::new(TokioIo::new(client), pending().boxed());
-        let mut client = TokioIo::new(connection);
-        let started = Instant::now();
-        let bookmarks = async {
-            for _ in 0..5 {
-                sleep(Duration::from_secs(61)).await;
-                server.write_all(b"bookmark").await.unwrap();
-            }
-        };
-        let reading = async {
-            let mut received = Vec::new();
-            let error = client.read_to_end(&mut received).await.unwrap_err();
-            (received.len(), error.kind())
-        };
-        let ((), ended) = tokio::join!(bookmarks, reading);
-        assert_eq!(ended, ("bookmark".len() * 5, io::ErrorKind::TimedOut));
-        assert_eq!(started.elapsed().as_secs(), 5 * 61 + SILENCE_TIMEOUT.as_secs());
-    }
-}
-
-// HTTP stack between a request and a connection.
-//
-// Uses the layers of kube except for the connector. This one detects a dead server, tries several servers, and
-// never retries a request: a hidden retry could arrive after the decision behind it is outdated.
 
 /// Time limit for a connection when there is only one server.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -164,6 +114,9 @@ impl ServerOrder {
 }
 
 /// Builds the HTTP service for `config` that connects in the order of `server_order`.
+///
+/// Uses the layers of kube except for the connector. This one detects a dead server, tries several servers, and
+/// never retries a request: a hidden retry could arrive after the decision behind it is outdated.
 pub(super) fn build_http_service(
     mut config: Config,
     server_order: ServerOrder,
@@ -292,8 +245,6 @@ fn tcp_connector(time_limit: Duration) -> HttpConnector {
     tcp.set_tcp_user_timeout(Some(TCP_USER_TIMEOUT));
     tcp
 }
-
-// Connects to the first API server that accepts.
 
 /// Time limit for one of several servers, including the TLS handshake: a hanging server still accepts
 /// connections.
@@ -426,12 +377,12 @@ where
     connector.ready().await?.call(url).await
 }
 
-// Health of the API server on this host, and connections that close when it goes down.
-//
-// The kernel still acknowledges packets for a server process that hangs: connections to it would never close,
-// and a watch would receive nothing.
-
 /// Health of the API server on this host, shared between clones. Initially up.
+///
+/// Health of the API server on this host, and connections that close when it goes down.
+///
+/// The kernel still acknowledges packets for a server process that hangs: connections to it would never close,
+/// and a watch would receive nothing.
 #[derive(Debug, Clone)]
 pub(super) struct LocalServerHealth(Arc<watch::Sender<HealthReport>>);
 
@@ -551,5 +502,50 @@ impl<T: Write + Unpin> Write for AbortableConnection<T> {
 impl<T: Connection> Connection for AbortableConnection<T> {
     fn connected(&self) -> Connected {
         self.connection.connected()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hyper_util::rt::TokioIo;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    fn address(text: &str) -> SocketAddr {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn known_servers_are_kept_and_tried_after_the_first() {
+        let servers = ApiServers::default();
+        servers.set(vec![address("198.18.0.11:6443"), address("198.18.0.12:6443")]);
+        servers.set(Vec::new());
+        let all = servers.with_first(address("10.96.0.1:443"));
+        let seen = ["10.96.0.1:443", "198.18.0.11:6443", "198.18.0.12:6443"];
+        assert_eq!(all, seen.map(address));
+        let all = servers.with_first(address("198.18.0.12:6443"));
+        assert_eq!(all, ["198.18.0.12:6443", "198.18.0.11:6443"].map(address), "no duplicates");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_closes_after_silence_timeout() {
+        let (client, mut server) = tokio::io::duplex(64);
+        let connection = AbortableConnection::new(TokioIo::new(client), pending().boxed());
+        let mut client = TokioIo::new(connection);
+        let started = Instant::now();
+        let bookmarks = async {
+            for _ in 0..5 {
+                sleep(Duration::from_secs(61)).await;
+                server.write_all(b"bookmark").await.unwrap();
+            }
+        };
+        let reading = async {
+            let mut received = Vec::new();
+            let error = client.read_to_end(&mut received).await.unwrap_err();
+            (received.len(), error.kind())
+        };
+        let ((), ended) = tokio::join!(bookmarks, reading);
+        assert_eq!(ended, ("bookmark".len() * 5, io::ErrorKind::TimedOut));
+        assert_eq!(started.elapsed().as_secs(), 5 * 61 + SILENCE_TIMEOUT.as_secs());
     }
 }

@@ -204,8 +204,8 @@ impl CredentialStore {
     }
 
     /// Uses `fallback` until the selected credentials are accepted again.
-    async fn use_fallback(&self, use_fallback: Arc<LoadedCredentials>) {
-        self.state.lock().await.set_fallback(use_fallback);
+    async fn use_fallback(&self, fallback: Arc<LoadedCredentials>) {
+        self.state.lock().await.set_fallback(fallback);
     }
 
     /// Stops using the fallback: the selected credentials are accepted again.
@@ -271,12 +271,12 @@ impl StoreState {
 
     /// Whether `source` is loaded and its files have not changed.
     fn is_loaded(&self, source: &CredentialSource) -> bool {
-        let loaded = self.selected.as_ref().and_then(|it| it.as_ref().ok());
+        let loaded = self.selected.as_ref().and_then(|result| result.as_ref().ok());
         loaded.is_some_and(|credentials| credentials.source == *source && credentials.is_current())
     }
 
     fn fallback_from(&self, source: &CredentialSource) -> Option<Arc<LoadedCredentials>> {
-        let credentials = self.fallback.as_ref().map(|it| &it.credentials)?;
+        let credentials = self.fallback.as_ref().map(|fallback| &fallback.credentials)?;
         (credentials.source == *source && credentials.is_current()).then(|| Arc::clone(credentials))
     }
 
@@ -286,7 +286,7 @@ impl StoreState {
     }
 
     fn drop_stale_fallback(&mut self) {
-        self.fallback = self.fallback.take().filter(|it| it.credentials.is_current());
+        self.fallback = self.fallback.take().filter(|fallback| fallback.credentials.is_current());
     }
 
     /// Replaces the selected credentials. A fallback is dropped, because new credentials may be accepted.
@@ -315,8 +315,6 @@ impl StoreState {
         self.logged.update([message]).next().is_some()
     }
 }
-
-// Credentials loaded from one source, with the HTTP services that use them.
 
 /// Loaded credentials.
 pub(super) struct LoadedCredentials {
@@ -357,7 +355,7 @@ impl LoadedCredentials {
         let origin = source.to_string();
         let client_error = |source| ConnectError::Client { origin, source };
         let (any_server, local_server, server_order_text) =
-            build_services(config, &source, server, (servers, local_server_health))
+            build_services(config, &source, server, servers, local_server_health)
                 .map_err(client_error)?;
         Ok(Self {
             source,
@@ -395,7 +393,8 @@ fn build_services(
     mut config: Config,
     source: &CredentialSource,
     server: &ServerOverrides,
-    cluster: (&ApiServers, &LocalServerHealth),
+    servers: &ApiServers,
+    local_server_health: &LocalServerHealth,
 ) -> Result<(HttpService, Option<HttpService>, String), kube::Error> {
     let local_server = server
         .local_port
@@ -403,7 +402,7 @@ fn build_services(
     if let Some(address) = &server.address {
         config.cluster_url = address.0.clone();
     }
-    let server_order = server_order(source, server, cluster);
+    let server_order = server_order(source, server, servers, local_server_health);
     let server_order_text = server_order.describe(&config);
     Ok((build_http_service(config, server_order)?, local_server.transpose()?, server_order_text))
 }
@@ -411,7 +410,8 @@ fn build_services(
 fn server_order(
     source: &CredentialSource,
     server: &ServerOverrides,
-    (servers, local_server_health): (&ApiServers, &LocalServerHealth),
+    servers: &ApiServers,
+    local_server_health: &LocalServerHealth,
 ) -> ServerOrder {
     let servers = servers.clone();
     match (source, server.address.is_some(), server.local_port) {
@@ -432,7 +432,7 @@ fn read_kubeconfig(path: &Path, file_stamps: &mut FileStamps) -> Result<Kubeconf
     let mut kubeconfig =
         Kubeconfig::read_from(path).map_err(|error| kubeconfig_error(path, error))?;
     for plugin in
-        kubeconfig.auth_infos.iter_mut().filter_map(|it| it.auth_info.as_mut()?.exec.as_mut())
+        kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()?.exec.as_mut())
     {
         plugin.drop_env = Some(crate::cli::SECRET_VARIABLES.map(str::to_owned).into());
     }
@@ -504,8 +504,8 @@ fn trim_token(config: &mut Config, file_stamps: &mut FileStamps) {
 fn referenced_files(kubeconfig: &Kubeconfig) -> impl Iterator<Item = PathBuf> {
     let clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
     let users = kubeconfig.auth_infos.iter().filter_map(|named| named.auth_info.as_ref());
-    let authorities = clusters.filter_map(|it| it.certificate_authority.as_ref());
-    let client_files = users.flat_map(|it| it.client_certificate.iter().chain(&it.client_key));
+    let authorities = clusters.filter_map(|cluster| cluster.certificate_authority.as_ref());
+    let client_files = users.flat_map(|user| user.client_certificate.iter().chain(&user.client_key));
     authorities.chain(client_files).map(PathBuf::from)
 }
 
@@ -520,8 +520,6 @@ fn kubeconfig_error(path: &Path, error: KubeconfigError) -> ConnectError {
         source => ConnectError::Kubeconfig { path, source },
     }
 }
-
-// HTTP service that selects the credentials of each request.
 
 /// Sends each request with the current credentials. When they are rejected, the request is repeated with the
 /// fallback, if there is one; a rejected request had no effect. Credentials count as rejected on status 401,

@@ -111,8 +111,6 @@ async fn send_probe(server: HttpService, path: &str) -> Result<StatusCode, BoxEr
     Ok(status)
 }
 
-// Health checks of a URL chosen by the user.
-
 /// HTTP or HTTPS URL whose response status tells whether a service is up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HealthUrl(Uri);
@@ -151,7 +149,7 @@ impl FromStr for HealthUrl {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let url: Option<Uri> = text.parse().ok();
         let is_http =
-            |it: &Uri| matches!(it.scheme_str(), Some("http" | "https")) && it.host().is_some();
+            |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
         url.filter(is_http).map(Self).ok_or_else(|| InvalidHealthUrl(text.to_owned()))
     }
 }
@@ -182,7 +180,7 @@ fn load_certificates(path: &Path) -> Result<Vec<Vec<u8>>, HealthClientError> {
     let unusable =
         |why: String| HealthClientError::CaFile { path: path.display().to_string(), why };
     let read = CertificateDer::pem_file_iter(path).map_err(|error| unusable(error.to_string()))?;
-    let all: Result<Vec<_>, _> = read.map(|it| it.map(|it| it.to_vec())).collect();
+    let all: Result<Vec<_>, _> = read.map(|result| result.map(|certificate| certificate.to_vec())).collect();
     let all = all.map_err(|error| unusable(error.to_string()))?;
     if all.is_empty() { Err(unusable("no certificates found".to_owned())) } else { Ok(all) }
 }

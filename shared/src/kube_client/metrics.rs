@@ -125,7 +125,7 @@ fn verb(method: &Method, uri: &Uri) -> &'static str {
 
 fn is_watch(uri: &Uri) -> bool {
     uri.query()
-        .is_some_and(|query| query.split('&').any(|it| it == "watch=true" || it == "watch=1"))
+        .is_some_and(|query| query.split('&').any(|parameter| parameter == "watch=true" || parameter == "watch=1"))
 }
 
 /// Whether `path` names a single object: `/api/v1/nodes/n1`,

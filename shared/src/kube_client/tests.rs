@@ -1,3 +1,3 @@
 mod api_client;
-mod kubeconfigs;
+mod server_address;
 mod source;

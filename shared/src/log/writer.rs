@@ -72,7 +72,7 @@ impl Queue {
 
     /// Waits for text, and writes all that there is. Returns whether that has worked.
     fn write_next(&self, mut write: impl FnMut(Stream, &str) -> io::Result<()>) -> bool {
-        let waited = self.changed.wait_while(self.pending(), |it| it.texts.is_empty());
+        let waited = self.changed.wait_while(self.pending(), |pending| pending.texts.is_empty());
         let texts = std::mem::take(&mut waited.unwrap_or_else(PoisonError::into_inner).texts);
         let failed = texts.iter().filter(|(stream, text)| write(*stream, text).is_err());
         let failures = failed.map(|(_, text)| self.count_dropped(text)).count();
@@ -118,7 +118,7 @@ fn write(stream: Stream, text: String) {
 
 /// Waits a moment until all lines are written. Call it before the process ends.
 pub fn flush() {
-    drop(QUEUE.changed.wait_timeout_while(QUEUE.pending(), FLUSH_TIMEOUT, |it| it.len > 0));
+    drop(QUEUE.changed.wait_timeout_while(QUEUE.pending(), FLUSH_TIMEOUT, |pending| pending.len > 0));
 }
 
 /// Registers the number of lost lines, without a prefix.
@@ -158,7 +158,7 @@ fn clean_json(value: Value) -> Value {
     match value {
         Value::String(text) => clean(&text).into(),
         Value::Object(fields) => {
-            fields.into_iter().map(|(name, it)| (name, clean_json(it))).collect()
+            fields.into_iter().map(|(name, value)| (name, clean_json(value))).collect()
         }
         other => other,
     }
@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_that_find_the_queue_full_or_cannot_be_written_are_counted() {
+    fn dropped_and_unwritable_lines_are_counted() {
         let queue = Queue::default();
         (0..1_030).for_each(|_| queue.push(Stream::Error, "x".repeat(1_023) + "\n"));
         assert_eq!(queue.dropped_lines.get(), 6);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_is_one_short_line_and_json_stays_json() {
+    fn entry_is_one_short_line_and_json_stays_valid() {
         let forged = format!("x\nERROR \u{1b}[31m http://u:secret@host {}", "y".repeat(250_000));
         let text = EntryWriter { is_json: false }.line(&format!("WARN {forged}\n"));
         assert!(

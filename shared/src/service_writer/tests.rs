@@ -4,7 +4,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 #[test]
-fn merges_as_the_rfc_shows() {
+fn merge_patch_matches_rfc_examples() {
     let mut target = json!({"a": "b", "c": {"d": "e", "f": "g"}, "list": [1]});
     apply_merge_patch(
         &mut target,
@@ -54,7 +54,8 @@ fn red_annotation() -> Value {
 async fn patch_with_responses<const N: usize>(
     writer: &ServiceWriter,
     server: &mut MockApiServer,
-    (part, change): (ServicePart, Value),
+    part: ServicePart,
+    change: Value,
     responses: [fn(MockRequest); N],
 ) -> (WriteResult, Vec<String>) {
     let mut lines = Vec::new();
@@ -81,9 +82,8 @@ fn respond_403(request: MockRequest) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_without_patch_reads_merges_and_puts_and_keeps_every_unknown_field() {
+async fn forbidden_patch_falls_back_to_put_keeping_unknown_fields() {
     let (writer, mut server) = leader_writer();
-    let change = (ServicePart::Object, red_annotation());
     let update = |request: MockRequest| {
         let mut expected: Value = serde_json::from_str(STORED).unwrap();
         expected["metadata"]["annotations"]["colour"] = json!("red");
@@ -93,7 +93,8 @@ async fn a_role_without_patch_reads_merges_and_puts_and_keeps_every_unknown_fiel
     let (answer, lines) = patch_with_responses(
         &writer,
         &mut server,
-        change,
+        ServicePart::Object,
+        red_annotation(),
         [respond_403, respond_with_stored, update],
     )
     .await;
@@ -109,10 +110,10 @@ async fn a_role_without_patch_reads_merges_and_puts_and_keeps_every_unknown_fiel
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_that_has_no_patch_once_is_not_asked_again_and_the_status_is_put_where_it_belongs() {
+async fn forbidden_patch_is_remembered_and_status_is_put() {
     let (writer, mut server) = leader_writer();
     let refused = [respond_403, respond_with_stored, MockRequest::accept];
-    patch_with_responses(&writer, &mut server, (ServicePart::Object, red_annotation()), refused)
+    patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), refused)
         .await;
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}}});
     let update = |request: MockRequest| {
@@ -124,7 +125,8 @@ async fn a_role_that_has_no_patch_once_is_not_asked_again_and_the_status_is_put_
     let (answer, lines) = patch_with_responses(
         &writer,
         &mut server,
-        (ServicePart::Status, status),
+        ServicePart::Status,
+        status,
         [respond_with_stored, update],
     )
     .await;
@@ -139,23 +141,21 @@ async fn a_role_that_has_no_patch_once_is_not_asked_again_and_the_status_is_put_
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_that_allowed_patch_once_is_not_tried_with_update() {
+async fn patch_allowed_once_never_falls_back_to_put() {
     let (writer, mut server) = leader_writer();
-    let change = || (ServicePart::Status, red_annotation());
     let (answer, _) =
-        patch_with_responses(&writer, &mut server, change(), [MockRequest::accept]).await;
+        patch_with_responses(&writer, &mut server, ServicePart::Status, red_annotation(), [MockRequest::accept]).await;
     assert_eq!(answer, WriteResult::Written);
     // An API server that has just started denies what the role grants.
-    let (answer, _) = patch_with_responses(&writer, &mut server, change(), [respond_403]).await;
+    let (answer, _) = patch_with_responses(&writer, &mut server, ServicePart::Status, red_annotation(), [respond_403]).await;
     assert!(matches!(answer, WriteResult::Rejected(_)), "{answer:?}");
-    let object = (ServicePart::Object, red_annotation());
     let update = [respond_403, respond_with_stored, MockRequest::accept];
-    let (answer, _) = patch_with_responses(&writer, &mut server, object, update).await;
+    let (answer, _) = patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), update).await;
     assert_eq!(answer, WriteResult::Written, "a role may allow patch on the status only");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_has_another_version_when_it_is_read_is_not_put() {
+async fn service_with_changed_version_is_not_put() {
     let (writer, mut server) = leader_writer();
     let newer = |request: MockRequest| {
         request.respond(200, &json!({"metadata": {"resourceVersion": "8"}}));
@@ -163,7 +163,7 @@ async fn a_service_that_has_another_version_when_it_is_read_is_not_put() {
     let (answer, _) = patch_with_responses(
         &writer,
         &mut server,
-        (ServicePart::Object, red_annotation()),
+        ServicePart::Object, red_annotation(),
         [respond_403, newer],
     )
     .await;
@@ -171,13 +171,13 @@ async fn a_service_that_has_another_version_when_it_is_read_is_not_put() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_role_without_put_either_is_a_failure_that_says_so() {
+async fn forbidden_patch_and_put_fail_with_reason() {
     let (writer, mut server) = leader_writer();
     let responses = [respond_403, respond_with_stored, respond_403];
     let (answer, _) = patch_with_responses(
         &writer,
         &mut server,
-        (ServicePart::Object, red_annotation()),
+        ServicePart::Object, red_annotation(),
         responses,
     )
     .await;
@@ -186,11 +186,11 @@ async fn a_role_without_put_either_is_a_failure_that_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_lead_does_not_even_read_when_its_role_has_no_patch() {
+async fn non_leader_does_not_read_for_put_fallback() {
     let (leadership_tx, leadership_rx) = watch::channel(Leadership::permanent());
     let (writer, mut server) = writer(leadership_rx);
     let refused = [respond_403, respond_with_stored, MockRequest::accept];
-    patch_with_responses(&writer, &mut server, (ServicePart::Object, red_annotation()), refused)
+    patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), refused)
         .await;
     leadership_tx.send_replace(Leadership::default());
     let (key, version) = (key(), version_7());
@@ -201,7 +201,7 @@ async fn who_does_not_lead_does_not_even_read_when_its_role_has_no_patch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leadership_that_is_lost_between_reading_and_putting_stops_the_put() {
+async fn leadership_lost_after_read_stops_put() {
     let (leadership_tx, leadership_rx) = watch::channel(Leadership::permanent());
     let (writer, mut server) = writer(leadership_rx);
     let (key, version) = (key(), version_7());

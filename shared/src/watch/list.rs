@@ -63,7 +63,7 @@ impl<K: kube::Resource + Clone + DeserializeOwned> ObjectList<K> {
                 let Page { metadata } =
                     serde_json::from_slice(&splitter.rest).map_err(Error::SerdeError)?;
                 self.page = None;
-                self.params.continue_token = metadata.continue_.filter(|it| !it.is_empty());
+                self.params.continue_token = metadata.continue_.filter(|token| !token.is_empty());
                 let is_last = self.params.continue_token.is_none();
                 self.resource_version =
                     is_last.then(|| metadata.resource_version.unwrap_or_default());
@@ -132,21 +132,21 @@ mod tests {
         let mut found = Vec::new();
         while !bytes.is_empty() {
             let (used, item) = splitter.split(bytes);
-            found.extend(item.map(|it| serde_json::from_slice::<Value>(&it).unwrap()));
+            found.extend(item.map(|bytes| serde_json::from_slice::<Value>(&bytes).unwrap()));
             bytes = &bytes[used..];
         }
         found
     }
 
     #[test]
-    fn objects_are_found_wherever_the_response_is_cut() {
+    fn objects_are_parsed_across_any_chunk_boundary() {
         let items = json!([{"a": "}]\"\\", "b": [{"c": []}, 1]}, {}, {"[": "{"}]);
         let page = json!({"kind": "[{", "items": items, "metadata": {"continue": "x"}});
         for text in [page.to_string(), format!("{page:#}")] {
             for size in 1..text.len() {
                 let mut splitter = ItemSplitter::default();
                 let chunks = text.as_bytes().chunks(size);
-                let found: Vec<_> = chunks.flat_map(|it| items_of(&mut splitter, it)).collect();
+                let found: Vec<_> = chunks.flat_map(|chunk| items_of(&mut splitter, chunk)).collect();
                 assert_eq!(json!(found), items);
                 let rest: Value = serde_json::from_slice(&splitter.rest).unwrap();
                 assert_eq!(rest, json!({"kind": "[{", "items": [], "metadata": {"continue": "x"}}));

@@ -116,11 +116,11 @@ impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watcher<K>
 
     fn handle_event(&mut self, event: WatchEvent<K>, watching: Phase<K>) -> Step<K> {
         let (version, event) = match event {
-            WatchEvent::Added(it) | WatchEvent::Modified(it) => {
-                (it.resource_version(), Some(Event::Apply(it)))
+            WatchEvent::Added(object) | WatchEvent::Modified(object) => {
+                (object.resource_version(), Some(Event::Apply(object)))
             }
-            WatchEvent::Deleted(it) => (it.resource_version(), Some(Event::Delete(it))),
-            WatchEvent::Bookmark(it) => (Some(it.metadata.resource_version), None),
+            WatchEvent::Deleted(object) => (object.resource_version(), Some(Event::Delete(object))),
+            WatchEvent::Bookmark(object) => (Some(object.metadata.resource_version), None),
             WatchEvent::Error(status) => {
                 let next = if status.code == 410 { Phase::Start } else { Phase::Check };
                 return (Some(Err(Error::WatchError(status))), next);

@@ -45,7 +45,7 @@ fn last_updates(events: Vec<Event<ConfigMap>>) -> Vec<WatchUpdate<String>> {
 }
 
 #[test]
-fn a_list_is_told_object_by_object_and_closed_with_listed() {
+fn list_yields_each_object_then_listed() {
     let events =
         vec![Init, InitApply(config_map("a", "1")), InitApply(config_map("b", "2")), InitDone];
     let expected = [vec![], vec![applied("1")], vec![applied("2")], vec![WatchUpdate::Synced]];
@@ -53,12 +53,12 @@ fn a_list_is_told_object_by_object_and_closed_with_listed() {
 }
 
 #[test]
-fn an_empty_list_is_a_list() {
+fn empty_list_counts_as_listed() {
     assert_eq!(last_updates(vec![Init, InitDone]), [WatchUpdate::Synced]);
 }
 
 #[test]
-fn what_changes_is_seen_and_what_is_deleted_is_gone() {
+fn changes_and_deletions_are_reported() {
     let events = vec![Init, InitDone, Apply(config_map("a", "1")), Apply(config_map("a", "2"))];
     assert_eq!(updates(events)[2..], [[applied("1")], [applied("2")]]);
     let events =
@@ -67,7 +67,7 @@ fn what_changes_is_seen_and_what_is_deleted_is_gone() {
 }
 
 #[test]
-fn what_vanished_between_two_lists_is_gone_before_the_second_is_closed() {
+fn object_missing_in_relist_is_gone_before_listed() {
     let events = vec![
         Init,
         InitApply(config_map("a", "1")),
@@ -81,13 +81,13 @@ fn what_vanished_between_two_lists_is_gone_before_the_second_is_closed() {
 }
 
 #[test]
-fn what_came_by_the_watch_and_vanished_before_the_next_list_is_gone() {
+fn watched_object_missing_in_relist_is_gone() {
     let events = vec![Init, InitDone, Apply(config_map("a", "1")), Init, InitDone];
     assert_eq!(last_updates(events), [deleted("a"), WatchUpdate::Synced]);
 }
 
 #[test]
-fn what_a_list_that_broke_off_had_told_is_gone_if_the_next_list_lacks_it() {
+fn object_of_aborted_list_missing_in_relist_is_gone() {
     let events = vec![
         Init,
         InitApply(config_map("a", "1")),
@@ -99,7 +99,7 @@ fn what_a_list_that_broke_off_had_told_is_gone_if_the_next_list_lacks_it() {
 }
 
 #[test]
-fn a_list_that_broke_off_makes_nothing_vanish() {
+fn aborted_list_removes_nothing() {
     let events = vec![
         Init,
         InitApply(config_map("a", "1")),
@@ -116,21 +116,21 @@ fn a_list_that_broke_off_makes_nothing_vanish() {
 }
 
 #[test]
-fn what_was_deleted_once_is_not_gone_again_at_the_next_list() {
+fn deleted_object_is_not_gone_again_at_relist() {
     let a = || config_map("a", "1");
     let events = vec![Init, InitApply(a()), InitDone, Delete(a()), Init, InitDone];
     assert_eq!(last_updates(events), [WatchUpdate::Synced]);
 }
 
 #[test]
-fn an_object_of_which_nothing_is_kept_is_gone() {
+fn object_dropped_by_conversion_is_gone() {
     assert_eq!(last_updates(vec![Init, InitApply(config_map("a", ""))]), [deleted("a")]);
     let events = vec![Init, InitApply(config_map("a", "1")), InitDone, Apply(config_map("a", ""))];
     assert_eq!(last_updates(events), [deleted("a")]);
 }
 
 #[tokio::test]
-async fn errors_are_passed_over_and_order_is_kept() {
+async fn errors_are_skipped_and_order_is_kept() {
     let (events_tx, mut events_rx) = mpsc::channel(1);
     let broken = || Err(watcher::Error::NoResourceVersion);
     let events = vec![
@@ -158,7 +158,7 @@ async fn errors_are_passed_over_and_order_is_kept() {
 }
 
 #[tokio::test]
-async fn following_ends_when_nobody_listens() {
+async fn watch_ends_when_receiver_is_dropped() {
     let (events_tx, events_rx) = mpsc::channel(1);
     drop(events_rx);
     let endless = stream::repeat_with(|| Ok(Apply(config_map("a", "1"))));
@@ -166,7 +166,7 @@ async fn following_ends_when_nobody_listens() {
 }
 
 #[test]
-fn pauses_double_up_to_a_bound() {
+fn backoff_doubles_up_to_limit() {
     let mut backoff = WatchBackoff::default();
     let mut delay =
         || backoff.delay_after("ConfigMap", &watcher::Error::NoResourceVersion).as_millis();
@@ -199,12 +199,12 @@ async fn lists_answered_with(
 }
 
 #[tokio::test(start_paused = true)]
-async fn pauses_grow_while_lists_fail() {
+async fn backoff_grows_while_lists_fail() {
     assert_eq!(failing_lists(500, 6).await, (vec![0, 100, 200, 400, 800, 800], None));
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_api_server_that_stays_away_is_asked_seldom_and_not_by_all_clients_at_once() {
+async fn unreachable_server_is_retried_rarely_with_jitter() {
     let (delays, _) = failing_lists(500, 100).await;
     let quick = delays.iter().take_while(|delay| **delay <= 800).count();
     assert!(delays[..quick].iter().sum::<u128>() >= 19_000, "{delays:?}");
@@ -216,13 +216,13 @@ async fn an_api_server_that_stays_away_is_asked_seldom_and_not_by_all_clients_at
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_overloaded_api_server_is_not_asked_before_it_allows_it() {
+async fn overloaded_server_is_not_asked_before_retry_after() {
     let (delays, _) = lists_answered_with(|request| request.respond_overloaded(7), 20).await;
     assert!(delays[1..].iter().all(|delay| (7000..=37_001).contains(delay)), "{delays:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_that_is_slow_gets_more_time_at_each_attempt() {
+async fn slow_list_gets_longer_timeout_at_each_attempt() {
     let (client, mut server) = mock_client();
     let (events_tx, mut events_rx) = mpsc::channel(16);
     let api: Api<ConfigMap> = Api::all(client);
@@ -245,7 +245,7 @@ async fn a_list_that_is_slow_gets_more_time_at_each_attempt() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_list_that_stays_forbidden_is_told_and_asked_for_once_a_minute() {
+async fn forbidden_list_is_reported_and_retried_once_a_minute() {
     let (delays, update) = failing_lists(403, 19).await;
     assert_eq!(delays[..6], [0, 100, 200, 400, 800, 800]);
     assert_eq!(delays[15..], [800, 800, 60_000, 60_000]);
@@ -268,7 +268,7 @@ fn is_watch(request: &MockRequest) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_is_too_old_is_listed_anew_and_loses_nothing() {
+async fn expired_watch_relists_and_loses_nothing() {
     let (client, mut server) = mock_client();
     let (events_tx, mut events_rx) = mpsc::channel(16);
     let api: Api<ConfigMap> = Api::all(client);
@@ -297,7 +297,7 @@ async fn a_watch_that_is_too_old_is_listed_anew_and_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_watch_that_breaks_off_is_resumed_unless_the_version_has_gone_back() {
+async fn broken_watch_resumes_unless_version_went_back() {
     let (client, mut server) = mock_client();
     let (events_tx, mut events_rx) = mpsc::channel(16);
     let api: Api<ConfigMap> = Api::all(client);

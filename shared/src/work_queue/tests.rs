@@ -1,3 +1,3 @@
-mod agenda;
 mod due_queue;
-mod writes;
+mod patch_queue;
+mod retry_queue;

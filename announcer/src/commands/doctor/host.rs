@@ -98,13 +98,13 @@ pub(super) async fn missing_features(
     let has_fence = config.arp && daemon_config.hello.interval.is_some();
     let has_balancer = !daemon_config.load_balancers.is_empty();
     let used = [
-        (plan.dhcp.leases.values().any(|it| !it.spec.uses_node_mac), &[MacTranslation][..]),
+        (plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac), &[MacTranslation][..]),
         (config.port_filter, &[PortFilter]),
         (daemon_config.keeps_connections(), &[Duplication]),
         (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
     ];
     let used: Vec<_> =
-        used.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, it)| it.to_vec()).collect();
+        used.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, features)| features.to_vec()).collect();
     let ask = tokio::task::spawn_blocking(move || {
         let restart = (has_fence && kernel_features::has_fence()).then_some(SetDeletion);
         for feature in used.into_iter().chain(restart) {

@@ -165,7 +165,7 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
 async fn node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, String> {
     let own = ListParams::default().fields(&format!("metadata.name={node}"));
     let listed = Api::<Node>::all(client.clone()).list(&own).await;
-    let Some(node) = listed.ok().and_then(|it| it.items.into_iter().next()) else {
+    let Some(node) = listed.ok().and_then(|nodes| nodes.items.into_iter().next()) else {
         return BTreeMap::new();
     };
     let annotations = node.metadata.annotations.unwrap_or_default();
@@ -173,14 +173,14 @@ async fn node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, St
         Some((annotations.get(*name)?.split('/').next()?.parse().ok()?, (*name).to_owned()))
     });
     // Only the first of each family is used; a kubelet may list all that the host has.
-    let addresses = node.status.and_then(|it| it.addresses).unwrap_or_default();
+    let addresses = node.status.and_then(|status| status.addresses).unwrap_or_default();
     let internal = addresses
         .iter()
-        .filter(|it| it.type_ == "InternalIP")
-        .flat_map(|it| it.address.parse::<IpAddr>());
+        .filter(|address| address.type_ == "InternalIP")
+        .flat_map(|address| address.address.parse::<IpAddr>());
     let first = [true, false]
         .into_iter()
-        .filter_map(|is_ipv4| internal.clone().find(|it| it.is_ipv4() == is_ipv4));
+        .filter_map(|is_ipv4| internal.clone().find(|ip| ip.is_ipv4() == is_ipv4));
     annotated.chain(first.map(|ip| (ip, "status.addresses".to_owned()))).collect()
 }
 
@@ -213,7 +213,7 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
     let manifest = rbac(daemon_config.lease_namespace.name(), &rbac_options(daemon_config));
     // By way of JSON values: each type that is read from YAML adds tens of kilobytes to the program.
     let values: Vec<serde_json::Value> = serde_saphyr::from_multiple(&manifest).unwrap_or_default();
-    let objects = values.into_iter().filter_map(|it| serde_json::from_value(it).ok());
+    let objects = values.into_iter().filter_map(|value| serde_json::from_value(value).ok());
     let mut permissions = BTreeSet::new();
     for RbacObject { metadata, rules } in objects {
         for RbacRule { api_groups, resources, verbs, resource_names } in rules {

@@ -97,7 +97,7 @@ fn permissions(flags: &[&str], variables: &[(&str, &str)]) -> Vec<String> {
 }
 
 #[test]
-fn the_rights_are_those_of_the_printed_rules() {
+fn checked_permissions_match_printed_rbac_rules() {
     let services = permissions(&["--services"], &[]);
     for expected in [
         "list services",
@@ -107,16 +107,16 @@ fn the_rights_are_those_of_the_printed_rules() {
         "create events",
         "update leases in kube-system",
     ] {
-        assert!(services.iter().any(|it| it == expected), "{expected} in {services:?}");
+        assert!(services.iter().any(|permission| permission == expected), "{expected} in {services:?}");
     }
     let control_plane = permissions(&["--controlplane", "--address=192.0.2.75"], &[]);
-    assert!(!control_plane.iter().any(|it| it.contains("services")), "{control_plane:?}");
+    assert!(!control_plane.iter().any(|permission| permission.contains("services")), "{control_plane:?}");
     let of_one_namespace = permissions(&["--services"], &[("svc_namespace", "shop")]);
     assert!(of_one_namespace.contains(&"list services in shop".to_owned()), "{of_one_namespace:?}");
 }
 
 #[test]
-fn doctor_takes_the_options_of_the_daemon_and_its_own() {
+fn doctor_accepts_daemon_options_and_its_own() {
     let env = Environment { host_name: "n1".to_owned(), ..Environment::default() };
     let parse =
         |words: &[&str]| parse(&words.iter().map(ToString::to_string).collect::<Vec<_>>(), &env);

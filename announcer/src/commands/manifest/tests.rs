@@ -29,7 +29,7 @@ fn every_option_with_a_variable_is_in_the_manifest() {
     // The file and the command do not exist in the pod, and a password or a key is read from a Secret.
     let elsewhere = ["config-file", "notifyCommand", "peerPass", "metalKey"];
     for setting in
-        SETTINGS.iter().filter(|it| !it.variable.is_empty() && !elsewhere.contains(&it.name()))
+        SETTINGS.iter().filter(|setting| !setting.variable.is_empty() && !elsewhere.contains(&setting.name()))
     {
         let (value, mut environment) = (example_value(setting), prerequisites(setting));
         let mut command = "manifest pod".to_owned();
@@ -46,7 +46,7 @@ fn every_option_with_a_variable_is_in_the_manifest() {
 }
 
 #[test]
-fn a_file_becomes_variables_and_is_not_named_itself() {
+fn config_file_becomes_variables_and_is_not_named() {
     let text = Ok("address: 192.0.2.40\nport: 7443\nenableBGP: false\n".to_owned());
     let file = Some(ConfigFile { path: "f.yaml".to_owned(), text });
     let env = Environment { config_file: file, ..Environment::default() };
@@ -63,12 +63,12 @@ fn variables_of(text: &str) -> Vec<(String, String)> {
     let pod: serde_json::Value = serde_saphyr::from_str(text).unwrap();
     let variables = pod["spec"]["containers"][0]["env"].as_array().unwrap();
     let text = |value: &serde_json::Value| value.as_str().map(str::to_owned);
-    let both = variables.iter().map(|it| Some((text(&it["name"])?, text(&it["value"])?)));
+    let both = variables.iter().map(|variable| Some((text(&variable["name"])?, text(&variable["value"])?)));
     both.flatten().collect()
 }
 
 #[test]
-fn a_kubeconfig_with_another_name_is_the_one_that_the_pod_reads() {
+fn kubeconfig_with_custom_name_is_read_by_pod() {
     // Any existing file.
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let join = "kubeadm join --interface eth0 --address 192.0.2.40 --config";
@@ -99,7 +99,7 @@ fn secrets_are_named_but_not_printed() {
 }
 
 #[test]
-fn the_pod_reads_passwords_from_a_secret() {
+fn pod_reads_passwords_from_secret() {
     let variable = |name: &str, text: &str| (name.to_owned(), text.to_owned());
     let environment =
         vec![variable("bgp_peerpass", "s3cret"), variable("bgp_peers", "192.0.2.1:65000")];
@@ -110,11 +110,11 @@ fn the_pod_reads_passwords_from_a_secret() {
     let from = "secretKeyRef:\n              name: kube-vip-bgp\n              key: bgp_peerpass\n";
     assert!(printed.yaml.contains(from), "{}", printed.yaml);
     let command = "kubectl -n kube-system create secret generic kube-vip-bgp";
-    assert!(printed.warnings.iter().any(|it| it.contains(command)), "{:?}", printed.warnings);
+    assert!(printed.warnings.iter().any(|warning| warning.contains(command)), "{:?}", printed.warnings);
 }
 
 #[test]
-fn a_namespace_is_a_label_and_stays_a_text() {
+fn namespace_must_be_dns_label_and_stays_a_string() {
     for flags in [
         "rbac --namespace Kube_System",
         "rbac --servicesLeaseName a/b:c/d",
@@ -132,7 +132,7 @@ fn a_namespace_is_a_label_and_stays_a_text() {
     assert_eq!(set["metadata"]["namespace"], "42");
     let text = print("manifest rbac --namespace 42 --servicesLeaseName true/lock").unwrap();
     let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
-    let role = objects.iter().find(|it| it["kind"] == "RoleBinding").unwrap();
+    let role = objects.iter().find(|object| object["kind"] == "RoleBinding").unwrap();
     assert_eq!(role["metadata"]["namespace"], "true");
     assert_eq!(role["subjects"][0]["namespace"], "42");
 }
@@ -146,7 +146,7 @@ fn old_names_become_new_variables_with_a_warning() {
 }
 
 #[test]
-fn options_add_the_rights_and_volumes_that_they_need() {
+fn options_add_required_rights_and_volumes() {
     let plain = print("manifest rbac").unwrap();
     assert!(!plain.contains("verbs: [list, watch, patch]"));
     let labelling = print("manifest rbac --enableNodeLabeling").unwrap();
@@ -161,7 +161,7 @@ fn options_add_the_rights_and_volumes_that_they_need() {
 }
 
 #[test]
-fn an_image_without_a_tag_is_that_of_this_version() {
+fn image_without_tag_gets_this_version() {
     let text = print("manifest daemonset --image registry.example:5000/kube-vip").unwrap();
     let image =
         concat!("image: \"registry.example:5000/kube-vip:v", env!("CARGO_PKG_VERSION"), "\"");
@@ -194,14 +194,14 @@ fn disabled_metrics_are_disabled_in_the_pod() {
 }
 
 #[test]
-fn an_empty_class_stays_empty_in_the_manifest() {
+fn empty_class_stays_empty() {
     let flags = "manifest daemonset --lbClassName= --lbClassNameLegacyHandling=false";
     let text = print(flags).unwrap();
     assert!(text.contains("name: lb_class_name\n          value: \"\""), "{text}");
 }
 
 #[test]
-fn a_manifest_that_would_not_start_is_not_printed() {
+fn manifest_that_would_not_start_is_not_printed() {
     let error =
         print("manifest daemonset --wireguard --leaseDuration=1 --nope --taint=maybe").unwrap_err();
     for part in ["wireguard", "lease duration", "--nope", "--taint"] {
@@ -210,7 +210,7 @@ fn a_manifest_that_would_not_start_is_not_printed() {
 }
 
 #[test]
-fn no_secret_is_mounted_over_the_certificates_of_the_image() {
+fn secret_is_not_mounted_over_image_certificates() {
     for path in ["/etc/api.yaml", "/etc/ssl/api.yaml"] {
         let error = print(&format!("manifest daemonset --cloudAPIFile {path}")).unwrap_err();
         assert!(error.to_string().contains("would hide the certificates"), "{error}");

@@ -60,7 +60,7 @@ impl ApiServerFixture {
     /// may be some: on a busy machine responses are slow, which is reported too.
     fn is_unchanged(&mut self, is_healthy: bool) -> bool {
         std::iter::from_fn(|| self.events_rx.try_recv().ok())
-            .all(|event| matches!(event, Event::Health(HealthEvent::ServerHealthChanged(it)) if it.is_serving() == is_healthy))
+            .all(|event| matches!(event, Event::Health(HealthEvent::ServerHealthChanged(health)) if health.is_serving() == is_healthy))
     }
 }
 
@@ -71,7 +71,7 @@ impl Drop for ApiServerFixture {
 }
 
 #[tokio::test]
-async fn a_healthy_server_is_probed_on_one_connection() {
+async fn healthy_server_is_probed_on_one_connection() {
     let mut fixture = ApiServerFixture::healthy("kept").await;
     for _ in 0..5 {
         let probe = fixture.server.next_request().await;
@@ -82,7 +82,7 @@ async fn a_healthy_server_is_probed_on_one_connection() {
 }
 
 #[tokio::test]
-async fn a_hanging_server_is_unhealthy_until_it_responds() {
+async fn hanging_server_is_unhealthy_until_it_responds() {
     let mut fixture = ApiServerFixture::healthy("hangs").await;
     fixture.server.set_behaviour(|_| None);
     fixture.wait_for_health(false).await;
@@ -95,7 +95,7 @@ async fn a_hanging_server_is_unhealthy_until_it_responds() {
 }
 
 #[tokio::test]
-async fn a_dead_server_is_unhealthy_until_it_is_replaced() {
+async fn dead_server_is_unhealthy_until_replaced() {
     let mut fixture = ApiServerFixture::healthy("dies").await;
     let address = fixture.server.address;
     let other_server = FakeHttpServer::start(|_| Some(200)).await;
@@ -111,7 +111,7 @@ async fn a_dead_server_is_unhealthy_until_it_is_replaced() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_ready_is_unhealthy_and_one_that_denies_access_is_not() {
+async fn unready_server_is_unhealthy_but_denied_access_is_not() {
     let mut fixture = ApiServerFixture::healthy("refuses").await;
     fixture.server.set_behaviour(|_| Some(401));
     fixture.server.take_requests();
@@ -124,7 +124,7 @@ async fn a_server_that_is_not_ready_is_unhealthy_and_one_that_denies_access_is_n
 }
 
 #[tokio::test]
-async fn a_suspended_process_does_not_count_its_own_pause_as_a_timeout() {
+async fn process_suspension_is_not_a_probe_timeout() {
     let mut fixture = ApiServerFixture::healthy("stalls").await;
     for _ in 0..3 {
         fixture.server.take_requests();
@@ -140,7 +140,7 @@ async fn a_suspended_process_does_not_count_its_own_pause_as_a_timeout() {
 }
 
 #[tokio::test]
-async fn requests_to_a_hanging_server_fail_once_it_is_unhealthy() {
+async fn requests_to_hanging_server_fail_once_it_is_unhealthy() {
     let mut fixture = ApiServerFixture::healthy("breaks").await;
     fixture.server.set_behaviour(|_| None);
     let error = fixture.client.apiserver_version().await.unwrap_err();

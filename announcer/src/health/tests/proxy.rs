@@ -45,7 +45,7 @@ impl KubeProxyFixture {
 }
 
 #[tokio::test]
-async fn a_proxy_that_becomes_unhealthy_is_reported_until_it_recovers() {
+async fn unhealthy_proxy_is_reported_until_it_recovers() {
     let mut fixture = KubeProxyFixture::with_status(200).await;
     assert!(fixture.next_health().await);
     fixture.server.set_behaviour(|_| Some(503));
@@ -57,7 +57,7 @@ async fn a_proxy_that_becomes_unhealthy_is_reported_until_it_recovers() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_hangs_or_dies_is_unhealthy() {
+async fn hanging_or_dead_proxy_is_unhealthy() {
     let mut fixture = KubeProxyFixture::with_status(200).await;
     assert!(fixture.next_health().await);
     fixture.server.set_behaviour(|_| None);
@@ -70,7 +70,7 @@ async fn a_proxy_that_hangs_or_dies_is_unhealthy() {
 }
 
 #[tokio::test]
-async fn a_proxy_that_was_never_healthy_is_not_reported() {
+async fn proxy_that_was_never_healthy_is_not_reported() {
     let mut fixture = KubeProxyFixture::with_status(503).await;
     fixture.wait_for_probes(10).await;
     assert_eq!(fixture.events_rx.try_recv(), Err(TryRecvError::Empty));

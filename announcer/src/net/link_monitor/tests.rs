@@ -67,7 +67,7 @@ fn only_our_mark_makes_an_address_ours() {
 }
 
 #[test]
-fn a_permanent_address_with_our_mark_belongs_to_the_original_kube_vip() {
+fn permanent_marked_address_belongs_to_original_kube_vip() {
     let mut kernel_state = kernel_state_of([interface_updated(link(2, "eth0"))]);
     let permanent = KernelAddress { permanent: true, ..address(2, "192.0.2.7", Some(248)) };
     let expected = host_address("eth0", "192.0.2.7", AddressOwner::OtherProgram);
@@ -78,7 +78,7 @@ fn a_permanent_address_with_our_mark_belongs_to_the_original_kube_vip() {
 }
 
 #[test]
-fn an_address_with_a_new_owner_is_reported_as_removed_and_added() {
+fn address_with_new_owner_is_removed_and_added() {
     let mut kernel_state = kernel_state_of([interface_updated(link(2, "eth0"))]);
     kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", Some(248))));
     let events = kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None)));
@@ -90,7 +90,7 @@ fn an_address_with_a_new_owner_is_reported_as_removed_and_added() {
 }
 
 #[test]
-fn a_deprecated_address_is_reported_again_but_not_as_removed() {
+fn deprecated_address_is_updated_not_removed() {
     let mut kernel_state = kernel_state_of([interface_updated(link(2, "eth0"))]);
     let lasting = address(2, "2001:db8::7", None);
     kernel_state.apply(NetlinkEvent::AddressUpdated(lasting));
@@ -115,7 +115,7 @@ fn unchanged_state_is_not_reported_again() {
 }
 
 #[test]
-fn an_address_is_reported_once_its_interface_is_known() {
+fn address_is_reported_once_its_interface_is_known() {
     let mut kernel_state = KernelState::new(MARK);
     assert_eq!(kernel_state.apply(NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None))), []);
     let events = kernel_state.apply(interface_updated(link(2, "eth0")));
@@ -127,7 +127,7 @@ fn an_address_is_reported_once_its_interface_is_known() {
 }
 
 #[test]
-fn a_renamed_link_takes_its_addresses_along() {
+fn renamed_interface_keeps_its_addresses() {
     let mut kernel_state = kernel_state_of([
         interface_updated(link(2, "eth0")),
         NetlinkEvent::AddressUpdated(address(2, "192.0.2.7", None)),
@@ -142,7 +142,7 @@ fn a_renamed_link_takes_its_addresses_along() {
 }
 
 #[test]
-fn a_removed_interface_takes_its_addresses_and_no_others() {
+fn removed_interface_removes_only_its_addresses() {
     let mut kernel_state = kernel_state_of([
         interface_updated(link(2, "eth0")),
         interface_updated(link(3, "eth1")),
@@ -158,7 +158,7 @@ fn a_removed_interface_takes_its_addresses_and_no_others() {
 }
 
 #[test]
-fn a_new_dump_reports_removals_first() {
+fn new_dump_reports_removals_first() {
     let mut kernel_state = kernel_state_of([
         interface_updated(link(2, "eth0")),
         interface_updated(link(3, "eth1")),
@@ -182,7 +182,7 @@ fn a_new_dump_reports_removals_first() {
 }
 
 #[test]
-fn the_default_interface_is_reported_once_even_if_there_is_none() {
+fn default_interface_is_reported_once_even_if_absent() {
     let mut kernel_state = KernelState::new(MARK);
     assert_eq!(
         kernel_state.default_interface_event(),
@@ -199,7 +199,7 @@ fn the_default_interface_is_reported_once_even_if_there_is_none() {
 }
 
 #[test]
-fn only_changes_of_the_default_interface_affect_the_default_routes() {
+fn only_default_interface_changes_affect_default_routes() {
     let mut kernel_state =
         kernel_state_of([interface_updated(link(2, "eth0")), interface_updated(link(3, "eth1"))]);
     kernel_state.set_default_routes(DefaultRoutes { link: Some(2), ..DefaultRoutes::default() });
@@ -227,7 +227,7 @@ fn only_changes_of_the_default_interface_affect_the_default_routes() {
 }
 
 #[test]
-fn a_bridge_has_the_carrier_of_its_uplinks_and_not_of_its_pods() {
+fn bridge_carrier_follows_uplinks_not_pods() {
     let down = |index, name| Interface { carrier: false, ..link(index, name) };
     let uplink = |link| port_updated(link, InterfaceKind::Other, Some(5));
     let bridge = port_updated(link(5, "br0"), InterfaceKind::Bridge, None);
@@ -288,7 +288,7 @@ fn a_bridge_has_the_carrier_of_its_uplinks_and_not_of_its_pods() {
 }
 
 #[test]
-fn a_dump_reports_a_bridge_once_with_the_carrier_of_its_ports() {
+fn dump_reports_bridge_once_with_carrier_of_its_ports() {
     let pulled = Interface { carrier: false, ..link(9, "eth0") };
     let listed = [
         port_updated(link(5, "br0"), InterfaceKind::Bridge, None),
@@ -306,7 +306,7 @@ fn a_dump_reports_a_bridge_once_with_the_carrier_of_its_ports() {
 }
 
 #[test]
-fn a_bond_has_a_carrier_of_its_own() {
+fn bond_has_its_own_carrier() {
     let bond = port_updated(link(5, "bond0"), InterfaceKind::Other, None);
     let slave = port_updated(
         Interface { carrier: false, ..link(2, "eth0") },
@@ -319,7 +319,7 @@ fn a_bond_has_a_carrier_of_its_own() {
 
 /// Reads the network configuration of the host that runs the test, and changes nothing.
 #[tokio::test]
-async fn the_published_picture_is_what_the_events_add_up_to() {
+async fn published_network_equals_sum_of_events() {
     let (events_tx, mut events_rx) = tokio::sync::mpsc::channel(4_096);
     let (network_tx, mut network_rx) = watch::channel(Arc::<HostNetwork>::default());
     let metrics = LinkMonitorMetrics::register(&mut Registry::default());
@@ -330,9 +330,9 @@ async fn the_published_picture_is_what_the_events_add_up_to() {
     while !sent.is_synced() {
         sent.apply(events_rx.recv().await.unwrap());
     }
-    let published = Arc::clone(&network_rx.wait_for(|it| it.is_synced()).await.unwrap());
+    let published = Arc::clone(&network_rx.wait_for(|network| network.is_synced()).await.unwrap());
     // Other interfaces of that host may change meanwhile.
     let loopback = |network: &HostNetwork| network.interface(&name("lo")).cloned();
-    assert_eq!(loopback(&published).map(|it| it.index), Some(1));
+    assert_eq!(loopback(&published).map(|interface| interface.index), Some(1));
     assert_eq!(loopback(&published), loopback(&sent));
 }

@@ -63,7 +63,7 @@ fn plain_interface(link: Interface) -> NetlinkEvent {
 }
 
 #[test]
-fn the_kind_of_a_link_and_what_it_is_a_port_of_are_read() {
+fn link_kind_and_master_are_decoded() {
     let kinds = [
         (&b"bridge\0"[..], InterfaceKind::Bridge),
         (b"veth\0", InterfaceKind::Virtual),
@@ -89,7 +89,7 @@ fn the_kind_of_a_link_and_what_it_is_a_port_of_are_read() {
 }
 
 #[test]
-fn a_link_is_read_with_name_hardware_address_and_carrier_past_unknown_attributes() {
+fn link_name_mac_and_carrier_are_decoded() {
     let expected = Interface {
         name: InterfaceName("eth0".to_owned()),
         index: 7,
@@ -100,7 +100,7 @@ fn a_link_is_read_with_name_hardware_address_and_carrier_past_unknown_attributes
 }
 
 #[test]
-fn up_without_lower_up_is_no_carrier_and_loopback_has_no_ethernet_address() {
+fn carrier_needs_lower_up_and_loopback_has_no_mac() {
     let header = interface_header(libc::AF_UNSPEC, libc::ARPHRD_LOOPBACK, 1, libc::IFF_UP);
     let attributes =
         [attribute(libc::IFLA_IFNAME, b"lo\0"), attribute(libc::IFLA_ADDRESS, &[0; 6])];
@@ -113,7 +113,7 @@ fn up_without_lower_up_is_no_carrier_and_loopback_has_no_ethernet_address() {
 }
 
 #[test]
-fn a_port_that_leaves_its_bridge_is_not_a_removed_interface() {
+fn port_leaving_bridge_is_not_a_removed_interface() {
     let leaves = message(
         libc::RTM_DELLINK,
         &interface_header(libc::AF_BRIDGE, libc::ARPHRD_ETHER, 7, 0),
@@ -129,7 +129,7 @@ fn a_port_that_leaves_its_bridge_is_not_a_removed_interface() {
 }
 
 #[test]
-fn an_address_is_read_with_its_mark_and_the_local_end_of_a_point_to_point_link() {
+fn address_is_decoded_with_mark_and_local_end() {
     let ip = "192.0.2.7".parse().unwrap();
     let expected = KernelAddress {
         metric: None,
@@ -159,7 +159,7 @@ fn privacy_and_deprecated_addresses_are_temporary() {
 }
 
 #[test]
-fn default_routes_of_the_main_table_are_read_and_others_are_not() {
+fn only_default_routes_of_main_table_are_decoded() {
     let index = attribute(libc::RTA_OIF, &7_u32.to_ne_bytes());
     let metric = attribute(libc::RTA_PRIORITY, &100_u32.to_ne_bytes());
     let main = default_route(libc::RTM_NEWROUTE, libc::RT_TABLE_MAIN, &[index.clone(), metric]);
@@ -176,7 +176,7 @@ fn default_routes_of_the_main_table_are_read_and_others_are_not() {
 }
 
 #[test]
-fn the_first_next_hop_of_a_multipath_route_counts() {
+fn multipath_route_uses_first_next_hop() {
     let hops = [[16, 0, 0, 0, 7, 0, 0, 0], [16, 0, 0, 0, 8, 0, 0, 0]].concat();
     let route = default_route(
         libc::RTM_NEWROUTE,
@@ -188,7 +188,7 @@ fn the_first_next_hop_of_a_multipath_route_counts() {
 }
 
 #[test]
-fn a_datagram_with_several_messages_is_read_to_its_end() {
+fn datagram_with_several_messages_is_fully_decoded() {
     let datagram = [new_interface(), new_address(), new_interface()].concat();
     let messages = RawMessages::new(&datagram).flatten();
     let facts: Vec<_> = messages.map(|message| decode_message(&message)).collect();
@@ -197,7 +197,7 @@ fn a_datagram_with_several_messages_is_read_to_its_end() {
 }
 
 #[test]
-fn truncated_and_damaged_messages_end_the_reading_and_never_the_process() {
+fn damaged_messages_end_decoding_without_panic() {
     for whole in [
         new_interface(),
         new_address(),
@@ -220,6 +220,6 @@ fn truncated_and_damaged_messages_end_the_reading_and_never_the_process() {
 }
 
 #[test]
-fn a_subscription_has_one_bit_per_group() {
+fn subscription_has_one_bit_per_group() {
     assert_eq!(group_mask(&[libc::RTNLGRP_LINK, libc::RTNLGRP_IPV4_IFADDR]), 0b1_0001);
 }

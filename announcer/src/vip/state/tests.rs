@@ -1,2 +1,2 @@
-mod losses;
 mod renewal;
+mod takeover_timer;

@@ -29,7 +29,7 @@ fn pairs(data: &[(&str, &str)]) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn finds_it_alone_or_among_other_objects_in_yaml_and_json() {
+fn config_map_is_found_among_objects_in_yaml_and_json() {
     let other = "apiVersion: v1\nkind: Service\nmetadata: {name: kubevip}\n";
     let json = r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"kubevip","namespace":"kube-system"},"data":{"cidr-global":"192.0.2.1"}}"#;
     let list = format!(r#"{{"apiVersion":"v1","kind":"ConfigMapList","items":[{json}]}}"#);
@@ -46,7 +46,7 @@ fn finds_it_alone_or_among_other_objects_in_yaml_and_json() {
 }
 
 #[test]
-fn an_object_that_is_not_read_is_not_taken_for_the_one_that_is() {
+fn other_object_is_not_taken_for_the_config_map() {
     for (text, messages) in [
         ("", ""),
         ("just text", ""),
@@ -80,14 +80,14 @@ fn an_object_that_is_not_read_is_not_taken_for_the_one_that_is() {
 }
 
 #[test]
-fn the_only_configmap_is_judged_under_another_name_too() {
+fn sole_config_map_is_checked_under_any_name() {
     let misnamed = GOOD.replace("kubevip", "kube-vip");
     assert_eq!(parsed(&[&misnamed]).data, Some(pairs(&[("cidr-global", "192.0.2.1")])));
     assert_eq!(parsed(&[&misnamed, &misnamed]).data, None, "of two nobody knows which is meant");
 }
 
 #[test]
-fn of_two_the_last_one_counts_and_that_is_an_error() {
+fn duplicate_config_map_is_an_error_and_last_one_counts() {
     let last = GOOD.replace("192.0.2.1", "192.0.2.2");
     let parsed = parsed(&[GOOD, &last]);
     assert_eq!(rules(&parsed), [Rule::Repeated]);
@@ -95,14 +95,14 @@ fn of_two_the_last_one_counts_and_that_is_an_error() {
 }
 
 #[test]
-fn without_a_namespace_it_may_end_up_anywhere() {
+fn config_map_without_namespace_is_reported() {
     let parsed = parsed(&[&GOOD.replace(", namespace: kube-system", "")]);
     assert_eq!(rules(&parsed), [Rule::NamespaceMissing]);
     assert!(parsed.data.is_some());
 }
 
 #[test]
-fn a_file_that_is_not_yaml_is_said_to_be_so_with_the_place() {
+fn invalid_yaml_is_reported_with_position() {
     let bad = parsed(&["data: [1"]);
     assert_eq!((rules(&bad), bad.data), (vec![Rule::NotYaml], None));
     let twice = parsed(&[&GOOD.replace("{cidr-global: 192.0.2.1}", "\n  a: x\n  a: y")]);
@@ -121,7 +121,7 @@ fn a_file_that_is_not_yaml_is_said_to_be_so_with_the_place() {
 }
 
 #[test]
-fn what_is_not_text_is_refused_and_read_as_it_was_meant() {
+fn non_string_value_is_reported_and_read_as_text() {
     let (data, messages) = parse_data(
         "data: {skip-end-ips-in-cidr: yes, a: 10, b: 1.5, c: null, d: [x], e: '', f: 'true'}",
     );
@@ -148,7 +148,7 @@ fn what_is_not_text_is_refused_and_read_as_it_was_meant() {
 }
 
 #[test]
-fn keys_that_the_api_server_refuses_are_named_and_left_out() {
+fn invalid_keys_are_reported_and_skipped() {
     let long = "k".repeat(254);
     let (data, messages) = parse_data(&format!(
         "data: {{'a b': x, '..': x, '..a': x, '': x, '.': x, {long}: x, .a_B-1: x}}"
@@ -158,7 +158,7 @@ fn keys_that_the_api_server_refuses_are_named_and_left_out() {
 }
 
 #[test]
-fn no_data_is_no_pools_and_binary_data_is_not_read() {
+fn missing_data_means_no_pools_and_binary_data_is_ignored() {
     for nothing in ["", "data:", "data: {}", "binaryData: {}"] {
         assert_eq!(parse_data(nothing), (BTreeMap::new(), vec![]), "{nothing}");
     }

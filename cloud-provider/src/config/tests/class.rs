@@ -27,12 +27,12 @@ fn all_go_booleans_are_accepted() {
 }
 
 #[test]
-fn a_named_class_replaces_the_default() {
+fn named_class_replaces_default() {
     assert_eq!(class(Some("true"), Some("example.org/edge")).as_deref(), Some("example.org/edge"));
 }
 
 #[test]
-fn a_class_that_is_named_but_not_enabled_is_a_warning() {
+fn named_but_disabled_class_is_a_warning() {
     for enabled in [None, Some("false")] {
         let config = read_with_class(enabled, Some("example.org/edge")).unwrap();
         assert_eq!(config.class, None);
@@ -54,7 +54,7 @@ fn invalid_values_are_errors_and_both_are_reported() {
 }
 
 #[test]
-fn a_class_that_no_service_can_have_is_rejected() {
+fn invalid_class_name_is_rejected() {
     for text in ["kube-vip", "a", "A_b.c-D", "example.org/A_b.c-D", CLASS_NAME.default] {
         assert_eq!(parse_class(text).as_deref(), Ok(text));
     }

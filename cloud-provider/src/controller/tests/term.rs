@@ -1,7 +1,7 @@
-mod stage;
+mod fixture;
 
 use crate::config;
-use crate::controller::tests::term::stage::{TermFixture, service, service_with_address};
+use crate::controller::tests::term::fixture::{TermFixture, service, service_with_address};
 use crate::controller::*;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn reason_and_message(event: &Value) -> (&str, &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_is_assigned_by_one_write_then_counted_and_reported() {
+async fn address_is_assigned_by_one_write_counted_and_reported() {
     let mut fixture = TermFixture::start(vec![service("web", 7)], pool("10.0.0.1-10.0.0.2"));
     let write = fixture.request().await;
     assert_eq!(write.request_line(), "PATCH /api/v1/namespaces/shop/services/web");
@@ -45,7 +45,7 @@ async fn an_address_is_assigned_by_one_write_then_counted_and_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_is_counted_even_if_the_watch_is_faster_than_the_response() {
+async fn write_is_counted_even_if_watch_precedes_response() {
     let mut fixture = TermFixture::start(vec![service("web", 7)], pool("10.0.0.1"));
     let write = fixture.request().await;
     fixture.send_service(&service_with_address("web", 8, "10.0.0.1")).await;
@@ -76,7 +76,7 @@ async fn writes_that_keep_failing_do_not_delay_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_reported_and_counted_once_and_ends_with_its_reason() {
+async fn refusal_is_reported_once_and_ends_with_its_cause() {
     let mut fixture = TermFixture::start(vec![service("web", 7)], json!(null));
     let event = fixture.request().await;
     assert_eq!(
@@ -100,7 +100,7 @@ async fn a_refusal_is_reported_and_counted_once_and_ends_with_its_reason() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_keeps_an_address_outside_its_pool_gets_a_warning() {
+async fn address_kept_outside_its_pool_gets_a_warning() {
     let mut fixture = TermFixture::start(
         vec![service_with_address("web", 7, "10.0.0.9")],
         pool("10.0.0.1-10.0.0.9"),
@@ -118,7 +118,7 @@ async fn a_service_that_keeps_an_address_outside_its_pool_gets_a_warning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_without_a_new_address_emits_no_event() {
+async fn write_without_new_address_emits_no_event() {
     let mut unlabelled = service_with_address("label", 7, "10.0.0.1");
     unlabelled["metadata"]["labels"] = json!({});
     let mut leaving = service_with_address("type", 8, "10.0.0.2");
@@ -138,7 +138,7 @@ async fn a_write_without_a_new_address_emits_no_event() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn many_services_get_one_write_each_and_no_more_requests_follow() {
+async fn many_services_get_exactly_one_write_each() {
     const COUNT: usize = EVENT_QUEUE_LEN + 500;
     let services = (0..COUNT).map(|number| service(&format!("web-{number}"), 7)).collect();
     let mut fixture = TermFixture::start(services, json!({"cidr-global": "10.0.0.0/16"}));
@@ -174,7 +174,7 @@ async fn pool_metrics_are_exported_by_family_during_a_term() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn is_ready_once_everything_that_may_be_in_use_was_seen() {
+async fn leader_is_ready_once_all_used_addresses_are_listed() {
     let mut fixture = TermFixture::start(Vec::new(), json!(null));
     assert!(!*fixture.ready_rx.borrow());
     let mut ready_rx = fixture.ready_rx.clone();
@@ -185,7 +185,7 @@ async fn is_ready_once_everything_that_may_be_in_use_was_seen() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_lease_ends_the_term_and_nothing_is_sent_any_more() {
+async fn lost_lease_ends_term_and_all_writes() {
     let services = (0..100).map(|number| service(&format!("web-{number}"), 7)).collect();
     let mut fixture = TermFixture::start(services, json!({"cidr-global": "10.0.0.0/16"}));
     let pending_request = fixture.request().await;
@@ -208,7 +208,7 @@ async fn shutdown_waits_for_the_responses_to_writes_in_flight() {
 }
 
 #[tokio::test]
-async fn at_most_a_full_queue_of_events_is_applied_at_once() {
+async fn event_batch_is_limited_to_queue_capacity() {
     let (client, _server) = mock_client();
     let (recorder, _event_writer) =
         EventRecorder::new(client.clone(), "ccm", "n1", EventMetrics::default());

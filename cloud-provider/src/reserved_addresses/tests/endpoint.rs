@@ -62,14 +62,14 @@ async fn observations_of(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_is_looked_up_and_what_only_the_host_can_reach_is_left_out() {
+async fn endpoint_name_is_resolved_without_host_local_addresses() {
     let answer = Answer::Addresses(&["192.0.2.10", "2001:db8::10", "127.0.0.1"]);
     let observations = observations_of(vec![name()], vec![answer], 1).await;
     assert_eq!(observations, [(0, observation_with(&["192.0.2.10", "2001:db8::10"]))]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_needs_no_answer_and_a_configmap_that_is_gone_reserves_nothing() {
+async fn literal_needs_no_lookup_and_deletion_reserves_nothing() {
     let address =
         WatchUpdate::Applied(ControlPlaneEndpoint::Address("192.0.2.10".parse().unwrap()));
     let gone = WatchUpdate::Deleted(ObjectKey::new("kube-system", "kubeadm-config"));
@@ -78,7 +78,7 @@ async fn an_address_needs_no_answer_and_a_configmap_that_is_gone_reserves_nothin
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_name_that_is_not_answered_holds_up_nothing_for_long_and_is_tried_again() {
+async fn unanswered_lookup_times_out_and_is_retried() {
     let listed = Observation::Listed(Source::ControlPlaneEndpoint);
     let answers = vec![Answer::NoResponse, Answer::NoSuchName, Answer::Addresses(&["192.0.2.10"])];
     let observations = observations_of(vec![name(), WatchUpdate::Synced], answers, 2).await;
@@ -86,7 +86,7 @@ async fn a_name_that_is_not_answered_holds_up_nothing_for_long_and_is_tried_agai
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_be_read_or_looked_up_leaves_what_was_known() {
+async fn read_or_lookup_error_keeps_known_addresses() {
     let unreadable = WatchUpdate::Applied(ControlPlaneEndpoint::Invalid("a tab".to_owned()));
     let watch_events = vec![name(), unreadable, name(), WatchUpdate::Synced];
     let answers = vec![Answer::Addresses(&["192.0.2.10"]), Answer::NoSuchName];

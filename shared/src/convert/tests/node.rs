@@ -23,7 +23,7 @@ fn read(labels: Value, unschedulable: Value, conditions: &[(&str, &str)]) -> Nod
 }
 
 #[test]
-fn a_node_stands_as_well_as_its_conditions_its_labels_and_its_cordon_let_it() {
+fn node_health_follows_conditions_labels_and_cordon() {
     let exclude = json!({"node.kubernetes.io/exclude-from-external-load-balancers": ""});
     let none = json!({});
     let ready = ("Ready", "True");
@@ -45,7 +45,7 @@ fn a_node_stands_as_well_as_its_conditions_its_labels_and_its_cordon_let_it() {
 }
 
 #[test]
-fn only_labels_that_tell_of_announced_addresses_are_kept() {
+fn only_labels_of_announced_addresses_are_kept() {
     let labels = json!({
         "kubernetes.io/hostname": "n1", "service-provided.kube-vip.io": "x",
         "service-provided.kube-vip.io/web.shop": "192.0.2.1", "kube-vip.io/has-ip": "192.0.2.9",
@@ -59,7 +59,7 @@ fn only_labels_that_tell_of_announced_addresses_are_kept() {
 }
 
 #[test]
-fn only_addresses_in_the_network_of_the_cluster_are_kept() {
+fn only_cluster_network_addresses_are_kept() {
     let address = |kind: &str, address: &str| json!({"type": kind, "address": address});
     let addresses = [
         address("InternalIP", "192.0.2.11"),
@@ -74,7 +74,7 @@ fn only_addresses_in_the_network_of_the_cluster_are_kept() {
 }
 
 #[test]
-fn a_node_of_which_nothing_is_said_is_fit() {
+fn empty_node_is_healthy() {
     let bare: NodeObject = serde_json::from_value(json!({"metadata": {"name": "n1"}})).unwrap();
     assert_eq!(convert_node(bare).health, NodeHealth::HEALTHY);
 }

@@ -53,7 +53,7 @@ fn object_name(event: &Value) -> String {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_says_what_happened_to_which_service_and_who_says_so() {
+async fn event_names_reason_service_and_reporter() {
     let mut fixture = fixture();
     fixture.recorder.record(warning("web"));
     let request = fixture.server.next_request().await;
@@ -72,7 +72,7 @@ async fn an_event_says_what_happened_to_which_service_and_who_says_so() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_than_fifty_leave_in_a_second() {
+async fn events_are_limited_to_fifty_per_second() {
     let mut fixture = fixture();
     for number in 0..100 {
         fixture.recorder.record(normal_event(&format!("web-{number}")));
@@ -86,7 +86,7 @@ async fn no_more_than_fifty_leave_in_a_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn refusals_overtake_good_news() {
+async fn warnings_are_sent_before_normal_events() {
     let mut fixture = fixture();
     for number in 0..10 {
         fixture.recorder.record(normal_event(&format!("good-{number}")));
@@ -104,7 +104,7 @@ async fn refusals_overtake_good_news() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_burst_is_cut_off_counted_by_severity_and_said_in_one_line() {
+async fn burst_is_dropped_counted_by_severity_and_logged_once() {
     let log = CapturedLog::capture();
     let mut fixture = fixture();
     for number in 0..events::EVENT_QUEUE_CAPACITY + 100 {
@@ -126,7 +126,7 @@ async fn a_burst_is_cut_off_counted_by_severity_and_said_in_one_line() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_that_met_an_error_is_tried_again_under_its_name_while_others_pass_it() {
+async fn failed_event_is_retried_by_name_without_blocking_others() {
     let mut fixture = fixture();
     fixture.recorder.record(warning("unlucky"));
     fixture.recorder.record(normal_event("other"));
@@ -144,7 +144,7 @@ async fn an_event_that_met_an_error_is_tried_again_under_its_name_while_others_p
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_is_given_up_after_five_tries_with_growing_pauses() {
+async fn event_is_dropped_after_five_attempts_with_backoff() {
     let mut fixture = fixture();
     fixture.recorder.record(warning("web"));
     let start = Instant::now();
@@ -157,7 +157,7 @@ async fn an_event_is_given_up_after_five_tries_with_growing_pauses() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn three_requests_without_an_answer_hold_up_nobody() {
+async fn three_unanswered_requests_do_not_block_others() {
     let mut fixture = fixture();
     let mut unanswered = Vec::new();
     for name in ["a", "b", "c"] {
@@ -175,7 +175,7 @@ async fn three_requests_without_an_answer_hold_up_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_event_whose_answer_was_lost_is_not_written_twice() {
+async fn event_with_lost_response_is_not_written_twice() {
     let mut fixture = fixture();
     fixture.recorder.record(warning("web"));
     // The Event was written, but the response was lost: the second attempt conflicts.
@@ -186,7 +186,7 @@ async fn an_event_whose_answer_was_lost_is_not_written_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_missing_right_is_said_once_and_never_tried_again() {
+async fn missing_permission_is_logged_once_and_not_retried() {
     let log = CapturedLog::capture();
     let mut fixture = fixture();
     for number in 0..5 {
@@ -202,7 +202,7 @@ async fn a_missing_right_is_said_once_and_never_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_namespace_that_is_being_deleted_is_not_taken_for_a_missing_right() {
+async fn terminating_namespace_is_not_a_missing_permission() {
     let log = CapturedLog::capture();
     let mut fixture = fixture();
     fixture.recorder.record(warning("web"));
@@ -215,7 +215,7 @@ async fn a_namespace_that_is_being_deleted_is_not_taken_for_a_missing_right() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_said_of_a_node_stands_where_kubectl_looks_for_it() {
+async fn node_event_is_written_where_kubectl_finds_it() {
     let mut fixture = fixture();
     for topic in ["192.0.2.1", "192.0.2.2"] {
         let name = NodeName("n1".to_owned());
@@ -232,7 +232,7 @@ async fn what_is_said_of_a_node_stands_where_kubectl_looks_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_makes_way_for_what_is_newer_about_the_same_service() {
+async fn queued_event_is_replaced_by_newer_one_of_same_service() {
     let mut fixture = fixture();
     fixture.recorder.record(event_request("web", Severity::Warning, "full"));
     fixture.recorder.record(event_request("shop", Severity::Warning, "no pool"));
@@ -249,7 +249,7 @@ async fn what_waits_makes_way_for_what_is_newer_about_the_same_service() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_move_does_not_replace_a_warning_about_the_same_service() {
+async fn move_event_does_not_replace_warning_of_same_service() {
     let mut fixture = fixture();
     fixture.recorder.record(event_request("web", Severity::Warning, "ignored"));
     let subject = Subject::ServiceTopic {
@@ -268,7 +268,7 @@ async fn a_move_does_not_replace_a_warning_about_the_same_service() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_event_is_not_tried_again_once_something_newer_is_known() {
+async fn failed_event_is_not_retried_after_a_newer_one() {
     let mut fixture = fixture();
     fixture.recorder.record(event_request("web", Severity::Warning, "full"));
     let first = fixture.server.next_request().await;

@@ -23,7 +23,7 @@ async fn request_once<T>(
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_verb_is_told_from_the_others() {
+async fn verbs_are_distinguished() {
     let requests = ApiRequestMetrics::default();
     let all = |client| Api::<Service>::all(client);
     let shop = |client| Api::<Service>::namespaced(client, "shop");
@@ -71,7 +71,7 @@ async fn each_verb_is_told_from_the_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_request_that_breaks_or_is_given_up_counts_as_one_without_an_answer() {
+async fn failed_or_cancelled_request_counts_as_unanswered() {
     let requests = ApiRequestMetrics::default();
     let (client, mut server) = mock_client_with_metrics(&requests);
     let nodes = Api::<Node>::all(client);

@@ -1,7 +1,7 @@
-mod files;
-mod local;
-mod reach;
-mod refused;
+mod admin_fallback;
+mod credential_files;
+mod local_server;
+mod server_order;
 
 use crate::kube_client::credentials::RefreshIntervals;
 use crate::kube_client::*;

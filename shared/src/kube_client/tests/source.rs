@@ -10,7 +10,7 @@ fn file(name: &str) -> CredentialSource {
 }
 
 #[test]
-fn the_file_that_was_named_is_used_or_nothing() {
+fn explicit_kubeconfig_is_the_only_source() {
     let kubeconfigs = KubeClientOptions {
         explicit: Some(path("none")),
         preferred: Some(path("Cargo.toml")),
@@ -21,7 +21,7 @@ fn the_file_that_was_named_is_used_or_nothing() {
 }
 
 #[test]
-fn the_environment_comes_after_the_preferred_file_and_before_the_usual_ones() {
+fn environment_ranks_between_preferred_and_default_files() {
     let environment =
         ClusterEnvironment { kubeconfigs: vec![path("from-the-environment")], service: None };
     let defaults = vec![path("none"), path("Cargo.toml")];
@@ -38,7 +38,7 @@ fn the_environment_comes_after_the_preferred_file_and_before_the_usual_ones() {
 }
 
 #[test]
-fn a_container_without_a_token_has_no_identity_of_its_own() {
+fn container_without_token_has_no_service_account() {
     let service = Some(("192.0.2.1".to_owned(), "443".to_owned()));
     let environment = ClusterEnvironment { kubeconfigs: Vec::new(), service };
     let found = select_source(&KubeClientOptions::default(), &environment);

@@ -2,7 +2,7 @@ use crate::work_queue::*;
 use std::time::Duration;
 
 #[test]
-fn what_is_due_first_comes_first_and_nothing_comes_early() {
+fn items_come_in_due_order_and_never_early() {
     let now = Instant::now();
     let later = now + Duration::from_secs(1);
     let mut queue = DueQueue::new();

@@ -10,7 +10,7 @@ fn address(number: u8) -> InterfaceAddress {
 }
 
 #[test]
-fn an_address_is_due_after_its_interval_and_at_once_if_it_is_unknown() {
+fn address_is_due_after_interval_or_at_once_if_unknown() {
     let mut tracker = LifetimeTracker::default();
     let at = |seconds| Time::at(Duration::from_secs(seconds));
     tracker.mark_renewed(&address(1), at(5), Lifetime::FENCED);
@@ -22,19 +22,19 @@ fn an_address_is_due_after_its_interval_and_at_once_if_it_is_unknown() {
 }
 
 #[test]
-fn long_lifetimes_are_renewed_in_several_rounds_and_short_ones_all_in_each() {
+fn only_long_lifetimes_are_renewed_over_several_rounds() {
     let all: Vec<_> = (0..=255).map(address).collect();
     for (lifetime, expected) in [(Lifetime::FENCED, MIN_RENEWALS), (Lifetime::UNFENCED, all.len())]
     {
         let mut tracker = LifetimeTracker::default();
-        all.iter().for_each(|it| tracker.mark_renewed(it, Time::START, lifetime));
+        all.iter().for_each(|address| tracker.mark_renewed(address, Time::START, lifetime));
         let a_little_early = Time::at(lifetime.renew_interval - Duration::from_millis(5));
         assert_eq!(tracker.due(all.clone(), a_little_early, |_| lifetime).len(), expected);
     }
 }
 
 #[test]
-fn an_address_is_due_soon_if_it_has_a_short_lifetime_or_has_to_get_one() {
+fn address_is_due_soon_if_old_or_new_lifetime_is_short() {
     for (given, wanted) in
         [(Lifetime::UNFENCED, Lifetime::FENCED), (Lifetime::FENCED, Lifetime::UNFENCED)]
     {
@@ -48,7 +48,7 @@ fn an_address_is_due_soon_if_it_has_a_short_lifetime_or_has_to_get_one() {
 }
 
 #[test]
-fn an_address_has_expired_only_if_it_is_missed_after_its_lifetime() {
+fn missing_address_counts_as_expired_only_after_lifetime() {
     for (seconds, has_expired) in [(2, false), (3, true)] {
         let (mut tracker, now) =
             (LifetimeTracker::default(), Time::at(Duration::from_secs(seconds)));
@@ -59,9 +59,9 @@ fn an_address_has_expired_only_if_it_is_missed_after_its_lifetime() {
 }
 
 #[test]
-fn an_address_expires_before_its_entry_in_the_fence() {
+fn address_expires_before_its_fence_entry() {
     let valid =
-        |seconds| Lifetime::behind_fence(Duration::from_secs(seconds)).map(|it| it.valid.as_secs());
+        |seconds| Lifetime::behind_fence(Duration::from_secs(seconds)).map(|lifetime| lifetime.valid.as_secs());
     assert_eq!(
         [87, 65, 30, 9, 8, 0].map(valid),
         [Some(60), Some(60), Some(25), Some(4), None, None]

@@ -60,7 +60,7 @@ fn dns() -> Value {
 }
 
 #[test]
-fn a_dual_stack_service_of_a_living_cluster_is_kept_field_by_field() {
+fn dual_stack_service_is_converted_field_by_field() {
     let expected = Service {
         key: ObjectKey::new("shop", "dns"),
         uid: "7d0b8e6a-6f0e-4b0f-9d6c-1f2a3b4c5d6e".to_owned(),
@@ -101,7 +101,7 @@ fn a_dual_stack_service_of_a_living_cluster_is_kept_field_by_field() {
 }
 
 #[test]
-fn a_service_without_any_field_is_of_another_type_and_asks_for_nothing() {
+fn empty_service_is_no_load_balancer_and_requests_nothing() {
     let bare = read(json!({}));
     assert_eq!(bare.kind, ServiceType::Other);
     assert_eq!(bare.requested_addresses(), Ok(vec![]));
@@ -111,7 +111,7 @@ fn a_service_without_any_field_is_of_another_type_and_asks_for_nothing() {
 }
 
 #[test]
-fn only_load_balancer_is_a_load_balancer() {
+fn only_type_load_balancer_is_a_load_balancer() {
     for other in ["ClusterIP", "NodePort", "ExternalName", "loadbalancer", ""] {
         assert_eq!(read(json!({"spec": {"type": other}})).kind, ServiceType::Other, "{other}");
     }
@@ -120,7 +120,7 @@ fn only_load_balancer_is_a_load_balancer() {
 }
 
 #[test]
-fn only_the_text_true_makes_a_service_ignored() {
+fn ignore_annotation_needs_the_value_true() {
     for (text, ignored) in [("true", true), ("false", false), ("True", false), ("", false)] {
         let object = json!({"metadata": {"annotations": {"kube-vip.io/ignore": text}}});
         assert_eq!(read(object).ignored, ignored, "{text}");
@@ -128,7 +128,7 @@ fn only_the_text_true_makes_a_service_ignored() {
 }
 
 #[test]
-fn what_annotations_ask_of_the_announcer_is_kept() {
+fn announcer_annotations_are_kept() {
     let wishes =
         |annotations: Value| read(json!({"metadata": {"annotations": annotations}})).options;
     let all = json!({
@@ -167,7 +167,7 @@ fn what_annotations_ask_of_the_announcer_is_kept() {
 }
 
 #[test]
-fn only_our_own_value_of_the_label_counts() {
+fn label_counts_only_with_our_value() {
     let labelled = |labels: Value| read(json!({"metadata": {"labels": labels}})).is_managed;
     assert!(labelled(json!({"implementation": "kube-vip"})));
     assert!(!labelled(json!({"implementation": "somebody"})));
@@ -176,13 +176,13 @@ fn only_our_own_value_of_the_label_counts() {
 }
 
 #[test]
-fn a_deletion_timestamp_means_deleting() {
+fn deletion_timestamp_means_deleting() {
     let object = json!({"metadata": {"deletionTimestamp": "2025-03-01T10:00:00Z"}});
     assert!(read(object).deleting);
 }
 
 #[test]
-fn empty_texts_are_no_addresses_and_an_empty_annotation_falls_back() {
+fn empty_strings_are_no_addresses_and_annotation_falls_back() {
     let object = json!({
         "metadata": {"annotations": {"kube-vip.io/loadbalancerIPs": ""}},
         "spec": {"loadBalancerIP": "192.0.2.1"},
@@ -193,7 +193,7 @@ fn empty_texts_are_no_addresses_and_an_empty_annotation_falls_back() {
 }
 
 #[test]
-fn a_port_without_a_protocol_is_tcp_and_one_that_makes_no_sense_is_dropped() {
+fn port_defaults_to_tcp_and_invalid_port_is_dropped() {
     let object = json!({"spec": {"ports": [
         {"port": 80}, {"port": 70_000}, {"port": -1}, {"port": 9, "protocol": "QUIC"},
         {"port": 5060, "protocol": "SCTP"},
@@ -203,28 +203,28 @@ fn a_port_without_a_protocol_is_tcp_and_one_that_makes_no_sense_is_dropped() {
 }
 
 #[test]
-fn an_unknown_family_is_dropped_and_the_order_of_the_others_is_kept() {
+fn unknown_family_is_dropped_and_order_is_kept() {
     let object = json!({"spec": {"ipFamilies": ["IPv6", "IPv7", "IPv4"]}});
     assert_eq!(read(object).families, [Family::V6, Family::V4]);
 }
 
 #[test]
-fn an_entry_of_the_status_needs_an_address_and_is_a_vip_unless_its_mode_is_proxy() {
+fn ingress_needs_address_and_is_vip_unless_mode_is_proxy() {
     let object = json!({"status": {"loadBalancer": {"ingress": [
         {"hostname": "web.example"}, {"ip": "not an address"}, {"ip": "192.0.2.1"},
         {"ip": "192.0.2.2", "ipMode": "Proxy"}, {"ip": "192.0.2.3", "ipMode": "VIP", "hostname": "x"},
     ]}}});
     let service = read(object);
-    let found: Vec<_> = service.ingress.iter().map(|it| (it.ip.to_string(), it.is_vip)).collect();
+    let found: Vec<_> = service.ingress.iter().map(|entry| (entry.ip.to_string(), entry.is_vip)).collect();
     let expected = [("192.0.2.1", true), ("192.0.2.3", true)];
     assert_eq!(found, expected.map(|(ip, is_vip)| (ip.to_owned(), is_vip)));
-    let proxies: Vec<_> = service.proxy_ingress.iter().map(|it| it.ip.to_string()).collect();
+    let proxies: Vec<_> = service.proxy_ingress.iter().map(|entry| entry.ip.to_string()).collect();
     assert_eq!(proxies, ["192.0.2.2"]);
     assert!(service.lacks_ip_mode);
 }
 
 #[test]
-fn a_proxy_address_without_a_vip_beside_it_is_that_of_the_service() {
+fn proxy_address_without_vip_is_the_service_address() {
     let ingress = json!([{"ip": "192.0.2.2", "ipMode": "Proxy"}]);
     let service = read(json!({"status": {"loadBalancer": {"ingress": ingress}}}));
     assert_eq!((service.ingress.len(), service.proxy_ingress.len()), (1, 0));
@@ -254,7 +254,7 @@ fn endpoint(node: &str, conditions: Value) -> Value {
 }
 
 #[test]
-fn the_nodes_of_serving_endpoints_are_kept_and_how_many_endpoints_there_are() {
+fn slice_keeps_serving_nodes_and_endpoint_count() {
     let yes = json!({"ready": true, "serving": true, "terminating": false});
     let no = json!({"ready": false, "serving": false, "terminating": false});
     let endpoints = json!([
@@ -274,7 +274,7 @@ fn the_nodes_of_serving_endpoints_are_kept_and_how_many_endpoints_there_are() {
 }
 
 #[test]
-fn serving_defers_to_ready_and_an_absent_ready_means_yes() {
+fn serving_defaults_to_ready_and_ready_to_true() {
     let cases = [
         (json!({"serving": true, "ready": false}), true),
         (json!({"serving": false, "ready": true}), false),
@@ -292,7 +292,7 @@ fn serving_defers_to_ready_and_an_absent_ready_means_yes() {
 }
 
 #[test]
-fn an_endpoint_that_ends_may_serve_but_is_not_ready() {
+fn terminating_endpoint_may_serve_but_is_not_ready() {
     let ending = json!({"ready": false, "serving": true, "terminating": true});
     let unsaid = json!({});
     let slice = web_slice(json!([
@@ -306,13 +306,13 @@ fn an_endpoint_that_ends_may_serve_but_is_not_ready() {
 }
 
 #[test]
-fn an_endpoint_without_a_node_counts_for_no_node() {
+fn endpoint_without_node_counts_for_no_node() {
     let slice = read_slice(web_slice(json!([{"addresses": ["203.0.113.9"]}]))).unwrap();
     assert_eq!((slice.endpoint_count, slice.serving_nodes.len()), (1, 0));
 }
 
 #[test]
-fn a_slice_without_endpoints_is_kept_and_one_without_a_service_is_not() {
+fn slice_is_kept_without_endpoints_but_not_without_service() {
     let empty = read_slice(web_slice(json!([]))).unwrap();
     assert_eq!((empty.endpoint_count, empty.serving_nodes.len()), (0, 0));
     let mut orphan = web_slice(json!([]));

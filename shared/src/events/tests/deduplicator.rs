@@ -35,7 +35,7 @@ async fn recorded_events(server: &mut MockApiServer) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_lasts_is_told_once_and_what_comes_back_is_told_again() {
+async fn problem_is_reported_once_and_again_if_it_returns() {
     let (mut events, mut server, _writer) = fixture();
     let changes = [
         events.set(&key("web"), Some(event_request("web", "full"))),
@@ -51,7 +51,7 @@ async fn what_lasts_is_told_once_and_what_comes_back_is_told_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_whole_set_tells_what_is_new_in_it_and_forgets_what_is_not() {
+async fn set_update_reports_new_problems_and_forgets_absent_ones() {
     let (mut events, mut server, _writer) = fixture();
     let set = |names: &[&str]| {
         names

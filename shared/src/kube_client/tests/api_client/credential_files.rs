@@ -3,7 +3,7 @@
 use super::*;
 
 #[tokio::test]
-async fn a_client_is_there_before_the_cluster_and_outlives_it() {
+async fn lazy_client_exists_before_and_after_the_cluster() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
     let message = get_version(&client).await.unwrap_err();
@@ -21,7 +21,7 @@ async fn a_client_is_there_before_the_cluster_and_outlives_it() {
 }
 
 #[tokio::test]
-async fn who_needs_a_cluster_is_told_at_the_start_that_there_is_none() {
+async fn connect_fails_at_start_without_cluster() {
     let dir = TempDir::new();
     let named = KubeClientOptions { explicit: Some(dir.path("none.conf")), ..dir.kubeadm() };
     let error = connect(&named, &ApiRequestMetrics::default()).await.map(drop).unwrap_err();
@@ -31,7 +31,7 @@ async fn who_needs_a_cluster_is_told_at_the_start_that_there_is_none() {
 }
 
 #[tokio::test]
-async fn files_are_not_looked_at_for_every_request() {
+async fn files_are_not_checked_for_every_request() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let hourly = RefreshIntervals { check_files: Duration::from_secs(3600), ..ALWAYS_REFRESH };
     let client = connection_with(dir.kubeadm(), hourly).client;
@@ -40,12 +40,12 @@ async fn files_are_not_looked_at_for_every_request() {
     dir.write("admin.conf", &kubeconfig(&url(&server), "renewed"));
     assert_eq!(get_version(&client).await, Ok(()));
     let received = server.take_requests();
-    let requests: Vec<_> = received.iter().map(|it| (it.connection, it.token.as_str())).collect();
+    let requests: Vec<_> = received.iter().map(|request| (request.connection, request.token.as_str())).collect();
     assert_eq!(requests, [(1, "first"), (1, "first")], "one connection, kept");
 }
 
 #[tokio::test]
-async fn a_certificate_that_a_kubeconfig_names_is_looked_at_too() {
+async fn certificate_named_in_kubeconfig_is_checked_for_changes() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let authority = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/ca.pem"));
     let text =
@@ -65,7 +65,7 @@ async fn a_certificate_that_a_kubeconfig_names_is_looked_at_too() {
 }
 
 #[tokio::test]
-async fn the_preferred_file_comes_first_while_it_exists() {
+async fn preferred_file_comes_first_while_it_exists() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let preferred = Some(dir.path("kube-vip.conf"));
     let client =
@@ -80,7 +80,7 @@ async fn the_preferred_file_comes_first_while_it_exists() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_no_kubeconfig_is_named_and_not_shown() {
+async fn invalid_kubeconfig_is_named_without_its_contents() {
     let dir = TempDir::new();
     let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
     let broken = [
@@ -100,7 +100,7 @@ async fn a_file_that_is_no_kubeconfig_is_named_and_not_shown() {
 }
 
 #[test]
-fn an_existing_admin_conf_comes_before_the_service_account_and_no_other_default_does() {
+fn only_admin_conf_default_precedes_service_account() {
     let dir = TempDir::new();
     let account = Some(("192.0.2.1".to_owned(), "443".to_owned()));
     let selected = |name: &str| {
@@ -123,7 +123,7 @@ fn an_existing_admin_conf_comes_before_the_service_account_and_no_other_default_
 }
 
 #[tokio::test]
-async fn the_files_in_the_environment_are_merged_as_by_kubectl() {
+async fn kubeconfigs_in_environment_are_merged_like_kubectl() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let kubeconfigs = ["first", "none", "second"].map(|name| dir.path(name)).to_vec();
     let environment = ClusterEnvironment { kubeconfigs, service: None };
@@ -145,7 +145,7 @@ async fn the_files_in_the_environment_are_merged_as_by_kubectl() {
 }
 
 #[tokio::test]
-async fn a_token_file_may_end_in_a_newline() {
+async fn token_file_may_end_in_newline() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let text = kubeconfig(&url(&server), "").replace("token: \"\"", "tokenFile: token");
     dir.write("admin.conf", &text);
@@ -158,7 +158,7 @@ async fn a_token_file_may_end_in_a_newline() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_cancelled_while_credentials_are_loaded_harms_no_other() {
+async fn request_cancelled_during_credential_load_affects_no_other() {
     let (dir, server) = (TempDir::new(), server().await);
     dir.write("admin.conf", &kubeconfig(&url(&server), "admin"));
     for steps in 0..20 {

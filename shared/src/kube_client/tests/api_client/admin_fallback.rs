@@ -17,7 +17,7 @@ fn reject_token(
 }
 
 #[tokio::test]
-async fn super_admin_takes_the_place_of_an_admin_that_is_missing() {
+async fn super_admin_replaces_missing_admin() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
     dir.write("super-admin.conf", &kubeconfig(&url(&server), "super"));
@@ -28,7 +28,7 @@ async fn super_admin_takes_the_place_of_an_admin_that_is_missing() {
 }
 
 #[tokio::test]
-async fn super_admin_takes_the_place_of_an_admin_that_is_refused_and_no_request_is_lost() {
+async fn super_admin_replaces_rejected_admin_without_losing_requests() {
     for status in [401, 403] {
         let (dir, mut server) = (TempDir::new(), server().await);
         write_both_kubeconfigs(&dir, &server);
@@ -41,7 +41,7 @@ async fn super_admin_takes_the_place_of_an_admin_that_is_refused_and_no_request_
 }
 
 #[tokio::test]
-async fn what_was_sent_goes_out_again_as_it_was() {
+async fn request_is_resent_unchanged() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 401));
@@ -57,7 +57,7 @@ async fn post(client: &kube::Client) -> Result<String, kube::Error> {
 }
 
 #[tokio::test]
-async fn something_to_write_that_is_forbidden_is_not_written_with_more_rights() {
+async fn forbidden_write_is_not_retried_with_more_rights() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 403));
@@ -75,7 +75,7 @@ async fn something_to_write_that_is_forbidden_is_not_written_with_more_rights() 
 }
 
 #[tokio::test]
-async fn nothing_takes_the_place_of_a_file_that_was_named() {
+async fn explicit_kubeconfig_has_no_fallback() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 403));
@@ -97,7 +97,7 @@ async fn nothing_takes_the_place_of_a_file_that_was_named() {
 }
 
 #[tokio::test]
-async fn super_admin_takes_the_place_of_a_preferred_admin_too() {
+async fn super_admin_also_replaces_preferred_admin() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 403));
@@ -112,7 +112,7 @@ async fn super_admin_takes_the_place_of_a_preferred_admin_too() {
 }
 
 #[tokio::test]
-async fn the_admin_is_tried_again_and_kept_as_soon_as_it_works() {
+async fn admin_is_retried_and_kept_once_it_works() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 403));
@@ -132,7 +132,7 @@ async fn the_admin_is_tried_again_and_kept_as_soon_as_it_works() {
 }
 
 #[tokio::test]
-async fn a_renewed_admin_is_tried_at_once() {
+async fn renewed_admin_is_tried_at_once() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(reject_token("admin", 401));
@@ -144,7 +144,7 @@ async fn a_renewed_admin_is_tried_at_once() {
 }
 
 #[tokio::test]
-async fn a_refusal_that_everybody_gets_is_handed_on() {
+async fn rejection_of_all_credentials_is_returned() {
     let (dir, mut server) = (TempDir::new(), server().await);
     write_both_kubeconfigs(&dir, &server);
     server.set_behaviour(|_| Some(403));
@@ -158,7 +158,7 @@ async fn a_refusal_that_everybody_gets_is_handed_on() {
 }
 
 #[tokio::test]
-async fn an_identity_that_the_server_does_not_know_is_read_again() {
+async fn unauthorized_credentials_are_reloaded() {
     let (dir, mut server) = (TempDir::new(), server().await);
     dir.write("token", "old");
     let text = kubeconfig(&url(&server), "").replace("token: \"\"", "tokenFile: token");

@@ -17,7 +17,7 @@ fn reserved_event(addresses: &[&str]) -> Event {
     Event::ReservedAddressesChanged(node(), set(addresses))
 }
 
-/// Returns the events forwarded for `sightings` within a minute after the last one.
+/// Returns the events forwarded for `observations` within a minute after the last one.
 async fn forwarded_events(observations: Vec<Observation>) -> Vec<Event> {
     let (observations_tx, observations_rx) = mpsc::channel(16);
     let (events_tx, mut events_rx) = mpsc::channel(16);
@@ -39,7 +39,7 @@ fn listed() -> Vec<Observation> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reserved_listed_is_sent_once_after_the_last_source() {
+async fn synced_event_is_sent_once_after_last_source() {
     for first in 0..4 {
         let mut observations = listed();
         observations.rotate_left(first);
@@ -77,7 +77,7 @@ async fn only_changes_are_forwarded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forbidden_source_counts_as_listed() {
+async fn forbidden_source_counts_as_listed() {
     let observations: Vec<_> = Source::ALL.map(Observation::Forbidden).into();
     assert_eq!(
         forwarded_events([observations.clone(), observations].concat()).await,
@@ -86,7 +86,7 @@ async fn a_forbidden_source_counts_as_listed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_source_that_sends_nothing_is_waited_for_until_the_timeout() {
+async fn silent_source_is_awaited_until_timeout() {
     let started = Instant::now();
     let (observations_tx, observations_rx) = mpsc::channel(16);
     let (events_tx, mut events_rx) = mpsc::channel(16);
@@ -115,7 +115,7 @@ async fn a_source_that_sends_nothing_is_waited_for_until_the_timeout() {
 }
 
 #[test]
-fn every_source_names_the_permission_that_it_needs() {
+fn every_source_names_its_required_permission() {
     for source in Source::ALL {
         assert!(source.required_permission().starts_with("list and watch of "), "{source}");
     }

@@ -16,7 +16,7 @@ pub(super) fn control_plane(dir: &TempDir, local: SocketAddr, configured: &str) 
 }
 
 #[tokio::test]
-async fn the_api_server_of_this_host_comes_first_then_the_others_and_the_files_own_last() {
+async fn server_order_is_local_then_others_then_kubeconfig() {
     let dir = TempDir::new();
     let (mut local, mut other, mut configured) = (server().await, server().await, server().await);
     let (address, others, configured_url) =
@@ -76,7 +76,7 @@ fn write_with_proxy(dir: &TempDir, server: &str, proxy: SocketAddr) {
 }
 
 #[tokio::test]
-async fn requests_go_through_the_proxy_in_the_kubeconfig() {
+async fn requests_use_proxy_from_kubeconfig() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let (proxy, asked_rx) = proxy("HTTP/1.1 200 OK\r\n\r\n");
     write_with_proxy(&dir, &url(&server), proxy);
@@ -89,7 +89,7 @@ async fn requests_go_through_the_proxy_in_the_kubeconfig() {
 }
 
 #[tokio::test]
-async fn an_error_names_the_proxy_without_its_password() {
+async fn proxy_error_omits_password() {
     let dir = TempDir::new();
     let (proxy, _asked_rx) = proxy("HTTP/1.1 403 Forbidden\r\n\r\n");
     write_with_proxy(&dir, "http://127.0.0.1:1", proxy);
@@ -100,7 +100,7 @@ async fn an_error_names_the_proxy_without_its_password() {
 }
 
 #[tokio::test]
-async fn an_address_that_was_given_overrides_everything() {
+async fn configured_address_overrides_all_others() {
     let (dir, local, mut chosen) = (TempDir::new(), server().await, server().await);
     dir.write("admin.conf", &kubeconfig("http://127.0.0.1:1", "admin"));
     let address = Some(url(&chosen).parse().unwrap());
@@ -112,7 +112,7 @@ async fn an_address_that_was_given_overrides_everything() {
 }
 
 #[tokio::test]
-async fn whoever_waits_for_a_local_server_that_is_found_to_hang_goes_elsewhere() {
+async fn pending_request_moves_on_when_local_server_hangs() {
     let dir = TempDir::new();
     let (mut local, mut other) = (server().await, server().await);
     let KubeConnection { client, servers, local: prober } =
@@ -187,7 +187,7 @@ pub(super) fn verifying_kubeconfig(configured: &str) -> String {
 }
 
 #[tokio::test]
-async fn on_this_host_the_certificate_is_checked_for_the_name_that_every_api_server_has() {
+async fn local_certificate_is_verified_for_name_kubernetes() {
     let (dir, local) = (TempDir::new(), tls_server());
     dir.write("ca.pem", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/ca.pem")));
     dir.write("admin.conf", &verifying_kubeconfig("https://127.0.0.1:1"));
@@ -203,7 +203,7 @@ async fn on_this_host_the_certificate_is_checked_for_the_name_that_every_api_ser
 }
 
 #[tokio::test]
-async fn a_local_server_that_hangs_is_passed_over() {
+async fn hanging_local_server_is_skipped() {
     let (dir, other) = (TempDir::new(), tls_server());
     // The kernel accepts connections, but no program reads from them.
     let hanging = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -1,7 +1,7 @@
 //! Health requests to the API server on this host.
 
 use super::*;
-use crate::kube_client::tests::api_client::reach::{
+use crate::kube_client::tests::api_client::server_order::{
     control_plane, tls_server, verifying_kubeconfig,
 };
 
@@ -12,14 +12,14 @@ fn prober(dir: &TempDir, port: u16) -> LocalApiServer {
 }
 
 #[tokio::test]
-async fn the_local_server_is_asked_on_a_connection_of_its_own_and_nobody_else_is() {
+async fn probe_uses_own_connection_to_local_server_only() {
     let (dir, mut local, configured) = (TempDir::new(), server().await, server().await);
     let connection = control_plane(&dir, local.address, &url(&configured));
     let prober = connection.local.unwrap();
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
     assert_eq!(get_version(&connection.client).await, Ok(()));
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
-    let connections: Vec<_> = local.take_requests().into_iter().map(|it| it.connection).collect();
+    let connections: Vec<_> = local.take_requests().into_iter().map(|request| request.connection).collect();
     assert_eq!(connections, [1, 2, 1]);
     let address = local.address.to_string();
     local.stop().await;
@@ -30,7 +30,7 @@ async fn the_local_server_is_asked_on_a_connection_of_its_own_and_nobody_else_is
 }
 
 #[tokio::test]
-async fn a_client_of_the_local_server_goes_nowhere_else() {
+async fn local_client_uses_no_other_server() {
     let (dir, mut local, mut configured) = (TempDir::new(), server().await, server().await);
     let client = control_plane(&dir, local.address, &url(&configured)).local.unwrap().client();
     assert_eq!(get_version(&client).await, Ok(()));
@@ -41,7 +41,7 @@ async fn a_client_of_the_local_server_goes_nowhere_else() {
 }
 
 #[tokio::test]
-async fn without_an_identity_it_is_asked_as_nobody_whatever_its_certificate_is() {
+async fn probe_without_credentials_is_anonymous_and_unverified() {
     let dir = TempDir::new();
     let prober = prober(&dir, tls_server().port());
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
@@ -51,7 +51,7 @@ async fn without_an_identity_it_is_asked_as_nobody_whatever_its_certificate_is()
 }
 
 #[tokio::test]
-async fn an_identity_that_cannot_be_read_any_more_is_still_asked_with() {
+async fn probe_keeps_credentials_that_became_unreadable() {
     let (dir, mut server) = (TempDir::new(), server().await);
     let prober = prober(&dir, server.address.port());
     dir.write("admin.conf", &kubeconfig("http://192.0.2.1", "first"));
@@ -62,13 +62,13 @@ async fn an_identity_that_cannot_be_read_any_more_is_still_asked_with() {
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
     dir.write("admin.conf", &kubeconfig("http://192.0.2.1", "renewed"));
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
-    let requests = server.take_requests().into_iter().map(|it| (it.connection, it.token));
+    let requests = server.take_requests().into_iter().map(|request| (request.connection, request.token));
     let expected = [(1, "first"), (1, "first"), (1, "first"), (2, "renewed")];
     assert_eq!(requests.collect::<Vec<_>>(), expected.map(|(on, token)| (on, token.to_owned())));
 }
 
 #[tokio::test]
-async fn an_identity_that_gets_no_answer_does_not_replace_one_that_did() {
+async fn unanswered_credentials_do_not_replace_working_ones() {
     let dir = TempDir::new();
     let prober = prober(&dir, tls_server().port());
     dir.write("ca.pem", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/ca.pem")));
@@ -82,7 +82,7 @@ async fn an_identity_that_gets_no_answer_does_not_replace_one_that_did() {
 }
 
 #[tokio::test]
-async fn a_program_that_makes_no_identity_in_time_keeps_nobody_waiting() {
+async fn slow_exec_plugin_does_not_block_probe() {
     for answered_before in [false, true] {
         let (dir, server) = (TempDir::new(), tls_server());
         let server = ServerOverrides { local_port: Some(server.port()), address: None };

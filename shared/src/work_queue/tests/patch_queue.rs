@@ -73,7 +73,7 @@ fn waiting_requests(server: &mut MockApiServer) -> Vec<MockRequest> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_change_is_one_request_with_the_version_it_was_decided_on() {
+async fn change_is_one_request_with_its_resource_version() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     let outcome = next_outcome(&mut queue, &mut server, |request| {
@@ -91,7 +91,7 @@ async fn each_change_is_one_request_with_the_version_it_was_decided_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failure_is_tried_again_with_the_same_version_after_growing_pauses() {
+async fn failure_is_retried_with_same_version_and_backoff() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     let mut last = Instant::now();
@@ -112,7 +112,7 @@ async fn a_failure_is_tried_again_with_the_same_version_after_growing_pauses() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_broken_connection_and_a_server_that_says_nothing_are_failures() {
+async fn broken_connection_and_silent_server_are_failures() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     let broken = next_outcome(&mut queue, &mut server, drop).await;
@@ -127,7 +127,7 @@ async fn a_broken_connection_and_a_server_that_says_nothing_are_failures() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_as_outdated_is_tried_again_calmly_for_it_may_have_had_another_reason() {
+async fn conflict_is_retried_after_a_delay() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     for code in [409, 409, 404] {
@@ -144,7 +144,7 @@ async fn a_refusal_as_outdated_is_tried_again_calmly_for_it_may_have_had_another
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_outdated_write_makes_way_for_the_one_on_the_newer_service_at_once() {
+async fn conflicting_write_is_replaced_at_once_by_newer_one() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     next_outcome(&mut queue, &mut server, |request| request.respond_error(409)).await;
@@ -159,7 +159,7 @@ async fn an_outdated_write_makes_way_for_the_one_on_the_newer_service_at_once() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_does_not_lead_sends_nothing_and_sends_as_soon_as_it_leads() {
+async fn writes_wait_for_leadership() {
     let (client, mut server) = mock_client();
     let (leadership_tx, leadership_rx) = watch::channel(Leadership::default());
     let mut queue = PatchQueue::new(ServiceWriter::new(client, Clock::start(), leadership_rx));
@@ -174,7 +174,7 @@ async fn who_does_not_lead_sends_nothing_and_sends_as_soon_as_it_leads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_more_than_sixteen_requests_are_under_way_and_every_service_gets_one() {
+async fn requests_are_limited_to_sixteen_and_reach_every_service() {
     let (mut queue, mut server) = leader_queue();
     let names: Vec<_> = (0..40).map(|number| format!("web-{number}")).collect();
     queue.replace_all(names.iter().map(|name| (key(name), paint("7", "red"))).collect());
@@ -196,7 +196,7 @@ async fn no_more_than_sixteen_requests_are_under_way_and_every_service_gets_one(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_is_no_longer_wanted_is_not_tried_again() {
+async fn withdrawn_change_is_not_retried() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     next_outcome(&mut queue, &mut server, |request| request.respond_error(500)).await;
@@ -206,7 +206,7 @@ async fn a_change_that_is_no_longer_wanted_is_not_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_that_is_given_up_while_under_way_is_not_tried_again() {
+async fn change_withdrawn_in_flight_is_not_retried() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     let outcome = next_outcome(&mut queue, &mut server, MockRequest::accept).await;
@@ -222,7 +222,7 @@ async fn a_change_that_is_given_up_while_under_way_is_not_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newer_change_of_a_service_waits_for_the_answer_to_the_older() {
+async fn newer_change_waits_for_response_to_older_one() {
     let (mut queue, mut server) = leader_queue();
     queue.replace_all(single_patch(paint("7", "red")));
     assert_eq!(timeout(Duration::from_millis(1), queue.next()).await.ok(), None);
@@ -243,7 +243,7 @@ async fn a_newer_change_of_a_service_waits_for_the_answer_to_the_older() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_failing_service_does_not_hold_up_another() {
+async fn failing_service_does_not_block_others() {
     let (mut queue, mut server) = leader_queue();
     let patches = [("a", paint("1", "red")), ("b", paint("2", "red"))];
     queue.replace_all(patches.map(|(name, change)| (key(name), change)).into());
@@ -254,13 +254,13 @@ async fn one_failing_service_does_not_hold_up_another() {
         });
         outcomes.push(outcome.await);
     }
-    let written: Vec<_> = outcomes.iter().filter(|it| it.result == WriteResult::Written).collect();
-    assert_eq!(written.iter().map(|it| &it.service).collect::<Vec<_>>(), [&key("b")]);
+    let written: Vec<_> = outcomes.iter().filter(|outcome| outcome.result == WriteResult::Written).collect();
+    assert_eq!(written.iter().map(|outcome| &outcome.service).collect::<Vec<_>>(), [&key("b")]);
     assert!(queue.pending(&key("a")).is_some());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_write_is_tried_seldom_and_anew_once_the_service_changes() {
+async fn rejected_write_is_retried_rarely_until_service_changes() {
     for code in [400, 403, 422] {
         let (mut queue, mut server) = leader_queue();
         // A role that allows the writes: with another one, each attempt takes several requests.
@@ -286,7 +286,7 @@ async fn a_refused_write_is_tried_seldom_and_anew_once_the_service_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn services_that_are_refused_slowly_do_not_hold_up_a_new_one() {
+async fn slowly_rejected_services_do_not_block_new_one() {
     let (mut queue, mut server) = leader_queue();
     let names: Vec<_> = (0..40).map(|number| format!("refused-{number}")).collect();
     let mut patches: BTreeMap<_, _> =
@@ -309,7 +309,7 @@ async fn services_that_are_refused_slowly_do_not_hold_up_a_new_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_overloaded_api_server_gets_no_write_before_it_allows_it() {
+async fn overloaded_server_gets_no_write_before_retry_after() {
     let (mut queue, mut server) = leader_queue();
     let names = ["a", "b", "c"];
     queue.replace_all(names.map(|name| (key(name), paint("7", "red"))).into());
@@ -327,11 +327,11 @@ async fn an_overloaded_api_server_gets_no_write_before_it_allows_it() {
 }
 
 #[test]
-fn a_server_that_stays_away_is_asked_seldom() {
+fn unreachable_server_is_retried_rarely() {
     let failed = WriteResult::Failed(String::new());
     let delays: Vec<_> = (0..20).map(|count| retry_delay(&failed, count, u16::MAX)).collect();
     let quick: Duration = delays[..13].iter().sum();
     assert!((15..25).contains(&quick.as_secs()), "{quick:?}");
-    let later: Vec<_> = delays[13..].iter().map(|it| it.as_secs_f64().round()).collect();
+    let later: Vec<_> = delays[13..].iter().map(|delay| delay.as_secs_f64().round()).collect();
     assert_eq!(later, [4.0, 8.0, 16.0, 30.0, 30.0, 30.0, 30.0]);
 }

@@ -135,7 +135,7 @@ impl ReferenceQueue {
         self.desired
             .iter()
             .filter(|(key, _)| !is_blocked(key))
-            .map(|(key, it)| (*key, *it))
+            .map(|(key, change)| (*key, *change))
             .collect()
     }
 
@@ -162,7 +162,7 @@ proptest! {
     /// For random sequences of changes, requests, responses and delays: only permitted changes are sent, none
     /// is forgotten, and no key has two requests in progress.
     #[test]
-    fn says_at_each_moment_what_a_walk_over_everything_would_say(
+    fn queue_agrees_with_naive_model(
         operations in proptest::collection::vec(operations(), 1..80)
     ) {
         let (mut queue, mut reference) = (RetryQueue::new(), ReferenceQueue::default());
@@ -202,7 +202,7 @@ proptest! {
 }
 
 #[test]
-fn failures_are_counted_for_one_change_and_not_for_the_next() {
+fn failure_count_resets_for_next_change() {
     let mut now = Instant::now();
     let mut queue = RetryQueue::new();
     let mut failure_counts = Vec::new();

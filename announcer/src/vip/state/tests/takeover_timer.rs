@@ -11,7 +11,7 @@ fn vip(number: u8) -> Vip {
     format!("192.0.2.{number}").parse().unwrap()
 }
 
-fn link() -> InterfaceName {
+fn interface() -> InterfaceName {
     InterfaceName("eth0".to_owned())
 }
 
@@ -22,7 +22,7 @@ fn at(millis: u64) -> Time {
 fn owned(epoch: u64, lost_at: Option<Time>, vips: &[u8]) -> OwnershipByInterface {
     let name = GroupName("lease:default/web".to_owned());
     let id = GroupId::from(&name);
-    let claim = OwnedGroup {
+    let group = OwnedGroup {
         name,
         epoch: Epoch(epoch),
         since: at(1_000),
@@ -31,16 +31,16 @@ fn owned(epoch: u64, lost_at: Option<Time>, vips: &[u8]) -> OwnershipByInterface
         vips: vips.iter().map(|number| vip(*number)).collect::<BTreeSet<_>>(),
         announce_generation: 0,
     };
-    let claims = BTreeMap::from([(id, claim)]);
+    let groups = BTreeMap::from([(id, group)]);
     OwnershipByInterface::from([(
-        link(),
-        Ownership { groups: claims, settled: true, ..Ownership::default() },
+        interface(),
+        Ownership { groups, settled: true, ..Ownership::default() },
     )])
 }
 
-fn claim(number: u8) -> AnnouncedVip {
+fn announced_vip(number: u8) -> AnnouncedVip {
     let mac = MacAddress::new([2, 0, 0, 0, 0, 1]);
-    AnnouncedVip { vip: vip(number), interface: link(), index: 2, mac, announce_generation: 0 }
+    AnnouncedVip { vip: vip(number), interface: interface(), index: 2, mac, announce_generation: 0 }
 }
 
 struct MetricsFixture(Registry, TakeoverTimer);
@@ -62,24 +62,24 @@ impl MetricsFixture {
 }
 
 #[test]
-fn each_address_is_measured_once_from_the_last_sign_of_its_owner() {
+fn takeover_is_measured_once_per_address_from_owner_loss() {
     let fixture = MetricsFixture::new();
     fixture.1.update(&owned(2, Some(at(850)), &[1, 2]));
-    fixture.1.observe_first_frame(&claim(1), at(1_000));
-    fixture.1.observe_first_frame(&claim(1), at(1_050));
-    fixture.1.observe_first_frame(&claim(2), at(1_100));
+    fixture.1.observe_first_frame(&announced_vip(1), at(1_000));
+    fixture.1.observe_first_frame(&announced_vip(1), at(1_050));
+    fixture.1.observe_first_frame(&announced_vip(2), at(1_100));
     assert!((fixture.value("gap_sum") - 0.4).abs() < 1e-9);
     assert_eq!(fixture.value("gap_count") as u64, 2);
 }
 
 #[test]
-fn an_address_that_comes_later_was_not_lost_with_the_owner() {
+fn address_added_after_takeover_is_not_measured() {
     let fixture = MetricsFixture::new();
     fixture.1.update(&owned(2, Some(at(850)), &[1]));
-    fixture.1.observe_first_frame(&claim(1), at(1_000));
+    fixture.1.observe_first_frame(&announced_vip(1), at(1_000));
     fixture.1.update(&owned(2, Some(at(850)), &[1, 2]));
-    fixture.1.observe_first_frame(&claim(2), at(60_000));
-    fixture.1.observe_first_frame(&claim(1), at(60_000));
+    fixture.1.observe_first_frame(&announced_vip(2), at(60_000));
+    fixture.1.observe_first_frame(&announced_vip(1), at(60_000));
     assert_eq!(fixture.value("gap_count") as u64, 1);
 }
 
@@ -88,6 +88,6 @@ fn planned_takeovers_are_not_measured() {
     let fixture = MetricsFixture::new();
     fixture.1.update(&owned(2, Some(at(850)), &[1]));
     fixture.1.update(&owned(3, None, &[1]));
-    fixture.1.observe_first_frame(&claim(1), at(1_000));
+    fixture.1.observe_first_frame(&announced_vip(1), at(1_000));
     assert_eq!(fixture.value("gap_count") as u64, 0);
 }

@@ -1,7 +1,7 @@
 use crate::kube_client::*;
 
 #[test]
-fn an_address_is_a_host_with_or_without_port_and_scheme() {
+fn server_address_is_host_with_optional_port_and_scheme() {
     let url = |text: &str| text.parse::<ServerAddress>().unwrap().0.to_string();
     assert_eq!(url("192.0.2.1:6443"), "https://192.0.2.1:6443/");
     assert_eq!(url("[2001:db8::1]:6443"), "https://[2001:db8::1]:6443/");
@@ -10,7 +10,7 @@ fn an_address_is_a_host_with_or_without_port_and_scheme() {
 }
 
 #[test]
-fn what_is_no_address_is_refused_with_what_would_be_one() {
+fn invalid_server_address_is_rejected_with_hint() {
     for text in
         ["", ":6443", "a b", "ftp://api", "user@api", "api:", "api:x", "api:65536", "api/path"]
     {
