@@ -38,7 +38,8 @@ async fn run(mut wanted_rx: watch::Receiver<WantedProbes>, events_tx: mpsc::Send
         let due =
             wanted.iter().filter(|(vip, _)| !results.contains_key(vip) || to_repeat.contains(*vip));
         if let Some((_, interface)) = due.clone().next() {
-            let vips = due.filter(|(_, probed_on)| *probed_on == interface).map(|(vip, _)| *vip).collect();
+            let vips =
+                due.filter(|(_, probed_on)| *probed_on == interface).map(|(vip, _)| *vip).collect();
             let probed = answered_addresses(interface, &vips).await;
             to_repeat.retain(|vip| !probed.contains_key(vip));
             results.extend(probed);

@@ -122,7 +122,11 @@ fn own_addresses(
         let is_control_plane =
             control_plane_rx.borrow().as_ref().is_some_and(|vips| vips.contains(&ip));
         is_control_plane
-            || network_rx.borrow().addresses().iter().any(|address| address.ip == ip && !address.may_be_vip())
+            || network_rx
+                .borrow()
+                .addresses()
+                .iter()
+                .any(|address| address.ip == ip && !address.may_be_vip())
     })
 }
 

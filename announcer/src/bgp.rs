@@ -271,7 +271,8 @@ fn matches_peer(name: &PeerName, from: SocketAddr) -> bool {
         (PeerName::Address(address), _) => *address == from.ip(),
         (PeerName::Interface(interface), SocketAddr::V6(from)) => {
             from.ip().is_unicast_link_local()
-                && unnumbered::interface_index(interface).is_ok_and(|index| index == from.scope_id())
+                && unnumbered::interface_index(interface)
+                    .is_ok_and(|index| index == from.scope_id())
         }
         (PeerName::Interface(_), SocketAddr::V4(_)) => false,
     }

@@ -254,8 +254,9 @@ impl Driver {
         if let Some(error) = api_problem.as_ref().filter(|_| api_problem != *problem_before) {
             tracing::error!(error, "cannot use the cloud API, retrying");
         }
-        let mut notes =
-            Vec::from_iter(api_problem.iter().map(|problem| format!("cannot use the cloud API: {problem}")));
+        let mut notes = Vec::from_iter(
+            api_problem.iter().map(|problem| format!("cannot use the cloud API: {problem}")),
+        );
         for (vip, assignment) in &assignments {
             if self.api.is_some()
                 && assignment.is_assigned
@@ -275,7 +276,9 @@ impl Driver {
         let unassigned = assignments.values().filter(|assignment| !assignment.is_assigned).count();
         self.metrics.unassigned.set(i64::try_from(unassigned).unwrap_or(i64::MAX));
         self.metrics.failing.set(
-            (api_problem.is_some() || assignments.values().any(|assignment| assignment.problem.is_some())).into(),
+            (api_problem.is_some()
+                || assignments.values().any(|assignment| assignment.problem.is_some()))
+            .into(),
         );
         self.reported = (assignments, api_problem);
         true

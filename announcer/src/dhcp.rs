@@ -112,7 +112,8 @@ impl Driver {
     async fn process_inputs(&mut self, inputs: Vec<Input>) {
         let now = self.clock.now();
         self.leases.set_unix_time(now, UNIX_EPOCH.elapsed().unwrap_or_default());
-        let outputs = inputs.into_iter().flat_map(|input| self.leases.handle_input(now, input)).collect();
+        let outputs =
+            inputs.into_iter().flat_map(|input| self.leases.handle_input(now, input)).collect();
         self.send(outputs).await;
         let outputs = self.leases.handle_timeout(self.clock.now());
         self.send(outputs).await;
@@ -156,8 +157,10 @@ fn log_changes(before: &LeaseStatuses, after: &LeaseStatuses) {
         {
             tracing::info!(%mac, %address, "obtained DHCP lease");
         }
-        if let Some(problem) =
-            status.problem.as_ref().filter(|_| known.is_none_or(|known| known.problem != status.problem))
+        if let Some(problem) = status
+            .problem
+            .as_ref()
+            .filter(|_| known.is_none_or(|known| known.problem != status.problem))
         {
             tracing::warn!(%mac, %problem, "problem with DHCP lease");
         }

@@ -155,7 +155,9 @@ impl PortFilterManager {
             let allowed_ports = match port_rules.open_ports.get(&vip) {
                 Some(OpenPorts::All) => None,
                 Some(OpenPorts::Only(allowed_ports)) => Some(allowed_ports),
-                None => self.installed.get(interface).and_then(|filter| filter.rules.get(&vip.ip())),
+                None => {
+                    self.installed.get(interface).and_then(|filter| filter.rules.get(&vip.ip()))
+                }
             };
             if let Some(allowed_ports) = allowed_ports {
                 let rules = wanted.entry(interface.clone()).or_default();

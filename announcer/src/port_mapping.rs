@@ -64,7 +64,8 @@ async fn run(
             let outputs = driver.client.handle_timeout(clock.now());
             driver.execute(outputs);
         }
-        let outcomes: Outcomes = drivers.values().flat_map(|driver| driver.client.outcomes()).collect();
+        let outcomes: Outcomes =
+            drivers.values().flat_map(|driver| driver.client.outcomes()).collect();
         if outcomes != reported {
             log_changes(&reported, &outcomes);
             reported.clone_from(&outcomes);
@@ -102,7 +103,8 @@ impl Driver {
 async fn handle_next_reply(drivers: &mut BTreeMap<LinkKey, Driver>, clock: Clock) {
     std::future::poll_fn(|context| {
         for driver in drivers.values_mut() {
-            if let Some(Poll::Ready(reply)) = driver.open.as_mut().map(|exchange| exchange.poll_unpin(context))
+            if let Some(Poll::Ready(reply)) =
+                driver.open.as_mut().map(|exchange| exchange.poll_unpin(context))
             {
                 driver.open = None;
                 driver.handle_input(clock.now(), Input::Replied(reply));
@@ -146,11 +148,15 @@ fn apply(
 }
 
 fn gateway_and_subnets(network: &HostNetwork, interface: &InterfaceName, family: Family) -> Link {
-    let addresses =
-        network.addresses().iter().filter(|address| !address.is_host_prefix() && address.interface == *interface);
+    let addresses = network
+        .addresses()
+        .iter()
+        .filter(|address| !address.is_host_prefix() && address.interface == *interface);
     Link {
         gateway: network.gateways(interface).into_iter().find(|ip| Family::of(*ip) == family),
-        subnets: addresses.filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok()).collect(),
+        subnets: addresses
+            .filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
+            .collect(),
     }
 }
 

@@ -234,7 +234,10 @@ impl RaftTask {
         let status = RaftStatus {
             leader,
             term,
-            recorded_owner: records.latest().filter(|record| !record.released).map(|record| record.node.0.clone()),
+            recorded_owner: records
+                .latest()
+                .filter(|record| !record.released)
+                .map(|record| record.node.0.clone()),
             encrypted: self.encryption.is_some(),
             peers: member.peers().map(ToString::to_string).collect(),
             problems: self.problems.current(),

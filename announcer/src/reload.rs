@@ -130,7 +130,8 @@ impl Reloader {
         // Check referenced files, too, so that a reload rejects what the next start would reject.
         parsed.load_files();
         let checked = parsed.daemon_config.map_err(|errors| errors.0).and_then(|new| {
-            rejection_reason(&self.config_tx.borrow(), &new).map_or(Ok(new), |error| Err(vec![error]))
+            rejection_reason(&self.config_tx.borrow(), &new)
+                .map_or(Ok(new), |error| Err(vec![error]))
         });
         self.metrics.is_faulty.set(checked.is_err().into());
         let new = match checked {
@@ -148,14 +149,19 @@ impl Reloader {
                 return;
             }
         };
-        for warning in
-            new.warnings.iter().filter(|warning| !self.config_tx.borrow().warnings.contains(warning))
+        for warning in new
+            .warnings
+            .iter()
+            .filter(|warning| !self.config_tx.borrow().warnings.contains(warning))
         {
             shared::log::warn_unlimited(warning);
         }
-        let later =
-            keys_needing_restart(&at_start.options, &parsed.options, new.mode.standalone().is_some())
-                .join(", ");
+        let later = keys_needing_restart(
+            &at_start.options,
+            &parsed.options,
+            new.mode.standalone().is_some(),
+        )
+        .join(", ");
         if !later.is_empty() {
             tracing::warn!(
                 file = path,
@@ -183,7 +189,8 @@ fn rejection_reason(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
         ))
     } else {
         let changed = interface(new).filter(|name| Some(name) != interface(old).as_ref());
-        let missing = changed.filter(|name| nix::net::if_::if_nametoindex(name.0.as_str()).is_err());
+        let missing =
+            changed.filter(|name| nix::net::if_::if_nametoindex(name.0.as_str()).is_err());
         missing.map(|name| format!("interface: this host has no interface {:?}", name.0))
     }
 }

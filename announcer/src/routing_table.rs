@@ -215,8 +215,11 @@ impl RouteSync {
 
     /// Adds missing routes and removes unwanted ones. Returns whether the table is correct.
     async fn sync(&mut self, wanted_routes: &WantedRoutes) -> bool {
-        let wanted: BTreeSet<_> =
-            wanted_routes.vips.iter().map(|(vip, interface_index)| self.wanted_route(*vip, *interface_index)).collect();
+        let wanted: BTreeSet<_> = wanted_routes
+            .vips
+            .iter()
+            .map(|(vip, interface_index)| self.wanted_route(*vip, *interface_index))
+            .collect();
         let mut current_errors = BTreeSet::new();
         match self.list_routes().await {
             Ok(present) => {
@@ -276,7 +279,11 @@ impl RouteSync {
 
     fn wanted_route(&self, vip: Vip, interface_index: u32) -> KernelRoute {
         let kind = self.table.route_type;
-        KernelRoute { prefix: vip.ip().into(), kind, interface_index: kind.has_interface().then_some(interface_index) }
+        KernelRoute {
+            prefix: vip.ip().into(),
+            kind,
+            interface_index: kind.has_interface().then_some(interface_index),
+        }
     }
 
     /// Returns all our routes in the table, each with the message of the kernel.
@@ -292,7 +299,9 @@ impl RouteSync {
             match listed.try_collect::<Vec<_>>().await {
                 Ok(messages) => {
                     let ours = messages.into_iter();
-                    present.extend(ours.filter_map(|message| Some((self.decode_route(&message)?, message))));
+                    present.extend(
+                        ours.filter_map(|message| Some((self.decode_route(&message)?, message))),
+                    );
                 }
                 // An empty table does not exist.
                 Err(error) if error.raw_os_error() == Some(libc::ENOENT) => {}

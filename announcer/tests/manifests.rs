@@ -47,7 +47,9 @@ fn commands_print_golden_manifest_or_error() {
 
 #[test]
 fn every_manifest_can_be_read() {
-    for path in cases().iter().filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
+    for path in
+        cases().iter().filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
+    {
         let text = fs::read_to_string(path).unwrap();
         let objects: Vec<serde_json::Value> = serde_saphyr::from_multiple(&text).unwrap();
         for object in objects {

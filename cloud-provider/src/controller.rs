@@ -368,7 +368,9 @@ impl Display for AddressPatch {
             (Edit::Set(addresses), _) => write!(f, "assigned {addresses}"),
             (Edit::Remove, _) => f.write_str("removed address"),
             (Edit::Keep, None) if self.write.fence != Edit::Keep => f.write_str("fencing update"),
-            (Edit::Keep, Some(list)) if !list.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER) => {
+            (Edit::Keep, Some(list))
+                if !list.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER) =>
+            {
                 f.write_str("removed finalizer")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),

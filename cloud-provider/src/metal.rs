@@ -93,14 +93,19 @@ impl MetalDriver {
 }
 
 fn log(report: Report) {
-    let address =
-        |reservation: &Reservation| reservation.block.map(|block| tracing::field::display(block.addr()));
+    let address = |reservation: &Reservation| {
+        reservation.block.map(|block| tracing::field::display(block.addr()))
+    };
     match report {
         Report::Reserved(service, reservation) => {
             tracing::info!(%service, address = address(&reservation), id = reservation.id, "reserved an address")
         }
         Report::Released(reservation) => {
-            tracing::info!(address = address(&reservation), id = reservation.id, "released a reservation")
+            tracing::info!(
+                address = address(&reservation),
+                id = reservation.id,
+                "released a reservation"
+            )
         }
         Report::Unused(reservation, true) => {
             tracing::warn!(

@@ -67,7 +67,8 @@ pub(crate) fn may_depose(
 fn is_original(holder: &str) -> bool {
     let Some((_, suffix)) = holder.rsplit_once('_') else { return false };
     let lengths = suffix.split('-').map(str::len);
-    lengths.eq([8, 4, 4, 4, 12]) && suffix.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
+    lengths.eq([8, 4, 4, 4, 12])
+        && suffix.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
 #[cfg(test)]

@@ -235,8 +235,9 @@ fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
 /// Returns the pause that `Retry-After` (seconds or a date) asks for, otherwise `X-RateLimit-Reset` (Unix time).
 fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     // Times in the headers are by the server's clock, which may differ from that of this host.
-    let now =
-        header(headers, "date").and_then(|date| httpdate::parse_http_date(date).ok()).unwrap_or(now);
+    let now = header(headers, "date")
+        .and_then(|date| httpdate::parse_http_date(date).ok())
+        .unwrap_or(now);
     let until = |time: SystemTime| time.duration_since(now).unwrap_or_default();
     let seconds = |text: &str| text.parse().ok().map(Duration::from_secs);
     let asked = header(headers, "retry-after")
@@ -248,7 +249,10 @@ fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
 
 /// Returns the innermost error; the outer ones only name layers of the client.
 fn root_cause(error: &(dyn Error + 'static)) -> String {
-    std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error).to_string()
+    std::iter::successors(Some(error), |error| (*error).source())
+        .last()
+        .unwrap_or(error)
+        .to_string()
 }
 
 #[cfg(test)]

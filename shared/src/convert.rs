@@ -211,7 +211,8 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
         let conditions = endpoint.conditions.as_ref();
         // discovery.k8s.io/v1: an absent `serving` defaults to `ready`, and an absent `ready` to true.
         let ready = conditions.and_then(|conditions| conditions.ready);
-        let serving = conditions.and_then(|conditions| conditions.serving).or(ready).unwrap_or(true);
+        let serving =
+            conditions.and_then(|conditions| conditions.serving).or(ready).unwrap_or(true);
         serving_on.extend(serving.then_some(node));
         ready_on.extend(ready.unwrap_or(true).then_some(node));
     }
@@ -333,9 +334,11 @@ pub fn convert_node(object: NodeObject) -> Node {
 /// Health from conditions, labels and cordon. A missing condition has no effect; `Unknown` means that the
 /// kubelet has stopped reporting.
 fn node_health(object: &NodeObject) -> NodeHealth {
-    let condition = |kind: &str| object.status.conditions.iter().find(|condition| condition.kind == kind);
+    let condition =
+        |kind: &str| object.status.conditions.iter().find(|condition| condition.kind == kind);
     let ready = condition("Ready").is_none_or(|condition| condition.status == "True");
-    let unreachable = condition("NetworkUnavailable").is_some_and(|condition| condition.status == "True");
+    let unreachable =
+        condition("NetworkUnavailable").is_some_and(|condition| condition.status == "True");
     let labels = object.metadata.labels.as_ref();
     if !ready || unreachable {
         NodeHealth::FAILING

@@ -98,7 +98,9 @@ async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handle
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let Ok(local) = stream.local_addr().map(|local| local.ip().to_canonical()) else { continue };
+        let Ok(local) = stream.local_addr().map(|local| local.ip().to_canonical()) else {
+            continue;
+        };
         connections.retain(|(_, task)| !task.is_finished());
         if connections.len() >= MAX_CONNECTIONS {
             let clients: Vec<Client> = connections.iter().map(|(client, _)| *client).collect();

@@ -266,7 +266,8 @@ fn select_with_account(
     account: Option<(String, String)>,
 ) -> Result<CredentialSource, ConnectError> {
     let existing = |path: &PathBuf| existing_or_fallback(path, account.as_ref());
-    let has_admin_conf = options.defaults.iter().any(|path| path.ends_with(ADMIN_CONF) && path.exists());
+    let has_admin_conf =
+        options.defaults.iter().any(|path| path.ends_with(ADMIN_CONF) && path.exists());
     let service_account = account.clone().filter(|_| !has_admin_conf);
     let explicit_file = options.explicit.clone().map(CredentialSource::Kubeconfig);
     explicit_file

@@ -203,7 +203,9 @@ mod tests {
         let text = b"Too many requests, please try again later.\n";
         let status = with_retry_after(text, 429, 7);
         assert_eq!(status.message, "Too many requests, please try again later.");
-        assert!(delays(Some(&status), 0, Duration::from_mins(5)).iter().all(|delay| *delay == 7000));
+        assert!(
+            delays(Some(&status), 0, Duration::from_mins(5)).iter().all(|delay| *delay == 7000)
+        );
         let long = with_retry_after(text, 503, u32::MAX);
         assert_eq!(retry_after(&long), Some(MAX_RETRY_AFTER));
     }

@@ -52,7 +52,9 @@ fn variables(container: &Value) -> Vec<(String, String)> {
         .to_owned()
     };
     let variables = container["env"].as_array().into_iter().flatten();
-    variables.map(|variable| (variable["name"].as_str().unwrap_or_default().to_owned(), text(variable))).collect()
+    variables
+        .map(|variable| (variable["name"].as_str().unwrap_or_default().to_owned(), text(variable)))
+        .collect()
 }
 
 /// Values as people have them, and variables that have to come of them.
@@ -111,7 +113,8 @@ async fn announcer_accepts_settings_rendered_from_common_values() -> Result<()> 
         };
         let arguments = arguments(container);
         let config = parse_config(arguments.get(1..).unwrap_or_default(), &around)?;
-        let unknown: Vec<_> = config.warnings.iter().filter(|warning| warning.contains("unknown")).collect();
+        let unknown: Vec<_> =
+            config.warnings.iter().filter(|warning| warning.contains("unknown")).collect();
         ensure!(unknown.is_empty(), "{values}: {unknown:?}");
     }
     Ok(())
@@ -142,8 +145,9 @@ async fn invalid_values_are_named() -> Result<()> {
 
 /// All rules of roles, each with the namespace where it counts.
 fn rules(objects: &[Value]) -> BTreeSet<String> {
-    let roles =
-        objects.iter().filter(|object| ["Role", "ClusterRole"].iter().any(|kind| object["kind"] == *kind));
+    let roles = objects
+        .iter()
+        .filter(|object| ["Role", "ClusterRole"].iter().any(|kind| object["kind"] == *kind));
     let rules = roles.flat_map(|role| {
         let rules = role["rules"].as_array().into_iter().flatten();
         rules.map(|rule| format!("{}: {rule}", role["metadata"]["namespace"]))
@@ -170,8 +174,7 @@ async fn charts_grant_what_the_manifests_grant() -> Result<()> {
 }
 
 #[tokio::test]
-async fn charts_default_to_resources_and_priority_of_manifests()
--> Result<()> {
+async fn charts_default_to_resources_and_priority_of_manifests() -> Result<()> {
     let helm = Helm::built().await?;
     let settings = |objects: &[Value], kind: &str| -> Result<[Value; 2]> {
         let workload = object(objects, kind)?;
@@ -265,7 +268,10 @@ async fn released(bare: &Bare) -> Result<BTreeMap<String, Value>> {
         .drain(..)
         .filter(|item| item.pointer("/metadata/annotations/meta.helm.sh~1release-name").is_some());
     let name = |object: &Value| {
-        format!("{} {}/{}", object["kind"], object["metadata"]["namespace"], object["metadata"]["name"])
+        format!(
+            "{} {}/{}",
+            object["kind"], object["metadata"]["namespace"], object["metadata"]["name"]
+        )
     };
     Ok(objects.map(|object| (name(&object), object)).collect())
 }

@@ -61,8 +61,9 @@ impl Scenario {
         self.expose("third").await?.allocated(LATER).await?;
         second.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
         let given_back = |service: &Service| {
-            (allocated(service).is_empty() && service.metadata.finalizers.as_ref().is_none_or(Vec::is_empty))
-                .then_some(())
+            (allocated(service).is_empty()
+                && service.metadata.finalizers.as_ref().is_none_or(Vec::is_empty))
+            .then_some(())
         };
         second.becomes("an address given back", LATER, given_back).await?;
         self.expose("fourth").await?.allocated(LATER).await?;

@@ -101,7 +101,10 @@ async fn takeover_is_written_at_once_and_former_owner_stops_writing() -> Result<
         history.until(&format!("renewal {renewal}"), |lease| holder(lease) == "n2").await?;
     }
     let after: Vec<_> = history.seen().iter().skip_while(|lease| holder(lease) != "n2").collect();
-    ensure!(after.iter().all(|lease| (holder(lease), transitions(lease)) == ("n2", 1)), "{after:?}");
+    ensure!(
+        after.iter().all(|lease| (holder(lease), transitions(lease)) == ("n2", 1)),
+        "{after:?}"
+    );
     Ok(())
 }
 
@@ -150,8 +153,7 @@ async fn peer_without_hellos_is_respected_until_its_lease_expires() -> Result<()
 }
 
 #[tokio::test]
-async fn per_service_lease_of_peers_is_respected_and_never_written()
--> Result<()> {
+async fn per_service_lease_of_peers_is_respected_and_never_written() -> Result<()> {
     let bare = Bare::start().await?;
     bare.make_namespace("shop").await?;
     let api = leases(&bare, "shop");
@@ -192,8 +194,7 @@ async fn leaving_node_releases_all_its_leases() -> Result<()> {
 }
 
 #[tokio::test]
-async fn control_plane_lease_has_addresses_and_annotations()
--> Result<()> {
+async fn control_plane_lease_has_addresses_and_annotations() -> Result<()> {
     const PLANE: &str = "control-plane:kube-system/plndr-cp-lock";
     let bare = Bare::start().await?;
     let selected = watcher::Config::default().fields("metadata.name=plndr-cp-lock");
@@ -266,6 +267,9 @@ async fn idle_write_rate_is_one_per_second_for_any_service_count() -> Result<()>
     let (writes, length) = (writes_since - writes, counted_at.elapsed());
     ensure!(writes <= length.as_secs() + 2, "{writes} writes within {length:?}");
     let names: Vec<_> = history.seen().iter().rev().take(4).map(|lease| lease.name_any()).collect();
-    ensure!(names.iter().any(|name| name == LEASE) && names.iter().any(|name| name != LEASE), "{names:?}");
+    ensure!(
+        names.iter().any(|name| name == LEASE) && names.iter().any(|name| name != LEASE),
+        "{names:?}"
+    );
     Ok(())
 }

@@ -183,7 +183,8 @@ impl Recorder {
             Some((labels.contains("create") || labels.contains("update"), count.parse().ok()?))
         });
         let counted: Vec<(bool, u64)> = counted.collect();
-        let sum = |writes| counted.iter().filter(|entry| entry.0 == writes).map(|entry| entry.1).sum();
+        let sum =
+            |writes| counted.iter().filter(|entry| entry.0 == writes).map(|entry| entry.1).sum();
         Ok((sum(false), sum(true)))
     }
 }

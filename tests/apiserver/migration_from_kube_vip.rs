@@ -152,8 +152,7 @@ async fn written(bare: &Bare, wanted: &[String]) -> Result<Vec<String>> {
 }
 
 #[tokio::test]
-async fn provider_takes_over_without_moves_or_needless_writes() -> Result<()>
-{
+async fn provider_takes_over_without_moves_or_needless_writes() -> Result<()> {
     let bare = Bare::start().await?;
     let left = set_stage(&bare).await?;
     let mut provider = cloud_provider(bare.provider())?;

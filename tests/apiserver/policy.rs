@@ -156,8 +156,7 @@ fn ranges(count: usize) -> String {
 }
 
 #[tokio::test]
-async fn policy_validates_1000_elements_and_admits_oversized_values() -> Result<()>
-{
+async fn policy_validates_1000_elements_and_admits_oversized_values() -> Result<()> {
     let guarded = Guarded::start().await?;
     let long = ranges(1000);
     assert_eq!(guarded.says(&data("cidr-global", &long)).await?, None);

@@ -78,8 +78,7 @@ async fn given(service: &TestService, address: &str, provider: &Running) -> Resu
 }
 
 #[tokio::test]
-async fn node_and_control_plane_addresses_are_reserved_while_in_use()
--> Result<()> {
+async fn node_and_control_plane_addresses_are_reserved_while_in_use() -> Result<()> {
     let bare = Bare::start().await?;
     let nodes = make_node(&bare, "n1", OF_THE_NODE).await?;
     let (config_maps, leases) = make_control_plane(&bare).await?;

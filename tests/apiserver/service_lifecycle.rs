@@ -99,8 +99,7 @@ async fn service_retyped_and_deleted_during_downtime_is_removed() -> Result<()> 
 }
 
 #[tokio::test]
-async fn classed_service_retyped_and_deleted_in_downtime_is_removed() -> Result<()>
-{
+async fn classed_service_retyped_and_deleted_in_downtime_is_removed() -> Result<()> {
     changes_type_and_is_deleted_unseen(Some(CLASS)).await
 }
 

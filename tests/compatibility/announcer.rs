@@ -154,8 +154,9 @@ async fn service_announcers_match_recording() -> Result<()> {
         let status = told(&segment, "n2", "status").await?;
         let claims = status["claims"].as_array().context("no claims")?;
         let is_here = |address: &Value| address["here"] == true;
-        let installed =
-            |claim: &Value| claim["addresses"].as_array().is_some_and(|addresses| addresses.iter().all(is_here));
+        let installed = |claim: &Value| {
+            claim["addresses"].as_array().is_some_and(|addresses| addresses.iter().all(is_here))
+        };
         ensure!(claims.iter().all(|claim| claim["ours"] == true && installed(claim)), "{claims:?}");
         Ok(())
     })

@@ -528,14 +528,12 @@ fn add_object(facts: &mut Facts, object: &Value) {
                     all.iter().filter_map(Value::as_str).collect()
                 }
             };
-            for (group, resource) in list("apiGroups")
-                .iter()
-                .flat_map(|group| list("resources").into_iter().map(move |resource| (*group, resource)))
-            {
-                for (verb, only) in list("verbs")
-                    .iter()
-                    .flat_map(|verb| list("resourceNames").into_iter().map(move |name| (*verb, name)))
-                {
+            for (group, resource) in list("apiGroups").iter().flat_map(|group| {
+                list("resources").into_iter().map(move |resource| (*group, resource))
+            }) {
+                for (verb, only) in list("verbs").iter().flat_map(|verb| {
+                    list("resourceNames").into_iter().map(move |name| (*verb, name))
+                }) {
                     facts.add(format!("{name} allows {verb} {resource}.{group} {only}"));
                 }
             }

@@ -183,7 +183,10 @@ async fn owns(lan: &Lan, node: &str, on_link: bool) -> Result<Value> {
 async fn meets(lan: &Lan, node: &str) -> Result<Value> {
     wait::answer(&format!("another process that {node} knows"), LATER, || async {
         let status = told(lan, node, "status").await?;
-        ensure!(status["members"].as_array().is_some_and(|members| !members.is_empty()), "{status}");
+        ensure!(
+            status["members"].as_array().is_some_and(|members| !members.is_empty()),
+            "{status}"
+        );
         Ok(status)
     })
     .await
@@ -254,7 +257,10 @@ async fn bgp_announcer_matches_recording() -> Result<()> {
     facts.replace("n1", "<node>");
     let told = wait::answer("two routes that were told", LATER, || async {
         let told = told(&lan, "n1", "bgp").await?;
-        ensure!(told["peers"][0]["routes"].as_array().is_some_and(|routes| routes.len() == 2), "{told}");
+        ensure!(
+            told["peers"][0]["routes"].as_array().is_some_and(|routes| routes.len() == 2),
+            "{told}"
+        );
         Ok(told)
     })
     .await

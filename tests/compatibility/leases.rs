@@ -56,7 +56,10 @@ async fn record() -> Result<()> {
     segment.start_announcer("n2", &SETTINGS)?;
     wait::answer("n1 being heard", SOON, || async {
         let status = told(&segment, "n2", "status").await?;
-        ensure!(status["members"].as_array().is_some_and(|members| !members.is_empty()), "{status}");
+        ensure!(
+            status["members"].as_array().is_some_and(|members| !members.is_empty()),
+            "{status}"
+        );
         Ok(())
     })
     .await?;

@@ -22,8 +22,9 @@ async fn services_answer_move_and_lease_with_ipvs_kube_proxy() -> Result<()> {
     // A host of the segment stands for the pod, so all packets to it are masqueraded.
     let _backend = serve(&segment, "judge", BACKEND_PORT, "judge").await?;
     let slices: Api<EndpointSlice> = Api::namespaced(segment.api.client.clone(), NAMESPACE);
-    for (service, (family, address)) in
-        SERVICES.into_iter().flat_map(|service| [(service, ("IPv4", ipv4(251))), (service, ("IPv6", ipv6(251)))])
+    for (service, (family, address)) in SERVICES
+        .into_iter()
+        .flat_map(|service| [(service, ("IPv4", ipv4(251))), (service, ("IPv6", ipv6(251)))])
     {
         let ports = ["TCP", "UDP"]
             .map(|protocol| json!({"name": protocol.to_lowercase(), "protocol": protocol, "port": BACKEND_PORT}));

@@ -111,7 +111,8 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, name: &str) -
     let mut buffer = vec![0; 512];
     let mut length = stream.read(&mut buffer).await?;
     if let Some(path) = buffer.get(..length).and_then(|request| request.strip_prefix(b"GET ")) {
-        let status = path.strip_prefix(b"/status/").and_then(|rest| rest.get(..3)).unwrap_or(b"200");
+        let status =
+            path.strip_prefix(b"/status/").and_then(|rest| rest.get(..3)).unwrap_or(b"200");
         let mut page =
             format!("HTTP/1.0 {} -\r\nServer: {name}\r\n\r\n", String::from_utf8_lossy(status));
         if path.starts_with(b"/slow") {

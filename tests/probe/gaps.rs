@@ -63,7 +63,10 @@ impl Questions {
     pub(crate) fn answered(&mut self, number: u16, at: Duration) -> Vec<Finding> {
         let timeout = self.timeout;
         let in_time = |asked: Duration| at.saturating_sub(asked) <= timeout;
-        let found = self.open.iter_mut().find(|question| question.number == number && in_time(question.asked));
+        let found = self
+            .open
+            .iter_mut()
+            .find(|question| question.number == number && in_time(question.asked));
         if let Some(question) = found {
             question.answered = true;
         }
@@ -74,7 +77,9 @@ impl Questions {
     fn settle(&mut self, at: Duration) -> Vec<Finding> {
         let mut findings = Vec::new();
         let timeout = self.timeout;
-        let settled = |question: &mut Question| question.answered || at.saturating_sub(question.asked) > timeout;
+        let settled = |question: &mut Question| {
+            question.answered || at.saturating_sub(question.asked) > timeout
+        };
         while let Some(question) = self.open.pop_front_if(settled) {
             if !question.answered {
                 self.missed = true;

@@ -177,7 +177,9 @@ async fn latency(target: SocketAddr, count: usize, time: Duration) -> Result<Vec
         }
     }
     let [(_, through), (_, direct)] = ways;
-    let added = |percent| percentile(&through, percent).saturating_sub(percentile(&direct, percent)).as_secs_f64();
+    let added = |percent| {
+        percentile(&through, percent).saturating_sub(percentile(&direct, percent)).as_secs_f64()
+    };
     Ok([50, 99].map(added).to_vec())
 }
 
@@ -189,7 +191,11 @@ async fn idle(target: SocketAddr, count: usize, time: Duration) -> Result<f64> {
         let answers = echo(&mut stream, &mut [b'.']).await.is_ok();
         answers && SockRef::from(&stream).set_linger(Some(Duration::ZERO)).is_ok()
     });
-    Ok(answers.buffer_unordered(AT_ONCE).filter(|succeeded| std::future::ready(*succeeded)).count().await as f64)
+    Ok(answers
+        .buffer_unordered(AT_ONCE)
+        .filter(|succeeded| std::future::ready(*succeeded))
+        .count()
+        .await as f64)
 }
 
 async fn requests(target: SocketAddr, per_second: usize, time: Duration) -> Result<f64> {

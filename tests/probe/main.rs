@@ -105,9 +105,9 @@ fn wanted(words: &[&str]) -> Option<Wanted> {
             Wanted::Connections { new: port(address, new)?, lasting: port(address, lasting)? }
         }
         ["tls", _, tls] => Wanted::Tls(port(address, tls)?),
-        ["ask", addresses @ ..] => {
-            Wanted::Ask(addresses.iter().map(|address| address.parse()).collect::<Result<_, _>>().ok()?)
-        }
+        ["ask", addresses @ ..] => Wanted::Ask(
+            addresses.iter().map(|address| address.parse()).collect::<Result<_, _>>().ok()?,
+        ),
         ["serve", _, own, name] => Wanted::Serve(port(address, own)?, (*name).to_owned()),
         ["load", _, target, kind, count, millis] => Wanted::Load {
             kind: (*kind).to_owned(),

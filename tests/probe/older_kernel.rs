@@ -128,7 +128,8 @@ fn spoil(call: &libc::seccomp_notif, missing: &[&str]) -> Result<bool> {
                 .write_all_at(bytes, address + u64::try_from(place - datagram.as_ptr().addr())?)?;
         }
     }
-    Ok(messages.len() > 1 && messages.iter().any(|message| message.message_type >> 8 == NEW_TABLE >> 8))
+    Ok(messages.len() > 1
+        && messages.iter().any(|message| message.message_type >> 8 == NEW_TABLE >> 8))
 }
 
 fn attribute<'a>(attributes: &'a [u8], path: &[u16]) -> Option<&'a [u8]> {
@@ -155,11 +156,13 @@ fn changes(message: &RawMessage<'_>) -> Vec<(&'static str, usize, &'static [u8])
         }
         NEW_RULE => {
             let expressions = AttributeIter::new(attribute(attributes, &[4]).unwrap_or_default());
-            let changes = expressions.flatten().filter_map(|(_, expression)| match attribute(expression, &[1])? {
-                b"dynset\0" => Some(("set-deletion", number(expression, &[2, 3], 2)?, UNKNOWN)),
-                name @ b"dup\0" => Some(("dup", place(name), &b"x"[..])),
-                name @ b"fib\0" => Some(("fib", place(name), &b"x"[..])),
-                _ => None,
+            let changes = expressions.flatten().filter_map(|(_, expression)| {
+                match attribute(expression, &[1])? {
+                    b"dynset\0" => Some(("set-deletion", number(expression, &[2, 3], 2)?, UNKNOWN)),
+                    name @ b"dup\0" => Some(("dup", place(name), &b"x"[..])),
+                    name @ b"fib\0" => Some(("fib", place(name), &b"x"[..])),
+                    _ => None,
+                }
             });
             return changes.collect();
         }

@@ -58,7 +58,11 @@ pub struct Circumstances {
 
 impl Circumstances {
     /// A write may arrive a minute after its sender has given up; the API server and the program do what they promise.
-    pub const USUAL: Self = Self { late_write_window: Duration::from_secs(60), compares: true, checks_leadership: true };
+    pub const USUAL: Self = Self {
+        late_write_window: Duration::from_secs(60),
+        compares: true,
+        checks_leadership: true,
+    };
 }
 
 /// What a run was like.

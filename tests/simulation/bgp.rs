@@ -242,7 +242,10 @@ impl Run {
         for side in Side::BOTH {
             let speaker = &self.speakers[side];
             let report = speaker.session.as_ref().map(PeerFsm::status);
-            if report.as_ref().is_none_or(|report| report.current_state != SessionState::Established) {
+            if report
+                .as_ref()
+                .is_none_or(|report| report.current_state != SessionState::Established)
+            {
                 return Err(self.violation(format!("{side:?} has no session: {report:?}")));
             }
             let wanted = &self.speakers[side.other()].versions;

@@ -211,12 +211,8 @@ impl World {
     }
 
     fn play(mut self, seed: u64) -> (Vec<String>, Result<Outcome, Violation>) {
-        let first = [
-            SimEvent::StartProvider,
-            SimEvent::User,
-            SimEvent::Takeover(0),
-            SimEvent::Takeover(1),
-        ];
+        let first =
+            [SimEvent::StartProvider, SimEvent::User, SimEvent::Takeover(0), SimEvent::Takeover(1)];
         for sim_event in (0..NODES.len()).map(SimEvent::StartNode).chain(first) {
             self.plan(Duration::from_secs(1), sim_event);
         }
@@ -275,13 +271,16 @@ impl World {
         match sim_event {
             SimEvent::User if self.has_faults() => self.act_as_user(),
             SimEvent::KillProvider(id)
-                if self.has_faults() && self.provider.take_if(|provider| provider.id == id).is_some() =>
+                if self.has_faults()
+                    && self.provider.take_if(|provider| provider.id == id).is_some() =>
             {
                 self.outcome.count("providers killed");
                 self.plan(Duration::from_secs(15), SimEvent::StartProvider);
             }
             SimEvent::StartProvider => self.start_provider(),
-            SimEvent::Watched(id, event) => self.drive_provider(id, |provider| provider.ipam.apply(event)),
+            SimEvent::Watched(id, event) => {
+                self.drive_provider(id, |provider| provider.ipam.apply(event))
+            }
             SimEvent::Written(key, write) => {
                 let event = self.services.write(&key, write);
                 self.publish(event);
@@ -292,14 +291,15 @@ impl World {
             }
             SimEvent::KillNode(id) if self.has_faults() => self.kill_node(id),
             SimEvent::StartNode(node) => self.start_node(node),
-            SimEvent::Deposed(id, role) => {
-                self.set_claim(id, role, |claim| claim.filter(|claim| claim.recorded_until.is_none()))
-            }
+            SimEvent::Deposed(id, role) => self
+                .set_claim(id, role, |claim| claim.filter(|claim| claim.recorded_until.is_none())),
             SimEvent::ServicesSeen => {
                 self.process_ids().into_iter().for_each(|id| self.set_claim(id, 1, |claim| claim))
             }
             SimEvent::Timeout(id, at) => {
-                self.drive_provider(id, |provider| provider.timeout = provider.timeout.filter(|timeout| *timeout != at));
+                self.drive_provider(id, |provider| {
+                    provider.timeout = provider.timeout.filter(|timeout| *timeout != at)
+                });
                 self.drive_announcer(id, |announcer| {
                     announcer.timeout.take_if(|timeout| *timeout == at);
                     announcer.mover.handle_timeout(now)
@@ -341,15 +341,11 @@ impl World {
     /// Passes a change of a Service to the watches.
     fn publish(&mut self, event: Option<Event>) {
         let Some(event) = event else { return };
-        let longest = Duration::from_millis(if self.has_faults() && self.rng.one_in(8) {
-            5000
-        } else {
-            20
-        });
+        let longest =
+            Duration::from_millis(if self.has_faults() && self.rng.one_in(8) { 5000 } else { 20 });
         self.plan(longest, SimEvent::ServicesSeen);
         if let Some(provider) = &mut self.provider {
-            provider.last_event_at =
-                provider.last_event_at.max(self.now + self.rng.time(longest));
+            provider.last_event_at = provider.last_event_at.max(self.now + self.rng.time(longest));
             self.queue.plan(provider.last_event_at, SimEvent::Watched(provider.id, event));
         }
     }
@@ -381,7 +377,9 @@ impl World {
     }
 
     fn drive_provider(&mut self, id: ProcessId, input: impl FnOnce(&mut Provider)) {
-        let Some(provider) = self.provider.as_mut().filter(|provider| provider.id == id) else { return };
+        let Some(provider) = self.provider.as_mut().filter(|provider| provider.id == id) else {
+            return;
+        };
         input(provider);
         let request = provider.reservations.advance(Time::at(self.now), &mut provider.ipam);
         provider.reservations.take_reports();
@@ -470,12 +468,17 @@ impl World {
         let Some(&next) = alive.get(self.rng.between(0, alive.len().saturating_sub(1))) else {
             return;
         };
-        if let Some(former) =
-            self.owners.get(role).filter(|owner| **owner != next).and_then(|node| self.process_on(*node))
+        if let Some(former) = self
+            .owners
+            .get(role)
+            .filter(|owner| **owner != next)
+            .and_then(|node| self.process_on(*node))
         {
             // Until the former owner learns of the takeover, only the expiry of its Lease stops it.
             let recorded_until = Some(Time::at(self.now + self.rng.time(LEASE_DURATION)));
-            self.set_claim(former, role, |claim| claim.map(|claim| Claim { recorded_until, ..claim }));
+            self.set_claim(former, role, |claim| {
+                claim.map(|claim| Claim { recorded_until, ..claim })
+            });
             let is_cut_off = self.rng.one_in(3);
             self.plan(
                 if is_cut_off { Duration::from_secs(120) } else { Duration::ZERO },
@@ -514,7 +517,9 @@ impl World {
                 *claim = change(*claim);
             }
             let of_role = |(addresses, claim): (Vec<Ipv4Addr>, Option<Claim>)| {
-                addresses.into_iter().filter_map(move |address| Vip::new(address.into()).ok().zip(claim))
+                addresses
+                    .into_iter()
+                    .filter_map(move |address| Vip::new(address.into()).ok().zip(claim))
             };
             let claims: Claims =
                 addresses.into_iter().zip(announcer.claims).flat_map(of_role).collect();
@@ -527,7 +532,9 @@ impl World {
         id: ProcessId,
         input: impl FnOnce(&mut Announcer) -> Vec<(RequestId, Request)>,
     ) {
-        let Some(announcer) = self.announcers.iter_mut().flatten().find(|announcer| announcer.id == id) else {
+        let Some(announcer) =
+            self.announcers.iter_mut().flatten().find(|announcer| announcer.id == id)
+        else {
             return;
         };
         let requests = input(announcer);

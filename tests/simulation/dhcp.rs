@@ -211,7 +211,8 @@ impl World {
 
     fn drive(&mut self, index: usize, input: Option<Input>) -> Result<(), String> {
         let (now, node) = (Time::at(self.now), self.nodes.get_mut(index).ok_or("no such node")?);
-        let mut outputs = input.map(|input| node.leases.handle_input(now, input)).unwrap_or_default();
+        let mut outputs =
+            input.map(|input| node.leases.handle_input(now, input)).unwrap_or_default();
         outputs.extend(node.leases.handle_timeout(now));
         for mac in self.services.keys() {
             node.leases.handle_input(now, Input::InterfaceChanged(*mac, Ok(())));
@@ -221,12 +222,14 @@ impl World {
             self.queue.plan(due.since_start().max(self.now), SimEvent::Timeout(index));
         }
         node.wakes_at = due;
-        for (mac, status) in node.leases.statuses().into_iter().filter(|(_, status)| status.is_writer) {
+        for (mac, status) in
+            node.leases.statuses().into_iter().filter(|(_, status)| status.is_writer)
+        {
             if node.written.insert(mac, status.record.revision) != Some(status.record.revision) {
                 let record = LeaseRecord::parse(&status.record.to_string())
                     .ok_or("a record cannot be read")?;
-                let at = self.now.max(self.api_away_until)
-                    + self.rng.time(Duration::from_millis(500));
+                let at =
+                    self.now.max(self.api_away_until) + self.rng.time(Duration::from_millis(500));
                 self.queue.plan(at, SimEvent::Written(record));
             }
         }
@@ -374,7 +377,8 @@ pub fn run(seed: u64, defect: Option<Defect>) -> Result<(), Violation> {
         world.now = at;
         world.handle(event).map_err(|sentence| Violation { seed, at, sentence })?;
     }
-    if world.server.table.is_empty() && world.nodes.iter().all(|node| node.leases.all().is_empty()) {
+    if world.server.table.is_empty() && world.nodes.iter().all(|node| node.leases.all().is_empty())
+    {
         return Ok(());
     }
     Err(Violation {

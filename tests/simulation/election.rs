@@ -246,7 +246,9 @@ impl Run {
         let takes_part = self.candidates.iter().any(Candidate::takes_part);
         let leads = self.candidates.iter().any(|candidate| candidate.leads(self.now));
         if takes_part && !leads {
-            return Err(self.violation(format!("nobody leads, {QUIET_PERIOD:?} after the last fault")));
+            return Err(
+                self.violation(format!("nobody leads, {QUIET_PERIOD:?} after the last fault"))
+            );
         }
         Ok(())
     }

@@ -263,7 +263,8 @@ impl Run {
         self.now += time;
         let mut new_owner = None;
         while let Some((_, (to, hello))) = self.hellos.next(self.now) {
-            let Some(process) = self.nodes.get_mut(&to).and_then(|node| node.process.as_mut()) else {
+            let Some(process) = self.nodes.get_mut(&to).and_then(|node| node.process.as_mut())
+            else {
                 continue;
             };
             process.handle_hello(Time::at(self.now), &hello, MacAddress::new([2; 6]));
@@ -354,7 +355,8 @@ impl Run {
     }
 
     fn send_packets(&mut self) -> Result<(), Violation> {
-        let connected = self.nodes.iter().filter(|(_, node)| node.has_connections).map(|(ip, _)| *ip);
+        let connected =
+            self.nodes.iter().filter(|(_, node)| node.has_connections).map(|(ip, _)| *ip);
         for target in connected.collect::<Vec<_>>() {
             if self.forward(target).is_none() && !self.is_filtered {
                 let tables: Vec<_> =

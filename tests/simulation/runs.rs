@@ -371,8 +371,10 @@ fn checker_notices_duplicate_reservation_and_wrong_device() {
         (cloud::Circumstances { rechecks: false, ..usual }, "its owner is"),
     ];
     for (circumstances, expected) in careless {
-        let is_noticed =
-            |seed| cloud::run(seed, circumstances).is_err_and(|violation| violation.sentence.contains(expected));
+        let is_noticed = |seed| {
+            cloud::run(seed, circumstances)
+                .is_err_and(|violation| violation.sentence.contains(expected))
+        };
         assert!((0..1000).any(is_noticed), "{circumstances:?}");
     }
 }

@@ -126,7 +126,9 @@ impl ControlPlanes {
         wait::answer(&format!("the ready pod {name}"), LONG, || async {
             let found = tokio::time::timeout(SOON, self.cluster.pods().get(&name)).await??;
             let conditions = found.status.and_then(|status| status.conditions).unwrap_or_default();
-            let ready = conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+            let ready = conditions
+                .iter()
+                .any(|condition| condition.type_ == "Ready" && condition.status == "True");
             ensure!(ready, "{conditions:?}");
             Ok(())
         })

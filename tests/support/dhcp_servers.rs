@@ -135,7 +135,9 @@ impl DhcpServer {
     pub fn count(&self, words: &[&str]) -> usize {
         self.log()
             .iter()
-            .filter(|line| words.iter().all(|word| line.to_lowercase().contains(&word.to_lowercase())))
+            .filter(|line| {
+                words.iter().all(|word| line.to_lowercase().contains(&word.to_lowercase()))
+            })
             .count()
     }
 

@@ -152,7 +152,8 @@ impl Keepalived {
     /// What they said last, for a sentence about a failure.
     #[must_use]
     pub fn last_lines(&self) -> String {
-        let said = self.nodes.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
+        let said =
+            self.nodes.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
         said.collect::<Vec<_>>().join("\n")
     }
 }

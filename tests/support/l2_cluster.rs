@@ -210,7 +210,10 @@ impl BareSegment {
     /// What the announcers said last, for a sentence about a failure.
     #[must_use]
     pub fn last_lines(&self) -> String {
-        let said = self.announcers.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
+        let said = self
+            .announcers
+            .iter()
+            .map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
         said.collect::<Vec<_>>().join("\n")
     }
 

@@ -317,7 +317,8 @@ impl Capture {
 
     /// The next frame, which must come.
     pub fn expect(&mut self) -> Frame {
-        self.next(WAIT_TIMEOUT).unwrap_or_else(|| panic!("tcpdump saw no frame within {WAIT_TIMEOUT:?}"))
+        self.next(WAIT_TIMEOUT)
+            .unwrap_or_else(|| panic!("tcpdump saw no frame within {WAIT_TIMEOUT:?}"))
     }
 
     fn line(&self, end: Instant) -> Option<String> {

@@ -71,8 +71,10 @@ impl NetworkScenario<'_> {
         self.set_cordoned(&owner, false).await?;
 
         let _server = DhcpServer::dnsmasq(self.lan, 120..=140, "--no-ping").await?;
-        let any: Vec<_> =
-            addresses.iter().map(|address| if address.is_ipv4() { "0.0.0.0" } else { "::" }).collect();
+        let any: Vec<_> = addresses
+            .iter()
+            .map(|address| if address.is_ipv4() { "0.0.0.0" } else { "::" })
+            .collect();
         let (_, leases) = self
             .expose(NewService::called(leased).annotated(LOADBALANCER_IPS, &any.join(",")))
             .await?;
@@ -96,7 +98,8 @@ impl NetworkScenario<'_> {
         let service = TestService::new(services, &made);
         let count = made.spec.and_then(|spec| spec.ip_families).context("no families")?.len();
         let all = |service: &Service| {
-            Some(crate::cluster::service::reported(service)).filter(|addresses| addresses.len() == count)
+            Some(crate::cluster::service::reported(service))
+                .filter(|addresses| addresses.len() == count)
         };
         let addresses = service.becomes("an address of each family", LATER, all).await?;
         Ok((service, addresses))
@@ -113,7 +116,9 @@ impl NetworkScenario<'_> {
     async fn await_removal(&self, node: &str, addresses: &[IpAddr]) -> Result<()> {
         wait::answer(&format!("{node} to give the addresses away"), LATER, || async {
             let has = self.lan.addresses_on_segment(node).await?;
-            (!addresses.iter().any(|address| has.contains(address))).then_some(()).context("it has them")
+            (!addresses.iter().any(|address| has.contains(address)))
+                .then_some(())
+                .context("it has them")
         })
         .await
     }
@@ -141,7 +146,8 @@ impl NetworkScenario<'_> {
 /// Waits until a worker other than `node` owns the addresses of `service`.
 async fn next_owner(service: &TestService, node: &str) -> Result<String> {
     let other = |service: &Service| {
-        service.metadata
+        service
+            .metadata
             .annotations
             .as_ref()?
             .get(VIP_HOST)

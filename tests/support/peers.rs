@@ -96,7 +96,8 @@ impl Peers {
     #[must_use]
     pub fn peer_file(&self, node: &str) -> String {
         let peer = |id: &str| format!("{{id: {id}, address: '{}', port: 10000}}", address_of(id));
-        let others = self.lan.nodes().iter().filter(|other| *other != node).map(|other| peer(other));
+        let others =
+            self.lan.nodes().iter().filter(|other| *other != node).map(|other| peer(other));
         let others = others.collect::<Vec<_>>().join(", ");
         format!("localPeer: {}\nremotePeers: [{others}]\nvip: {VIP}\ninterface: eth0\n", peer(node))
     }
@@ -234,7 +235,8 @@ impl Peers {
     /// The last log lines of each process, for error messages.
     #[must_use]
     pub fn last_lines(&self) -> String {
-        let said = self.running.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
+        let said =
+            self.running.iter().map(|(node, process)| format!("{node}:\n{}", process.last_lines()));
         said.collect::<Vec<_>>().join("\n")
     }
 }

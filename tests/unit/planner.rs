@@ -153,11 +153,13 @@ struct Step {
 
 #[test]
 fn every_case_gives_its_plan() {
-    let mut files: Vec<_> = fs::read_dir(CASES).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let mut files: Vec<_> =
+        fs::read_dir(CASES).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     assert!(!files.is_empty(), "no cases in {CASES}");
     let check = |file: &PathBuf| check(file).with_context(|| file.display().to_string()).err();
-    let failures: Vec<_> = files.iter().filter_map(check).map(|error| format!("{error:#}")).collect();
+    let failures: Vec<_> =
+        files.iter().filter_map(check).map(|error| format!("{error:#}")).collect();
     assert!(failures.is_empty(), "{} cases fail:\n\n{}", failures.len(), failures.join("\n\n"));
 }
 
@@ -235,7 +237,8 @@ fn config(settings: &BTreeMap<String, Value>) -> Result<Config> {
 fn compare(key: &str, expected: &Value, found: &Value) -> Result<()> {
     let equal = match (expected, found) {
         (Value::Object(expected), Value::Object(found)) if PARTIAL.contains(&key) => {
-            let same = |(name, entry)| found.get(name).is_some_and(|actual| has_fields(actual, entry));
+            let same =
+                |(name, entry)| found.get(name).is_some_and(|actual| has_fields(actual, entry));
             expected.len() == found.len() && expected.iter().all(same)
         }
         _ => expected == found,

@@ -114,7 +114,8 @@ async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Re
     println!("{owner} answers for {address}. Its cable is pulled now.");
     let mark = reach.mark();
     let cable = cluster.bed.cut(&owner).await?;
-    let next = cluster.await_holder(ANNOUNCER_LEASE, |holder| holder != owner, STEP_TIMEOUT).await?;
+    let next =
+        cluster.await_holder(ANNOUNCER_LEASE, |holder| holder != owner, STEP_TIMEOUT).await?;
     Reach::start(&cluster.bed, address, 80)?.first_answer(STEP_TIMEOUT).await?;
     match reach.worst(mark) {
         Duration::ZERO => println!("{next} answers now. The client saw no silence of 150 ms."),

@@ -41,7 +41,8 @@ pub fn group_name_suffix(uid: Option<&str>) -> String {
 
 /// Returns whether `text` may be a UID. Group names must not contain anything else.
 fn is_uid(text: &str) -> bool {
-    text.len() >= PREFIX_LEN && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    text.len() >= PREFIX_LEN
+        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
 /// Identity of the cluster, as one process knows it. Call `handle_timeout` at once. There is one request at a time.

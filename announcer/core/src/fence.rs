@@ -53,13 +53,17 @@ pub fn wanted_fences(
     let mut by_interface: BTreeMap<_, Vec<IpAddr>> =
         ownership.keys().map(|name| (name, Vec::new())).collect();
     let installed = network.our_addresses().map(|address| (&address.interface, address.ip));
-    for (name, ip) in installed.chain(wanted.iter().map(|address| (&address.interface, address.vip.ip()))) {
+    for (name, ip) in
+        installed.chain(wanted.iter().map(|address| (&address.interface, address.vip.ip())))
+    {
         by_interface.entry(name).or_default().push(ip);
     }
-    let of_node: Vec<_> = network.addresses().iter().filter(|address| !address.may_be_vip()).collect();
+    let of_node: Vec<_> =
+        network.addresses().iter().filter(|address| !address.may_be_vip()).collect();
     let fences = by_interface.into_iter().filter_map(|(name, addresses)| {
         let interface = network.interface(name)?;
-        let own = of_node.iter().filter(|address| address.interface == *name).map(|address| address.ip);
+        let own =
+            of_node.iter().filter(|address| address.interface == *name).map(|address| address.ip);
         let ipv6 =
             own.clone().filter_map(|ip| if let IpAddr::V6(ip) = ip { Some(ip) } else { None });
         let fence = WantedFence {
@@ -85,12 +89,16 @@ fn other_interfaces(
     of_node: &[&HostAddress],
     network: &HostNetwork,
 ) -> Vec<InterfaceName> {
-    let with_subnet = of_node.iter().filter(|address| !address.is_host_prefix() && !address.is_link_local());
-    let subnets =
-        with_subnet.filter_map(|address| Some((&address.interface, IpNet::new(address.ip, address.prefix_len).ok()?)));
+    let with_subnet =
+        of_node.iter().filter(|address| !address.is_host_prefix() && !address.is_link_local());
+    let subnets = with_subnet.filter_map(|address| {
+        Some((&address.interface, IpNet::new(address.ip, address.prefix_len).ok()?))
+    });
     let (own, others): (Vec<_>, Vec<_>) = subnets.partition(|(name, _)| **name == interface.name);
-    let overlaps = |one: &IpNet| own.iter().any(|(_, subnet)| subnet.contains(one) || one.contains(subnet));
-    let is_ethernet = |name| network.interface(name).is_some_and(|interface| interface.mac.is_some());
+    let overlaps =
+        |one: &IpNet| own.iter().any(|(_, subnet)| subnet.contains(one) || one.contains(subnet));
+    let is_ethernet =
+        |name| network.interface(name).is_some_and(|interface| interface.mac.is_some());
     let others = others.into_iter().filter(|(name, subnet)| overlaps(subnet) && is_ethernet(*name));
     others.map(|(name, _)| name.clone()).collect::<BTreeSet<_>>().into_iter().collect()
 }

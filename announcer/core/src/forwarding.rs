@@ -200,9 +200,12 @@ impl Forwarder {
     /// Adds the field "forwarding" to a hello that is about to be sent. The hello that offers a group already asks for the
     /// packets of its connections, so that the successor has its rules before it has the addresses.
     pub fn complete_hello(&mut self, now: Time, hello: &mut Hello, is_multicast: bool) {
-        let offers =
-            hello.statements.iter().filter(|statement| matches!(statement.state, ReportedState::HandingOver(_)));
-        let offered: Vec<Vip> = self.plan.l2_vips(offers.map(|offer| &offer.group)).copied().collect();
+        let offers = hello
+            .statements
+            .iter()
+            .filter(|statement| matches!(statement.state, ReportedState::HandingOver(_)));
+        let offered: Vec<Vip> =
+            self.plan.l2_vips(offers.map(|offer| &offer.group)).copied().collect();
         self.add_former(now, &offered);
         let (former, serving) = self.wanted_buckets();
         if is_multicast {

@@ -24,8 +24,8 @@ pub mod tracked_lease;
 pub mod view;
 
 use crate::leases::tracked_lease::{
-    CHECK_INTERVAL, Goal, LeaseChange, LeaseContent, LeaseKind, LeaseRequestKind, TrackedLease, WantedRecord,
-    lease_contents,
+    CHECK_INTERVAL, Goal, LeaseChange, LeaseContent, LeaseKind, LeaseRequestKind, TrackedLease,
+    WantedRecord, lease_contents,
 };
 use crate::leases::view::{
     LeaseSources, NodeGroups, WatchedLeases, dedicated_lease, is_node_lease, legacy_lease,
@@ -130,8 +130,8 @@ impl LeaseSync {
 
     /// Updates the watch scope and the renewal rate.
     fn update_reliance_on_leases(&mut self, now: Time) {
-        let hellos_suffice =
-            self.heard.has_witnesses && self.node_groups.as_ref().is_some_and(|groups| !groups.routed);
+        let hellos_suffice = self.heard.has_witnesses
+            && self.node_groups.as_ref().is_some_and(|groups| !groups.routed);
         let did_suffice = std::mem::replace(&mut self.hellos_suffice, hellos_suffice);
         if did_suffice
             && !hellos_suffice
@@ -350,10 +350,7 @@ impl LeaseSync {
                 lease.clone(),
                 settings,
                 step,
-                WantedRecord {
-                    goal: self.goal(&lease),
-                    duration: self.lease_duration(&lease),
-                },
+                WantedRecord { goal: self.goal(&lease), duration: self.lease_duration(&lease) },
             ));
             match step {
                 LeaseRequestKind::Read => {}

@@ -428,8 +428,12 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
         if mounted_from_host.iter().any(|parent| Path::new(path).starts_with(parent)) {
             continue;
         }
-        let secrets: Vec<&str> =
-            options.secret_dirs.iter().filter(|dir| dir.path == *path).map(|dir| dir.secret).collect();
+        let secrets: Vec<&str> = options
+            .secret_dirs
+            .iter()
+            .filter(|dir| dir.path == *path)
+            .map(|dir| dir.secret)
+            .collect();
         if secret_source == SecretSource::KubernetesSecret && secrets.first() != Some(secret) {
             continue; // The first of them has the mount.
         }
@@ -558,8 +562,10 @@ metadata:
   verbs: [get, create, update{more_verbs}]
 "
     );
-    let lease_roles =
-        options.lease_namespaces.iter().map(|namespace| role(object_names.lease_role(), namespace, &lease_rules));
+    let lease_roles = options
+        .lease_namespaces
+        .iter()
+        .map(|namespace| role(object_names.lease_role(), namespace, &lease_rules));
     let pools_role = options.tenant_pools.iter().map(|key| {
         let name = yaml_string(&key.name);
         let rules = format!("- apiGroups: [\"\"]\n  resources: [configmaps]\n  resourceNames: [{name}]\n  verbs: [list, watch]\n");
@@ -614,8 +620,9 @@ fn role_and_binding(
 ) -> String {
     let prefix = |(_, namespace): RbacName<'_>| if namespace.is_some() { "" } else { "Cluster" };
     let head = |kind: &str, object @ (name, namespace): RbacName<'_>| {
-        let namespace =
-            namespace.map(|name| format!("  namespace: {}\n", yaml_string(name))).unwrap_or_default();
+        let namespace = namespace
+            .map(|name| format!("  namespace: {}\n", yaml_string(name)))
+            .unwrap_or_default();
         format!(
             "apiVersion: rbac.authorization.k8s.io/v1\nkind: {}{kind}\nmetadata:\n  name: {name}\n{namespace}",
             prefix(object)

@@ -375,7 +375,8 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     if !state.shutting_down {
         plan.node_errors.extend(vip_groups.node_errors);
     }
-    let requested = vip_groups.by_interface.keys().filter(|interface| !vip_groups.required.contains(interface));
+    let requested =
+        vip_groups.by_interface.keys().filter(|interface| !vip_groups.required.contains(interface));
     plan.requested_interfaces = requested.cloned().collect();
     plan.candidate_for = vip_groups.candidate_for;
     plan.vip_groups = vip_groups.by_interface;

@@ -168,7 +168,8 @@ impl StateMachine for RecordSync {
             Input::OwnershipChanged(owned) => {
                 let before = std::mem::replace(&mut self.owned, owned);
                 let lost = before.iter().filter(|(group, _)| !self.owned.contains_key(group));
-                let mut outputs: Vec<_> = lost.map(|(group, epoch)| self.write(*group, *epoch, true)).collect();
+                let mut outputs: Vec<_> =
+                    lost.map(|(group, epoch)| self.write(*group, *epoch, true)).collect();
                 self.renew_at = now;
                 outputs.extend(self.handle_timeout(now));
                 outputs

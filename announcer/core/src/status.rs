@@ -265,7 +265,8 @@ impl Status {
             .collect();
         members
             .sort_by(|a, b| (&a.link, &a.node, &a.instance).cmp(&(&b.link, &b.node, &b.instance)));
-        let kept = reports.iter().flat_map(|(name, report)| kept_connections(this_process, name, report));
+        let kept =
+            reports.iter().flat_map(|(name, report)| kept_connections(this_process, name, report));
         let failures = reports.iter().filter_map(|(name, report)| {
             let failure = report.forwarding.failure.as_ref()?;
             Some(format!("connections end when a VIP on {name} moves: {failure}"))

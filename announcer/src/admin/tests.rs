@@ -143,7 +143,10 @@ n3          eth0        1s ago       50ms       fit      1        no hellos
 #[test]
 fn text_output_has_a_line_for_each_vip_and_each_node() {
     let context = announcer_core::status::StatusContext {
-        installed_vips: installed().into_iter().map(|(interface, here)| (interface, here.vips)).collect(),
+        installed_vips: installed()
+            .into_iter()
+            .map(|(interface, here)| (interface, here.vips))
+            .collect(),
         services: services(),
         notes: Vec::new(),
     };
@@ -231,7 +234,11 @@ fn collector(
         hello_requests_tx,
         service_requests_tx: services,
         interfaces_rx: watch::channel(Arc::new(InterfaceInputs::from([(interface(), facts)]))).1,
-        ownership_rx: watch::channel(Arc::new(OwnershipByInterface::from([(interface(), ownership)]))).1,
+        ownership_rx: watch::channel(Arc::new(OwnershipByInterface::from([(
+            interface(),
+            ownership,
+        )])))
+        .1,
         installed_rx: watch::channel(Arc::new(installed())).1,
         cache: tokio::sync::Mutex::default(),
         address_metrics: AddressMetrics::register(&mut Registry::default()),

@@ -121,7 +121,8 @@ impl Connection {
             assignment.settings.proxy_protocol.map_or_else(Relay::default, |version| {
                 // Behind a redirect the socket has another port than the client has asked for.
                 let port = assignment.pool.frontend.port;
-                let asked = local_address(&client.socket).map(|local| SocketAddr::new(local.ip(), port));
+                let asked =
+                    local_address(&client.socket).map(|local| SocketAddr::new(local.ip(), port));
                 Relay::with_header(proxy_header(
                     version,
                     asked.ok().map(|destination| (assignment.client, destination)),

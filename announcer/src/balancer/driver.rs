@@ -169,7 +169,8 @@ impl Driver {
     /// Takes the latest settings once all their names were looked up: which ports may be bound depends on the answers.
     fn adopt_settings(&mut self) {
         let names_of = |settings: &BalancerSettings| -> BTreeSet<String> {
-            let backends = settings.load_balancers.iter().flat_map(|config| config.backends.names());
+            let backends =
+                settings.load_balancers.iter().flat_map(|config| config.backends.names());
             let peers = settings.peers.iter().filter(|_| !settings.load_balancers.is_empty());
             backends.chain(peers.filter_map(Host::name)).map(str::to_owned).collect()
         };
@@ -177,8 +178,9 @@ impl Driver {
         let mut names = names_of(&latest);
         if names.iter().all(|name| self.resolved_rx.borrow().contains_key(name)) {
             if latest != self.settings {
-                self.ports_in_use
-                    .retain(|frontend| latest.load_balancers.iter().any(|lb| lb.frontend == *frontend));
+                self.ports_in_use.retain(|frontend| {
+                    latest.load_balancers.iter().any(|lb| lb.frontend == *frontend)
+                });
             }
             self.settings = latest;
         }
@@ -196,8 +198,10 @@ impl Driver {
             self.start_workers()?;
         }
         self.warn_of_file_limit();
-        let bound =
-            self.balancers.iter().filter(|(_, balancer)| !balancer.listeners.is_empty() && !balancer.is_redirected());
+        let bound = self
+            .balancers
+            .iter()
+            .filter(|(_, balancer)| !balancer.listeners.is_empty() && !balancer.is_redirected());
         let around = Surroundings {
             bound: bound.map(|(frontend, _)| *frontend).collect(),
             vips,
@@ -277,10 +281,14 @@ impl Driver {
             pool.update(now, limited, &plan.backends);
             pool.has_usable_backend()
         });
-        for backend in plan.backends.keys().filter(|backend| !balancer.plan.backends.contains_key(backend)) {
+        for backend in
+            plan.backends.keys().filter(|backend| !balancer.plan.backends.contains_key(backend))
+        {
             tracing::info!(%listener, %backend, "backend added");
         }
-        for backend in balancer.plan.backends.keys().filter(|backend| !plan.backends.contains_key(backend)) {
+        for backend in
+            balancer.plan.backends.keys().filter(|backend| !plan.backends.contains_key(backend))
+        {
             tracing::info!(%listener, %backend, "backend removed");
         }
         match (std::mem::replace(&mut balancer.has_backend, has_backend), has_backend) {
@@ -292,8 +300,9 @@ impl Driver {
         }
         let mut running = std::mem::take(&mut balancer.checks);
         for backend in plan.backends.keys() {
-            let has_address =
-                |name: &&str| resolved.get(*name).is_some_and(|addresses| addresses.contains(&backend.ip()));
+            let has_address = |name: &&str| {
+                resolved.get(*name).is_some_and(|addresses| addresses.contains(&backend.ip()))
+            };
             let name = config.backends.names().find(has_address);
             let Some(target) = CheckTarget::new(config, *backend, name) else { continue };
             let check = running.remove(backend).filter(|(known, _)| *known == target);
@@ -362,7 +371,9 @@ impl Driver {
             self.served = served.iter().map(|listener| listener.id).collect();
             self.execute(Command::Listen(served)).await?;
         }
-        for bound in self.balancers.values_mut().flat_map(|balancer| balancer.listeners.values_mut()) {
+        for bound in
+            self.balancers.values_mut().flat_map(|balancer| balancer.listeners.values_mut())
+        {
             if bound.is_listening && !self.served.contains(&bound.listener.id) {
                 bound.is_listening = bound.listener.set_listening(false).is_err();
             }
@@ -374,7 +385,8 @@ impl Driver {
     fn sync_redirects(&mut self) -> bool {
         let wanted = self.balancers.values().flat_map(Balancer::redirects).collect();
         if let Err(error) = self.redirects.sync(&wanted, &self.local_vips) {
-            for balancer in self.balancers.values_mut().filter(|balancer| balancer.is_redirected()) {
+            for balancer in self.balancers.values_mut().filter(|balancer| balancer.is_redirected())
+            {
                 balancer
                     .problems
                     .push(format!("cannot install the nftables rule for its port: {error}"));
@@ -386,17 +398,17 @@ impl Driver {
 
     fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>, has_redirects: bool) {
         let ports = self.balancers.values().flat_map(|balancer| balancer.ports(vips)).collect();
-        let accepting = self
-            .balancers
-            .iter()
-            .filter(|(_, balancer)| balancer.is_accepting() && (has_redirects || !balancer.is_redirected()));
+        let accepting = self.balancers.iter().filter(|(_, balancer)| {
+            balancer.is_accepting() && (has_redirects || !balancer.is_redirected())
+        });
         let served = accepting
             .flat_map(|(frontend, _)| {
                 self.local_vips.iter().map(|vip| (*frontend, Family::of(*vip)))
             })
             .collect();
         let blocked = self.firewall.blocked(&ports, &served, self.clock.now());
-        for (frontend, balancer) in self.balancers.iter_mut().filter(|(frontend, _)| blocked.contains(frontend))
+        for (frontend, balancer) in
+            self.balancers.iter_mut().filter(|(frontend, _)| blocked.contains(frontend))
         {
             balancer.problems.push(firewall::problem(*frontend));
         }
@@ -417,9 +429,9 @@ impl Driver {
         let summaries: Vec<_> = all.iter().map(summary).collect();
         if summaries != self.published {
             let shown = all.iter().zip(&summaries);
-            self.metrics.set_accepting(
-                shown.map(|(published, (_, name, ..))| (published.pool.frontend, name.as_str(), published.accepting)),
-            );
+            self.metrics.set_accepting(shown.map(|(published, (_, name, ..))| {
+                (published.pool.frontend, name.as_str(), published.accepting)
+            }));
             self.published = summaries;
         }
         self.published_tx.send_replace(all);

@@ -113,7 +113,8 @@ impl Checker {
             }
             CheckKind::Http => self.request(stream, deadline).await,
             CheckKind::Tls | CheckKind::Https => {
-                let name = self.target.name.clone().and_then(|name| ServerName::try_from(name).ok());
+                let name =
+                    self.target.name.clone().and_then(|name| ServerName::try_from(name).ok());
                 let name = name.unwrap_or_else(|| address.ip().into());
                 let connector = tls::unverified_connector()?;
                 let mut stream = timeout_at(deadline, connector.connect(name, stream)).await??;
@@ -148,7 +149,9 @@ impl Checker {
         let (mut rest, mut sink) = (stream.take(MAX_RESPONSE), tokio::io::sink());
         let _ = tokio::time::timeout(LINGER_TIME, tokio::io::copy(&mut rest, &mut sink)).await;
         match parse_status(&start) {
-            Some(status) if check.expect_status.iter().any(|range| range.contains(&status)) => Ok(()),
+            Some(status) if check.expect_status.iter().any(|range| range.contains(&status)) => {
+                Ok(())
+            }
             Some(status) => {
                 Err(io::Error::other(format!("GET {} has status {status}", check.path)))
             }

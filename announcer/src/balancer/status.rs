@@ -41,10 +41,15 @@ pub(crate) fn render(balancers: &[LoadBalancerStatus]) -> Vec<String> {
         return Vec::new();
     }
     let rows: Vec<_> = balancers.iter().map(balancer_row).collect();
-    let problems = if balancers.iter().any(|balancer| !balancer.problems.is_empty()) { "PROBLEMS" } else { "" };
+    let problems = if balancers.iter().any(|balancer| !balancer.problems.is_empty()) {
+        "PROBLEMS"
+    } else {
+        ""
+    };
     let head = ["LOAD BALANCER", "PORT", "LISTENS ON", "STATE", "CONNECTIONS", problems];
-    let backends =
-        balancers.iter().flat_map(|balancer| balancer.backends.iter().map(move |one| backend_row(balancer, one)));
+    let backends = balancers
+        .iter()
+        .flat_map(|balancer| balancer.backends.iter().map(move |one| backend_row(balancer, one)));
     let backends: Vec<_> = backends.collect();
     let notes = if backends.iter().all(|[.., note]| note.is_empty()) { "" } else { "NOTE" };
     let backend_head = ["BACKEND", "OF PORT", "STATE", "WEIGHT", "CONNECTIONS", notes];

@@ -145,7 +145,8 @@ fn receive(listener: &Listener, buffer: &mut [u8]) -> Option<(usize, FlowKey)> {
         recvmsg::<SockaddrStorage>(fd, &mut parts, Some(&mut control), MsgFlags::empty()).ok()?;
     let source = message.address?;
     let ipv4 = source.as_sockaddr_in().map(|address| SocketAddr::from(*address));
-    let client = ipv4.or_else(|| source.as_sockaddr_in6().map(|address| SocketAddr::from(*address)))?;
+    let client =
+        ipv4.or_else(|| source.as_sockaddr_in6().map(|address| SocketAddr::from(*address)))?;
     let local_ip = message.cmsgs().ok()?.find_map(|control| match control {
         ControlMessageOwned::Ipv4PacketInfo(info) => {
             Some(Ipv4Addr::from(info.ipi_addr.s_addr.to_ne_bytes()).into())

@@ -276,7 +276,9 @@ impl Worker {
             match command {
                 Command::Listen(listeners) => self.set_listeners(listeners),
                 Command::ResetConnectionsTo(ips) => {
-                    self.reset_connections(|connection| connection.local_ip().is_some_and(|ip| ips.contains(&ip)));
+                    self.reset_connections(|connection| {
+                        connection.local_ip().is_some_and(|ip| ips.contains(&ip))
+                    });
                 }
                 Command::ResetAll => self.reset_connections(|_| true),
             }
@@ -286,7 +288,9 @@ impl Worker {
 
     fn set_listeners(&mut self, mut listeners: Vec<Arc<Listener>>) {
         // The datagrams of a flow have to reach the worker that knows it.
-        listeners.retain(|listener| listener.pool.frontend.protocol == Protocol::Tcp || self.number == 0);
+        listeners.retain(|listener| {
+            listener.pool.frontend.protocol == Protocol::Tcp || self.number == 0
+        });
         // Connections that wait to be accepted would be reset with their listener.
         let gone = self
             .listeners
@@ -311,7 +315,10 @@ impl Worker {
     }
 
     fn handle_listener(&mut self, now: Time, id: u32, max_accepts: usize) {
-        let Some(listener) = self.listeners.iter().find(|listener| listener.id == id).cloned() else { return };
+        let Some(listener) = self.listeners.iter().find(|listener| listener.id == id).cloned()
+        else {
+            return;
+        };
         if listener.pool.frontend.protocol == Protocol::Udp {
             let register = |socket: &_, index| {
                 self.poller.add(socket, EpollFlags::EPOLLIN, Token::Flow(index))
@@ -343,13 +350,14 @@ impl Worker {
 
     fn open(&mut self, now: Time, listener: &Listener, client: SocketAddr, socket: Socket) {
         let assigned = listener.pool.assign(now, client);
-        let connecting = assigned.and_then(|mut assignment| Some((connect(&mut assignment, now)?, assignment)));
+        let connecting =
+            assigned.and_then(|mut assignment| Some((connect(&mut assignment, now)?, assignment)));
         let Some((backend, assignment)) = connecting else { return reset_on_close(&socket) };
         let index = self.connections.vacant_key();
         let client = self.poller.add_endpoint(socket, index, Side::Client);
-        match client
-            .and_then(|client| Ok((client, self.poller.add_endpoint(backend, index, Side::Backend)?)))
-        {
+        match client.and_then(|client| {
+            Ok((client, self.poller.add_endpoint(backend, index, Side::Backend)?))
+        }) {
             Ok((client, backend)) => {
                 self.connections.insert(Connection::new(client, backend, assignment));
                 self.connecting.push(index);
@@ -436,7 +444,10 @@ impl Worker {
             }
             // One after the other: whether the next one is drained depends on those that are closed.
             for index in 0..self.connections.capacity() {
-                let next = self.connections.get_mut(index).map_or(Next::Wait, |connection| connection.check(now));
+                let next = self
+                    .connections
+                    .get_mut(index)
+                    .map_or(Next::Wait, |connection| connection.check(now));
                 self.apply_next_step(now, index, next);
             }
         }

@@ -216,9 +216,6 @@ pub(super) mod tests {
         assert!(sent(&config, CloseReason::ConnectTimeout).contains("firewall"));
         config.options.password = Some("secret".to_owned().into());
         let message = sent(&config, CloseReason::ConnectTimeout);
-        assert!(
-            message.contains("password") && !message.contains("secret"),
-            "{message}"
-        );
+        assert!(message.contains("password") && !message.contains("secret"), "{message}");
     }
 }

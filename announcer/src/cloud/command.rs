@@ -45,8 +45,8 @@ async fn execute(
     let mut command = Command::new(path);
     command.args(["INSTANCE", &vip.to_string(), state.name()]).env("KUBE_VIP_NODE", &node.0);
     for name in SECRET_VARIABLES {
-        let is_harmless =
-            name == "bgp_peers" && std::env::var(name).is_ok_and(|peers| !contains_password(&peers));
+        let is_harmless = name == "bgp_peers"
+            && std::env::var(name).is_ok_and(|peers| !contains_password(&peers));
         if !is_harmless {
             command.env_remove(name);
         }

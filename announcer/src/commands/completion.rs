@@ -58,7 +58,8 @@ fn zsh() -> String {
     let names: Vec<_> =
         COMMANDS.iter().map(|command| choice(command.name, command.about)).collect();
     let cases = COMMANDS.iter().fold(String::new(), |mut cases, command| {
-        let flags = flags(command).map(|setting| choice(&format!("--{}", setting.flag), setting.help));
+        let flags =
+            flags(command).map(|setting| choice(&format!("--{}", setting.flag), setting.help));
         let flags: Vec<_> = flags.collect();
         if !command.kinds.is_empty() {
             let values = command.kinds.join(" ");

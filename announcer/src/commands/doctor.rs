@@ -120,7 +120,9 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     }
     let ((planner, unread_lists), api, (process, status)) = tokio::join!(
         read_cluster(&daemon_config, connection.as_ref()),
-        OptionFuture::from(connection.as_ref().map(|connection| api_facts(&daemon_config, &connection.client))),
+        OptionFuture::from(
+            connection.as_ref().map(|connection| api_facts(&daemon_config, &connection.client))
+        ),
         host::process_state(&daemon_config, running.is_some()),
     );
     let plan = plan(planner.state(), &daemon_config.config);

@@ -97,7 +97,9 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
     let interface = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
     let standalone = daemon_config.mode.standalone();
     Some(match variable {
-        "vip_arp" => (config.arp && standalone.is_none_or(|standalone| standalone.announces)).to_string(),
+        "vip_arp" => {
+            (config.arp && standalone.is_none_or(|standalone| standalone.announces)).to_string()
+        }
         "vip_localpeer" => standalone?.local_peer.as_ref()?.to_string(),
         "vip_peers" => {
             standalone?.remote_peers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
@@ -127,7 +129,9 @@ fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<Strin
 
 fn describe_balancer(config: &LoadBalancerConfig) -> String {
     let backends: Vec<_> = match &config.backends {
-        Backends::Configured(all) => all.iter().map(|backend| backend.host.with_port(backend.port)).collect(),
+        Backends::Configured(all) => {
+            all.iter().map(|backend| backend.host.with_port(backend.port)).collect()
+        }
         Backends::ApiServers { .. } => vec!["the API servers".to_owned()],
     };
     let addresses = if config.bind_to_vip { "the VIP" } else { "all addresses" };
@@ -207,10 +211,7 @@ mod tests {
         let env = Environment { host_name: "node".to_owned(), ..Environment::default() };
         let rows = rows_of(&["--services"], &env);
         for name in ["bgp_peerpass", "bgp_peers"] {
-            assert!(
-                rows.contains(&[name, "", "default"].map(str::to_owned)),
-                "{name}: {rows:#?}"
-            );
+            assert!(rows.contains(&[name, "", "default"].map(str::to_owned)), "{name}: {rows:#?}");
         }
     }
 
@@ -243,10 +244,7 @@ mod tests {
             ["vip_servicesinterface", "eth1", "default"],
             ["prometheus_server", "", "flag --prometheusHTTPServer"],
         ] {
-            assert!(
-                rows.contains(&expected.map(str::to_owned)),
-                "{expected:?} in {rows:#?}"
-            );
+            assert!(rows.contains(&expected.map(str::to_owned)), "{expected:?} in {rows:#?}");
         }
     }
 
@@ -276,10 +274,7 @@ mod tests {
             ["bgp_peerpass", "(hidden)", "variable bgp_peerpass"],
             ["bgp_peers", "(hidden)", "variable bgp_peers"],
         ] {
-            assert!(
-                rows.contains(&expected.map(str::to_owned)),
-                "{expected:?} in {rows:#?}"
-            );
+            assert!(rows.contains(&expected.map(str::to_owned)), "{expected:?} in {rows:#?}");
         }
     }
 }

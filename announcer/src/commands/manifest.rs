@@ -328,7 +328,8 @@ fn render_manifest(
             &RbacOptions { scope: target.rbac_scope, ..rbac_options(daemon_config) },
         );
     }
-    let parent_dir = |path: &Path| path.parent().map(|parent| parent.to_string_lossy().into_owned());
+    let parent_dir =
+        |path: &Path| path.parent().map(|parent| parent.to_string_lossy().into_owned());
     let hello_key =
         daemon_config.hello_key.as_deref().and_then(parent_dir).map(SecretDir::hello_key);
     let password = options.text(&PEER_PASSWORD_FILE).and_then(|path| parent_dir(Path::new(path)));
@@ -419,7 +420,8 @@ impl SecretOptions {
 
     /// Returns the variables that the pod reads from a Secret.
     fn variables(&self) -> Vec<&'static str> {
-        let is_effective = |setting: &&Setting| self.bgp && SETTINGS.contains(setting) && **setting != METAL_KEY;
+        let is_effective =
+            |setting: &&Setting| self.bgp && SETTINGS.contains(setting) && **setting != METAL_KEY;
         self.configured.iter().filter(is_effective).map(|setting| setting.variable).collect()
     }
 
@@ -438,7 +440,8 @@ impl SecretOptions {
     /// Returns warnings: the command that creates the Secret, and the options that are left out.
     fn warnings(&self, namespace: &str) -> Vec<String> {
         let in_secret = self.variables();
-        let left_out = self.configured.iter().filter(|setting| !in_secret.contains(&setting.variable));
+        let left_out =
+            self.configured.iter().filter(|setting| !in_secret.contains(&setting.variable));
         let left_out: Vec<_> = left_out.map(|setting| setting.name()).collect();
         let mut warnings = Vec::new();
         if !in_secret.is_empty() {

@@ -54,9 +54,9 @@ pub fn generate(
 fn manifest(flags: &[String]) -> Result<GeneratedManifest, ConfigErrors> {
     let mut options = ParsedSettings::parse(&[IMAGE.setting], flags, &[]);
     let image = options.get(&IMAGE);
-    options
-        .errors
-        .extend(options.positional.iter().map(|argument| format!("unexpected argument {argument:?}")));
+    options.errors.extend(
+        options.positional.iter().map(|argument| format!("unexpected argument {argument:?}")),
+    );
     if !options.errors.is_empty() {
         return Err(ConfigErrors(options.errors));
     }
@@ -83,17 +83,21 @@ fn config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, Conf
                 .to_owned(),
         ])
     })?;
-    let is_printed = |setting: &Setting| CONFIG_OPTIONS.iter().any(|(printed, _)| printed == setting);
-    let left_out =
-        all_options().into_iter().filter(|setting| !is_printed(setting) && given.text(setting).is_some());
-    let warnings =
-        left_out.map(|setting| format!("{} is not part of the sample; add it to the file", setting.name()));
+    let is_printed =
+        |setting: &Setting| CONFIG_OPTIONS.iter().any(|(printed, _)| printed == setting);
+    let left_out = all_options()
+        .into_iter()
+        .filter(|setting| !is_printed(setting) && given.text(setting).is_some());
+    let warnings = left_out
+        .map(|setting| format!("{} is not part of the sample; add it to the file", setting.name()));
     Ok(GeneratedManifest { yaml, warnings: warnings.collect() })
 }
 
 /// Returns `text` without quotes if YAML reads it as the same string.
 fn scalar(text: &str) -> String {
-    let is_plain = text.chars().all(|character| character.is_ascii_alphanumeric() || " ./-_".contains(character))
+    let is_plain = text
+        .chars()
+        .all(|character| character.is_ascii_alphanumeric() || " ./-_".contains(character))
         && serde_saphyr::from_str::<serde_json::Value>(text).is_ok_and(|parsed| parsed == text)
         && !text.starts_with('-');
     if is_plain { text.to_owned() } else { yaml_string(text) }
@@ -135,7 +139,11 @@ fn render_balancer(config: &LoadBalancerConfig) -> String {
         Backends::Configured(all) => all
             .iter()
             .map(|backend| {
-                format!("  - port: {}\n    address: {}\n", backend.port, scalar(&backend.host.to_string()))
+                format!(
+                    "  - port: {}\n    address: {}\n",
+                    backend.port,
+                    scalar(&backend.host.to_string())
+                )
             })
             .collect(),
         Backends::ApiServers { .. } => String::new(),

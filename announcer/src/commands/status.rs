@@ -276,7 +276,8 @@ fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String
         Some(address) if !group.ours && address.here => "still configured here",
         _ => "",
     };
-    let services = address.map(|address| address.services.join(",")).filter(|names| !names.is_empty());
+    let services =
+        address.map(|address| address.services.join(",")).filter(|names| !names.is_empty());
     let services = match group.role {
         Role::Services => services,
         Role::ControlPlane => Some("(control plane)".to_owned()),
@@ -404,7 +405,10 @@ mod tests {
             let file = ConfigFile { path: "f.yaml".to_owned(), text };
             address_from_file(file, &[("config_file".to_owned(), "f.yaml".to_owned())])
         };
-        assert_eq!(address_in_file("prometheusHTTPServer: :2114").map(|address| address.port()), Some(2114));
+        assert_eq!(
+            address_in_file("prometheusHTTPServer: :2114").map(|address| address.port()),
+            Some(2114)
+        );
         assert_eq!(address_in_file("port: 1").map(|address| address.port()), Some(2112));
         assert_eq!(address_in_file("prometheusHTTPServer: ''"), None);
         assert_eq!(parse_words(&["-o", "json"], &[]).unwrap().output, OutputFormat::Json);

@@ -74,7 +74,11 @@ impl OwnershipReporter {
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::Released(interface, reason.clone()), &group, Duration::ZERO);
+                self.batch_group(
+                    LogKind::Released(interface, reason.clone()),
+                    &group,
+                    Duration::ZERO,
+                );
             }
             ElectionEvent::NetworkSplit(group_id) => {
                 let Some(group) = group(group_id) else { return };
@@ -87,7 +91,10 @@ impl OwnershipReporter {
                 self.batch_item(LogKind::NameConflict(interface, *mac), mac)
             }
             ElectionEvent::HelloIntervalRaised(interval) => {
-                self.batch_item(LogKind::HelloIntervalRaised(interface.clone(), *interval), &interface);
+                self.batch_item(
+                    LogKind::HelloIntervalRaised(interface.clone(), *interval),
+                    &interface,
+                );
             }
             ElectionEvent::HellosLost(_) => {}
         }
@@ -126,8 +133,7 @@ impl OwnershipReporter {
     }
 
     fn batch_item(&mut self, kind: LogKind, name: &impl ToString) {
-        let item =
-            LogItem { kind, name: name.to_string(), addresses: 0, duration: Duration::ZERO };
+        let item = LogItem { kind, name: name.to_string(), addresses: 0, duration: Duration::ZERO };
         self.log_batcher.handle_input(self.clock.now(), item);
     }
 

@@ -140,7 +140,8 @@ impl Macvlans {
     ) -> Vec<(MacAddress, Result<(), String>)> {
         let now = clock.now();
         let has_time = || clock.now().since(now) < MAX_SYNC_TIME;
-        let wanted_spec = |mac| leases.all().get(mac).and_then(|lease| LinkSpec::of(lease.wanted()));
+        let wanted_spec =
+            |mac| leases.all().get(mac).and_then(|lease| LinkSpec::of(lease.wanted()));
         let unwanted =
             self.links.iter().filter(|(mac, (spec, _))| wanted_spec(*mac).as_ref() != Some(spec));
         for mac in
@@ -222,7 +223,8 @@ impl Macvlans {
         let (mac, network) = (wanted.spec.mac, self.network_rx.borrow());
         let same_mac = network.interfaces().find(|interface| interface.mac == Some(mac));
         // The link monitor may not know yet that we have deleted one.
-        let Some(other) = same_mac.filter(|interface| if_nametoindex(interface.name.0.as_str()) == Ok(interface.index))
+        let Some(other) = same_mac
+            .filter(|interface| if_nametoindex(interface.name.0.as_str()) == Ok(interface.index))
         else {
             return Ok(None);
         };
@@ -319,8 +321,9 @@ fn rp_filter_option(value: u8) -> AfSpecUnspec {
 
 /// Without the permission to delete interfaces, none was created.
 fn log_failed_deletion(result: io::Result<()>) {
-    if let Some(error) =
-        result.err().filter(|error| !matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EPERM)))
+    if let Some(error) = result
+        .err()
+        .filter(|error| !matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EPERM)))
     {
         tracing::warn!(%error, "failed to delete macvlan interfaces of DHCP leases");
     }

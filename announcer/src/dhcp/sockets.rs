@@ -49,8 +49,12 @@ impl Listener {
     /// A group that the kernel has no memory for is joined when others are left.
     fn set_groups(&mut self, index: u32, mut groups: BTreeSet<Ipv6Addr>) {
         let Some(socket) = &self.membership else { return };
-        self.groups.difference(&groups).for_each(|group| drop(socket.leave_multicast_v6(group, index)));
-        groups.retain(|group| self.groups.contains(group) || socket.join_multicast_v6(group, index).is_ok());
+        self.groups
+            .difference(&groups)
+            .for_each(|group| drop(socket.leave_multicast_v6(group, index)));
+        groups.retain(|group| {
+            self.groups.contains(group) || socket.join_multicast_v6(group, index).is_ok()
+        });
         self.groups = groups;
     }
 }
@@ -117,8 +121,11 @@ impl Sockets {
                     Err(ReceiveFrameError::InterfaceDown { .. }) => None,
                     Err(ReceiveFrameError::Failed { .. }) => return false,
                 };
-                inputs
-                    .extend(frame.and_then(Incoming::decode).map(|incoming| Input::Received(*index, incoming)));
+                inputs.extend(
+                    frame
+                        .and_then(Incoming::decode)
+                        .map(|incoming| Input::Received(*index, incoming)),
+                );
             }
             self.has_more = true;
             true

@@ -13,7 +13,8 @@ pub(crate) fn render(leases: &[DhcpLeaseStatus]) -> Option<String> {
 }
 
 fn row(lease: &DhcpLeaseStatus) -> [String; 5] {
-    let until = lease.expires_at.and_then(|seconds| Timestamp::from_second(seconds.try_into().ok()?).ok());
+    let until =
+        lease.expires_at.and_then(|seconds| Timestamp::from_second(seconds.try_into().ok()?).ok());
     [
         if lease.services.is_empty() {
             "(control plane)".to_owned()
@@ -21,7 +22,9 @@ fn row(lease: &DhcpLeaseStatus) -> [String; 5] {
             lease.services.join(",")
         },
         lease.mac.clone().unwrap_or_else(|| "(of the node)".to_owned()),
-        lease.address.map_or_else(|| format!("(no {})", lease.family), |address| address.to_string()),
+        lease
+            .address
+            .map_or_else(|| format!("(no {})", lease.family), |address| address.to_string()),
         until.map_or_else(|| "-".to_owned(), |time| time.to_string()),
         lease.problem.clone().unwrap_or_default(),
     ]

@@ -136,7 +136,8 @@ impl LeaseFollower {
                 |all: &OwnershipByInterface| all.get(interface).unwrap_or(&not_owned).clone();
             for event in ownership_events(&ownership_on(&before), &ownership_on(owned), &reason) {
                 self.metrics.count_event(&event);
-                let _ = self.events_tx.try_send(InterfaceEvent { interface: interface.clone(), event });
+                let _ =
+                    self.events_tx.try_send(InterfaceEvent { interface: interface.clone(), event });
             }
         }
     }

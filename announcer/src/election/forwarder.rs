@@ -22,9 +22,10 @@ impl KernelChanges {
     /// Without `channels` nothing ever changes.
     pub(super) fn new(channels: Option<&ForwarderChannels>) -> Self {
         match channels {
-            Some(channels) => {
-                Self { tables_rx: channels.tables_rx.clone(), connections_rx: channels.connections_rx.clone() }
-            }
+            Some(channels) => Self {
+                tables_rx: channels.tables_rx.clone(),
+                connections_rx: channels.connections_rx.clone(),
+            },
             None => Self {
                 tables_rx: watch::channel(BTreeMap::new()).1,
                 connections_rx: watch::channel(Arc::default()).1,

@@ -106,8 +106,11 @@ impl InterfaceElection {
 
     /// Returns the state of the election for the status command.
     pub(super) fn report(&self, now: Time) -> Option<ElectionReport> {
-        let forwarding =
-            self.forwarding.as_ref().map(|forwarding| forwarding.forwarder.report()).unwrap_or_default();
+        let forwarding = self
+            .forwarding
+            .as_ref()
+            .map(|forwarding| forwarding.forwarder.report())
+            .unwrap_or_default();
         (!self.is_idle()).then(|| ElectionReport { forwarding, ..self.election.report(now) })
     }
 
@@ -131,7 +134,8 @@ impl InterfaceElection {
             return None;
         }
         let reopen_at = self.socket.is_none().then_some(self.open_at);
-        let forwarding_at = self.forwarding.as_ref().and_then(|forwarding| forwarding.forwarder.next_timeout());
+        let forwarding_at =
+            self.forwarding.as_ref().and_then(|forwarding| forwarding.forwarder.next_timeout());
         [self.election.next_timeout(), forwarding_at, reopen_at, self.closes_at]
             .into_iter()
             .flatten()

@@ -120,13 +120,15 @@ impl FenceManager {
 
     /// Makes the fences match `wanted`.
     pub(crate) fn sync(&mut self, wanted: &WantedFences) {
-        for (interface, installed) in self.installed.extract_if(.., |interface, _| !wanted.contains_key(interface))
+        for (interface, installed) in
+            self.installed.extract_if(.., |interface, _| !wanted.contains_key(interface))
         {
             self.metrics.remove(&interface);
             uninstall(installed);
         }
-        self.blind
-            .retain(|interface, index| wanted.get(interface).is_some_and(|fence| fence.index == *index));
+        self.blind.retain(|interface, index| {
+            wanted.get(interface).is_some_and(|fence| fence.index == *index)
+        });
         if let Some(hello) = self.own_hello {
             wanted.iter().for_each(|(interface, wanted)| self.sync_one(interface, wanted, &hello));
         }
@@ -234,13 +236,15 @@ impl FenceManager {
         self.left_open.clear();
         for (interface, installed) in std::mem::take(&mut self.installed) {
             match installed {
-                Some(installed) if restarting.contains(&interface) => match installed.leave_open() {
-                    Ok(()) => drop(self.left_open.insert(interface)),
-                    Err(error) => tracing::warn!(
-                        %interface, %error,
-                        "failed to leave VIPs to the kernel for the restart, another node takes over"
-                    ),
-                },
+                Some(installed) if restarting.contains(&interface) => {
+                    match installed.leave_open() {
+                        Ok(()) => drop(self.left_open.insert(interface)),
+                        Err(error) => tracing::warn!(
+                            %interface, %error,
+                            "failed to leave VIPs to the kernel for the restart, another node takes over"
+                        ),
+                    }
+                }
                 installed => uninstall(installed),
             }
         }
@@ -249,8 +253,10 @@ impl FenceManager {
 
     /// Removes fences of a previous process that this one does not use.
     fn uninstall_stale(&self) {
-        let installed =
-            self.installed.iter().filter_map(|(interface, slot)| slot.as_ref().and(Some(interface)));
+        let installed = self
+            .installed
+            .iter()
+            .filter_map(|(interface, slot)| slot.as_ref().and(Some(interface)));
         self.tables.remove_stale(installed.chain(&self.left_open));
     }
 }

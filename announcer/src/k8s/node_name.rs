@@ -69,7 +69,10 @@ fn host_addresses() -> BTreeSet<IpAddr> {
         ipv4.or_else(|| address.as_sockaddr_in6().map(|ipv6| ipv6.ip().into()))
     };
     let interfaces = getifaddrs().into_iter().flatten();
-    interfaces.filter_map(|interface| address(interface.address?)).filter(|ip| !ip.is_loopback()).collect()
+    interfaces
+        .filter_map(|interface| address(interface.address?))
+        .filter(|ip| !ip.is_loopback())
+        .collect()
 }
 
 #[cfg(test)]

@@ -41,8 +41,11 @@ impl VersionedPatch for StatusPatch {
             )
         });
         let now = || Timestamp::now().strftime("%FT%TZ").to_string();
-        let conditions =
-            self.0.conditions.as_ref().map(|conditions| ("conditions".to_owned(), conditions.to_json(&now())));
+        let conditions = self
+            .0
+            .conditions
+            .as_ref()
+            .map(|conditions| ("conditions".to_owned(), conditions.to_json(&now())));
         let status: Map<_, _> = ingress.into_iter().chain(conditions).collect();
         let status = (!status.is_empty()).then(|| object("status", status));
         let host = self.0.vip_host.as_ref().map(|host| (VIP_HOST, Some(&host.node.0)));

@@ -154,12 +154,10 @@ impl AddressClient {
         let mut errors = Vec::new();
         for batch in addresses.chunks(MAX_PENDING_REQUESTS) {
             errors.extend(
-                join_all(
-                    batch.iter().map(|address| self.add_or_renew_one(address, valid, mode)),
-                )
-                .await
-                .into_iter()
-                .flatten(),
+                join_all(batch.iter().map(|address| self.add_or_renew_one(address, valid, mode)))
+                    .await
+                    .into_iter()
+                    .flatten(),
             );
         }
         errors

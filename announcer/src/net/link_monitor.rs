@@ -462,8 +462,9 @@ impl KernelState {
         if known == current {
             return Vec::new();
         }
-        let owner_changed =
-            |known: &HostAddress| current.as_ref().map(|address| address.owner) != Some(known.owner);
+        let owner_changed = |known: &HostAddress| {
+            current.as_ref().map(|address| address.owner) != Some(known.owner)
+        };
         let gone = known.filter(owner_changed).map(NetworkEvent::AddressRemoved);
         gone.into_iter().chain(current.map(NetworkEvent::AddressUpdated)).collect()
     }

@@ -24,7 +24,9 @@ impl StrictArpCheck {
         if self.is_logged || !has_ipvs(network) {
             return;
         }
-        if let Some(interface) = interfaces.clone().find(|interface| sysctl(interface, "arp_ignore") == Some(0)) {
+        if let Some(interface) =
+            interfaces.clone().find(|interface| sysctl(interface, "arp_ignore") == Some(0))
+        {
             self.is_logged = true;
             tracing::warn!(
                 %interface,

@@ -179,12 +179,16 @@ impl Exchange {
         });
         let neighbors: Vec<_> = handle.neighbours().get().execute().try_collect().await?;
         let entries = neighbors.into_iter().filter(|neighbor| {
-            neighbor.header.ifindex == self.interface_index && neighbor.attributes.contains(&destination)
+            neighbor.header.ifindex == self.interface_index
+                && neighbor.attributes.contains(&destination)
         });
-        let mac = entries.flat_map(|neighbor| neighbor.attributes).find_map(|attribute| match attribute {
-            NeighbourAttribute::LinkLayerAddress(mac) => Some(mac),
-            _ => None,
-        });
+        let mac =
+            entries.flat_map(|neighbor| neighbor.attributes).find_map(
+                |attribute| match attribute {
+                    NeighbourAttribute::LinkLayerAddress(mac) => Some(mac),
+                    _ => None,
+                },
+            );
         mac.context("not in the neighbor table")
     }
 }

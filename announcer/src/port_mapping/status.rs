@@ -8,10 +8,9 @@ use std::net::SocketAddr;
 /// Returns the table; `None` if there are no port mappings.
 pub(crate) fn render(services: &[ServiceStatus]) -> Option<String> {
     // The record of a Service without endpoints stays, although its mappings are removed.
-    let rows = services
-        .iter()
-        .filter(|service| service.announced)
-        .flat_map(|service| service.port_mappings.iter().map(|mapping| row(&service.service, mapping)));
+    let rows = services.iter().filter(|service| service.announced).flat_map(|service| {
+        service.port_mappings.iter().map(|mapping| row(&service.service, mapping))
+    });
     let rows: Vec<_> = rows.collect();
     let notes = if rows.iter().all(|[.., note]| note.is_empty()) { "" } else { "NOTE" };
     (!rows.is_empty())

@@ -146,7 +146,9 @@ impl LinkTask {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let mut stream: Stream = match &self.encryption {
-            Some(encryption) => Box::new(encryption.connector.connect(ServerName::from(address.ip()), tcp).await?),
+            Some(encryption) => {
+                Box::new(encryption.connector.connect(ServerName::from(address.ip()), tcp).await?)
+            }
             None => Box::new(tcp),
         };
         stream.write_all(PREAMBLE).await?;

@@ -202,13 +202,21 @@ impl Member {
 }
 
 async fn end_abstention(raft: Raft<RaftTypes>, may_vote_tx: watch::Sender<bool>) {
-    let _ = tokio::time::timeout(ABSTENTION_TIME, may_vote_tx.subscribe().wait_for(|may_vote| *may_vote)).await;
+    let _ = tokio::time::timeout(
+        ABSTENTION_TIME,
+        may_vote_tx.subscribe().wait_for(|may_vote| *may_vote),
+    )
+    .await;
     may_vote_tx.send_replace(true);
     raft.runtime_config().elect(true);
 }
 
 fn log_ids(request: &AppendEntriesRequest<RaftTypes>) -> Vec<LogId<u64>> {
-    request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id)).collect()
+    request
+        .prev_log_id
+        .into_iter()
+        .chain(request.entries.iter().map(|entry| entry.log_id))
+        .collect()
 }
 
 /// Checks what openraft takes for granted of its peers.

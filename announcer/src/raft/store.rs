@@ -83,8 +83,9 @@ impl Store {
         let stored = self.lock();
         let is_our_leader = stored.vote.is_none_or(|ours| *vote >= ours);
         // In one log, IDs and indexes have the same order.
-        let contradicts =
-            |ours: LogId<u64>| log_ids.iter().any(|theirs| theirs.index.cmp(&ours.index) != theirs.cmp(&ours));
+        let contradicts = |ours: LogId<u64>| {
+            log_ids.iter().any(|theirs| theirs.index.cmp(&ours.index) != theirs.cmp(&ours))
+        };
         is_our_leader && stored.committed.max(stored.applied).is_some_and(contradicts)
     }
 }
@@ -95,7 +96,12 @@ impl RaftLogReader<RaftTypes> for Store {
         range: R,
     ) -> StoreResult<Vec<Entry<RaftTypes>>> {
         let stored = self.lock();
-        Ok(stored.log.values().filter(|entry| range.contains(&entry.log_id.index)).cloned().collect())
+        Ok(stored
+            .log
+            .values()
+            .filter(|entry| range.contains(&entry.log_id.index))
+            .cloned()
+            .collect())
     }
 }
 
@@ -104,7 +110,8 @@ impl RaftLogStorage<RaftTypes> for Store {
 
     async fn get_log_state(&mut self) -> StoreResult<LogState<RaftTypes>> {
         let stored = self.lock();
-        let last_log_id = stored.log.last_key_value().map(|(_, entry)| entry.log_id).or(stored.purged);
+        let last_log_id =
+            stored.log.last_key_value().map(|(_, entry)| entry.log_id).or(stored.purged);
         Ok(LogState { last_purged_log_id: stored.purged, last_log_id })
     }
 

@@ -83,7 +83,9 @@ impl RunningPeer {
     async fn await_owner(&mut self, number: usize, epoch: u64) {
         let holder = GroupHolder::HelloNode { node: name(number), epoch: Epoch(epoch) };
         let is_recorded = |view: &Option<Arc<RecordedOwners>>| {
-            view.as_ref().and_then(|owners| owners.get(&GROUP)).is_some_and(|record| record.holder == holder)
+            view.as_ref()
+                .and_then(|owners| owners.get(&GROUP))
+                .is_some_and(|record| record.holder == holder)
         };
         let is_seen = timeout(DEADLINE, self.view_rx.wait_for(is_recorded)).await.is_ok();
         assert!(is_seen, "{holder:?}: {:?}", *self.status_rx.borrow());

@@ -175,7 +175,8 @@ async fn run_vip_manager(
     let clock = election_heartbeat.clock();
     let may_announce = move || election_heartbeat.is_fresh();
     let pending_takeovers = takeover_timer.clone();
-    let on_sent = move |announced: &_| pending_takeovers.observe_first_frame(announced, clock.now());
+    let on_sent =
+        move |announced: &_| pending_takeovers.observe_first_frame(announced, clock.now());
     let gateway_of = move |interface: &_| first_ipv4(&network_rx.borrow().gateways(interface));
     let _announcer = config.announce_interval.map(|interval| {
         let frames = metrics.frames;
@@ -406,8 +407,13 @@ impl VipManager {
         let missing =
             self.tables.fences.iter().filter(|(_, fence)| fence.is_none()).map(|(name, _)| name);
         let late = self.lifetime_tracker.interfaces_with(self.unfenced_lifetime);
-        let late = self.host.network().interfaces().filter(|interface| late.contains(&interface.index));
-        missing.chain(late.map(|interface| &interface.name)).filter(|_| self.needs_fence).cloned().collect()
+        let late =
+            self.host.network().interfaces().filter(|interface| late.contains(&interface.index));
+        missing
+            .chain(late.map(|interface| &interface.name))
+            .filter(|_| self.needs_fence)
+            .cloned()
+            .collect()
     }
 
     /// Returns what this node owns; at shutdown only what stays installed while the process restarts.
@@ -425,7 +431,8 @@ impl VipManager {
     fn has_only_vips_that_stay(&mut self) -> bool {
         let staying = self.ownership();
         let network = self.host.network();
-        network.is_synced() && network.our_addresses().all(|address| staying.contains_key(&address.interface))
+        network.is_synced()
+            && network.our_addresses().all(|address| staying.contains_key(&address.interface))
     }
 
     /// Removes fences and port filters, except where addresses stay while the process restarts.
@@ -464,7 +471,8 @@ impl VipManager {
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {
         let now = self.config.election_heartbeat.now();
-        let mut expired = missing.iter().filter(|address| self.lifetime_tracker.take_expired(address, now));
+        let mut expired =
+            missing.iter().filter(|address| self.lifetime_tracker.take_expired(address, now));
         let Some(first) = expired.next() else { return };
         let count = expired.count().saturating_add(1);
         self.expired.inc_by(count as u64);
@@ -508,7 +516,8 @@ impl VipManager {
         {
             self.note_leaving(&before.fences, &fences, revision);
             let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
-            let to_flush = to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
+            let to_flush =
+                to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
             let tables = WantedTables { revision, fences, port_rules, to_flush, restarting: None };
             self.wanted_tables_tx.send_replace(Arc::new(tables));
         }
@@ -518,15 +527,20 @@ impl VipManager {
         self.leaving_fence.retain(|_, since| *since > self.tables.revision);
         for (interface, old) in before {
             let new = after.get(interface).filter(|fence| fence.index == old.index);
-            let gone =
-                old.addresses.iter().filter(|ip| new.is_none_or(|fence| !fence.addresses.contains(ip)));
+            let gone = old
+                .addresses
+                .iter()
+                .filter(|ip| new.is_none_or(|fence| !fence.addresses.contains(ip)));
             self.leaving_fence.extend(gone.map(|ip| ((interface.clone(), *ip), revision)));
         }
     }
 
     /// Returns whether a former owner may still serve connections to `vip`. One packet without the forwarding table would reset them.
     fn is_forwarded(&self, interface: &InterfaceName, vip: Vip) -> bool {
-        let rules = self.forwarding_rx.as_ref().and_then(|rules_rx| rules_rx.borrow().get(interface).cloned());
+        let rules = self
+            .forwarding_rx
+            .as_ref()
+            .and_then(|rules_rx| rules_rx.borrow().get(interface).cloned());
         rules.is_some_and(|rules| rules.next_hops.values().any(|vips| vips.contains(&vip)))
     }
 
@@ -536,17 +550,21 @@ impl VipManager {
         let is_settled = |interface: &InterfaceName| {
             self.shutting_down || ownership.get(interface).is_some_and(|owned| owned.settled)
         };
-        let owned = ownership.iter().filter(|(interface, _)| is_settled(interface)).flat_map(|(interface, owned)| {
-            let vips = owned.groups.values().flat_map(|group| group.vips.iter());
-            vips.map(|vip| InterfaceVip { interface: interface.clone(), vip: *vip })
-        });
+        let owned = ownership.iter().filter(|(interface, _)| is_settled(interface)).flat_map(
+            |(interface, owned)| {
+                let vips = owned.groups.values().flat_map(|group| group.vips.iter());
+                vips.map(|vip| InterfaceVip { interface: interface.clone(), vip: *vip })
+            },
+        );
         let installed = self.host.network().our_addresses();
-        let left_behind = installed.filter(|address| !is_settled(&address.interface)).filter_map(|address| {
-            let vip = Vip::new(address.ip).ok()?;
-            let released = self.installed_state.was_released(&address.interface, vip, ownership)
-                || self.routed_vips.was_released(&address.interface, vip);
-            (!released).then(|| InterfaceVip { interface: address.interface.clone(), vip })
-        });
+        let left_behind =
+            installed.filter(|address| !is_settled(&address.interface)).filter_map(|address| {
+                let vip = Vip::new(address.ip).ok()?;
+                let released =
+                    self.installed_state.was_released(&address.interface, vip, ownership)
+                        || self.routed_vips.was_released(&address.interface, vip);
+                (!released).then(|| InterfaceVip { interface: address.interface.clone(), vip })
+            });
         owned.chain(left_behind).chain(self.routed_vips.wanted().cloned()).collect()
     }
 
@@ -555,7 +573,8 @@ impl VipManager {
             return;
         }
         // Stop announcing first: an address that is not ours any more must not be announced again.
-        let removed: BTreeSet<_> = removes.iter().map(|address| (&address.interface, address.ip)).collect();
+        let removed: BTreeSet<_> =
+            removes.iter().map(|address| (&address.interface, address.ip)).collect();
         self.announced_tx.send_if_modified(|announced| {
             let before = announced.len();
             announced.retain(|announced_vip| {
@@ -655,12 +674,14 @@ impl VipManager {
     }
 
     async fn renew_lifetimes(&mut self, ownership: &OwnershipByInterface) {
-        let routed_vips = |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
+        let routed_vips =
+            |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
         let our_addresses =
             self.installed_state.renewable(ownership, routed_vips, self.host.network());
         let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
-        let due = tracker
-            .due(our_addresses, self.config.election_heartbeat.now(), |address| self.lifetime(address, now));
+        let due = tracker.due(our_addresses, self.config.election_heartbeat.now(), |address| {
+            self.lifetime(address, now)
+        });
         self.lifetime_tracker = tracker;
         for (lifetime, batch) in self.batches(due) {
             // Checked for each batch: a late renewal would restore an address that has expired.
@@ -672,9 +693,9 @@ impl VipManager {
             let now = self.config.election_heartbeat.now();
             match timeout(NETLINK_TIMEOUT, self.addresses.renew(&batch, lifetime.valid)).await {
                 Ok(errors) if errors.is_empty() => {
-                    batch
-                        .iter()
-                        .for_each(|address| self.lifetime_tracker.mark_renewed(address, now, lifetime));
+                    batch.iter().for_each(|address| {
+                        self.lifetime_tracker.mark_renewed(address, now, lifetime)
+                    });
                 }
                 Ok(errors) => self.log_errors(&errors),
                 Err(_) => tracing::warn!("renewing the lifetime of VIPs timed out, retrying"),

@@ -109,7 +109,8 @@ impl InstalledState {
             })
             .collect();
         let owned = |address: &&HostAddress| {
-            let is_routed = || Vip::new(address.ip).is_ok_and(|vip| is_routed(&address.interface, vip));
+            let is_routed =
+                || Vip::new(address.ip).is_ok_and(|vip| is_routed(&address.interface, vip));
             let wanted = owned.contains(&(&address.interface, address.ip)) || is_routed();
             address.is_host_prefix() && wanted
         };
@@ -259,7 +260,11 @@ impl LifetimeTracker {
         }
         urgent.sort_by_key(|(last, _)| *last);
         due.sort_by_key(|(last, _)| *last);
-        urgent.into_iter().chain(due.into_iter().take(max_renewals)).map(|(_, address)| address).collect()
+        urgent
+            .into_iter()
+            .chain(due.into_iter().take(max_renewals))
+            .map(|(_, address)| address)
+            .collect()
     }
 }
 
@@ -294,7 +299,8 @@ impl TakeoverTimer {
             if !pending.contains_key(interface) {
                 pending.insert(interface.clone(), PendingTakeovers::default());
             }
-            let Some(PendingTakeovers { known_epochs, lost_at }) = pending.get_mut(interface) else {
+            let Some(PendingTakeovers { known_epochs, lost_at }) = pending.get_mut(interface)
+            else {
                 continue;
             };
             known_epochs.retain(|id, _| owned.groups.contains_key(id));
@@ -321,8 +327,9 @@ impl TakeoverTimer {
     /// Records that a frame for `announced` was sent at `now`.
     pub(super) fn observe_first_frame(&self, announced: &AnnouncedVip, now: Time) {
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
-        let lost_at =
-            pending.get_mut(&announced.interface).and_then(|losses| losses.lost_at.remove(&announced.vip));
+        let lost_at = pending
+            .get_mut(&announced.interface)
+            .and_then(|losses| losses.lost_at.remove(&announced.vip));
         if let Some(at) = lost_at {
             self.first_frame.observe(Duration::as_secs_f64(&now.since(at)));
         }

@@ -171,7 +171,9 @@ impl CheckResult {
     /// Text output: one line per finding, then the totals.
     pub(super) fn text(&self) -> String {
         let file = &self.file;
-        let line = |finding: &Finding| format!("{file}: {}: {finding} [{}]\n", finding.rule.severity(), finding.rule);
+        let line = |finding: &Finding| {
+            format!("{file}: {}: {finding} [{}]\n", finding.rule.severity(), finding.rule)
+        };
         let lines: String = self.findings.iter().map(line).collect();
         let (errors, warnings) = (self.count(Severity::Error), self.count(Severity::Warning));
         let plural = |count: usize| if count == 1 { "" } else { "s" };
@@ -263,8 +265,9 @@ impl Object<'_> {
     /// Returns kind and name for messages, such as `ConfigMap default/kubevip`.
     fn describe(&self) -> String {
         let name = self.metadata("name").unwrap_or("without a name");
-        let name =
-            self.metadata("namespace").map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"));
+        let name = self
+            .metadata("namespace")
+            .map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"));
         match (self.text("kind"), self.text("apiVersion")) {
             ("", _) => format!("an object without a kind ({name})"),
             ("ConfigMap", version) if version != "v1" => {
@@ -282,9 +285,9 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
     let mut objects = Vec::new();
     for file in files {
         match serde_saphyr::from_multiple::<Value>(&file.text) {
-            Ok(documents) => {
-                documents.into_iter().for_each(|document| collect_objects(document, &file.name, &mut objects))
-            }
+            Ok(documents) => documents
+                .into_iter()
+                .for_each(|document| collect_objects(document, &file.name, &mut objects)),
             Err(error) => {
                 let why = error.without_snippet().render_with_formatter(&UserMessageFormatter);
                 let message = format!("{} is not valid YAML: {why}", file.name);

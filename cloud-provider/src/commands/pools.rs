@@ -136,12 +136,18 @@ fn holder_rows(held: &HeldAddress) -> Vec<[String; 4]> {
         let ports: Vec<_> = ports.filter(|_| shared).collect();
         row(format!("{}/{}", service.namespace, service.name), ports.join(","))
     });
-    services.chain(held.reservers.iter().map(|reserver| row(reserver.clone(), String::new()))).collect()
+    services
+        .chain(held.reservers.iter().map(|reserver| row(reserver.clone(), String::new())))
+        .collect()
 }
 
 fn waiting_table(waiting: &[WaitingService]) -> Option<String> {
     let row = |service: &WaitingService| {
-        [format!("{}/{}", service.namespace, service.name), service.reason.clone(), service.message.clone()]
+        [
+            format!("{}/{}", service.namespace, service.name),
+            service.reason.clone(),
+            service.message.clone(),
+        ]
     };
     let rows: Vec<_> = waiting.iter().map(row).collect();
     (!rows.is_empty()).then(|| format_table(["WAITING", "REASON", "MESSAGE"], &rows))

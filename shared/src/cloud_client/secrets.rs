@@ -50,7 +50,11 @@ impl Secrets {
         };
         match text.trim() {
             "" => Err(format!("{place} is empty")),
-            secret if secret.chars().all(|character| character.is_ascii_graphic() || character == ' ') => {
+            secret
+                if secret
+                    .chars()
+                    .all(|character| character.is_ascii_graphic() || character == ' ') =>
+            {
                 Ok(secret.to_owned())
             }
             _ => Err(format!("{place} has several lines, or a character that is not ASCII")),

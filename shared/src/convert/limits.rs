@@ -13,8 +13,9 @@ use types::limits::{
 /// has the same address and DHCP lease once it is corrected.
 pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
     let mut exceeded = None;
-    let mut passes =
-        |result: Result<(), String>| result.map_err(|message| exceeded.get_or_insert(message)).is_ok();
+    let mut passes = |result: Result<(), String>| {
+        result.map_err(|message| exceeded.get_or_insert(message)).is_ok()
+    };
     let annotations = object.metadata.annotations.get_or_insert_default();
     annotations.retain(|name, value| {
         let limit = max_annotation_len(name).unwrap_or(usize::MAX);
@@ -38,7 +39,9 @@ pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
         ports.truncate(MAX_PORTS.min(MAX_ADDRESS_PORTS / addresses));
     }
     let finalizers = &mut object.metadata.finalizers;
-    finalizers.take_if(|finalizers| !passes(check("the Service", finalizers.len(), "finalizers", MAX_FINALIZERS)));
+    finalizers.take_if(|finalizers| {
+        !passes(check("the Service", finalizers.len(), "finalizers", MAX_FINALIZERS))
+    });
     let status = object.status.as_mut().and_then(|status| status.load_balancer.as_mut());
     status.and_then(|balancer| balancer.ingress.as_mut()).into_iter().for_each(limit_status);
     exceeded
@@ -93,7 +96,11 @@ mod tests {
             (&|count| service(&addresses(count), 1, none()), 32, "33 addresses and names"),
             (&|count| service(&names(count), 1, none()), 8, "9 DNS names"),
             (&|length| service(&" ".repeat(length), 1, none()), 4_096, "4097 bytes"),
-            (&|count| service("", count as u16, none()), 2_048, "2049 ports, and the limit is 2048"),
+            (
+                &|count| service("", count as u16, none()),
+                2_048,
+                "2049 ports, and the limit is 2048",
+            ),
             (
                 &|count| service(&addresses(32), count as u16, none()),
                 128,
@@ -104,8 +111,16 @@ mod tests {
                 1_024,
                 "leaseName has 1025",
             ),
-            (&|length| service("", 1, annotated("bgp.kube-vip.io/med", length)), 1_024, "med has 1025"),
-            (&|count| service("", 1, json!({"finalizers": vec!["a/b"; count]})), 64, "65 finalizers"),
+            (
+                &|length| service("", 1, annotated("bgp.kube-vip.io/med", length)),
+                1_024,
+                "med has 1025",
+            ),
+            (
+                &|count| service("", 1, json!({"finalizers": vec!["a/b"; count]})),
+                64,
+                "65 finalizers",
+            ),
         ];
         for (with, limit, message) in cases {
             assert_eq!(with(limit).exceeded_limit, None, "{message}");

@@ -55,7 +55,9 @@ impl ApiServers {
     /// All addresses to try: `first`, then the others.
     fn with_first(&self, first: SocketAddr) -> Vec<SocketAddr> {
         let addresses = self.addresses_tx.borrow();
-        std::iter::once(first).chain(addresses.iter().copied().filter(|address| *address != first)).collect()
+        std::iter::once(first)
+            .chain(addresses.iter().copied().filter(|address| *address != first))
+            .collect()
     }
 }
 

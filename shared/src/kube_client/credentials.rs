@@ -505,7 +505,8 @@ fn referenced_files(kubeconfig: &Kubeconfig) -> impl Iterator<Item = PathBuf> {
     let clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
     let users = kubeconfig.auth_infos.iter().filter_map(|named| named.auth_info.as_ref());
     let authorities = clusters.filter_map(|cluster| cluster.certificate_authority.as_ref());
-    let client_files = users.flat_map(|user| user.client_certificate.iter().chain(&user.client_key));
+    let client_files =
+        users.flat_map(|user| user.client_certificate.iter().chain(&user.client_key));
     authorities.chain(client_files).map(PathBuf::from)
 }
 

@@ -180,7 +180,8 @@ fn load_certificates(path: &Path) -> Result<Vec<Vec<u8>>, HealthClientError> {
     let unusable =
         |why: String| HealthClientError::CaFile { path: path.display().to_string(), why };
     let read = CertificateDer::pem_file_iter(path).map_err(|error| unusable(error.to_string()))?;
-    let all: Result<Vec<_>, _> = read.map(|result| result.map(|certificate| certificate.to_vec())).collect();
+    let all: Result<Vec<_>, _> =
+        read.map(|result| result.map(|certificate| certificate.to_vec())).collect();
     let all = all.map_err(|error| unusable(error.to_string()))?;
     if all.is_empty() { Err(unusable("no certificates found".to_owned())) } else { Ok(all) }
 }

@@ -124,8 +124,9 @@ fn verb(method: &Method, uri: &Uri) -> &'static str {
 }
 
 fn is_watch(uri: &Uri) -> bool {
-    uri.query()
-        .is_some_and(|query| query.split('&').any(|parameter| parameter == "watch=true" || parameter == "watch=1"))
+    uri.query().is_some_and(|query| {
+        query.split('&').any(|parameter| parameter == "watch=true" || parameter == "watch=1")
+    })
 }
 
 /// Whether `path` names a single object: `/api/v1/nodes/n1`,

@@ -118,7 +118,9 @@ fn write(stream: Stream, text: String) {
 
 /// Waits a moment until all lines are written. Call it before the process ends.
 pub fn flush() {
-    drop(QUEUE.changed.wait_timeout_while(QUEUE.pending(), FLUSH_TIMEOUT, |pending| pending.len > 0));
+    drop(
+        QUEUE.changed.wait_timeout_while(QUEUE.pending(), FLUSH_TIMEOUT, |pending| pending.len > 0),
+    );
 }
 
 /// Registers the number of lost lines, without a prefix.

@@ -143,14 +143,29 @@ async fn forbidden_patch_is_remembered_and_status_is_put() {
 #[tokio::test(start_paused = true)]
 async fn patch_allowed_once_never_falls_back_to_put() {
     let (writer, mut server) = leader_writer();
-    let (answer, _) =
-        patch_with_responses(&writer, &mut server, ServicePart::Status, red_annotation(), [MockRequest::accept]).await;
+    let (answer, _) = patch_with_responses(
+        &writer,
+        &mut server,
+        ServicePart::Status,
+        red_annotation(),
+        [MockRequest::accept],
+    )
+    .await;
     assert_eq!(answer, WriteResult::Written);
     // An API server that has just started denies what the role grants.
-    let (answer, _) = patch_with_responses(&writer, &mut server, ServicePart::Status, red_annotation(), [respond_403]).await;
+    let (answer, _) = patch_with_responses(
+        &writer,
+        &mut server,
+        ServicePart::Status,
+        red_annotation(),
+        [respond_403],
+    )
+    .await;
     assert!(matches!(answer, WriteResult::Rejected(_)), "{answer:?}");
     let update = [respond_403, respond_with_stored, MockRequest::accept];
-    let (answer, _) = patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), update).await;
+    let (answer, _) =
+        patch_with_responses(&writer, &mut server, ServicePart::Object, red_annotation(), update)
+            .await;
     assert_eq!(answer, WriteResult::Written, "a role may allow patch on the status only");
 }
 
@@ -163,7 +178,8 @@ async fn service_with_changed_version_is_not_put() {
     let (answer, _) = patch_with_responses(
         &writer,
         &mut server,
-        ServicePart::Object, red_annotation(),
+        ServicePart::Object,
+        red_annotation(),
         [respond_403, newer],
     )
     .await;
@@ -177,7 +193,8 @@ async fn forbidden_patch_and_put_fail_with_reason() {
     let (answer, _) = patch_with_responses(
         &writer,
         &mut server,
-        ServicePart::Object, red_annotation(),
+        ServicePart::Object,
+        red_annotation(),
         responses,
     )
     .await;

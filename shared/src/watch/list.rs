@@ -146,7 +146,8 @@ mod tests {
             for size in 1..text.len() {
                 let mut splitter = ItemSplitter::default();
                 let chunks = text.as_bytes().chunks(size);
-                let found: Vec<_> = chunks.flat_map(|chunk| items_of(&mut splitter, chunk)).collect();
+                let found: Vec<_> =
+                    chunks.flat_map(|chunk| items_of(&mut splitter, chunk)).collect();
                 assert_eq!(json!(found), items);
                 let rest: Value = serde_json::from_slice(&splitter.rest).unwrap();
                 assert_eq!(rest, json!({"kind": "[{", "items": [], "metadata": {"continue": "x"}}));

@@ -39,8 +39,7 @@ async fn cable_pull_moves_vip_once_and_writes_resume() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn api_server_failure_moves_vip_once_without_failback()
--> Result<()> {
+async fn api_server_failure_moves_vip_once_without_failback() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let mut watch = control_planes.watch().await?;
     let mut pods = StaticPods(&control_planes);

@@ -81,7 +81,8 @@ async fn generated_static_pods_become_ready() -> Result<()> {
 /// Makes the Secret that a DaemonSet reads its key from, as docs/guides/layer2.md has it.
 async fn make_hello_key() -> Result<()> {
     let all = commands("docs/guides/layer2.md")?;
-    let command = all.iter().find(|command| command.text.contains("create secret")).context("no Secret")?;
+    let command =
+        all.iter().find(|command| command.text.contains("create secret")).context("no Secret")?;
     let mut bash = Command::new("bash");
     bash.args(["-euo", "pipefail", "-c", &command.text]);
     output(bash).await.map(drop)

@@ -162,7 +162,8 @@ async fn await_set(control_planes: &ControlPlanes, count: usize) -> Result<Vec<S
 fn node_of_ready(pod: &Pod) -> Option<String> {
     let owners = pod.metadata.owner_references.as_deref()?;
     let status = pod.status.as_ref()?.conditions.as_deref()?;
-    let ready = status.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let ready =
+        status.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
     let ours = owners.iter().any(|owner| owner.name == DAEMON_SET);
     (ours && ready).then(|| pod.spec.as_ref()?.node_name.clone())?
 }

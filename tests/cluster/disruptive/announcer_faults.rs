@@ -226,8 +226,7 @@ async fn leftovers_of_dead_process_are_removed_at_start() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn restart_leaves_addresses_to_kernel_and_takes_them_back()
--> Result<()> {
+async fn restart_leaves_addresses_to_kernel_and_takes_them_back() -> Result<()> {
     let cluster = Cluster::ready_but_for_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "leaving").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.158/32").await?;
@@ -271,7 +270,8 @@ async fn announcer_uses_one_watch_per_kind_and_one_lease() -> Result<()> {
         assert_eq!(watches, 1, "watches on {kind}");
     }
     // That of the control plane is read for its addresses, which no Service gets.
-    let is_reserved = |request: &ApiRequest| request.name == "plndr-cp-lock" && request.verb == "get";
+    let is_reserved =
+        |request: &ApiRequest| request.name == "plndr-cp-lock" && request.verb == "get";
     let of_leases = |request: &&ApiRequest| request.resource == "leases" && !is_reserved(request);
     let leases: BTreeSet<_> = requests
         .iter()

@@ -90,8 +90,7 @@ async fn address_returns_after_long_outage_and_is_not_reassigned() -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn api_server_restart_keeps_addresses_and_allocation_resumes()
--> Result<()> {
+async fn api_server_restart_keeps_addresses_and_allocation_resumes() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "api-restart").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.142/31").await?;

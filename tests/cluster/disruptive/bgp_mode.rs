@@ -38,7 +38,9 @@ impl Routed {
         let folder = program.parent().context("a program in no folder")?;
         let path = format!("{}:{}", folder.display(), std::env::var("PATH")?);
         let routed = Self;
-        for command in commands(page)?.iter().filter(|command| command.text.contains("kubectl apply")) {
+        for command in
+            commands(page)?.iter().filter(|command| command.text.contains("kubectl apply"))
+        {
             let mut bash = Command::new("bash");
             bash.args(["-euo", "pipefail", "-c", &command.text.replace(ROUTER.0, ROUTER.1)]);
             bash.env("PATH", &path).current_dir(root());
@@ -93,7 +95,8 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     spread.args(["-qw", "net.ipv4.fib_multipath_hash_policy=1"]);
     output(spread).await?;
     let router =
-        Router::start(Program::Frr, |program| cluster.bed.on("router", program), &neighbors()?).await?;
+        Router::start(Program::Frr, |program| cluster.bed.on("router", program), &neighbors()?)
+            .await?;
     let workspace = Workspace::empty(&cluster, "routed").await?;
     // kubeadm labels control planes as nodes that load balancers leave out, and the others can spare this one.
     workspace.start_backend_off("web", 4, NODES[0]).await?;
@@ -105,7 +108,8 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
     let nodes = workspace.nodes_of("web").await?;
     ensure!(nodes.len() > 1, "all endpoints are on {nodes:?}");
-    next_hops_in_kernel(|program| cluster.bed.on("router", program), address, nodes.len(), LATER).await?;
+    next_hops_in_kernel(|program| cluster.bed.on("router", program), address, nodes.len(), LATER)
+        .await?;
     // One pod answers for each connection; with enough of them, all do, which takes all nodes that have one.
     let pods = servers(&cluster, address, 60).await?;
     ensure!(pods.len() == 4, "{pods:?} on {nodes:?} have answered");

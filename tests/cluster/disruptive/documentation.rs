@@ -111,7 +111,8 @@ async fn command_reference_examples_work_in_pods() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let _pool = cluster.pool("cidr-asked", "198.18.0.179/32").await?;
     let asked = commands("docs/reference/cli.md")?;
-    let asked: Vec<_> = asked.iter().filter(|command| command.text.starts_with("kubectl ")).collect();
+    let asked: Vec<_> =
+        asked.iter().filter(|command| command.text.starts_with("kubectl ")).collect();
     ensure!(asked.len() == 4, "{asked:?}");
     for command in asked {
         let mut bash = Command::new("bash");

@@ -81,8 +81,7 @@ async fn one_node_announces_and_no_other_answers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cable_pull_moves_address_without_duplicate_on_return()
--> Result<()> {
+async fn cable_pull_moves_address_without_duplicate_on_return() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let owner = cluster.owner_on_a_worker().await?;
     let workspace = Workspace::empty(&cluster, "cable").await?;

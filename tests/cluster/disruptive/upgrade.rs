@@ -96,7 +96,10 @@ fn image_of(pod: &Pod) -> &str {
 
 fn is_ready(pod: &Pod) -> bool {
     let conditions = pod.status.as_ref().and_then(|status| status.conditions.as_ref());
-    conditions.into_iter().flatten().any(|condition| condition.type_ == "Ready" && condition.status == "True")
+    conditions
+        .into_iter()
+        .flatten()
+        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// No address was lost, and none had two owners, but for the moment in which one hands over to the other.
@@ -148,7 +151,8 @@ impl LeasedService {
         service.annotations_mut().remove(VIP_HOST);
         let record = service.annotations_mut().remove(DHCP_LEASE).context("no lease")?;
         let lease = LeaseRecord::parse(&record).context(record)?;
-        let addresses: Vec<_> = lease.addresses.values().map(|leased| leased.address.ip()).collect();
+        let addresses: Vec<_> =
+            lease.addresses.values().map(|leased| leased.address.ip()).collect();
         let rules = self.router.run("router", "nft", "list chain inet filter prerouting_miniupnpd");
         Ok(json!([
             allocation(&service),
@@ -185,8 +189,7 @@ async fn judge_since(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn announcer_upgrade_and_rollback_keep_addresses()
--> Result<()> {
+async fn announcer_upgrade_and_rollback_keep_addresses() -> Result<()> {
     let upgrade = Upgrade::prepare().await?;
     let cluster = &upgrade.cluster;
     let new = image_of(&cluster.announcer_pod("n1").await?).to_owned();
@@ -242,8 +245,7 @@ fn allocation(service: &Service) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn provider_upgrade_and_rollback_keep_addresses()
--> Result<()> {
+async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
     let upgrade = Upgrade::prepare().await?;
     let cluster = &upgrade.cluster;
     let workspace = Workspace::with_backend(cluster, "providers").await?;

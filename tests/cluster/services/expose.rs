@@ -23,7 +23,9 @@ async fn exposed_deployment_answers_in_both_families() -> Result<()> {
     let service = workspace.create(NewService::called("web").with(&dual)).await?;
     let families = |addresses: Vec<IpAddr>| (addresses.len() == 2).then_some(addresses);
     let addresses = service
-        .becomes("two addresses", SOON, |service| families(tests::cluster::service::reported(service)))
+        .becomes("two addresses", SOON, |service| {
+            families(tests::cluster::service::reported(service))
+        })
         .await?;
     assert_eq!(addresses, ["198.18.0.100".parse::<IpAddr>()?, "fd98:18::100".parse()?]);
     for address in addresses {
@@ -57,8 +59,7 @@ async fn written_fields_match_upstream_kube_vip() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn local_policy_vip_follows_its_endpoint() -> Result<()>
-{
+async fn local_policy_vip_follows_its_endpoint() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "local").await?;
     workspace.start_backend("web", 1).await?;
@@ -102,8 +103,7 @@ async fn static_address_outside_pools_comes_from_annotation_or_spec() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<()>
-{
+async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "no-endpoints").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.113/32").await?;
@@ -123,8 +123,7 @@ async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unspecified_address_is_kept_but_not_announced_or_reported() -> Result<()>
-{
+async fn unspecified_address_is_kept_but_not_announced_or_reported() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "unspecified").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.114/32").await?;

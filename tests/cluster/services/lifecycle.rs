@@ -40,15 +40,15 @@ async fn deleted_service_is_withdrawn_and_frees_its_address() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_ip_service_frees_address_and_gets_one_on_return()
--> Result<()> {
+async fn cluster_ip_service_frees_address_and_gets_one_on_return() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "type-change").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.133/32").await?;
     let service = workspace.expose("web").await?;
     let address = service.address().await?;
     service.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
-    let given_back = |service: &_| (allocated(service).is_empty() && reported(service).is_empty()).then_some(());
+    let given_back =
+        |service: &_| (allocated(service).is_empty() && reported(service).is_empty()).then_some(());
     service.becomes("neither annotation nor status", SOON, given_back).await?;
     await_withdrawal(&cluster, address).await?;
     let finalizers = service.now().await?.metadata.finalizers.unwrap_or_default();

@@ -23,8 +23,7 @@ async fn namespace_pool_precedes_global_pool() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pending_service_is_served_within_a_second_of_pool_edit()
--> Result<()> {
+async fn pending_service_is_served_within_a_second_of_pool_edit() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::with_backend(&cluster, "pool-edit").await?;
     let pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.120/32").await?;

@@ -79,7 +79,8 @@ fuzz_target!(|input: Input| {
         v6: v6.map(Into::into),
         link_local: link_local.map(Into::into),
     };
-    let updates = encode_updates(changes.iter().map(|(prefix, told)| (prefix, *told)), &negotiated, &local);
+    let updates =
+        encode_updates(changes.iter().map(|(prefix, told)| (prefix, *told)), &negotiated, &local);
     assert!(updates.messages.iter().all(|message| message.len() <= 4096));
     let untold: BTreeMap<IpNet, NotAdvertisedReason> = updates.not_advertised.into_iter().collect();
     let heard = heard(&updates.messages.concat(), &negotiated);
@@ -121,7 +122,9 @@ fn heard(mut stream: &[u8], negotiated: &Negotiated) -> BTreeMap<IpNet, bool> {
         let BgpMessage::Update(update) = message else { panic!("{message:?}") };
         assert_eq!(update.error, None);
         let announced = update.advertised.into_iter().map(|prefix| (prefix, true));
-        for (prefix, told) in announced.chain(update.withdrawn.into_iter().map(|prefix| (prefix, false))) {
+        for (prefix, told) in
+            announced.chain(update.withdrawn.into_iter().map(|prefix| (prefix, false)))
+        {
             assert_eq!(heard.insert(prefix, told), None, "{prefix} twice");
         }
     }

@@ -39,10 +39,8 @@ fuzz_target!(|octets: &[u8]| {
         }
         client.handle_input(now, Input::Replied(message.server, message.reply, None));
         assert!(client.next_timeout().is_some_and(|timeout| timeout > now));
-        assert!(
-            client
-                .lease()
-                .is_none_or(|lease| lease.renew_at <= lease.rebind_at && lease.rebind_at < lease.expires_at)
-        );
+        assert!(client.lease().is_none_or(
+            |lease| lease.renew_at <= lease.rebind_at && lease.rebind_at < lease.expires_at
+        ));
     }
 });

@@ -47,7 +47,8 @@ impl Ways {
         let addresses = NODES.iter().filter_map(|(_, address)| address.parse().ok());
         let peers = addresses.map(|address| neighbor(PeerName::Address(address), THEIRS, OURS));
         let peers: Vec<_> = peers.collect();
-        let router = Router::start(Program::Frr, |program| segment.on(ROUTER, program), &peers).await?;
+        let router =
+            Router::start(Program::Frr, |program| segment.on(ROUTER, program), &peers).await?;
         let mut ways = Self { segment, _router: router, vip, is_attached };
         for (node, _) in NODES {
             ways.start(node)?;

@@ -67,7 +67,8 @@ impl Terms {
 
     /// The name of the host that `program` runs on, and what the announcer calls it.
     fn host(&self, program: Program) -> (String, Value) {
-        let number = Program::ALL.iter().position(|other| *other == program).unwrap_or_default() + 2;
+        let number =
+            Program::ALL.iter().position(|other| *other == program).unwrap_or_default() + 2;
         match self.by {
             By::V4 => {
                 (format!("n{number}"), json!({"address": format!("198.18.0.{}", number + 10)}))

@@ -35,7 +35,8 @@ async fn moves_with(election: &str) -> Result<()> {
     let addresses = NODES.iter().filter_map(|(_, address)| address.parse().ok());
     let peers = addresses.map(|address| neighbor(PeerName::Address(address), THEIRS, OURS));
     let peers: Vec<_> = peers.collect();
-    let router = Router::start(Program::Bird, |program| segment.on("router", program), &peers).await?;
+    let router =
+        Router::start(Program::Bird, |program| segment.on("router", program), &peers).await?;
     let (own, peers) = (OURS.to_string(), format!("198.18.0.1:{THEIRS}"));
     let settings = [
         ("vip_arp", "false"),

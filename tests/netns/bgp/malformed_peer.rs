@@ -123,7 +123,8 @@ async fn malformed_peer_loses_only_its_own_session() -> Result<()> {
     segment.expose("web", &vips, &[NODE.to_owned()]).await?;
     let listener = listen(&segment, "n2", "0.0.0.0:179".parse()?)?;
     let terms = super::fixture::Terms::by(super::fixture::By::V4);
-    let router = Router::start(Program::Bird, |program| segment.on("n3", program), &[terms.theirs]).await?;
+    let router =
+        Router::start(Program::Bird, |program| segment.on("n3", program), &[terms.theirs]).await?;
     let peers = json!([{"address": BAD, "as": THEIRS.0}, {"address": GOOD, "as": THEIRS.0}]);
     let (own, peers) = (OURS.to_string(), peers.to_string());
     let settings = [

@@ -16,7 +16,9 @@ async fn annotated_peers_are_awaited_and_updated() -> Result<()> {
     let mut routers = Vec::new();
     for host in ["n2", "n3"] {
         let peer = neighbor(PeerName::Address(node), THEIRS, OURS);
-        routers.push(Router::start(Program::Bird, |program| segment.on(host, program), &[peer]).await?);
+        routers.push(
+            Router::start(Program::Bird, |program| segment.on(host, program), &[peer]).await?,
+        );
     }
     let [first, second] = &routers[..] else { anyhow::bail!("two routers were started") };
     let settings =

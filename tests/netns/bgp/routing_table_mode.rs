@@ -44,8 +44,10 @@ async fn announced_beside(
     families: &[Family],
 ) -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
-    let _daemon = Router::configured(daemon, |program| segment.on(NODE, program), &block(language)?).await?;
-    let router = Router::start(other, |program| segment.on("router", program), &router(families)).await?;
+    let _daemon =
+        Router::configured(daemon, |program| segment.on(NODE, program), &block(language)?).await?;
+    let router =
+        Router::start(other, |program| segment.on("router", program), &router(families)).await?;
     segment.start_announcer(NODE, &[("vip_arp", "false"), ("vip_routingtable", "true")])?;
     let vips: Vec<IpAddr> = VIPS.iter().filter_map(|vip| vip.parse().ok()).collect();
     let service = segment.expose("web", &vips, &[NODE.to_owned()]).await?;

@@ -45,7 +45,11 @@ impl Exchange {
     fn operation(&self) -> (String, String) {
         let path = self.call.path().into_iter().skip(2);
         let segments = path.map(|segment| {
-            if segment.starts_with("00000000-") { "/{id}".to_owned() } else { format!("/{segment}") }
+            if segment.starts_with("00000000-") {
+                "/{id}".to_owned()
+            } else {
+                format!("/{segment}")
+            }
         });
         (self.call.method.clone(), segments.collect())
     }
@@ -137,9 +141,9 @@ fn add_fields(place: &str, value: &Value, facts: &mut BTreeSet<String>) {
         .iter()
         .any(|suffix| place.ends_with(suffix));
     match value {
-        Value::Object(fields) => {
-            fields.iter().for_each(|(key, field)| add_fields(&format!("{place}.{key}"), field, facts))
-        }
+        Value::Object(fields) => fields
+            .iter()
+            .for_each(|(key, field)| add_fields(&format!("{place}.{key}"), field, facts)),
         Value::Array(items) => {
             items.iter().for_each(|item| add_fields(&format!("{place}[]"), item, facts))
         }
@@ -193,11 +197,15 @@ impl Document {
             text_at(schema, "/type")
         );
         ensure!(
-            schema.get("enum").and_then(Value::as_array).is_none_or(|allowed| allowed.contains(value)),
+            schema
+                .get("enum")
+                .and_then(Value::as_array)
+                .is_none_or(|allowed| allowed.contains(value)),
             "{value} is not allowed"
         );
         ensure!(
-            text_at(schema, "/format") != "uuid" || value.as_str().is_some_and(|text| text.len() == 36),
+            text_at(schema, "/format") != "uuid"
+                || value.as_str().is_some_and(|text| text.len() == 36),
             "{value} is no UUID"
         );
         for key in schema
@@ -224,7 +232,9 @@ impl Document {
     fn check(&self, exchange: &Exchange) -> Result<()> {
         let (method, path) = exchange.operation();
         let is_excepted = |fact: String| {
-            BEYOND_THE_DOCUMENT.iter().any(|exception| exception.0 == format!("{method} {path} {fact}"))
+            BEYOND_THE_DOCUMENT
+                .iter()
+                .any(|exception| exception.0 == format!("{method} {path} {fact}"))
         };
         let operation = self
             .0
@@ -274,7 +284,8 @@ impl Document {
 #[test]
 fn client_and_double_match_the_api_contract() -> Result<()> {
     let (exchanges, path) = (exchanges()?, root().join("tests/golden/metal-contract.txt"));
-    let line = |fact: String| match BEYOND_THE_DOCUMENT.iter().find(|exception| exception.0 == fact) {
+    let line = |fact: String| match BEYOND_THE_DOCUMENT.iter().find(|exception| exception.0 == fact)
+    {
         Some((_, reason)) => format!("{fact}   # not in the document: {reason}\n"),
         None => fact + "\n",
     };

@@ -35,9 +35,12 @@ async fn type_page(api: &Bare, page: &str, file: &str, text: &str) -> Result<()>
 /// Writes the Secrets that `pod` mounts below `root`, as a kubelet would.
 async fn mount_secrets(api: &Bare, pod: &PodSpec, root: &Path) -> Result<()> {
     let secrets = Api::<Secret>::namespaced(api.client.clone(), SYSTEM);
-    for mount in pod.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten()) {
+    for mount in
+        pod.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten())
+    {
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
-        let Some(name) = volume.and_then(|volume| volume.secret.as_ref()?.secret_name.as_ref()) else {
+        let Some(name) = volume.and_then(|volume| volume.secret.as_ref()?.secret_name.as_ref())
+        else {
             continue;
         };
         let directory = root.join(mount.mount_path.trim_start_matches('/'));
@@ -78,7 +81,8 @@ async fn cloud_api_guide_commands_work() -> Result<()> {
 async fn equinix_metal_guide_commands_work() -> Result<()> {
     let (api, page) = (Bare::start().await?, "docs/guides/equinix-metal.md");
     let text = fs::read_to_string(root().join(page))?;
-    let settings = text.lines().find(|line| line.starts_with("{\"apiKey\"")).context("no settings")?;
+    let settings =
+        text.lines().find(|line| line.starts_with("{\"apiKey\"")).context("no settings")?;
     type_page(&api, page, "cloud-sa.json", settings).await?;
     let printed = dry_run(&api).await?;
     ensure!(printed.contains("/etc/cloud-sa/cloud-sa.json"), "{printed}");
@@ -92,7 +96,9 @@ async fn equinix_metal_guide_commands_work() -> Result<()> {
     mount_secrets(&api, &pod, folder.path()).await?;
     let mut variables = pod.containers.iter().flat_map(|container| container.env.iter().flatten());
     let variable = variables.find(|variable| variable.name == "KUBEVIP_PROVIDER_CONFIG");
-    let file = variable.and_then(|variable| variable.value.as_ref()?.strip_prefix('/')).context("no file")?;
+    let file = variable
+        .and_then(|variable| variable.value.as_ref()?.strip_prefix('/'))
+        .context("no file")?;
     ensure!(fs::read_to_string(folder.join(file))? == settings);
     Ok(())
 }
@@ -100,7 +106,8 @@ async fn equinix_metal_guide_commands_work() -> Result<()> {
 #[tokio::test]
 async fn reference_example_is_valid() -> Result<()> {
     let text = fs::read_to_string(root().join("docs/reference/cloud-api-file.md"))?;
-    let example = text.split("```").find_map(|block| block.strip_prefix("yaml")).context("no example")?;
+    let example =
+        text.split("```").find_map(|block| block.strip_prefix("yaml")).context("no example")?;
     let folder = ScratchFolder::new()?;
     fs::write(folder.join("api.yaml"), example)?;
     fs::write(folder.join("token"), "s3cret")?;

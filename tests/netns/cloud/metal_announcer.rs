@@ -98,11 +98,9 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     );
     ensure!(metal.assigned(CONTROL_PLANE, "", SOON).await? == "n1");
     let warning = unknown.event("CloudAssignmentFailed", SOON).await?;
-    ensure!(
-        warning
-            .message
-            .is_some_and(|message| message.starts_with("cannot assign 192.0.2.77 to the node that owns it: "))
-    );
+    ensure!(warning.message.is_some_and(|message| {
+        message.starts_with("cannot assign 192.0.2.77 to the node that owns it: ")
+    }));
     unknown.delete().await?;
     for address in [SERVICE, CONTROL_PLANE] {
         ensure!(answer_through(segment, address, "n1").await?.contains("answered by n1"));
@@ -122,7 +120,9 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
         [SERVICE, CONTROL_PLANE].iter().all(|address| double.server_of(*address).is_none())
     };
     metal
-        .until("both to be unassigned", FAILOVER, |state| is_unassigned(&state.double).then_some(()))
+        .until("both to be unassigned", FAILOVER, |state| {
+            is_unassigned(&state.double).then_some(())
+        })
         .await?;
     segment.announcer("n2")?.kill().await?;
     segment.start_announcer("n3", &settings)?;
@@ -143,8 +143,7 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
 }
 
 #[tokio::test]
-async fn api_outage_and_node_without_device_move_nothing()
--> Result<()> {
+async fn api_outage_and_node_without_device_move_nothing() -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
     outage(&mut segment).await.with_context(|| segment.last_lines())
 }

@@ -60,8 +60,10 @@ impl Fixture {
     /// Waits for the address of `service`, and returns its reservation.
     async fn reservation_of(&self, service: &TestService, deadline: Duration) -> Result<Block> {
         let addresses = service.allocated(deadline).await?;
-        let found =
-            self.reservations().into_iter().find(|reservation| addresses == [IpAddr::from(reservation.address)]);
+        let found = self
+            .reservations()
+            .into_iter()
+            .find(|reservation| addresses == [IpAddr::from(reservation.address)]);
         found.with_context(|| format!("{addresses:?} is not reserved"))
     }
 
@@ -141,8 +143,7 @@ async fn reserve_and_release(fixture: &Fixture) -> Result<()> {
 }
 
 #[tokio::test]
-async fn reservations_survive_crash_and_unused_are_freed_on_request() -> Result<()>
-{
+async fn reservations_survive_crash_and_unused_are_freed_on_request() -> Result<()> {
     let fixture = Fixture::start().await?;
     let Fixture { api, metal, cluster_tag, .. } = &fixture;
     api.apply(&root().join("manifests/metal/rbac.yaml")).await?;

@@ -12,8 +12,7 @@ use tests::local::binary;
 use tests::segment::carrying;
 
 #[tokio::test]
-async fn address_stays_until_expiry_and_returns_after_server_reset() -> Result<()>
-{
+async fn address_stays_until_expiry_and_returns_after_server_reset() -> Result<()> {
     let segment = start(&[]).await?;
     let server = DhcpServer::kea(&segment).await?;
     // Not the first ones of the pools, which an empty table would give anyway.
@@ -34,7 +33,10 @@ async fn address_stays_until_expiry_and_returns_after_server_reset() -> Result<(
     assert!(status.contains("LEASED UNTIL") && status.contains("has not renewed"), "{status}");
     leased(&service, 0).await?;
     assert!(
-        lease.addresses.values().all(|leased| leased.expires_at <= UNIX_EPOCH.elapsed().unwrap().as_secs())
+        lease
+            .addresses
+            .values()
+            .all(|leased| leased.expires_at <= UNIX_EPOCH.elapsed().unwrap().as_secs())
     );
     succeeds(&segment, &owner, "! ip address | grep '[.:]111/'").await?;
     warns(&service, "AwaitsDHCP", "has expired").await?;
@@ -101,8 +103,7 @@ async fn used_addresses_are_declined_and_empty_pool_is_reported() -> Result<()> 
 }
 
 #[tokio::test]
-async fn lease_renews_without_endpoints_after_crash_or_link_removal()
--> Result<()> {
+async fn lease_renews_without_endpoints_after_crash_or_link_removal() -> Result<()> {
     let mut segment = start(&[]).await?;
     let _server = DhcpServer::kea(&segment).await?;
     let service = segment.create_service("web", IPV4, &json!({})).await?;

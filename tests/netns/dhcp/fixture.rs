@@ -77,12 +77,16 @@ pub(crate) async fn renewed(service: &TestService) -> Result<()> {
     let before = record(service).await?.addresses;
     let is_later = |record: &LeaseRecord| {
         before.iter().all(|(family, old)| {
-            record.addresses
+            record
+                .addresses
                 .get(family)
                 .is_some_and(|new| new.address == old.address && new.expires_at > old.expires_at)
         })
     };
-    service.becomes("a renewal", LATER, |service| record_of(service).filter(is_later)).await.map(drop)
+    service
+        .becomes("a renewal", LATER, |service| record_of(service).filter(is_later))
+        .await
+        .map(drop)
 }
 
 /// Waits until the client finds `address` at `mac` and gets a page from there; returns the node.

@@ -10,7 +10,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU8;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
-use tests::netns::{Capture, Namespace, WAIT_TIMEOUT, Segment};
+use tests::netns::{Capture, Namespace, Segment, WAIT_TIMEOUT};
 use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;

@@ -23,7 +23,8 @@ fn elements(node: &Namespace, set: &str) -> Vec<(String, u64)> {
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let sets = listed["nftables"].as_array().unwrap().iter();
     let elements = sets.filter_map(|set| set["set"]["elem"].as_array()).flatten();
-    let pair = |element: &Value| Some((element["val"].as_str()?.to_owned(), element["timeout"].as_u64()?));
+    let pair =
+        |element: &Value| Some((element["val"].as_str()?.to_owned(), element["timeout"].as_u64()?));
     elements.map(|element| pair(&element["elem"]).expect("each has a time")).collect()
 }
 

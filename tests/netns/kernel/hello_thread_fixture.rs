@@ -2,12 +2,18 @@
 
 use announcer::context::InterfaceEvent;
 use announcer::election::metrics::HelloMetrics;
-use announcer::election::{self, ElectionReports, ElectionRequest, HelloOptions, HelloThreadConfig, HelloThreadInputs, HelloThreadOutputs};
+use announcer::election::{
+    self, ElectionReports, ElectionRequest, HelloOptions, HelloThreadConfig, HelloThreadInputs,
+    HelloThreadOutputs,
+};
 use announcer::heartbeat::Heartbeat;
 use announcer_core::election::frame::HelloKey;
-use announcer_core::model::hello::{GroupId, GroupName, Sender, BootId};
+use announcer_core::model::hello::{BootId, GroupId, GroupName, Sender};
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::model::interface_input::{DesiredState, InstalledByInterface, InstalledGroups, InstalledVips, InterfaceInput, InterfaceInputs, InterfaceState};
+use announcer_core::model::interface_input::{
+    DesiredState, InstalledByInterface, InstalledGroups, InstalledVips, InterfaceInput,
+    InterfaceInputs, InterfaceState,
+};
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::{EligibleNodes, OwnershipByInterface, VipGroup, VipGroups};
 use prometheus_client::registry::Registry;
@@ -175,7 +181,9 @@ impl HelloNode {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         };
-        timeout(WAIT_TIMEOUT, known).await.unwrap_or_else(|_| panic!("{what}: not in {WAIT_TIMEOUT:?}"));
+        timeout(WAIT_TIMEOUT, known)
+            .await
+            .unwrap_or_else(|_| panic!("{what}: not in {WAIT_TIMEOUT:?}"));
     }
 
     /// Ends the thread, as if the process had been killed: nothing is said, and its kernel goes on.

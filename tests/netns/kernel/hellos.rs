@@ -1,7 +1,7 @@
 //! Hellos between two kernels: who hears whom, what tcpdump thinks of them, and what is not believed.
 
 use crate::kernel::arp_replies::{NODE_MAC, PEER_MAC, socket};
-use crate::kernel::hello_thread_fixture::{PORT, HelloNode, eth0, facts};
+use crate::kernel::hello_thread_fixture::{HelloNode, PORT, eth0, facts};
 use announcer::election::ElectionReports;
 use announcer_core::election::frame::headers::{HelloFrame, MULTICAST_MAC};
 use announcer_core::election::frame::{self, HelloKey};
@@ -78,8 +78,10 @@ fn frame(sequence: u64, key: Option<&str>) -> Vec<u8> {
 #[tokio::test]
 async fn two_nodes_hear_each_other_and_elect_one_owner() {
     let segment = segment();
-    let (mut node, mut peer) =
-        (HelloNode::start(&segment.node, "node", None), HelloNode::start(&segment.peer, "peer", None));
+    let (mut node, mut peer) = (
+        HelloNode::start(&segment.node, "node", None),
+        HelloNode::start(&segment.peer, "peer", None),
+    );
     node.learn(Some(facts(&segment.node, NODE_MAC, &["192.0.2.7"])));
     peer.learn(Some(facts(&segment.peer, PEER_MAC, &["192.0.2.7"])));
     node.until("the node hears the peer", |reports| hears(reports, "peer")).await;

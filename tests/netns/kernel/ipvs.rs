@@ -26,8 +26,7 @@ fn set_up_ipvs(node: &Namespace) {
 
 #[test]
 fn strict_arp_lets_only_owner_answer_and_serve_through_ipvs() {
-    if passes_in_vm("ipvs::strict_arp_lets_only_owner_answer_and_serve_through_ipvs")
-    {
+    if passes_in_vm("ipvs::strict_arp_lets_only_owner_answer_and_serve_through_ipvs") {
         return;
     }
     let [ipv4, _] = VIPS;

@@ -11,7 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, U
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{Namespace, WAIT_TIMEOUT, Segment};
+use tests::netns::{Namespace, Segment, WAIT_TIMEOUT};
 use types::kubernetes::{Protocol, ServicePort};
 
 const VIPS: [IpAddr; 2] = [

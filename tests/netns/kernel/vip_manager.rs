@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{WAIT_TIMEOUT, Segment, eventually};
+use tests::netns::{Segment, WAIT_TIMEOUT, eventually};
 use tokio::sync::{oneshot, watch};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{Protocol, ServicePort};
@@ -94,7 +94,15 @@ impl Fixture {
             .start(move || async move { manager::start(settings, metrics, inputs, outputs) })
             .finish();
         let ended_rx = started.unwrap();
-        Self { ownership_tx, routed_vips_tx, port_rules_tx, shutdown_tx, installed_rx, ended_rx, segment }
+        Self {
+            ownership_tx,
+            routed_vips_tx,
+            port_rules_tx,
+            shutdown_tx,
+            installed_rx,
+            ended_rx,
+            segment,
+        }
     }
 
     fn own(&self, vips: &[&str]) {
@@ -128,7 +136,8 @@ impl Fixture {
         let vips: BTreeSet<Vip> = vips.iter().map(|text| vip(text)).collect();
         eventually("addresses are placed", || {
             let placed = self.installed_rx.borrow_and_update();
-            (placed.values().flat_map(|group| &group.vips).copied().collect::<BTreeSet<_>>() == vips)
+            (placed.values().flat_map(|group| &group.vips).copied().collect::<BTreeSet<_>>()
+                == vips)
                 .then_some(())
         });
     }
@@ -208,7 +217,9 @@ fn only_owned_vips_are_port_filtered() {
 
     fixture.own(&["fd00::7"]);
     fixture.until_installed(&["fd00::7"]);
-    eventually("the last guarded address is gone", || fixture.port_filters().is_empty().then_some(()));
+    eventually("the last guarded address is gone", || {
+        fixture.port_filters().is_empty().then_some(())
+    });
 }
 
 #[test]

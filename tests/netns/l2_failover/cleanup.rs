@@ -88,8 +88,7 @@ async fn host_is_clean_after_stop_and_after_crash_with_restart() -> Result<()> {
 }
 
 #[tokio::test]
-async fn two_instances_and_foreign_address_do_not_interfere() -> Result<()>
-{
+async fn two_instances_and_foreign_address_do_not_interfere() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     segment.set_cordoned(NODE, true).await?;
     let (ours, edges, foreign) = (ipv4(100), ipv4(101), ipv4(150));

@@ -139,7 +139,10 @@ async fn doctor_finds_each_fault_and_nothing_on_a_healthy_node() -> Result<()> {
     ] {
         let ended = asked(&segment, "n1", &json, &settings).await?;
         let failures = findings(&ended, "fails")?;
-        ensure!(failures.iter().any(|failure| failure.starts_with(found)), "{settings:?}: {failures:#?}");
+        ensure!(
+            failures.iter().any(|failure| failure.starts_with(found)),
+            "{settings:?}: {failures:#?}"
+        );
     }
     let ended = asked(&segment, "n1", &["doctor", "--nope"], &[("vip_arp", "maybe")]).await?;
     ensure!(ended.status.code() == Some(2) && ended.stderr.contains("--nope"), "{ended:?}");
@@ -180,7 +183,8 @@ async fn simulated_drain_names_the_next_owner() -> Result<()> {
     let taker = watch.next_owner(&owner, LATER).await?;
     ensure!(taker == next, "{taker} has it, and {next} was foreseen");
     // The only node left that is not cordoned is next, or nobody before the owner stops.
-    let third = nodes.iter().find(|node| **node != owner && **node != taker).context("no third node")?;
+    let third =
+        nodes.iter().find(|node| **node != owner && **node != taker).context("no third node")?;
     segment.set_cordoned(third, true).await?;
     let (next, when) = wait::answer("all others cordoned", SOON, || async {
         let foreseen = foreseen(&segment, third, &taker).await?;

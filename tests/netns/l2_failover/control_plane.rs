@@ -21,8 +21,7 @@ const HYBRID: Settings =
 const REST: Duration = Duration::from_secs(3);
 
 #[tokio::test]
-async fn nodes_elect_and_fail_over_without_api_server() -> Result<()>
-{
+async fn nodes_elect_and_fail_over_without_api_server() -> Result<()> {
     start_and_cut(&SETTINGS).await
 }
 

@@ -73,8 +73,7 @@ async fn killed_owner_is_replaced_by_one_node() -> Result<()> {
 }
 
 #[tokio::test]
-async fn quickly_restarted_owner_loses_connections_only_if_vip_moves()
--> Result<()> {
+async fn quickly_restarted_owner_loses_connections_only_if_vip_moves() -> Result<()> {
     let (mut segment, mut watch) = stage().await?;
     watch.visit(80, ECHO).await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };

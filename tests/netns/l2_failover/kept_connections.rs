@@ -89,8 +89,7 @@ fn times_turned_off(segment: &mut BareSegment, node: &str) -> Result<usize> {
 }
 
 #[tokio::test]
-async fn connections_survive_moves_and_restarts_and_tables_are_removed() -> Result<()>
-{
+async fn connections_survive_moves_and_restarts_and_tables_are_removed() -> Result<()> {
     let mut segment = start().await?;
     segment.add_beyond("far").await?;
     let mut distant =

@@ -21,8 +21,9 @@ const DEFAULT_COUNT: usize = 12;
 
 /// Returns a Service with these many addresses and ports, and with annotations and finalizers at their limits.
 fn large(number: usize, addresses: usize, ports: usize) -> NewService {
-    let list: Vec<_> =
-        (0..addresses).map(|index| format!("198.19.{}.{}", number + index / 250, index % 250 + 1)).collect();
+    let list: Vec<_> = (0..addresses)
+        .map(|index| format!("198.19.{}.{}", number + index / 250, index % 250 + 1))
+        .collect();
     let ports: Vec<_> =
         (1..=ports).map(|port| json!({"name": format!("p{port}"), "port": port})).collect();
     let names = [
@@ -63,7 +64,8 @@ fn peak_mib(process: &Running) -> Result<u64> {
 
 #[tokio::test]
 async fn services_at_all_limits_fit_manifest_memory_limit() -> Result<()> {
-    let count = std::env::var("SERVICES_AT_LIMITS").map_or(Ok(DEFAULT_COUNT), |text| text.parse())?;
+    let count =
+        std::env::var("SERVICES_AT_LIMITS").map_or(Ok(DEFAULT_COUNT), |text| text.parse())?;
     let mut segment = BareSegment::make(1).await?;
     let nodes = segment.nodes().to_vec();
     let node = nodes.first().context("no node")?;

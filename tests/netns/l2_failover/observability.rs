@@ -105,7 +105,8 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
         let claim = status.claims.first().context("no claim")?;
         ensure!(claim.cause.as_deref() == Some("silence"), "{} says {claim:?}", status.node);
         ensure!(claim.why.as_deref() == Some(&format!("no hello from {owner}")), "{claim:?}");
-        let silent = status.members.iter().filter(|member| member.silent).map(|member| member.node.as_str());
+        let silent =
+            status.members.iter().filter(|member| member.silent).map(|member| member.node.as_str());
         ensure!(silent.eq([owner]), "{} says {:?}", status.node, status.members);
     }
     wait::answer("the node without a cable knowing it", SOON, || async {

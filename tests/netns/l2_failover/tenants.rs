@@ -45,8 +45,7 @@ async fn assert_refused(service: &TestService, reason: &str, part: &str) -> Resu
 }
 
 #[tokio::test]
-async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses()
--> Result<()> {
+async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
     let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
     segment.api.make_namespace(TENANT).await?;
@@ -80,7 +79,8 @@ async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses()
         .address()
         .await?;
     grouped.address().await?;
-    let cluster_ip = web.made.spec.clone().and_then(|spec| spec.cluster_ip).context("no cluster IP")?;
+    let cluster_ip =
+        web.made.spec.clone().and_then(|spec| spec.cluster_ip).context("no cluster IP")?;
     let reserved = [
         ("node", "198.18.0.12".to_owned(), "address of a node"),
         ("api-server", segment.api.stack.advertised().to_owned(), "API server"),
@@ -110,7 +110,8 @@ async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses()
     segment.start_announcer(nodes.iter().find(|node| **node != first).context("one node")?, &[])?;
     segment.set_cordoned(&first, true).await?;
     owner(&segment, vip, &first).await?;
-    let conditions = guest.now().await?.status.and_then(|status| status.conditions).unwrap_or_default();
+    let conditions =
+        guest.now().await?.status.and_then(|status| status.conditions).unwrap_or_default();
     assert_eq!(
         conditions.iter().map(|condition| condition.type_.as_str()).collect::<Vec<_>>(),
         ["kube-vip.io/SharedAddress"]

@@ -91,7 +91,8 @@ async fn recreated_kubernetes_service_moves_no_address() -> Result<()> {
     })
     .await?;
     // A process that starts now has never seen the Service that the others knew.
-    let others: BTreeSet<_> = segment.nodes().iter().filter(|node| !owner.contains(*node)).collect();
+    let others: BTreeSet<_> =
+        segment.nodes().iter().filter(|node| !owner.contains(*node)).collect();
     let other = others.first().context("another node")?.to_string();
     segment.announcer(&other)?.signal("TERM").await?;
     segment.announcer(&other)?.ended(LATER).await?;

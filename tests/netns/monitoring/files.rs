@@ -95,7 +95,8 @@ fn pod_monitor_selects_the_pods_of_the_manifests() -> Result<()> {
     for (file, kind) in [("announcer.yaml", "DaemonSet"), ("cloud-provider.yaml", "StatefulSet")] {
         let text = std::fs::read_to_string(root().join("manifests").join(file))?;
         let objects: Vec<Value> = serde_saphyr::from_multiple(&text)?;
-        let workload = objects.iter().find(|object| object["kind"] == kind).context("no workload")?;
+        let workload =
+            objects.iter().find(|object| object["kind"] == kind).context("no workload")?;
         assert_eq!(workload["metadata"]["namespace"], monitor["metadata"]["namespace"]);
         let template = &workload["spec"]["template"];
         for (name, value) in labels {

@@ -54,7 +54,8 @@ impl Monitored {
             Ok(neighbor(PeerName::Address(node.parse()?), THEIRS, OURS))
         };
         let peers = [peer("198.18.0.11")?, peer("198.18.0.12")?];
-        let router = Router::start(Program::Frr, |program| segment.on("n3", program), &peers).await?;
+        let router =
+            Router::start(Program::Frr, |program| segment.on("n3", program), &peers).await?;
         let (own, peer) = (OURS.to_string(), format!("198.18.0.13:{THEIRS}"));
         let bgp = [("bgp_enable", "true"), ("bgp_as", own.as_str()), ("bgp_peers", peer.as_str())];
         for node in ["n1", "n2"] {

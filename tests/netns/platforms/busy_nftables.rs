@@ -17,8 +17,7 @@ async fn lifetime(peers: &Peers, node: &str) -> Result<u64> {
 }
 
 #[tokio::test]
-async fn vip_has_short_lifetime_until_fenced()
--> Result<()> {
+async fn vip_has_short_lifetime_until_fenced() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let stall = folder.join("stall");
     let (mut peers, watch) = peers_without(&stall.to_string_lossy()).await?;
@@ -28,14 +27,18 @@ async fn vip_has_short_lifetime_until_fenced()
     peers.kill(&first).await?;
     watch.another(&first, &mark, SOON).await?;
     let second = watch.steady(Duration::from_secs(1)).await?;
-    peers.status(&second, "no fence", |status| status.links.iter().all(|link| link.unfenced)).await?;
+    peers
+        .status(&second, "no fence", |status| status.links.iter().all(|link| link.unfenced))
+        .await?;
     let mark = watch.mark();
     // Twice its lifetime.
     assert_eq!(watch.steady(Duration::from_secs(6)).await?, second);
     ensure!(lifetime(&peers, &second).await? <= 3);
 
     std::fs::remove_file(&stall)?;
-    peers.status(&second, "the fence", |status| status.links.iter().all(|link| !link.unfenced)).await?;
+    peers
+        .status(&second, "the fence", |status| status.links.iter().all(|link| !link.unfenced))
+        .await?;
     wait::answer("a long lifetime", SOON, || async {
         (lifetime(&peers, &second).await? > 30).then_some(()).context("it is short")
     })

@@ -39,7 +39,10 @@ async fn ufw_needs_only_the_configured_port_open() -> Result<()> {
     single
         .peers
         .status("n1", "the VIPs", |status| {
-            status.claims.iter().any(|claim| claim.addresses.iter().filter(|address| address.here).count() == 2)
+            status
+                .claims
+                .iter()
+                .any(|claim| claim.addresses.iter().filter(|address| address.here).count() == 2)
         })
         .await?;
     let inner = single.up(&[true, true]).await?.listeners;
@@ -71,8 +74,7 @@ async fn ufw_needs_only_the_configured_port_open() -> Result<()> {
 }
 
 #[tokio::test]
-async fn owner_reports_firewall_block_until_port_is_open()
--> Result<()> {
+async fn owner_reports_firewall_block_until_port_is_open() -> Result<()> {
     for (backends, local_port) in [(BOTH, 81), (WITH_LOCAL, 80)] {
         let mut single = Single::backends().await?;
         let _local = serve(&single.peers.lan, "n1", local_port, "local").await?;
@@ -85,8 +87,9 @@ async fn owner_reports_firewall_block_until_port_is_open()
             &format!("for i in $(seq 100); do curl -s --noproxy '*' --max-time 0.2 {VIP}; done"),
         ]);
         let client = tests::process::Running::start(client)?;
-        let is_blocked =
-            |balancer: &LoadBalancerStatus| balancer.problems.iter().any(|problem| problem.contains("ufw allow 80/tcp"));
+        let is_blocked = |balancer: &LoadBalancerStatus| {
+            balancer.problems.iter().any(|problem| problem.contains("ufw allow 80/tcp"))
+        };
         single.balancer("the firewall as a problem", is_blocked).await?;
         single.peers.logs("n1", &["the firewall of this host"]).await?;
         let doctor = single.peers.doctor("n1").await?;
@@ -127,7 +130,10 @@ async fn doctor_names_blocked_raft_ports() -> Result<()> {
     }
     peers
         .status("n1", "a leader", |status| {
-            status.raft.as_ref().is_some_and(|raft| raft.leader.is_some() && raft.problems.is_empty())
+            status
+                .raft
+                .as_ref()
+                .is_some_and(|raft| raft.leader.is_some() && raft.problems.is_empty())
         })
         .await?;
     let found = peers.doctor("n1").await?.stdout;

@@ -46,7 +46,9 @@ async fn a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(
 ) -> Result<()> {
     let (mut peers, mut watch) = peers_without(kernel).await?;
     let first = watch.owner().await?;
-    peers.status(&first, "a fence", |status| status.links.iter().all(|link| !link.unfenced)).await?;
+    peers
+        .status(&first, "a fence", |status| status.links.iter().all(|link| !link.unfenced))
+        .await?;
     let mark = watch.mark();
     peers.kill(&first).await?;
     watch.another(&first, &mark, SOON).await?;

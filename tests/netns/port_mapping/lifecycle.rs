@@ -145,8 +145,7 @@ async fn external_client_reaches_service_by_upnp() -> Result<()> {
 }
 
 #[tokio::test]
-async fn mapping_survives_expiry_and_router_restart_until_disabled()
--> Result<()> {
+async fn mapping_survives_expiry_and_router_restart_until_disabled() -> Result<()> {
     let mut home = Home::make(1).await?;
     let result = async {
         let (record, (mapped, _)) = ("198.18.0.100:80/TCP UPnP 80", log_texts(Method::Upnp));

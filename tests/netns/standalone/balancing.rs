@@ -13,8 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 #[tokio::test]
-async fn least_connections_and_weighted_round_robin_pick_backends() -> Result<()>
-{
+async fn least_connections_and_weighted_round_robin_pick_backends() -> Result<()> {
     let mut single = Single::start(BOTH).await?;
     let mut sessions = single.open(10).await?;
     assert_eq!(shares(&sessions), [5, 5]);
@@ -40,11 +39,11 @@ fn pipes(pid: u32) -> Result<usize> {
 }
 
 #[tokio::test]
-async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()>
-{
+async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()> {
     let mut single = Single::backends().await?;
-    let sent: Vec<u8> =
-        (0..8_000_000_u32).flat_map(|index| index.wrapping_mul(2_654_435_761).to_be_bytes()).collect();
+    let sent: Vec<u8> = (0..8_000_000_u32)
+        .flat_map(|index| index.wrapping_mul(2_654_435_761).to_be_bytes())
+        .collect();
     for splice in [true, false] {
         single.start_balancer(&format!("splice: {splice}, {BOTH}")).await?;
         let pid = single.peers.process("n1")?.pid()?;
@@ -94,8 +93,7 @@ async fn backend_dropping_packets_is_skipped() -> Result<()> {
 }
 
 #[tokio::test]
-async fn all_checks_detect_hung_backend_and_no_backend_refuses_fast() -> Result<()>
-{
+async fn all_checks_detect_hung_backend_and_no_backend_refuses_fast() -> Result<()> {
     let mut single = Single::backends().await?;
     for kind in ["tcp", "tls", "http", "https"] {
         single.start_balancer(&format!("healthCheck: {{type: {kind}}}, {BOTH}")).await?;
@@ -123,7 +121,12 @@ async fn error_status_is_unhealthy_unless_any_status_is_accepted() -> Result<()>
     let check = "healthCheck: {type: https, path: /status/503";
     let mut single = Single::start(&format!("{check}}}, {BOTH}")).await?;
     let status = single.up(&[false, false]).await?;
-    ensure!(status.backends.iter().all(|backend| backend.why.as_ref().is_some_and(|reason| reason.contains("503"))));
+    ensure!(
+        status
+            .backends
+            .iter()
+            .all(|backend| backend.why.as_ref().is_some_and(|reason| reason.contains("503")))
+    );
     single.start_balancer(&format!("{check}, expectStatus: any}}, {BOTH}")).await?;
     single.up(&[true, true]).await.map(drop)
 }

@@ -73,7 +73,12 @@ impl Single {
         let state = |is_up: &bool| if *is_up { BackendState::Up } else { BackendState::Down };
         let are_so = |balancer: &LoadBalancerStatus| {
             let accepts = balancer.accepting == expected.contains(&true);
-            accepts && balancer.backends.iter().map(|backend| backend.state).eq(expected.iter().map(state))
+            accepts
+                && balancer
+                    .backends
+                    .iter()
+                    .map(|backend| backend.state)
+                    .eq(expected.iter().map(state))
         };
         self.balancer(&format!("backends up: {expected:?}"), are_so).await
     }

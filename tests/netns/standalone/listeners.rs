@@ -22,13 +22,15 @@ async fn bind_to_vip_leaves_the_other_addresses_alone() -> Result<()> {
 }
 
 #[tokio::test]
-async fn local_backend_port_stays_free_and_vip_is_redirected()
--> Result<()> {
+async fn local_backend_port_stays_free_and_vip_is_redirected() -> Result<()> {
     let backends =
         "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";
     let mut single = Single::start(backends).await?;
     let status = single.up(&[false, true]).await?;
-    ensure!(status.redirected && status.listeners.iter().all(|listener| listener.port() != 80), "{status:?}");
+    ensure!(
+        status.redirected && status.listeners.iter().all(|listener| listener.port() != 80),
+        "{status:?}"
+    );
     let lan = &single.peers.lan;
     let _local = serve(lan, "n1", 80, "local").await?;
     single.up(&[true, true]).await?;
@@ -99,8 +101,9 @@ async fn redirected_udp_flow_survives_restart() -> Result<()> {
     let socket = on_host(&single.peers.lan, "client", || Ok(UdpSocket::bind("0.0.0.0:0")?))?;
     for _ in 0..2 {
         single.start_balancer(keys).await?;
-        let has_flow =
-            |balancer: &LoadBalancerStatus| socket.send_to(b"?", FRONT).is_ok() && balancer.connections == 1;
+        let has_flow = |balancer: &LoadBalancerStatus| {
+            socket.send_to(b"?", FRONT).is_ok() && balancer.connections == 1
+        };
         single.balancer("the flow", has_flow).await?;
     }
     Ok(())

@@ -75,8 +75,9 @@ async fn peers_resolve_over_ipv6_and_peer_without_key_is_refused() -> Result<()>
     peers.recorded(&["n1", "n2"], &owner).await?;
     peers.start("n3", &file(&peers, "n3"))?;
     peers.logs("n3", &["problem with a raft peer", "helloKeyFile"]).await?;
-    let is_outside =
-        |status: &Status| status.raft.as_ref().is_some_and(|raft| raft.leader.is_none() && !raft.encrypted);
+    let is_outside = |status: &Status| {
+        status.raft.as_ref().is_some_and(|raft| raft.leader.is_none() && !raft.encrypted)
+    };
     peers.status("n3", "no leader", is_outside).await?;
     let watch = Watch::start(&peers.lan, &[vip]).await?;
     ensure!(watch.steady(REST).await? == owner);
@@ -89,8 +90,7 @@ async fn peers_resolve_over_ipv6_and_peer_without_key_is_refused() -> Result<()>
 
 /// keepalived stands for kube-vip 0.x here: both answer for the VIP, and send no hellos.
 #[tokio::test]
-async fn foreign_vip_holder_is_named_and_replaced_when_it_stops() -> Result<()>
-{
+async fn foreign_vip_holder_is_named_and_replaced_when_it_stops() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     let mut other = Keepalived::start(&peers.lan, &["n3"], [VIP, "fd98:18::100".parse()?], "0.1")?;
     let watch = Watch::start(&peers.lan, &[VIP]).await?;

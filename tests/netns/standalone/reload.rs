@@ -34,7 +34,9 @@ async fn reload_of_backends_and_ports_loses_no_connection() -> Result<()> {
     // This replaces the socket, so it comes after the load: attempts are refused between the two.
     single.peers.write("n1", &file(&format!("bindToVip: true, {BOTH}")))?;
     single
-        .balancer("a socket on the VIP", |balancer| balancer.listeners == [crate::standalone::fixture::FRONT])
+        .balancer("a socket on the VIP", |balancer| {
+            balancer.listeners == [crate::standalone::fixture::FRONT]
+        })
         .await?;
     sessions.extend(single.open(1).await?);
     for session in &mut sessions {
@@ -54,7 +56,9 @@ async fn invalid_file_is_reported_and_changes_nothing() -> Result<()> {
     assert_eq!(single.metric("kube_vip_config_file_faulty").await?, 1.0);
     single
         .peers
-        .status("n1", "a note", |status| status.notes.iter().any(|note| note.contains("has faults")))
+        .status("n1", "a note", |status| {
+            status.notes.iter().any(|note| note.contains("has faults"))
+        })
         .await?;
     single.peers.write("n1", &file(ONLY_A).replace("eth0", "eth9"))?;
     single.peers.logs("n1", &["nothing was changed", "no interface", "eth9"]).await?;

@@ -1,7 +1,7 @@
 //! Processes that start, stand still, end and leave; and the Lease that they stand for.
 
 use super::term::Term;
-use super::{Run, SimEvent, FAULT_PERIOD, Violation};
+use super::{FAULT_PERIOD, Run, SimEvent, Violation};
 use crate::candidate::Wire;
 use std::time::Duration;
 use types::leader_election::LeaseInput;

@@ -2,7 +2,7 @@
 
 use super::expected::{collide, has_its_own, is_held, is_marked, is_served, named, shown};
 use super::user_actions::blank;
-use super::{Run, FAULT_PERIOD, Violation};
+use super::{FAULT_PERIOD, Run, Violation};
 use ipam::reconcile::Plan;
 use ipam::refusal::RefusalReason;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,8 @@ impl Run {
     /// The plan of who leads.
     fn plan_of_leader(&mut self) -> Result<Plan, Violation> {
         let now = self.now;
-        let mut leading = self.providers.iter_mut().filter(|provider| provider.candidate.leads(now));
+        let mut leading =
+            self.providers.iter_mut().filter(|provider| provider.candidate.leads(now));
         let plan = leading.find_map(|provider| Some(provider.term.as_mut()?.world.plan().clone()));
         plan.ok_or_else(|| self.violation("nobody leads in peace".to_owned()))
     }

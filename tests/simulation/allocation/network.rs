@@ -1,6 +1,6 @@
 //! How long things take on their way, and which of them never arrive.
 
-use super::{Run, FAULT_PERIOD};
+use super::{FAULT_PERIOD, Run};
 use std::time::Duration;
 
 impl Run {

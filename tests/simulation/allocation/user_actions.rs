@@ -83,8 +83,7 @@ impl Run {
     fn create(&mut self, key: ServiceKey) {
         let (families, family_policy) = self.families();
         let class = self.rng.one_in(16).then(|| "elsewhere".to_owned());
-        let kind =
-            if self.rng.one_in(8) { ServiceType::Other } else { ServiceType::LoadBalancer };
+        let kind = if self.rng.one_in(8) { ServiceType::Other } else { ServiceType::LoadBalancer };
         let mut service =
             Service { families, family_policy, load_balancer_class: class, kind, ..blank(key) };
         service.ports = self.ports();

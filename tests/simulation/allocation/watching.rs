@@ -111,7 +111,8 @@ impl Run {
 
     pub(super) fn reserved_changed(&mut self) {
         for who in 0..self.providers.len() {
-            let term = self.providers.get(who).and_then(|provider| Some(provider.term.as_ref()?.number));
+            let term =
+                self.providers.get(who).and_then(|provider| Some(provider.term.as_ref()?.number));
             if let Some(term) = term {
                 let lag = self.lag();
                 self.plan(lag, SimEvent::Reserved(who, term));
@@ -120,7 +121,8 @@ impl Run {
     }
 
     fn expect(&mut self, who: usize, kind: Kind) {
-        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut()) else {
+        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut())
+        else {
             return;
         };
         let number = term.number;

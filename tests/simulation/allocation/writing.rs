@@ -40,7 +40,8 @@ impl Run {
 
     fn make_appointment(&mut self, who: usize) {
         let now = self.now;
-        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut()) else {
+        let Some(term) = self.providers.get_mut(who).and_then(|provider| provider.term.as_mut())
+        else {
             return;
         };
         if let Some(at) = term.make_appointment(now) {

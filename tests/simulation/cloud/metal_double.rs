@@ -140,8 +140,9 @@ impl MetalDouble {
     fn projects(&self, call: &Call) -> Response {
         let others = (0..3).map(|number| json!({"id": uuid(0xf, number + 2), "name": format!("{PROJECT_NAME}-{number}")}));
         let all = others.chain([json!({"id": PROJECT_ID, "name": PROJECT_NAME})]);
-        let found = all
-            .filter(|device| text_at(device, "/name").contains(call.parameter("name").unwrap_or_default()));
+        let found = all.filter(|device| {
+            text_at(device, "/name").contains(call.parameter("name").unwrap_or_default())
+        });
         self.page(call, "projects", &found.collect::<Vec<_>>(), 10)
     }
 
@@ -225,11 +226,14 @@ impl MetalDouble {
 
     /// One request deletes reservations and assignments.
     fn delete(&mut self, id: &str) -> Response {
-        let has_id =
-            |block: &Block| block.id == id || block.assignments.iter().any(|assignment| assignment.id == id);
+        let has_id = |block: &Block| {
+            block.id == id || block.assignments.iter().any(|assignment| assignment.id == id)
+        };
         match self.blocks.iter_mut().find(|block| has_id(block)) {
             None => return error(404, "not found"),
-            Some(block) if block.id != id => block.assignments.retain(|assignment| assignment.id != id),
+            Some(block) if block.id != id => {
+                block.assignments.retain(|assignment| assignment.id != id)
+            }
             Some(block) if !block.assignments.is_empty() => {
                 return error(422, "the block has assignments");
             }
@@ -331,8 +335,11 @@ impl Double for MetalDouble {
     }
 
     fn server_of(&self, address: Ipv4Addr) -> Option<String> {
-        let BlockAssignment { device, .. } =
-            self.blocks.iter().flat_map(|block| &block.assignments).find(|assignment| assignment.address == address)?;
+        let BlockAssignment { device, .. } = self
+            .blocks
+            .iter()
+            .flat_map(|block| &block.assignments)
+            .find(|assignment| assignment.address == address)?;
         self.devices.get(*device).cloned()
     }
 }

@@ -48,7 +48,11 @@ impl CloudDouble {
     ) -> Self {
         let addresses =
             addresses.into_iter().map(|ip| Address { ip, server: Some(0), moving: None }).collect();
-        Self { cloud, servers: servers.iter().map(|server| (*server).to_owned()).collect(), addresses }
+        Self {
+            cloud,
+            servers: servers.iter().map(|server| (*server).to_owned()).collect(),
+            addresses,
+        }
     }
 
     fn server_id(&self, index: usize) -> Value {
@@ -131,7 +135,11 @@ impl CloudDouble {
         let key = |index: usize, address: &Address| {
             if cloud == Cloud::DigitalOcean { address.ip.to_string() } else { index.to_string() }
         };
-        let found = self.addresses.iter_mut().enumerate().find(|(index, address)| key(*index, address) == id);
+        let found = self
+            .addresses
+            .iter_mut()
+            .enumerate()
+            .find(|(index, address)| key(*index, address) == id);
         match (found.map(|entry| entry.1), server) {
             (None, _) => return self.error(404, "no such address"),
             (_, None) => return self.error(422, "no such server"),

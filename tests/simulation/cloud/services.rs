@@ -73,7 +73,8 @@ impl Services {
 
     /// Applies `write`, unless it was decided for another version.
     pub(super) fn write(&mut self, key: &ServiceKey, write: ServiceWrite) -> Option<Event> {
-        let mut service = self.by_key.get(key).filter(|service| service.version == write.version)?.clone();
+        let mut service =
+            self.by_key.get(key).filter(|service| service.version == write.version)?.clone();
         for (field, edit) in [
             (&mut service.loadbalancer_ips, write.annotation),
             (&mut service.load_balancer_ip, write.load_balancer_ip),
@@ -106,14 +107,19 @@ impl Services {
 
     /// Returns the load balancers that are not being deleted, each with its address.
     pub(super) fn load_balancers(&self) -> impl Iterator<Item = (&ServiceKey, Option<Ipv4Addr>)> {
-        let served =
-            self.by_key.values().filter(|service| service.kind == ServiceType::LoadBalancer && !service.deleting);
-        served
-            .map(|service| (&service.key, service.loadbalancer_ips.as_deref().and_then(|text| text.parse().ok())))
+        let served = self
+            .by_key
+            .values()
+            .filter(|service| service.kind == ServiceType::LoadBalancer && !service.deleting);
+        served.map(|service| {
+            (&service.key, service.loadbalancer_ips.as_deref().and_then(|text| text.parse().ok()))
+        })
     }
 
     /// Returns the addresses of these that come from the cloud.
     pub(super) fn cloud_addresses(&self) -> impl Iterator<Item = Ipv4Addr> {
-        self.load_balancers().filter_map(|(_, address)| address).filter(|address| !address.is_private())
+        self.load_balancers()
+            .filter_map(|(_, address)| address)
+            .filter(|address| !address.is_private())
     }
 }

@@ -6,7 +6,9 @@ use super::network::{STRANGER as STRANGER_HOST, each, only};
 use super::ownership_checker::Cut;
 use super::process::ms_between;
 use super::scenario::{FaultPlan, ms};
-use super::time_limits::{CONVERGED, GAP_WITHOUT_WITNESS, DUPLICATE_NAME_HOLD, PLANNED_MOVES, STRANGER};
+use super::time_limits::{
+    CONVERGED, DUPLICATE_NAME_HOLD, GAP_WITHOUT_WITNESS, PLANNED_MOVES, STRANGER,
+};
 use super::{Records, Run, SimEvent, Violation};
 use announcer_core::model::vip_groups::RESTART_TIME;
 use std::time::Duration;
@@ -50,7 +52,9 @@ impl Run {
     fn settle_time_for_history(&self) -> Duration {
         let haunted = self.network.haunted.values().max();
         let stranger = haunted.map_or(ms(0), |at| (*at + STRANGER).saturating_sub(self.now));
-        let cloned = self.cloned_at.map(|at| (at + DUPLICATE_NAME_HOLD + ms(1_100)).saturating_sub(self.now));
+        let cloned = self
+            .cloned_at
+            .map(|at| (at + DUPLICATE_NAME_HOLD + ms(1_100)).saturating_sub(self.now));
         let clone = cloned.unwrap_or_default();
         // One that will hear nobody but the gateway may have to wait for a record to lapse.
         let lonely = if self.scene.nodes <= 2 { LEASE + ms(1_000) } else { ms(0) };

@@ -80,7 +80,8 @@ const QUIET_PERIOD: Duration = ms(5_000);
 pub(super) const FAULTS: usize = 28;
 
 /// How much [`Scenario::with_restarts`] likes each kind of fault: a restart, a kill, a lost port, a deaf and a mute node, a split.
-const RESTART_FAULT_WEIGHTS: [(usize, usize); 6] = [(5, 8), (0, 1), (7, 2), (8, 1), (9, 1), (10, 3)];
+const RESTART_FAULT_WEIGHTS: [(usize, usize); 6] =
+    [(5, 8), (0, 1), (7, 2), (8, 1), (9, 1), (10, 3)];
 
 impl Scenario {
     pub(super) fn new(rng: &mut Rng) -> Self {
@@ -130,8 +131,10 @@ impl Scenario {
         self.direct_trouble(rng);
         self.loss = if rng.one_in(3) { 0 } else { 150 + rng.next() % 151 };
         for (kind, liking) in self.likings.iter_mut().enumerate() {
-            *liking =
-                RESTART_FAULT_WEIGHTS.iter().find(|entry| entry.0 == kind).map_or(0, |entry| entry.1);
+            *liking = RESTART_FAULT_WEIGHTS
+                .iter()
+                .find(|entry| entry.0 == kind)
+                .map_or(0, |entry| entry.1);
         }
         self
     }

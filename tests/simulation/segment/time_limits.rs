@@ -120,7 +120,11 @@ impl Run {
     /// intervals, two steps, and the placing.
     pub(super) fn gap_after_silence(&self) -> Duration {
         let interval = self.scene.intervals.first().copied().unwrap_or_default();
-        interval * 3 + step(interval) * 2 + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
+        interval * 3
+            + step(interval) * 2
+            + self.delivery() * 2
+            + self.placing()
+            + SAMPLE_INTERVAL * 2
     }
 
     /// The same where the first three ranks are lost with the owner: the next three wait for a hello of theirs, ask the

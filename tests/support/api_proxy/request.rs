@@ -53,9 +53,9 @@ impl ApiRequest {
 }
 
 fn verb(method: &Method, uri: &Uri, collection: bool) -> &'static str {
-    let watches = uri
-        .query()
-        .is_some_and(|query| query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1"));
+    let watches = uri.query().is_some_and(|query| {
+        query.split('&').any(|pair| pair == "watch=true" || pair == "watch=1")
+    });
     match (method.as_str(), collection) {
         ("GET", _) if watches => "watch",
         ("GET", true) => "list",

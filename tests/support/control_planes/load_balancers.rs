@@ -30,7 +30,8 @@ pub async fn status(node: &str) -> Result<Status> {
 pub async fn healthy(node: &str, count: usize) -> Result<LoadBalancerStatus> {
     wait::answer(&format!("{count} healthy API servers on {node}"), LONG, || async {
         let balancer = status(node).await?.load_balancers.pop().context("no load balancer")?;
-        let up = balancer.backends.iter().filter(|backend| backend.state == BackendState::Up).count();
+        let up =
+            balancer.backends.iter().filter(|backend| backend.state == BackendState::Up).count();
         ensure!(up == count && balancer.accepting, "{balancer:?}");
         Ok(balancer)
     })
@@ -51,7 +52,10 @@ pub async fn balances(control_planes: &ControlPlanes, port: u16) -> Result<()> {
         open.push(std::net::TcpStream::connect((VIPS[0], port)));
         async {
             let balancer = healthy(&owner, 3).await?;
-            ensure!(balancer.backends.iter().all(|backend| backend.connections > 0), "{balancer:?}");
+            ensure!(
+                balancer.backends.iter().all(|backend| backend.connections > 0),
+                "{balancer:?}"
+            );
             Ok(())
         }
     })

@@ -17,7 +17,8 @@ pub(super) fn nothing_is_given_twice<'a>(
     let given = services.filter(|service| is_given(service));
     for (number, one) in given.clone().enumerate() {
         for other in given.clone().skip(number + 1).filter(|other| collide(one, other)) {
-            let both = allocated(one).into_iter().find(|address| allocated(other).contains(address));
+            let both =
+                allocated(one).into_iter().find(|address| allocated(other).contains(address));
             if let Some(address) = both {
                 bail!(
                     "{address} is held by {} and by {}:\n{}\n{}",
@@ -76,7 +77,8 @@ fn has_to_wait(waiting: &Service, services: &[Service]) -> Result<()> {
     let others = || services.iter().filter(|other| name(other) != name(waiting));
     if !asked.is_empty() {
         let mut rivals = others().filter(|other| is_given(other) && collide(waiting, other));
-        let rival = rivals.find(|other| allocated(other).iter().any(|address| asked.contains(address)));
+        let rival =
+            rivals.find(|other| allocated(other).iter().any(|address| asked.contains(address)));
         ensure!(rival.is_some(), "{} waits for {asked:?}, which nobody has", name(waiting));
         return Ok(());
     }

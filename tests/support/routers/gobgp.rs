@@ -121,14 +121,16 @@ pub(super) async fn paths(folder: &ScratchFolder, prefix: IpNet) -> Result<Vec<P
 fn path(path: &Value) -> Result<Path> {
     let mut read = Path::default();
     for attribute in path["attrs"].as_array().context("a path has no attributes")? {
-        let number = |key: &str| attribute[key].as_u64().and_then(|value| u32::try_from(value).ok());
+        let number =
+            |key: &str| attribute[key].as_u64().and_then(|value| u32::try_from(value).ok());
         let all = |key: &str| attribute[key].as_array().into_iter().flatten();
         match attribute["type"].as_u64() {
             Some(2) => {
                 let segments = all("as_paths").filter_map(|segment| segment["asns"].as_array());
                 let numbers = segments.flatten().filter_map(Value::as_u64);
-                read.as_path =
-                    numbers.map(|number| Ok(AsNumber(number.try_into()?))).collect::<Result<_>>()?;
+                read.as_path = numbers
+                    .map(|number| Ok(AsNumber(number.try_into()?)))
+                    .collect::<Result<_>>()?;
             }
             Some(3 | 14) => {
                 let hop = attribute["nexthop"].as_str().context("a next hop without address")?;
@@ -138,8 +140,9 @@ fn path(path: &Value) -> Result<Path> {
             Some(5) => read.local_preference = number("value"),
             Some(8) => {
                 let numbers = all("communities").filter_map(Value::as_u64);
-                read.communities =
-                    numbers.map(|number| Ok(Community(number.try_into()?))).collect::<Result<_>>()?;
+                read.communities = numbers
+                    .map(|number| Ok(Community(number.try_into()?)))
+                    .collect::<Result<_>>()?;
             }
             Some(16) => {
                 read.extended_communities = all("value").map(extended).collect::<Result<_>>()?

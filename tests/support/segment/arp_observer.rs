@@ -125,7 +125,8 @@ impl Answers {
             one.node != other.node && other.from <= one.from && one.to <= other.to
         };
         let owned = |span: &&Span| !self.0.iter().any(|other| within(span, other));
-        let mut owners: Vec<_> = self.0.iter().filter(owned).map(|span| span.node.clone()).collect();
+        let mut owners: Vec<_> =
+            self.0.iter().filter(owned).map(|span| span.node.clone()).collect();
         owners.dedup();
         owners
     }

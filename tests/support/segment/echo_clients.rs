@@ -68,8 +68,10 @@ impl EchoClients {
     pub async fn report(&self) -> Result<EchoReport> {
         let start = Some(Instant::now());
         wait::answer("an answer or a reset on each connection", SOON, || async {
-            let hanging =
-                self.states().filter(|state| state.error.is_none() && state.answered < start).count();
+            let hanging = self
+                .states()
+                .filter(|state| state.error.is_none() && state.answered < start)
+                .count();
             ensure!(hanging == 0, "{hanging} of {} hang", self.states.len());
             Ok(())
         })
@@ -102,8 +104,10 @@ impl EchoClients {
     /// One goes on, or hangs.
     pub async fn await_resets(&self, event: &str) -> Result<()> {
         wait::answer(&format!("resets after {event}"), SOON, || async {
-            let others =
-                self.states().filter(|state| state.error != Some(io::ErrorKind::ConnectionReset)).count();
+            let others = self
+                .states()
+                .filter(|state| state.error != Some(io::ErrorKind::ConnectionReset))
+                .count();
             ensure!(others == 0, "{others} of {} were not reset", self.states.len());
             Ok(())
         })

@@ -324,7 +324,8 @@ impl<'a> Given<'a> {
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
             Fact::Cloud(states) => {
-                let assignments = states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
+                let assignments =
+                    states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
                 Event::Feature(FeatureEvent::Cloud(CloudState {
                     assignments,
                     is_api_failing: false,

@@ -284,8 +284,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         Table::new("Times better than HAProxy, median", &["the lower", "splice", "copy"]);
     for (figure, runs) in all {
         let (name, unit) = figure.name_and_unit();
-        let values =
-            [0, 1, 2, 3].map(|column| median(runs.iter().filter_map(|run| run.get(column).copied())));
+        let values = [0, 1, 2, 3]
+            .map(|column| median(runs.iter().filter_map(|run| run.get(column).copied())));
         medians.line(name.clone(), unit, &values);
         let spliced = median(runs.iter().map(|[ours, theirs, ..]| figure.ratio(*ours, *theirs)));
         let copied = median(runs.iter().map(|[ours, .., theirs]| figure.ratio(*ours, *theirs)));

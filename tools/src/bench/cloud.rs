@@ -41,8 +41,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
             ("raft peers, TLS", of_peers(passes_hellos).await?),
         ] {
             let (looks, moves): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
-            let values =
-                [moves, looks].map(|times| [100, 50].map(|percent| unit.of(percentile(&times, percent))));
+            let values = [moves, looks]
+                .map(|times| [100, 50].map(|percent| unit.of(percentile(&times, percent))));
             table.bounded_line(format!("{nodes}, {network}"), unit, values.as_flattened(), LONGEST);
         }
     }
@@ -123,7 +123,8 @@ async fn since_takeover(lan: &Lan, owner: &str, arrivals: Arrivals) -> Result<Ro
         stream.read_to_string(&mut response).await?;
         let status: Status =
             serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?;
-        let seconds = status.claims.iter().find(|claim| claim.ours).and_then(|claim| claim.since_seconds);
+        let seconds =
+            status.claims.iter().find(|claim| claim.ours).and_then(|claim| claim.since_seconds);
         asked_at
             .checked_sub(Duration::try_from_secs_f64(seconds.context("not the owner")?)?)
             .context("too long ago")

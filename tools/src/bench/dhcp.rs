@@ -96,7 +96,8 @@ async fn expiry(segment: &BareSegment, owner: &str) -> Result<f64> {
         .metadata
         .annotations
         .and_then(|annotations| LeaseRecord::parse(annotations.get(DHCP_LEASE)?));
-    let (_, lease) = record.and_then(|mut record| record.addresses.pop_first()).context("no record")?;
+    let (_, lease) =
+        record.and_then(|mut record| record.addresses.pop_first()).context("no record")?;
     monitor
         .line(
             0,
@@ -109,8 +110,9 @@ async fn expiry(segment: &BareSegment, owner: &str) -> Result<f64> {
 }
 
 async fn addresses(services: &[TestService]) -> Result<Vec<IpAddr>> {
-    let all =
-        try_join_all(services.iter().map(|service| service.addresses_within(10 * LATER))).await?.concat();
+    let all = try_join_all(services.iter().map(|service| service.addresses_within(10 * LATER)))
+        .await?
+        .concat();
     ensure!(
         all.iter().collect::<BTreeSet<_>>().len() == services.len(),
         "Services share addresses"
@@ -139,7 +141,8 @@ fn wake_ups(pid: u32) -> Result<f64> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
     let mut statuses =
         threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("status")).ok());
-    let status = statuses.find(|status| status.starts_with("Name:\tdhcp\n")).context("no DHCP thread")?;
+    let status =
+        statuses.find(|status| status.starts_with("Name:\tdhcp\n")).context("no DHCP thread")?;
     Ok(status
         .lines()
         .find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))

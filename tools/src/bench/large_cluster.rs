@@ -201,8 +201,9 @@ async fn settle(segment: &BareSegment, renews_leases: bool) -> Result<()> {
         let ours: Vec<_> = new.iter().filter(|entry| entry.is_from(ACCOUNT)).collect();
         ensure!(!renews_leases || !ours.is_empty(), "nothing is asked for yet");
         // Lists come in parts.
-        let is_of_start =
-            |entry: &&AuditEntry| entry.lists() || REPORTS.iter().any(|resource| entry.writes(resource));
+        let is_of_start = |entry: &&AuditEntry| {
+            entry.lists() || REPORTS.iter().any(|resource| entry.writes(resource))
+        };
         ensure!(!ours.iter().any(is_of_start), "objects are still listed, or reports written");
         Ok(())
     })

@@ -45,7 +45,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     for (what, verdicts) in seen {
         let gaps: Vec<_> = verdicts.iter().map(Verdict::gap).collect();
         let overlap = verdicts.iter().map(|verdict| verdict.overlap).max().unwrap_or_default();
-        let values = [percentile(&gaps, 100), percentile(&gaps, 50), overlap].map(|time| unit.of(time));
+        let values =
+            [percentile(&gaps, 100), percentile(&gaps, 50), overlap].map(|time| unit.of(time));
         table.bounded_line(what, unit, &values, LONGEST_GAP);
     }
     report.add(table);

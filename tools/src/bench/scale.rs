@@ -76,7 +76,8 @@ async fn speed(bare: &Bare) -> Result<Table> {
     };
     let services = bare.services(NAMESPACE);
     let config = watcher::Config::default();
-    let watching = wait::objects(services, config, "an address for everyone", ALLOCATION_TIMEOUT, note);
+    let watching =
+        wait::objects(services, config, "an address for everyone", ALLOCATION_TIMEOUT, note);
     let first_created = now();
     let creating = async {
         create_all(bare).await?;

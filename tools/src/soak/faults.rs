@@ -36,8 +36,7 @@ impl Fault {
     /// Of the round with this number.
     fn of(number: u64, seed: u64) -> Self {
         let mut rng = Rng::new(seed.wrapping_add(number));
-        let lasts =
-            LASTS_MS.get(rng.between(0, LASTS_MS.len() - 1)).copied().unwrap_or_default();
+        let lasts = LASTS_MS.get(rng.between(0, LASTS_MS.len() - 1)).copied().unwrap_or_default();
         let time = Duration::from_millis(lasts);
         match rng.between(0, 10) {
             0 => Self::Cut(Cut::Cable),

@@ -68,12 +68,18 @@ pub enum ListenerProblem {
 
 /// Returns the plan of each load balancer, in their order.
 #[must_use]
-pub fn plan_listeners(configs: &[LoadBalancerConfig], surroundings: &Surroundings) -> Vec<ListenerPlan> {
+pub fn plan_listeners(
+    configs: &[LoadBalancerConfig],
+    surroundings: &Surroundings,
+) -> Vec<ListenerPlan> {
     let backends: Vec<_> = configs.iter().map(|config| surroundings.backends_of(config)).collect();
     let mut reserved = surroundings.ports_in_use.clone();
     for (config, backends) in configs.iter().zip(&backends) {
         let here = backends.iter().filter(|backend| {
-            surroundings.may_run_on_this_host(&backend.host, Frontend { port: backend.port, ..config.frontend })
+            surroundings.may_run_on_this_host(
+                &backend.host,
+                Frontend { port: backend.port, ..config.frontend },
+            )
         });
         let local_port = match config.backends {
             Backends::ApiServers { local_port } => Some(local_port),
@@ -84,7 +90,8 @@ pub fn plan_listeners(configs: &[LoadBalancerConfig], surroundings: &Surrounding
     }
     let leads_back = |config: &LoadBalancerConfig, address: SocketAddr| {
         let frontend = Frontend { port: address.port(), ..config.frontend };
-        surroundings.vips.contains(&address.ip()) && configs.iter().any(|other| other.frontend == frontend)
+        surroundings.vips.contains(&address.ip())
+            && configs.iter().any(|other| other.frontend == frontend)
     };
     let plan = |(config, backends): (&LoadBalancerConfig, Vec<BackendConfig>)| {
         let bindings = bindings(config, reserved.contains(&config.frontend), &surroundings.vips);
@@ -127,7 +134,8 @@ impl Surroundings {
             Backends::Configured(backends) => backends.clone(),
             Backends::ApiServers { local_port } => {
                 // Servers that advertise the VIP as their address cannot be told apart.
-                let servers = self.api_servers.iter().filter(|server| !self.vips.contains(&server.ip()));
+                let servers =
+                    self.api_servers.iter().filter(|server| !self.vips.contains(&server.ip()));
                 let servers: Vec<_> = servers.copied().map(BackendConfig::at).collect();
                 if servers.is_empty() { vec![BackendConfig::local(*local_port)] } else { servers }
             }

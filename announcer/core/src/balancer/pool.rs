@@ -233,7 +233,8 @@ impl BackendPool {
                 (now < backend.avoid_until, backend.state == BackendState::Unchecked, load)
             })
         };
-        let best = self.backends.iter().filter_map(|(address, backend)| rank(address, backend)).min()?;
+        let best =
+            self.backends.iter().filter_map(|(address, backend)| rank(address, backend)).min()?;
         let mut total = 0;
         let mut chosen: Option<(SocketAddr, &mut Backend)> = None;
         for (address, backend) in &mut self.backends {
@@ -312,8 +313,11 @@ impl BackendPool {
     fn plan_drains(&mut self, now: Time) {
         let total = self.connections;
         // During a slow start, clients that connect again would return to where they were.
-        let starts =
-            self.backends.values().filter(|backend| backend.is_usable()).filter_map(|backend| backend.came_back_at);
+        let starts = self
+            .backends
+            .values()
+            .filter(|backend| backend.is_usable())
+            .filter_map(|backend| backend.came_back_at);
         let at_full_weight = starts.map(|at| at + self.config.slow_start).fold(now, Time::max);
         let drain = |backend: &Backend| {
             let share = self.config.drain_time.and(self.share(backend, total))?;

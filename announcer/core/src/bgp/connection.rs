@@ -103,7 +103,9 @@ impl PeerConnection {
 
     /// Returns the negotiated hold time; `None` if it is disabled.
     fn hold_time(&self) -> Option<Duration> {
-        self.negotiated_session().map(|session| session.negotiated.hold_time).filter(|time| !time.is_zero())
+        self.negotiated_session()
+            .map(|session| session.negotiated.hold_time)
+            .filter(|time| !time.is_zero())
     }
 
     /// Restarts the hold timer after a message from the peer.
@@ -443,7 +445,8 @@ impl PeerFsm {
     pub(super) fn write_pending(&mut self, now: Time) {
         let Self { connections, desired_routes, connect_retry, settings, stats, outputs, .. } =
             self;
-        let writable = connections.iter_mut().filter(|(_, connection)| connection.write_started.is_none());
+        let writable =
+            connections.iter_mut().filter(|(_, connection)| connection.write_started.is_none());
         for (connection, peer_connection) in writable {
             let mut octets = std::mem::take(&mut peer_connection.pending);
             let mut batch = MessageBatch::default();
@@ -581,7 +584,8 @@ impl PeerFsm {
             }
             return is_reconnect;
         }
-        let is_kept = self.keeps_outgoing(negotiated_session) == matches!(connection, ConnectionId::Outgoing(_));
+        let is_kept = self.keeps_outgoing(negotiated_session)
+            == matches!(connection, ConnectionId::Outgoing(_));
         if is_kept {
             self.close_replaced(now, rival_id, ErrorCode::COLLISION_RESOLUTION);
         }

@@ -69,7 +69,8 @@ impl PeerFsm {
     /// Returns whether a new connection attempt may begin.
     fn needs_connection(&self) -> bool {
         let blocks_connect = |(connection, existing): (&ConnectionId, &PeerConnection)| {
-            matches!(connection, ConnectionId::Outgoing(_)) || existing.negotiated_session().is_some()
+            matches!(connection, ConnectionId::Outgoing(_))
+                || existing.negotiated_session().is_some()
         };
         self.shutdown.is_none() && !self.connections.iter().any(blocks_connect)
     }
@@ -419,7 +420,8 @@ pub(crate) struct ShutdownState {
 impl PeerFsm {
     fn shut_down(&mut self, now: Time, request: ShutdownRequest) {
         self.abort_connect();
-        let not_established = self.connections.iter().filter(|(_, connection)| !connection.is_established());
+        let not_established =
+            self.connections.iter().filter(|(_, connection)| !connection.is_established());
         let not_established: Vec<_> = not_established.map(|(connection, _)| *connection).collect();
         not_established
             .into_iter()
@@ -524,9 +526,9 @@ impl PeerFsm {
     ) {
         let negotiated_session =
             self.connections.get(&connection).and_then(PeerConnection::negotiated_session);
-        if negotiated_session
-            .is_some_and(|session| session.preserves_routes && !session.preserves_after_notification)
-        {
+        if negotiated_session.is_some_and(|session| {
+            session.preserves_routes && !session.preserves_after_notification
+        }) {
             self.request_close(connection, None);
             self.on_closed(now, connection, CloseReason::NotificationSent(error_code.into()));
         } else {
@@ -559,8 +561,7 @@ impl PeerFsm {
     pub(super) fn on_closed(&mut self, now: Time, connection: ConnectionId, reason: CloseReason) {
         let Some(peer_connection) = self.connections.remove(&connection) else { return };
         let rejection = ErrorCode::UNSUPPORTED_OPTIONAL_PARAMETER;
-        let rejects_capabilities =
-            matches!(&reason, CloseReason::NotificationReceived(received) if received.error_code == rejection);
+        let rejects_capabilities = matches!(&reason, CloseReason::NotificationReceived(received) if received.error_code == rejection);
         self.peer_rejects_capabilities = rejects_capabilities && !self.peer_rejects_capabilities;
         match (peer_connection.state, connection) {
             (ConnectionState::Established(established), _) => {

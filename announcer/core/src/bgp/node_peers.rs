@@ -186,7 +186,9 @@ mod tests {
         let found: Vec<_> = read
             .peers
             .iter()
-            .map(|peer| (peer.name.to_string(), peer.options.peer_as.unwrap().0, peer.options.distance))
+            .map(|peer| {
+                (peer.name.to_string(), peer.options.peer_as.unwrap().0, peer.options.distance)
+            })
             .collect();
         let expected = [("198.51.100.1", 16125), ("198.51.100.2", 59642)]
             .map(|(name, peer_as)| (name.to_owned(), peer_as, MULTIHOP_DISTANCE));

@@ -181,7 +181,10 @@ impl<'a> LocalAddresses<'a> {
     }
 
     fn addresses_on(&self, interface: &InterfaceName) -> impl Iterator<Item = IpAddr> {
-        self.addresses.iter().filter(move |address| address.interface == *interface).map(|address| address.ip)
+        self.addresses
+            .iter()
+            .filter(move |address| address.interface == *interface)
+            .map(|address| address.ip)
     }
 }
 

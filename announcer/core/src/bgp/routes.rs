@@ -63,7 +63,8 @@ impl PlannedRoute {
     fn merge_same_prefix(&mut self, other: &Self) {
         let (ours, theirs) = (&self.attributes, &other.attributes);
         let next_hop = ours.next_hop.filter(|_| ours.next_hop == theirs.next_hop);
-        let has_blackhole = |attributes: &Attributes| attributes.communities.contains(&Community::BLACKHOLE);
+        let has_blackhole =
+            |attributes: &Attributes| attributes.communities.contains(&Community::BLACKHOLE);
         let both_blackhole = has_blackhole(ours) && has_blackhole(theirs);
         self.merge_same_vip(other);
         self.attributes.next_hop = next_hop;

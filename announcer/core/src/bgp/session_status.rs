@@ -116,10 +116,12 @@ impl PeerFsm {
             params: established_session.map(|session| session.negotiated_session.params()),
             established_count: stats.established_count,
             last_error: stats.last_error.clone(),
-            advertised_prefixes: established_session.map_or(0, |session| session.adj_rib_out.count()),
+            advertised_prefixes: established_session
+                .map_or(0, |session| session.adj_rib_out.count()),
             not_advertised_prefixes: established_session
                 .map_or(0, |session| session.adj_rib_out.not_advertised().len()),
-            received_prefixes: established_session.map_or(0, |session| session.received_prefixes.len()),
+            received_prefixes: established_session
+                .map_or(0, |session| session.received_prefixes.len()),
             sent: stats.sent,
             received: stats.received,
         }

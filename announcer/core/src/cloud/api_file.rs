@@ -86,7 +86,8 @@ impl Condition {
 /// Compares texts. An IP address equals its other spellings, and a prefix that contains it.
 fn is_same(found: &str, expected: &str) -> bool {
     let Ok(address) = expected.parse::<IpAddr>() else { return found == expected };
-    found.parse() == Ok(address) || found.parse::<IpNet>().is_ok_and(|network| network.contains(&address))
+    found.parse() == Ok(address)
+        || found.parse::<IpNet>().is_ok_and(|network| network.contains(&address))
 }
 
 impl RequestTemplate {
@@ -219,7 +220,9 @@ impl CloudApi for FileCloud {
             return Ok(Observation::NextPage);
         };
         let is_met = |condition: Option<&Condition>, variables: &Variables| {
-            condition.map(|condition| condition.filled(variables).map(|filled| filled.is_met_by(item))).transpose()
+            condition
+                .map(|condition| condition.filled(variables).map(|filled| filled.is_met_by(item)))
+                .transpose()
         };
         if is_met(moving.as_ref(), &variables)? == Some(true) {
             return Ok(Observation::Moving);

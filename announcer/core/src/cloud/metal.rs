@@ -140,19 +140,29 @@ impl CloudApi for MetalNode {
         let (ip, page) = (vip.ip(), Page::read(body, "ip_addresses", page)?);
         // Blocks of a VRF are private to it, and may overlap others.
         let items = page.items.iter().filter(|item| text_at(item, "/type") != "vrf");
-        let found = items.filter(|item| metal::block_of(item).is_some_and(|block| block.contains(&ip)));
-        let reservation = match found.map(Reservation::read).min_by_key(|reservation| reservation.is_management) {
+        let found =
+            items.filter(|item| metal::block_of(item).is_some_and(|block| block.contains(&ip)));
+        let reservation = match found
+            .map(Reservation::read)
+            .min_by_key(|reservation| reservation.is_management)
+        {
             Some(reservation) => reservation,
             None if page.has_next => return Ok(Observation::NextPage),
             None => return Err("the project has no reservation with this address".to_owned()),
         };
-        if reservation.assignments.iter().any(|assignment| assignment.block.is_none() || assignment.device.is_empty()) {
+        if reservation
+            .assignments
+            .iter()
+            .any(|assignment| assignment.block.is_none() || assignment.device.is_empty())
+        {
             return Err(
                 "the response does not show the addresses and devices of assignments".to_owned()
             );
         }
-        let assignments =
-            reservation.assignments.iter().filter(|assignment| assignment.block.is_some_and(|block| block.contains(&ip)));
+        let assignments = reservation
+            .assignments
+            .iter()
+            .filter(|assignment| assignment.block.is_some_and(|block| block.contains(&ip)));
         let (here, elsewhere): (Vec<&Assignment>, Vec<_>) =
             assignments.partition(|assignment| assignment.device == self.device_id);
         if here.iter().any(|assignment| assignment.state == "pending")

@@ -200,7 +200,9 @@ impl Mover {
                 Phase::Looking(page, Some(open)) if open == id => {
                     let read = |body: &Value| self.api.read_look(*vip, page, body);
                     let observation = result.as_ref().map_err(Clone::clone).and_then(read);
-                    observation.and_then(|observation| address.observe(now, observation, page, self.limits))
+                    observation.and_then(|observation| {
+                        address.observe(now, observation, page, self.limits)
+                    })
                 }
                 Phase::Moving(_, Some(open)) if open == id => {
                     result.as_ref().map(|_| address.continue_move(now)).map_err(Clone::clone)
@@ -232,8 +234,10 @@ impl Mover {
         }
         if self.paused_until.take().is_some() {
             // These moves were decided before the pause, and the addresses may be elsewhere by now.
-            let unsent =
-                self.addresses.values_mut().filter(|address| matches!(address.phase, Phase::Moving(_, None)));
+            let unsent = self
+                .addresses
+                .values_mut()
+                .filter(|address| matches!(address.phase, Phase::Moving(_, None)));
             unsent.for_each(|address| address.phase = Phase::Waiting(now));
         }
         self.prepare(now, &mut sent);
@@ -242,8 +246,10 @@ impl Mover {
         }
         self.addresses.values_mut().for_each(|address| address.start_due_look(now));
         for role in [Role::ControlPlane, Role::Services] {
-            let of_role =
-                self.addresses.iter().filter(|(_, address)| address.claim.role == role && address.has_request());
+            let of_role = self
+                .addresses
+                .iter()
+                .filter(|(_, address)| address.claim.role == role && address.has_request());
             for vip in of_role.map(|(vip, _)| *vip).collect::<Vec<_>>() {
                 self.send_for(now, vip, &mut sent);
             }
@@ -303,7 +309,8 @@ impl Mover {
         for (vip, address) in &mut self.addresses {
             if matches!(address.phase, Phase::Waiting(_))
                 && !address.may_have_other_owner(now)
-                && let Some(id) = self.api.look(*vip, 1).ok().and_then(|request| find_request(sent, &request))
+                && let Some(id) =
+                    self.api.look(*vip, 1).ok().and_then(|request| find_request(sent, &request))
             {
                 address.phase = Phase::Looking(1, Some(id));
             }

@@ -69,7 +69,8 @@ impl Notifier {
     /// Returns the state of all owned addresses: one is assigned when its command has succeeded.
     #[must_use]
     pub fn assignments(&self) -> Assignments {
-        let owned = self.addresses.iter().filter(|(_, address)| address.wanted != NotifyState::Backup);
+        let owned =
+            self.addresses.iter().filter(|(_, address)| address.wanted != NotifyState::Backup);
         let mut assignments = Assignments::new();
         assignments.extend(owned.map(|(vip, address)| {
             (*vip, Assignment { is_assigned: address.is_done, problem: address.problem.clone() })
@@ -127,7 +128,9 @@ impl StateMachine for Notifier {
         match input {
             Input::ClaimsChanged(claims) => {
                 let lost = self.addresses.iter().filter(|(vip, _)| !claims.contains_key(vip));
-                for (vip, role) in lost.map(|(vip, address)| (*vip, address.role)).collect::<Vec<_>>() {
+                for (vip, role) in
+                    lost.map(|(vip, address)| (*vip, address.role)).collect::<Vec<_>>()
+                {
                     self.set_wanted(vip, NotifyState::Backup, role);
                 }
                 let is_confirmed = |claim: &Claim| !(claim.needs_record && claim.lacks_record(now));
@@ -141,7 +144,8 @@ impl StateMachine for Notifier {
     }
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Self::Output> {
-        let mut running = self.addresses.values().filter(|address| address.running.is_some()).count();
+        let mut running =
+            self.addresses.values().filter(|address| address.running.is_some()).count();
         let mut started = Vec::new();
         for (vip, address) in &mut self.addresses {
             address.retry_at.take_if(|at| now >= *at);

@@ -19,7 +19,9 @@ pub(super) const PROVIDER_ID: &str = "providerID";
 pub(super) fn split(text: &str) -> Vec<(&str, Option<&str>)> {
     let is_name = |name: &&str| {
         name.starts_with(|character: char| character.is_ascii_alphabetic())
-            && name.chars().all(|character| character.is_ascii_alphanumeric() || "_-.:".contains(character))
+            && name
+                .chars()
+                .all(|character| character.is_ascii_alphanumeric() || "_-.:".contains(character))
     };
     let (mut parts, mut start) = (Vec::new(), 0);
     for (open, _) in text.match_indices('{') {

@@ -298,7 +298,8 @@ impl Client {
     }
 
     fn accept(&mut self, now: Time, lease: Lease, user: Option<AddressUser>) {
-        let is_renewal = self.lease.as_ref().is_some_and(|current| current.address == lease.address);
+        let is_renewal =
+            self.lease.as_ref().is_some_and(|current| current.address == lease.address);
         match user {
             Some(user) if !is_renewal => self.decline(now, lease, user),
             _ if self.last_address == Some(lease.address) => self.bind(lease),
@@ -540,9 +541,9 @@ impl StateMachine for Client {
 
     fn next_timeout(&self) -> Option<Time> {
         let next = match &self.state {
-            State::Exchange(exchange) => {
-                self.deadline(exchange).map_or(exchange.next_at, |deadline| deadline.min(exchange.next_at))
-            }
+            State::Exchange(exchange) => self
+                .deadline(exchange)
+                .map_or(exchange.next_at, |deadline| deadline.min(exchange.next_at)),
             State::Probing(probing) => probing.next_at,
             State::Bound => self.lease.as_ref()?.renew_at,
             State::Released => return None,

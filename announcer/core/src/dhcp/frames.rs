@@ -108,7 +108,8 @@ impl Outgoing {
             Self::Message(message) => {
                 let is_unicast = matches!(message.kind, MessageKind::Renew | MessageKind::Release);
                 let server = message.server.as_ref().filter(|_| is_unicast);
-                let server = server.and_then(|server| Some((v4::server_address(server)?, server.next_hop)));
+                let server =
+                    server.and_then(|server| Some((v4::server_address(server)?, server.next_hop)));
                 let (to, next_hop) = server.unwrap_or((Ipv4Addr::BROADCAST, MacAddress::BROADCAST));
                 let payload = v4::encode(message, spec, source)?;
                 (next_hop, EtherType::IPV4, ipv4_packet(v4::client_address(message), to, &payload)?)
@@ -157,8 +158,9 @@ impl Incoming {
         let (Header { source, ether_type, .. }, packet) = Header::decode(frame).ok()?;
         match (ether_type, packet) {
             (EtherType::ARP, _) => {
-                let message =
-                    ArpMessage::decode(packet).ok().filter(|message| !message.sender_ip.is_unspecified())?;
+                let message = ArpMessage::decode(packet)
+                    .ok()
+                    .filter(|message| !message.sender_ip.is_unspecified())?;
                 Some(Self::Neighbor(message.sender_ip.into(), message.sender_mac))
             }
             // Version 4 with the length of the header, and no fragment.
@@ -171,16 +173,16 @@ impl Incoming {
                     .map(Self::Message)
             }
             (EtherType::IPV6, _) => match NdpMessage::decode(packet).ok()? {
-                NdpMessage::Advertisement(advertisement) => {
-                    Some(Self::Neighbor(advertisement.target.into(), advertisement.target_mac.unwrap_or(source)))
-                }
-                NdpMessage::Solicitation(solicitation) => {
-                    (!solicitation.source.is_unspecified()).then_some(Self::Solicitation {
+                NdpMessage::Advertisement(advertisement) => Some(Self::Neighbor(
+                    advertisement.target.into(),
+                    advertisement.target_mac.unwrap_or(source),
+                )),
+                NdpMessage::Solicitation(solicitation) => (!solicitation.source.is_unspecified())
+                    .then_some(Self::Solicitation {
                         target: solicitation.target,
                         from: solicitation.source,
                         mac: source,
-                    })
-                }
+                    }),
             },
             _ => None,
         }

@@ -114,7 +114,8 @@ impl UnixClock {
 
     fn lease(self, recorded: &RecordedAddress) -> Lease {
         let [renew_at, rebind_at, expires_at] =
-            [recorded.renew_at, recorded.rebind_at, recorded.expires_at].map(|seconds| self.time(seconds));
+            [recorded.renew_at, recorded.rebind_at, recorded.expires_at]
+                .map(|seconds| self.time(seconds));
         let server = Server { id: recorded.server_id.clone(), next_hop: MacAddress::BROADCAST };
         Lease { address: recorded.address, server, renew_at, rebind_at, expires_at }
     }
@@ -203,8 +204,9 @@ impl TrackedLease {
         {
             self.read_record(record, clock);
         }
-        self.running
-            .retain(|lease| now < lease.expires_at && new.families.contains(&lease.address.family()));
+        self.running.retain(|lease| {
+            now < lease.expires_at && new.families.contains(&lease.address.family())
+        });
         if is_renamed {
             // Only a renewal tells a DHCPv6 server the name.
             self.running.iter_mut().for_each(|lease| lease.renew_at = now);
@@ -256,7 +258,9 @@ impl TrackedLease {
         input: Option<client::Input>,
         clock: UnixClock,
     ) -> Vec<Output> {
-        let Some((_, client)) = self.clients.iter_mut().find(|(client_family, _)| *client_family == family) else {
+        let Some((_, client)) =
+            self.clients.iter_mut().find(|(client_family, _)| *client_family == family)
+        else {
             return Vec::new();
         };
         let is_refused = |client: &Client| {
@@ -563,8 +567,10 @@ impl Leases {
         index: u32,
         message: ServerMessage,
     ) -> Option<Vec<Output>> {
-        let (&mac, lease) =
-            self.by_mac.iter().find(|(_, lease)| lease.is_on(index) && lease.is_addressee(&message))?;
+        let (&mac, lease) = self
+            .by_mac
+            .iter()
+            .find(|(_, lease)| lease.is_on(index) && lease.is_addressee(&message))?;
         let (reply, user) = match message.reply {
             // The server takes this client for the node. To request and decline that would end the node's own lease.
             Reply::Offer { address, .. }
@@ -585,7 +591,8 @@ impl Leases {
     }
 
     fn receive(&mut self, now: Time, index: u32, frame: Incoming) -> Vec<Output> {
-        let leases = self.by_mac.iter_mut().filter(|(_, lease)| lease.is_listening() && lease.is_on(index));
+        let leases =
+            self.by_mac.iter_mut().filter(|(_, lease)| lease.is_listening() && lease.is_on(index));
         match frame {
             Incoming::Message(message) => {
                 self.receive_message(now, index, message).unwrap_or_default()
@@ -598,8 +605,9 @@ impl Leases {
                 outputs.flatten().collect()
             }
             Incoming::Solicitation { target, from, mac } => {
-                let asked = leases
-                    .filter(|(own, lease)| lease.is_active() && link_local_address(**own) == target);
+                let asked = leases.filter(|(own, lease)| {
+                    lease.is_active() && link_local_address(**own) == target
+                });
                 asked
                     .map(|(own, _)| Output::Send(*own, Outgoing::Advertisement { to: from, mac }))
                     .collect()
@@ -645,8 +653,10 @@ impl StateMachine for Leases {
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
         self.by_mac.retain(|_, lease| lease.phase != Phase::Releasing || lease.is_listening());
         let (mut outputs, next_check_at) = (Vec::new(), self.next_mac_check_at);
-        for lease in
-            self.by_mac.values_mut().filter(|lease| lease.next_timeout().is_some_and(|due| due <= now))
+        for lease in self
+            .by_mac
+            .values_mut()
+            .filter(|lease| lease.next_timeout().is_some_and(|due| due <= now))
         {
             outputs.extend(lease.drive_all(now, None, self.clock));
             lease.running.retain(|running| now < running.expires_at);

@@ -134,14 +134,19 @@ fn wanted_lease(
 ) -> WantedLease {
     let is_holder =
         group.is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
-    let leased = dhcp.status(spec.mac).into_iter().flat_map(|status| status.addresses.iter().copied());
+    let leased =
+        dhcp.status(spec.mac).into_iter().flat_map(|status| status.addresses.iter().copied());
     let announced = leased
         .filter(|vip| {
-            interface.as_ref().is_ok_and(|interface| state.ownership.is_announced(&interface.name, *vip))
+            interface
+                .as_ref()
+                .is_ok_and(|interface| state.ownership.is_announced(&interface.name, *vip))
         })
         .collect();
     let parent = interface.and_then(|interface| {
-        let mac = interface.mac.ok_or_else(|| NodeError::InterfaceWithoutMac(interface.name.0.clone()))?;
+        let mac = interface
+            .mac
+            .ok_or_else(|| NodeError::InterfaceWithoutMac(interface.name.0.clone()))?;
         Ok(ParentInterface { name: interface.name.0.clone(), index: interface.index, mac })
     });
     WantedLease { spec, parent: parent.map_err(|error| error.to_string()), is_holder, announced }
@@ -149,21 +154,25 @@ fn wanted_lease(
 
 /// Returns the addresses of nodes and gateways, and those that other programs have on this host, which answers no probe of its own.
 fn hosts(planned: &DhcpPlan, state: &State) -> BTreeSet<IpAddr> {
-    let parents: BTreeSet<&String> =
-        planned.leases.values().filter_map(|lease| Some(&lease.parent.as_ref().ok()?.name)).collect();
+    let parents: BTreeSet<&String> = planned
+        .leases
+        .values()
+        .filter_map(|lease| Some(&lease.parent.as_ref().ok()?.name))
+        .collect();
     let gateways =
         parents.iter().flat_map(|name| state.network.gateways(&InterfaceName((*name).clone())));
-    let local =
-        state.network.addresses().iter().filter(|address| {
-            address.owner == AddressOwner::OtherProgram && parents.contains(&address.interface.0)
-        });
+    let local = state.network.addresses().iter().filter(|address| {
+        address.owner == AddressOwner::OtherProgram && parents.contains(&address.interface.0)
+    });
     // A host prefix that a lease asks for was left by its former holder.
     let is_left = |ip| {
         planned.leases.values().any(|lease| {
             lease.spec.is_control_plane() && lease.spec.requested.iter().any(|vip| vip.ip() == ip)
         })
     };
-    let local = local.filter(|address| !address.is_host_prefix() || !is_left(address.ip)).map(|address| address.ip);
+    let local = local
+        .filter(|address| !address.is_host_prefix() || !is_left(address.ip))
+        .map(|address| address.ip);
     state
         .cluster
         .nodes()

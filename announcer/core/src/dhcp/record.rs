@@ -67,12 +67,18 @@ impl LeaseRecord {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let values = |key: &'static str| {
-            text.split_whitespace().filter_map(move |field| field.strip_prefix(key)?.strip_prefix('='))
+            text.split_whitespace()
+                .filter_map(move |field| field.strip_prefix(key)?.strip_prefix('='))
         };
-        let addresses = values("lease")
-            .map(|text| parse_address(text).map(|recorded| (recorded.address.family(), Box::new(recorded))));
+        let addresses = values("lease").map(|text| {
+            parse_address(text).map(|recorded| (recorded.address.family(), Box::new(recorded)))
+        });
         Some(Self {
-            revision: values("revision").next()?.parse().ok().filter(|revision| *revision < u32::MAX)?,
+            revision: values("revision")
+                .next()?
+                .parse()
+                .ok()
+                .filter(|revision| *revision < u32::MAX)?,
             mac: MacAddress::parse(values("mac").next()?)?,
             macvlan: values("interface").next()?.to_owned(),
             client_name: values("client")

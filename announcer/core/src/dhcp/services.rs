@@ -136,8 +136,10 @@ impl DhcpServices {
     }
 
     fn request(&self, service: &Service) -> Option<Request> {
-        let is_ours =
-            self.class.as_ref().is_none_or(|class| class.accepts(service.load_balancer_class.as_deref()));
+        let is_ours = self
+            .class
+            .as_ref()
+            .is_none_or(|class| class.accepts(service.load_balancer_class.as_deref()));
         if !is_ours || service.deleting {
             return None;
         }
@@ -156,8 +158,10 @@ impl DhcpServices {
         });
         let requests =
             self.expand_names(service, sources).into_iter().filter_map(|source| source.request());
-        let families: BTreeSet<Family> =
-            requests.filter(|request| request.vip().is_none()).map(AddressRequest::family).collect();
+        let families: BTreeSet<Family> = requests
+            .filter(|request| request.vip().is_none())
+            .map(AddressRequest::family)
+            .collect();
         if families.is_empty() {
             return None;
         }
@@ -182,10 +186,9 @@ impl DhcpServices {
             ignored,
             uid: service.uid.clone(),
             created: service.created,
-            is_confirmed: spec
-                .iter()
-                .flat_map(|spec| &spec.record)
-                .any(|record| record.addresses.values().any(|recorded| service.had_first(recorded.address))),
+            is_confirmed: spec.iter().flat_map(|spec| &spec.record).any(|record| {
+                record.addresses.values().any(|recorded| service.had_first(recorded.address))
+            }),
             has_macvlan_name: annotations.macvlan_name.is_some(),
             spec: (!service.ignored).then(|| spec.map(Arc::new)),
         })
@@ -244,7 +247,10 @@ impl DhcpServices {
             {
                 let leased = AddressSource::Request(AddressRequest::Vip(vip));
                 sources.retain(|source| *source != leased);
-                sources.iter_mut().filter(|source| **source == request).for_each(|source| *source = leased.clone());
+                sources
+                    .iter_mut()
+                    .filter(|source| **source == request)
+                    .for_each(|source| *source = leased.clone());
             }
         }
         Ok(sources)
@@ -256,7 +262,9 @@ impl DhcpServices {
 
     /// Returns all leased addresses, with the hardware addresses of their leases.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = (Vip, MacAddress)> {
-        self.statuses.iter().flat_map(|(mac, status)| status.addresses.iter().map(|vip| (*vip, *mac)))
+        self.statuses
+            .iter()
+            .flat_map(|(mac, status)| status.addresses.iter().map(|vip| (*vip, *mac)))
     }
 
     /// Returns all Services that ask for DHCP, with their UIDs.
@@ -290,7 +298,8 @@ impl DhcpServices {
         let spec = self.lease_of(service)?;
         let record = spec.record.as_deref();
         let recorded = record.and_then(|record| record.addresses.get(&family));
-        let recorded = recorded.filter(|recorded| recorded.expires_at > 0).map(|recorded| recorded.address);
+        let recorded =
+            recorded.filter(|recorded| recorded.expires_at > 0).map(|recorded| recorded.address);
         let Some(status) = self.status(spec.mac) else { return recorded };
         let is_outdated = record.is_some_and(|record| {
             record.mac == spec.mac && record.revision > status.record.revision
@@ -301,7 +310,8 @@ impl DhcpServices {
 
     /// Returns the control-plane addresses, given those in DNS. What the own client knows of a family is newer.
     pub(crate) fn control_plane_addresses(&self, resolved: &BTreeSet<Vip>) -> BTreeSet<Vip> {
-        let Some(status) = self.control_plane.as_ref().and_then(|spec| self.status(spec.mac)) else {
+        let Some(status) = self.control_plane.as_ref().and_then(|spec| self.status(spec.mac))
+        else {
             return resolved.clone();
         };
         let unknown =
@@ -323,11 +333,16 @@ impl DhcpServices {
 
     /// Returns the annotations that this node has to write to `service`.
     pub(crate) fn annotations_to_write(&self, service: &Service) -> Option<AnnotationChanges> {
-        let record =
-            &self.status(self.lease_of(&service.key)?.mac).filter(|status| status.is_writer)?.record;
+        let record = &self
+            .status(self.lease_of(&service.key)?.mac)
+            .filter(|status| status.is_writer)?
+            .record;
         let own = self.requests.get(&service.key)?.spec.as_ref()?.as_ref().ok()?;
-        let written =
-            own.record.as_ref().filter(|written| written.mac == record.mac).map_or(0, |written| written.revision);
+        let written = own
+            .record
+            .as_ref()
+            .filter(|written| written.mac == record.mac)
+            .map_or(0, |written| written.revision);
         (written < record.revision).then(|| {
             let addresses: Vec<String> =
                 record.addresses.values().map(|recorded| recorded.address.to_string()).collect();
@@ -363,7 +378,8 @@ fn parse_client(
     let invalid =
         |name: &str, value: &str, valid: &str| format!("{name} is {value:?}, use {valid}");
     let macvlan = annotations.macvlan_name.unwrap_or_else(|| default_macvlan(uid));
-    let is_allowed = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
+    let is_allowed =
+        |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     if macvlan.len() > 15 || !macvlan.chars().all(is_allowed) || macvlan.starts_with(['-', '.']) {
         return Err(invalid(
             MACVLAN_NAME,
@@ -409,15 +425,17 @@ fn parse_client(
             .ok_or_else(|| invalid(RP_FILTER, text, "0, 1 or 2"))?;
     }
     spec.record = recorded_lease(service).filter(|record| record.mac == spec.mac).map(Arc::new);
-    spec.client_name = spec
-        .record
-        .as_ref()
-        .map_or_else(|| client_name(annotations.hostname.as_ref()), |record| record.client_name.clone());
+    spec.client_name = spec.record.as_ref().map_or_else(
+        || client_name(annotations.hostname.as_ref()),
+        |record| record.client_name.clone(),
+    );
     (spec.broadcast, spec.uses_node_mac) =
         (annotations.broadcast, annotations.node_mac == Some(true));
     // kube-vip leaves no record. Its status, which users cannot write, shows that the addresses were this Service's.
-    let reported =
-        spec.requested.iter().filter(|vip| service.ingress.iter().any(|ingress| ingress.ip == vip.ip()));
+    let reported = spec
+        .requested
+        .iter()
+        .filter(|vip| service.ingress.iter().any(|ingress| ingress.ip == vip.ip()));
     let addresses: BTreeMap<_, _> =
         reported.map(|vip| (vip.family(), Box::new(RecordedAddress::ended(*vip)))).collect();
     if spec.record.is_none() && !addresses.is_empty() {
@@ -449,8 +467,9 @@ fn assign(
             None => {}
         }
     }
-    let is_established =
-        |spec: &ClientSpec| spec.record.as_ref().is_some_and(|record| record.macvlan == spec.macvlan);
+    let is_established = |spec: &ClientSpec| {
+        spec.record.as_ref().is_some_and(|record| record.macvlan == spec.macvlan)
+    };
     // A lease that runs is not taken by a Service that comes later, is edited, or has a copy of its annotations.
     valid.sort_by_cached_key(|(_, request, spec)| {
         let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
@@ -485,7 +504,8 @@ fn assign(
             .and_then(|mac| assignment.leases.get_mut(mac));
         let result = match shared {
             Some(lease)
-                if is_isolated && lease.services.iter().any(|other| other.namespace != key.namespace) =>
+                if is_isolated
+                    && lease.services.iter().any(|other| other.namespace != key.namespace) =>
             {
                 Err(format!(
                     "a Service of another namespace has the same {MACVLAN_NAME} or {HOSTNAME}, use another"
@@ -521,7 +541,8 @@ impl SharedLease {
 impl Assignment {
     /// Checks that there can be one more lease, for `spec`.
     fn check(&self, spec: &ClientSpec, control_plane: Option<&ClientSpec>) -> Result<(), String> {
-        let host = |spec: &ClientSpec| spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
+        let host =
+            |spec: &ClientSpec| spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
         if let Some(other) = self.leases.get(&spec.mac).and_then(|lease| lease.services.first()) {
             Err(format!(
                 "Service {other} has the hardware address {}; remove {HWADDR}, or give both the same {MACVLAN_NAME} to share the lease",

@@ -17,7 +17,8 @@ fn reply_v4(options: &[u8], file: &[u8], sname: &[u8]) -> Option<Reply> {
     for (at, field) in [(0, &[2, 1, 6][..]), (16, &[192, 0, 2, 7]), (44, sname), (108, file)] {
         octets[at..at + field.len()].copy_from_slice(field);
     }
-    v4::decode(&[&octets, &[99, 130, 83, 99][..], options].concat(), MAC).map(|message| message.reply)
+    v4::decode(&[&octets, &[99, 130, 83, 99][..], options].concat(), MAC)
+        .map(|message| message.reply)
 }
 
 fn times(reply: Option<Reply>) -> [u64; 3] {

@@ -92,13 +92,15 @@ fn decode_association(value: &[u8]) -> Option<Reply> {
     }
     let addresses = values(options, OptionCode::IAAddr).filter_map(|value| {
         let (fields, options) = value.split_at_checked(IA_ADDRESS_LENGTH)?;
-        let address =
-            IAAddr::from_bytes(fields).ok().filter(|address| address.preferred_life <= address.valid_life)?;
+        let address = IAAddr::from_bytes(fields)
+            .ok()
+            .filter(|address| address.preferred_life <= address.valid_life)?;
         Some((address, failure(options)))
     });
     // While a network is renumbered, the old address comes with the shorter lifetimes.
-    let best = addresses
-        .max_by_key(|(address, failure)| (failure.is_none(), address.preferred_life, address.valid_life, address.addr));
+    let best = addresses.max_by_key(|(address, failure)| {
+        (failure.is_none(), address.preferred_life, address.valid_life, address.addr)
+    });
     match (failure(options), best) {
         (Some(failure), _) | (None, Some((_, Some(failure)))) => Some(failure),
         (None, None) => None,

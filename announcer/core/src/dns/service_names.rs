@@ -132,7 +132,9 @@ impl ServiceNames {
         }
         if !all_resolved {
             let last_known = reported.iter().copied().filter(|vip| has_family(service, *vip));
-            addresses.extend(last_known.map(AddressRequest::Vip).filter(|request| taken.insert(*request)));
+            addresses.extend(
+                last_known.map(AddressRequest::Vip).filter(|request| taken.insert(*request)),
+            );
         }
         addresses
     }

@@ -24,7 +24,8 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let mut findings: Vec<_> = warnings.collect();
     findings.extend(capabilities(facts));
     // An unknown Node is a finding about the cluster.
-    let errors = plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
+    let errors =
+        plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
     findings.extend(errors.map(node_error));
     let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
@@ -124,7 +125,8 @@ fn own_addresses<'a>(
 ) -> impl Iterator<Item = &'a HostAddress> + Clone {
     let on_interface =
         state.network.addresses().iter().filter(move |address| address.interface == *interface);
-    on_interface.filter(|address| address.owner == AddressOwner::OtherProgram && !address.is_link_local())
+    on_interface
+        .filter(|address| address.owner == AddressOwner::OtherProgram && !address.is_link_local())
 }
 
 fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
@@ -136,7 +138,8 @@ fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
 fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for family in [Family::V4, Family::V6] {
-        let own = own_addresses(state, interface).filter(|address| Family::of(address.ip) == family);
+        let own =
+            own_addresses(state, interface).filter(|address| Family::of(address.ip) == family);
         let outside: Vec<&Vip> = vips
             .iter()
             .filter(|vip| vip.family() == family)
@@ -144,7 +147,8 @@ fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Ve
             .collect();
         let Some(first) = outside.first() else { continue };
         let has_gateway = state.network.has_gateway(family);
-        let other = state.network.addresses().iter().find(|address| has_subnet_of(address, **first));
+        let other =
+            state.network.addresses().iter().find(|address| has_subnet_of(address, **first));
         let remedy = match other {
             Some(other) => format!(
                 "{} has that subnet: set vip_servicesinterface=auto, or that interface",
@@ -188,8 +192,9 @@ fn foreign_vips(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) 
     };
     let foreign =
         state.network.addresses().iter().filter(is_vip).filter(|address| !is_for_ipvs(address));
-    let foreign: Vec<_> =
-        foreign.map(|address| format!("{}/{} on {}", address.ip, address.prefix_len, address.interface)).collect();
+    let foreign: Vec<_> = foreign
+        .map(|address| format!("{}/{} on {}", address.ip, address.prefix_len, address.interface))
+        .collect();
     let first = foreign.first()?;
     Some(Finding::fails(
         "address",
@@ -230,7 +235,10 @@ fn arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
             "set it to 0, or to 1 with kube-proxy in mode ipvs (sysctl, /etc/sysctl.d)",
         ),
         _ if has_ipvs
-            && facts.sysctls.ipv4_maximum(interface, "arp_announce").is_some_and(|value| value < 2) =>
+            && facts
+                .sysctls
+                .ipv4_maximum(interface, "arp_announce")
+                .is_some_and(|value| value < 2) =>
         {
             Finding::warning(
                 "strictARP",

@@ -81,8 +81,9 @@ fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let addresses = facts.planner.state().common.network.addresses();
     let names = plan.dhcp.leases.values().map(|lease| &lease.spec.macvlan);
-    let managed: Vec<_> =
-        names.filter(|name| addresses.iter().any(|address| address.interface.0 == **name)).collect();
+    let managed: Vec<_> = names
+        .filter(|name| addresses.iter().any(|address| address.interface.0 == **name))
+        .collect();
     (!managed.is_empty()).then(|| {
         Finding::warning(
             "networkManager",
@@ -98,7 +99,9 @@ fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let is_public = |ip| matches!(ip, IpAddr::V4(ip) if crate::port_mapping::record::is_public(ip));
     let addresses = facts.planner.state().common.network.addresses();
     let has_public = |name| {
-        addresses.iter().any(|address| address.interface == name && !address.may_be_vip() && is_public(address.ip))
+        addresses.iter().any(|address| {
+            address.interface == name && !address.may_be_vip() && is_public(address.ip)
+        })
     };
     let private = announced_vips(plan).into_iter().filter(|(name, _)| !has_public((*name).clone()));
     let vips: Vec<_> =

@@ -172,7 +172,10 @@ fn address_needs_a_subnet_or_a_router() {
     let outside = healthy().after(elsewhere).after([address("eth1", "192.0.2.1", 24)]);
     outside.assert_only_problem(Level::Warning, "subnet", &["no subnet of eth0", VIP]);
     let findings = diagnose(&outside);
-    assert!(findings.iter().any(|finding| finding.remedy.contains("eth1 has that subnet")), "{findings:#?}");
+    assert!(
+        findings.iter().any(|finding| finding.remedy.contains("eth1 has that subnet")),
+        "{findings:#?}"
+    );
 }
 
 #[test]
@@ -216,7 +219,11 @@ fn kube_proxy_in_mode_ipvs_needs_strict_arp() {
     with_ipvs().assert_only_problem(Level::Fails, "strictARP", &["arp_ignore is 0"]);
     let ignoring = || with_ipvs().with_sysctl("ipv4/conf/all/arp_ignore", 1);
     let announce = "ipv4/conf/all/arp_announce";
-    ignoring().with_sysctl(announce, 0).assert_only_problem(Level::Warning, "strictARP", &["arp_announce"]);
+    ignoring().with_sysctl(announce, 0).assert_only_problem(
+        Level::Warning,
+        "strictARP",
+        &["arp_announce"],
+    );
     ignoring().with_sysctl(announce, 2).assert_no_problem();
 }
 
@@ -235,7 +242,11 @@ fn missing_capabilities_are_reported() {
 #[test]
 fn missing_kernel_feature_warns_only_without_substitute() {
     let lacking = |missing_features| Facts { missing_features, ..healthy() };
-    lacking(Some(vec![KernelFeature::Fence])).assert_only_problem(Level::Warning, "nftables", &["nf_tables"]);
+    lacking(Some(vec![KernelFeature::Fence])).assert_only_problem(
+        Level::Warning,
+        "nftables",
+        &["nf_tables"],
+    );
     lacking(Some(vec![KernelFeature::Duplication])).assert_only_problem(
         Level::Warning,
         "nftables",
@@ -244,7 +255,9 @@ fn missing_kernel_feature_warns_only_without_substitute() {
     lacking(None).assert_only_problem(Level::Warning, "nftables", &["in time"]);
     let without_egress = lacking(Some(vec![KernelFeature::EgressHook]));
     assert_eq!(without_egress.problems(), []);
-    assert!(diagnose(&without_egress).iter().any(|finding| finding.message.contains("egress hook")));
+    assert!(
+        diagnose(&without_egress).iter().any(|finding| finding.message.contains("egress hook"))
+    );
 }
 
 #[test]
@@ -410,7 +423,11 @@ fn other_processes_and_programs_are_reported() {
         facts.assert_only_problem(Level::Fails, "process", &[part]);
     }
     let programs = BTreeSet::from(["keepalived".to_owned()]);
-    Facts { programs, ..healthy() }.assert_only_problem(Level::Warning, "otherProgram", &["keepalived"]);
+    Facts { programs, ..healthy() }.assert_only_problem(
+        Level::Warning,
+        "otherProgram",
+        &["keepalived"],
+    );
     let mut facts = healthy();
     facts.api().has_metallb = true;
     facts.assert_only_problem(Level::Warning, "otherProgram", &["MetalLB"]);

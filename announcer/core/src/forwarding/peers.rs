@@ -187,9 +187,9 @@ impl Peers {
         let node = &hello.sender.node;
         let known = self.addresses.get(node).copied().unwrap_or_default();
         let mut sources = known.iter().filter_map(|ip| self.by_address.get(&ip)?.source.as_ref());
-        if sources
-            .any(|source| source.process_start == hello.process_start && source.sequence >= hello.sequence)
-        {
+        if sources.any(|source| {
+            source.process_start == hello.process_start && source.sequence >= hello.sequence
+        }) {
             return false;
         }
         let advert = hello.forwarding.as_deref().copied().unwrap_or_default();
@@ -207,11 +207,14 @@ impl Peers {
         for ip in advert.addresses.iter() {
             let (process_start, sequence) = (hello.process_start, hello.sequence);
             let source = Some(HelloSource { node: node.clone(), mac, process_start, sequence });
-            let inherited = self.by_address.get(&ip).map(|known| known.inherited).unwrap_or_default();
+            let inherited =
+                self.by_address.get(&ip).map(|known| known.inherited).unwrap_or_default();
             let peer =
                 Peer { source, advert, inherited, hello_at: now, hello_interval: hello.interval };
-            let before =
-                self.by_address.insert(ip, peer).map(|previous| (previous.advert.former, previous.advert.serving));
+            let before = self
+                .by_address
+                .insert(ip, peer)
+                .map(|previous| (previous.advert.former, previous.advert.serving));
             has_changed |= before != Some((advert.former, advert.serving));
             if let Some(next_hop) = self.next_hops.get_mut(&ip) {
                 next_hop.on_advert(now, Family::of(ip), &advert);
@@ -254,7 +257,8 @@ impl Peers {
     pub(super) fn expire(&mut self, now: Time) -> bool {
         let before = self.by_address.len();
         self.by_address.retain(|_, peer| now.since(peer.hello_at) < MAX_SILENCE);
-        self.addresses.retain(|_, holders| holders.iter().any(|ip| self.by_address.contains_key(&ip)));
+        self.addresses
+            .retain(|_, holders| holders.iter().any(|ip| self.by_address.contains_key(&ip)));
         let has_heard_all = self.inherited_until.take_if(|until| now >= *until).is_some();
         if has_heard_all {
             self.by_address.values_mut().for_each(|peer| peer.inherited = VipBuckets::NONE);
@@ -332,8 +336,12 @@ impl Peers {
 
     /// Returns a next hop that is alive and does not get what is forwarded to it.
     pub(super) fn unreachable_next_hop(&self) -> Option<IpAddr> {
-        let is_denied =
-            |next_hop: &NextHop| next_hop.unconfirmed.as_ref().is_some_and(|unconfirmed| unconfirmed.denials >= MIN_DENIALS);
+        let is_denied = |next_hop: &NextHop| {
+            next_hop
+                .unconfirmed
+                .as_ref()
+                .is_some_and(|unconfirmed| unconfirmed.denials >= MIN_DENIALS)
+        };
         self.next_hops.iter().find(|(_, next_hop)| is_denied(next_hop)).map(|(ip, _)| *ip)
     }
 }

@@ -233,7 +233,11 @@ impl TrackedLease {
             (Goal::Hold(content), HolderKind::ThisNode) => {
                 let loss_written_at = self
                     .renewed_at
-                    .filter(|_| self.observed.as_ref().is_some_and(|observed| content.has_lost_group(observed)))
+                    .filter(|_| {
+                        self.observed
+                            .as_ref()
+                            .is_some_and(|observed| content.has_lost_group(observed))
+                    })
                     .map(|sent| sent + settings.retry_period);
                 let at = loss_written_at.into_iter().chain([self.next_renewal_at]).min()?;
                 Some((at, LeaseRequestKind::Renew))
@@ -320,8 +324,10 @@ impl TrackedLease {
         match self.holder_kind(&settings.identity) {
             // Other nodes start counting after our write was sent; ours has to end a little earlier than theirs.
             HolderKind::ThisNode => self.renewed_at.map_or(self.changed_at, |sent| {
-                let written =
-                    self.observed.as_ref().map_or(settings.duration, |observed| observed.record.duration);
+                let written = self
+                    .observed
+                    .as_ref()
+                    .map_or(settings.duration, |observed| observed.record.duration);
                 let shortened = written.saturating_sub(settings.retry_period);
                 sent + shortened.max(settings.renew_deadline)
             }),
@@ -616,10 +622,7 @@ pub(super) fn lease_contents(
         match (dedicated_lease(name, services_lease), control_plane) {
             (Some(lease), None) => drop(contents.insert(lease, LeaseContent::Epoch(*epoch))),
             (Some(lease), Some(vips)) => {
-                drop(
-                    contents
-                        .insert(lease, LeaseContent::ControlPlane(*epoch, format_vips(vips))),
-                );
+                drop(contents.insert(lease, LeaseContent::ControlPlane(*epoch, format_vips(vips))));
             }
             (None, _) => drop(groups_without_lease.insert(name.clone(), *epoch)),
         }
@@ -629,8 +632,7 @@ pub(super) fn lease_contents(
             name_epoch_pairs(&groups_without_lease),
             &OwnedGroupList::default(),
         );
-        contents
-            .insert(own_lease.clone(), LeaseContent::Owned(groups_without_lease, group_list));
+        contents.insert(own_lease.clone(), LeaseContent::Owned(groups_without_lease, group_list));
     }
     contents
 }

@@ -263,11 +263,7 @@ impl LeaseSources<'_> {
                     || by_lease.is_held_by_legacy_node()
                     || is_named && by_lease.holder.epoch() > listed
             };
-            owners.extend(
-                new_record
-                    .filter(is_relevant)
-                    .map(|owner| (GroupId::from(name), owner)),
-            );
+            owners.extend(new_record.filter(is_relevant).map(|owner| (GroupId::from(name), owner)));
         }
         self.add_orphaned_groups(&mut owners);
         owners
@@ -283,8 +279,12 @@ impl LeaseSources<'_> {
         let other_groups = self
             .watched_leases
             .nodes()
-            .map(|watched| (&watched.observed, watched.observed.expiry(watched.changed_at, settings.duration)))
-            .map(|(observed, expiry)| (observed, if self.is_paused { NEVER_EXPIRES } else { expiry }));
+            .map(|watched| {
+                (&watched.observed, watched.observed.expiry(watched.changed_at, settings.duration))
+            })
+            .map(|(observed, expiry)| {
+                (observed, if self.is_paused { NEVER_EXPIRES } else { expiry })
+            });
         for (observed, expires_at) in own_groups.into_iter().chain(other_groups) {
             let node = match observed.holder_kind(&settings.identity) {
                 HolderKind::ThisNode => &settings.identity,
@@ -306,13 +306,13 @@ impl LeaseSources<'_> {
 
     /// Adds groups that are not wanted any more, as long as this node holds their Leases.
     fn add_orphaned_groups(&self, owners: &mut RecordedOwners) {
-        for (lease, tracked) in
-            self.leases.iter().filter(|(lease, tracked)| *lease != self.own_lease && !tracked.is_read_only())
+        for (lease, tracked) in self
+            .leases
+            .iter()
+            .filter(|(lease, tracked)| *lease != self.own_lease && !tracked.is_read_only())
         {
             let id = GroupId::from(&GroupName(format!("lease:{lease}")));
-            if let (false, Some(owner)) =
-                (owners.contains_key(&id), self.owner_by_lease(tracked))
-            {
+            if let (false, Some(owner)) = (owners.contains_key(&id), self.owner_by_lease(tracked)) {
                 owners.insert(id, owner);
             }
         }

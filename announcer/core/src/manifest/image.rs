@@ -62,8 +62,9 @@ fn is_registry(text: &str) -> bool {
 fn is_path_component(text: &str) -> bool {
     let plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let separators = text.split(plain).filter(|separators| !separators.is_empty());
-    let mut separators =
-        separators.map(|separator| matches!(separator, "." | "_" | "__") || separator.bytes().all(|byte| byte == b'-'));
+    let mut separators = separators.map(|separator| {
+        matches!(separator, "." | "_" | "__") || separator.bytes().all(|byte| byte == b'-')
+    });
     text.starts_with(plain) && text.ends_with(plain) && separators.all(|fits| fits)
 }
 

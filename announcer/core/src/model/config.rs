@@ -264,7 +264,10 @@ impl Aggregates {
     #[must_use]
     pub fn prefix_for(&self, vip: Vip) -> IpNet {
         let containing = self.0.iter().filter(|aggregate| aggregate.contains(&vip.ip()));
-        containing.max_by_key(|aggregate| aggregate.prefix_len()).copied().unwrap_or_else(|| vip.ip().into())
+        containing
+            .max_by_key(|aggregate| aggregate.prefix_len())
+            .copied()
+            .unwrap_or_else(|| vip.ip().into())
     }
 }
 

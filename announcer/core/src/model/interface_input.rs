@@ -41,7 +41,8 @@ impl ForwardingPlan {
         groups: impl IntoIterator<Item = &'a GroupId>,
     ) -> impl Iterator<Item = &'a Vip> {
         let groups = groups.into_iter().filter_map(|id| self.groups.get(id));
-        let vips = groups.filter(|group| group.role == Role::Services).flat_map(|group| group.l2_vips());
+        let vips =
+            groups.filter(|group| group.role == Role::Services).flat_map(|group| group.l2_vips());
         vips.filter(|vip| self.is_kept(**vip))
     }
 

@@ -83,7 +83,8 @@ fn check_address(
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
-    host.purpose(vip, service).map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
+    host.purpose(vip, service)
+        .map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
 }
 
 /// Addresses that have another purpose on this host or its networks. Other nodes may not know them.
@@ -99,8 +100,11 @@ impl HostAddresses {
         let mut host = Self::default();
         let interface = config.services_interface.as_ref().or(state.network.default_interface());
         let interface = interface.filter(|_| config.arp && config.update_status);
-        for address in
-            state.network.addresses().iter().filter(|address| address.owner == AddressOwner::OtherProgram)
+        for address in state
+            .network
+            .addresses()
+            .iter()
+            .filter(|address| address.owner == AddressOwner::OtherProgram)
         {
             if address.is_host_prefix() {
                 // Addresses of another instance have another mark, and are deprecated.

@@ -113,7 +113,9 @@ pub(super) const fn health(state: &State, config: &Config) -> NodeHealth {
 pub(super) fn is_own_address(vip: Vip, state: &State) -> bool {
     let host_prefix_len = if vip.family() == Family::V4 { 32 } else { 128 };
     let mut matching = state.network.addresses().iter().filter(|address| address.ip == vip.ip());
-    matching.any(|address| address.owner == AddressOwner::OtherProgram && address.prefix_len < host_prefix_len)
+    matching.any(|address| {
+        address.owner == AddressOwner::OtherProgram && address.prefix_len < host_prefix_len
+    })
 }
 
 /// Returns the name of the group. It includes the lowest address, because other clusters on the segment use the same

@@ -271,7 +271,12 @@ impl ServiceGroups {
         resolver: &InterfaceResolver<'_>,
     ) -> Option<Option<(InterfaceName, GroupId)>> {
         let group = &self.members.get(service)?.group;
-        Some(resolver.interface(&group.choice).ok().map(|interface| (interface.name.clone(), group.id)))
+        Some(
+            resolver
+                .interface(&group.choice)
+                .ok()
+                .map(|interface| (interface.name.clone(), group.id)),
+        )
     }
 
     /// Returns all groups that have a usable interface.

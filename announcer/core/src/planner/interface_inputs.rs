@@ -66,11 +66,9 @@ fn candidate_groups(plan: &Plan) -> CandidateGroups {
 /// An address of this node on `interface`, used as source address of hellos. A host prefix may be a virtual address of another
 /// program, which moves: fabrics that learn addresses from packets would see it on two nodes.
 fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
-    let host_addresses = state
-        .network
-        .addresses()
-        .iter()
-        .filter(|address| address.interface == *interface && address.owner != AddressOwner::ThisProgram);
+    let host_addresses = state.network.addresses().iter().filter(|address| {
+        address.interface == *interface && address.owner != AddressOwner::ThisProgram
+    });
     let ipv4 = host_addresses.filter_map(|address| match address.ip {
         IpAddr::V4(ip) => Some((address.is_host_prefix(), ip)),
         IpAddr::V6(_) => None,
@@ -80,11 +78,10 @@ fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
 
 /// An address by which neighbors on `interface` reach this node. The link-local one is preferred: it needs no common subnet.
 fn next_hop_ipv6(state: &State, interface: &InterfaceName) -> Option<Ipv6Addr> {
-    let stable = state
-        .network
-        .addresses()
-        .iter()
-        .filter(|address| !address.is_host_prefix() && !address.is_temporary && address.interface == *interface);
-    let ipv6 = stable.filter_map(|address| if let IpAddr::V6(ip) = address.ip { Some(ip) } else { None });
+    let stable = state.network.addresses().iter().filter(|address| {
+        !address.is_host_prefix() && !address.is_temporary && address.interface == *interface
+    });
+    let ipv6 =
+        stable.filter_map(|address| if let IpAddr::V6(ip) = address.ip { Some(ip) } else { None });
     ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
 }

@@ -34,7 +34,10 @@ pub(super) fn by_group<'a>(
     };
     let reasons = announced.iter().filter(decides).filter_map(|eligible| {
         let reason = reason(eligible, owns_default_group, resolver, state, config)?;
-        Some((&eligible.placement.group, format!("it moves with Service {}: {reason}", eligible.service.key)))
+        Some((
+            &eligible.placement.group,
+            format!("it moves with Service {}: {reason}", eligible.service.key),
+        ))
     });
     reasons.collect()
 }

@@ -21,7 +21,8 @@ pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
     if plan.candidate_for.contains_key(&Role::ControlPlane) && state.control_plane.is_none() {
         return Some("resolving the DNS name of the control plane".to_owned());
     }
-    let errors = plan.node_errors.iter().filter(|error| error.is_blocking()).map(ToString::to_string);
+    let errors =
+        plan.node_errors.iter().filter(|error| error.is_blocking()).map(ToString::to_string);
     // Groups reached by routes need no election on a segment.
     let needs_election =
         |groups: &VipGroups| groups.is_empty() || groups.values().any(|group| !group.routed);

@@ -93,7 +93,8 @@ mod tests {
         draining: &[&str],
         seconds: u64,
     ) -> (Vec<String>, Option<Time>) {
-        let prefixes: BTreeSet<IpNet> = draining.iter().map(|prefix| prefix.parse().unwrap()).collect();
+        let prefixes: BTreeSet<IpNet> =
+            draining.iter().map(|prefix| prefix.parse().unwrap()).collect();
         let routes = prefixes.iter().map(|prefix| (*prefix, Default::default())).collect();
         let mut plan = Plan { routes, draining_routes: prefixes, ..Plan::default() };
         drain.withdraw_drained(&mut plan, at(seconds));

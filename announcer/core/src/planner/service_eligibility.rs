@@ -53,7 +53,9 @@ pub(super) fn classified<'a>(
     let mut conflicts = sharing::conflicts(&requesters, state.cluster.tenant_rules.is_on());
     requesters.retain(|requester| {
         let Some(detail) = conflicts.remove(&requester.service.key) else { return true };
-        classified.not_announced.push((requester.service, NotAnnouncedReason::AddressTaken(detail)));
+        classified
+            .not_announced
+            .push((requester.service, NotAnnouncedReason::AddressTaken(detail)));
         false
     });
     let placements = sharing::placements(&requesters, resolver, config);

@@ -184,7 +184,8 @@ impl AddressIndex {
             .flat_map(|ingress| Vip::new(ingress.ip))
             .map(|vip| (Claim::Vip(vip), false));
         let requested = all.vips_of(service).into_iter().map(Claim::Vip).chain(name);
-        let claims: BTreeMap<Claim, bool> = left.chain(requested.map(|claim| (claim, true))).collect();
+        let claims: BTreeMap<Claim, bool> =
+            left.chain(requested.map(|claim| (claim, true))).collect();
         self.by_claim.extend(
             claims
                 .iter()

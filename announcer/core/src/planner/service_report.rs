@@ -132,7 +132,11 @@ fn not_announced_reasons<'a>(
     let pending: Vec<_> = state.pending_lists().collect();
     if !pending.is_empty() {
         let why = format!("not known yet: waiting for the list of {}", pending.join(", "));
-        return state.cluster.services().map(|service| (&service.key, ("starting", why.clone()))).collect();
+        return state
+            .cluster
+            .services()
+            .map(|service| (&service.key, ("starting", why.clone())))
+            .collect();
     }
     let resolver = InterfaceResolver::new(state, config);
     let classified =
@@ -140,8 +144,10 @@ fn not_announced_reasons<'a>(
     let without_interface = groups::without_interface(&classified, &resolver, config).into_iter();
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
-    let without_endpoints =
-        classified.without_endpoints.iter().map(|eligible| (eligible.service, NotAnnouncedReason::NoEndpoints));
+    let without_endpoints = classified
+        .without_endpoints
+        .iter()
+        .map(|eligible| (eligible.service, NotAnnouncedReason::NoEndpoints));
     let not_announced =
         classified.not_announced.into_iter().chain(without_endpoints).map(|(service, reason)| {
             (&service.key, (reason.label(), reason.explanation(service, &config.class)))

@@ -53,8 +53,9 @@ pub(super) fn status_updates(
             let stands_in = owns_default_group && !config.cloud && !was_removed;
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
-            let is_ownerless = reason
-                .is_some_and(|reason| reason.is_some() || by_group.contains_key(&eligible.placement.group));
+            let is_ownerless = reason.is_some_and(|reason| {
+                reason.is_some() || by_group.contains_key(&eligible.placement.group)
+            });
             is_ownerless.then(|| after_probes(eligible)).flatten()
         };
         add(eligible.service, update);
@@ -88,14 +89,16 @@ fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Servi
     }
     let admitted = classified.announced.iter().chain(&classified.without_endpoints);
     let firsts = admitted.flat_map(|eligible| {
-        eligible.vips()
+        eligible
+            .vips()
             .filter(|vip| !eligible.placement.shared.contains(vip))
             .map(|vip| (vip, &eligible.service.key.namespace))
     });
     let namespace_of: BTreeMap<_, _> = firsts.collect();
     let update = |service: &'a Service| {
-        let is_taken =
-            |vip: &Vip| namespace_of.get(vip).is_some_and(|namespace| **namespace != service.key.namespace);
+        let is_taken = |vip: &Vip| {
+            namespace_of.get(vip).is_some_and(|namespace| **namespace != service.key.namespace)
+        };
         let in_status = service.ingress.iter().flat_map(|ingress| Vip::new(ingress.ip));
         let taken = in_status.filter(|vip| service.had_first(*vip) && is_taken(vip));
         let shared = service.shared_addresses().iter().copied().chain(taken).collect();
@@ -199,9 +202,11 @@ fn with_ingress(
     let placement = placement.filter(|_| !ingress.is_empty());
     let shared = placement.iter().flat_map(|placement| &placement.shared).copied();
     let shared = shared.filter(|vip| ingress.iter().any(|entry| entry.ip == vip.ip())).collect();
-    let dns_group = placement.filter(|placement| placement.restricts_nodes).and_then(|placement| match &placement.group {
-        (_, GroupIdentity::DnsName(name)) => Some(name.clone()),
-        _ => None,
+    let dns_group = placement.filter(|placement| placement.restricts_nodes).and_then(|placement| {
+        match &placement.group {
+            (_, GroupIdentity::DnsName(name)) => Some(name.clone()),
+            _ => None,
+        }
     });
     StatusUpdate {
         conditions: changed_conditions(service, shared, dns_group),
@@ -220,6 +225,8 @@ fn changed_conditions(
 ) -> Option<StatusConditions> {
     let is_changed =
         shared != service.shared_addresses() || dns_group.as_ref() != service.dns_group();
-    let others = || service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default();
+    let others = || {
+        service.conditions.as_ref().map(|conditions| conditions.others.clone()).unwrap_or_default()
+    };
     is_changed.then(|| StatusConditions { shared, dns_group, others: others() })
 }

@@ -69,14 +69,21 @@ impl<'a> Requester<'a> {
 /// Returns which of `users` had `vip` first. A namespace that has it in a status keeps it, also if that Service came later than
 /// one that is gone or still waits.
 fn first_user<'a, 'b>(vip: Vip, users: &[&'b Requester<'a>]) -> Option<&'b Requester<'a>> {
-    let holder = users.iter().min_by_key(|user| (!user.service.has_in_status(vip), user.rank(vip)))?;
-    users.iter().copied().filter(|user| user.is_in_namespace_of(holder)).min_by_key(|user| user.rank(vip))
+    let holder =
+        users.iter().min_by_key(|user| (!user.service.has_in_status(vip), user.rank(vip)))?;
+    users
+        .iter()
+        .copied()
+        .filter(|user| user.is_in_namespace_of(holder))
+        .min_by_key(|user| user.rank(vip))
 }
 
 /// Returns the addresses that several Services request, with these Services.
 fn shared_addresses<'a, 'b>(requesters: &'b [Requester<'a>]) -> Vec<(Vip, Vec<&'b Requester<'a>>)> {
-    let mut all: Vec<_> =
-        requesters.iter().flat_map(|requester| requester.vips.iter().map(move |vip| (*vip, requester))).collect();
+    let mut all: Vec<_> = requesters
+        .iter()
+        .flat_map(|requester| requester.vips.iter().map(move |vip| (*vip, requester)))
+        .collect();
     all.sort_by_key(|(vip, _)| *vip);
     let shared = all.chunk_by(|one, other| one.0 == other.0).filter_map(|same| match same {
         [(vip, _), _, ..] => Some((*vip, same.iter().map(|(_, requester)| *requester).collect())),
@@ -185,8 +192,9 @@ pub(super) fn placements(
     for requester in requesters {
         let unit = units.entry(sharing.unit_of.find(&requester.key())).or_default();
         unit.members.push(requester);
-        unit.host =
-            unit.host.or_else(|| sharing.hosts(requester).next().map(|(_, first)| first.requester.key()));
+        unit.host = unit
+            .host
+            .or_else(|| sharing.hosts(requester).next().map(|(_, first)| first.requester.key()));
     }
     let mut groups = sharing.own_groups(&units, resolver, config);
     for _ in 0..MAX_CHAIN_LEN {
@@ -326,7 +334,8 @@ impl<'a, 'b> Sharing<'a, 'b> {
 /// Returns the group that the annotation of `service` names, if that can be used.
 fn named_group(service: &Service, config: &Config) -> Option<GroupIdentity> {
     let lease = requested_lease(service).ok()??;
-    let is_control_plane = config.control_plane.as_ref().is_some_and(|control_plane| control_plane.lease == lease);
+    let is_control_plane =
+        config.control_plane.as_ref().is_some_and(|control_plane| control_plane.lease == lease);
     (!is_control_plane).then_some(GroupIdentity::Lease(lease))
 }
 

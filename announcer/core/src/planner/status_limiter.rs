@@ -127,7 +127,8 @@ impl RemovalLimiter {
         now: Time,
     ) {
         let removes = |update: &StatusUpdate| update.ingress.is_some();
-        let planned = updates.iter().filter(|(key, update)| removes(update) && refused.contains(key));
+        let planned =
+            updates.iter().filter(|(key, update)| removes(update) && refused.contains(key));
         let planned: BTreeSet<ServiceKey> = planned.map(|(key, _)| key.clone()).collect();
         self.removed.extend(
             self.started.difference(&planned).map(|key| (key.clone(), now + REMOVAL_PERIOD)),

@@ -31,8 +31,9 @@ impl<'a> ProbeRule<'a> {
     ) -> Self {
         let PlannerState { common: state, features } = all;
         let admitted = classified.announced.iter().chain(&classified.without_endpoints);
-        let reported =
-            admitted.flat_map(|eligible| eligible.vips().filter(|vip| eligible.service.has_in_status(*vip)));
+        let reported = admitted.flat_map(|eligible| {
+            eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
+        });
         Self { reported: reported.collect(), resolver, state, features, uses_arp: config.arp }
     }
 
@@ -41,7 +42,8 @@ impl<'a> ProbeRule<'a> {
         let new = eligible.vips().filter(|vip| self.uses_arp && !self.reported.contains(vip));
         let is_leased = |vip: &Vip| self.features.is_leased(&eligible.service.key, *vip);
         let probe = |vip| {
-            let interface = self.resolver.interface_of_subnet(vip).filter(|interface| interface.carrier)?;
+            let interface =
+                self.resolver.interface_of_subnet(vip).filter(|interface| interface.carrier)?;
             (!self.state.ownership.is_announced(&interface.name, vip))
                 .then(|| (vip, interface.clone()))
         };

@@ -75,10 +75,14 @@ fn difference<'a>(
         let theirs = others.next_if(|(other, _)| *other == key).map(|(_, theirs)| theirs);
         let is_known = move |warning| {
             theirs.is_some_and(|known: &Arc<ServiceWarnings>| {
-                Arc::ptr_eq(known, ours) || known.uid == ours.uid && known.warnings.contains(warning)
+                Arc::ptr_eq(known, ours)
+                    || known.uid == ours.uid && known.warnings.contains(warning)
             })
         };
-        ours.warnings.iter().filter(move |warning| !is_known(warning)).map(move |warning| (key, warning))
+        ours.warnings
+            .iter()
+            .filter(move |warning| !is_known(warning))
+            .map(move |warning| (key, warning))
     })
 }
 

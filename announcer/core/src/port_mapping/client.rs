@@ -106,14 +106,18 @@ impl Client {
 
     /// Returns the mapping that has waited longest. Removals come first: they free external ports.
     fn next_due(&self, now: Time) -> Option<(&MappingKey, &Mapping)> {
-        let due = self.mappings.iter().filter(|(_, mapping)| mapping.due_at().is_some_and(|at| at <= now));
+        let due = self
+            .mappings
+            .iter()
+            .filter(|(_, mapping)| mapping.due_at().is_some_and(|at| at <= now));
         due.min_by_key(|(_, mapping)| (mapping.goal() != Goal::Remove, mapping.due_at()))
     }
 
     /// Returns the next search for a router that has mappings, with one of them.
     fn next_search(&self) -> Option<(Time, Method, MappingKey)> {
         let searches = self.routers.iter().filter_map(|(method, router)| {
-            let (key, _) = self.mappings.iter().find(|(_, mapping)| mapping.is_granted_by(*method))?;
+            let (key, _) =
+                self.mappings.iter().find(|(_, mapping)| mapping.is_granted_by(*method))?;
             Some((router.search_at, *method, *key))
         });
         searches.min()
@@ -174,9 +178,14 @@ impl Client {
     fn finish_discovery(&mut self, method: Method, discovery: &mut Discovery, now: Time) {
         if self.routers.entry(method).or_default().set_found(discovery.found.take(), now) {
             // Those that have failed keep their delay, or a router whose epoch never advances would be asked without pause.
-            let granted = self.mappings.values_mut().filter(|mapping| mapping.is_granted_by(method));
+            let granted =
+                self.mappings.values_mut().filter(|mapping| mapping.is_granted_by(method));
             granted.for_each(|mapping| {
-                if mapping.failed_rounds == 0 { mapping.renew(now) } else { mapping.is_confirmed = false }
+                if mapping.failed_rounds == 0 {
+                    mapping.renew(now)
+                } else {
+                    mapping.is_confirmed = false
+                }
             });
         }
     }
@@ -201,9 +210,13 @@ impl Client {
                 router.set_external_address(*external_address);
                 // A router that has restarted unnoticed gives the same IDs again.
                 let same_id = |mapping: &&mut Mapping| {
-                    grant.pinhole.is_some() && mapping.grant.and_then(|other| other.pinhole) == grant.pinhole
+                    grant.pinhole.is_some()
+                        && mapping.grant.and_then(|other| other.pinhole) == grant.pinhole
                 };
-                self.mappings.values_mut().filter(same_id).for_each(|mapping| mapping.is_confirmed = false);
+                self.mappings
+                    .values_mut()
+                    .filter(same_id)
+                    .for_each(|mapping| mapping.is_confirmed = false);
             }
             Finished::Failed(problem) => {
                 router.set_failed();

@@ -79,7 +79,8 @@ pub fn services(description: &[u8], location: &Url, family: Family) -> Vec<Contr
         let named = document.descendants().filter(|node| {
             node.has_tag_name("serviceType") && node.text().map(str::trim) == Some(service_type)
         });
-        for control in named.take(MAX_SERVICES).filter_map(|node| text_of(node.parent()?, "controlURL"))
+        for control in
+            named.take(MAX_SERVICES).filter_map(|node| text_of(node.parent()?, "controlURL"))
         {
             // URLBase may be wrong, so the location is tried as well.
             let urls = base.iter().chain([location]).filter_map(|base| base.join(control));
@@ -158,7 +159,8 @@ impl Answer {
         let value = |node: Node<'_, '_>| {
             (node.tag_name().name().to_owned(), node.text().unwrap_or_default().trim().to_owned())
         };
-        let response = document.descendants().find(|node| node.tag_name().name().ends_with("Response"));
+        let response =
+            document.descendants().find(|node| node.tag_name().name().ends_with("Response"));
         response.map_or(Self::Missing, |response| {
             Self::Values(response.children().filter(Node::is_element).map(value).collect())
         })

@@ -59,7 +59,9 @@ pub(crate) fn statuses(
         let grant = outcome.map_or_else(|| recorded.get(&key).copied(), |outcome| outcome.grant);
         let reported = outcome.and_then(|outcome| outcome.external_address).map(IpAddr::V4);
         let external_address = match key.vip.ip() {
-            IpAddr::V4(_) => reported.or_else(|| service.proxy_ingress.first().map(|ingress| ingress.ip)),
+            IpAddr::V4(_) => {
+                reported.or_else(|| service.proxy_ingress.first().map(|ingress| ingress.ip))
+            }
             ip @ IpAddr::V6(_) => Some(ip),
         };
         PortMappingStatus {

@@ -25,7 +25,8 @@ fn forwardable(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKe
 }
 
 fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
-    let requested = eligible.service.options.port_mapping.as_ref().is_some_and(|options| options.requested);
+    let requested =
+        eligible.service.options.port_mapping.as_ref().is_some_and(|options| options.requested);
     if !(requested && config.port_mapping && config.arp) {
         return BTreeSet::new();
     }
@@ -183,7 +184,8 @@ fn failure(eligible: &EligibleService<'_>, outcomes: &Outcomes, config: &Config)
 
 /// Describes what is wrong with the request for port mappings.
 fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
-    let options = eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
+    let options =
+        eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))
     } else if !config.arp {

@@ -62,8 +62,10 @@ impl Search {
             self.devices = vec![device];
             return true;
         }
-        let is_known =
-            self.devices.iter().any(|known| known.uuid == device.uuid || known.location == device.location);
+        let is_known = self
+            .devices
+            .iter()
+            .any(|known| known.uuid == device.uuid || known.location == device.location);
         if !is_known && self.devices.len() < MAX_DEVICES {
             self.devices.push(device);
         }
@@ -84,7 +86,8 @@ fn decode(sender: IpAddr, datagram: &[u8], link: &Link) -> Option<Device> {
     // Some devices omit the empty line at the end, so a partial message is accepted.
     response.parse(datagram).ok()?;
     let header = |name: &str| {
-        let found = response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
+        let found =
+            response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
         str::from_utf8(found.value).ok().map(str::trim)
     };
     let mut location = Url::parse(header("LOCATION")?)?;
@@ -94,7 +97,8 @@ fn decode(sender: IpAddr, datagram: &[u8], link: &Link) -> Option<Device> {
     let is_link_local = matches!(sender, IpAddr::V6(ip) if ip.is_unicast_link_local());
     let is_trusted = is_link_local || (host == sender && link.contains(host));
     location.server.set_ip(sender);
-    let is_gateway = response.code == Some(200) && targets().any(|target| header("ST") == Some(target));
+    let is_gateway =
+        response.code == Some(200) && targets().any(|target| header("ST") == Some(target));
     let uuid = header("USN")?.split("::").next()?.to_owned();
     let boot_id = header("BOOTID.UPNP.ORG").or_else(|| header("01-NLS")).map(str::to_owned);
     (is_trusted && is_gateway).then_some(Device { location, boot_id, uuid })

@@ -72,12 +72,16 @@ impl SimulatedDrain {
     /// [`UnknownNodeError`]: no interface and no list of nodes has it, so that nothing can be said.
     pub fn new(status: &Status, node: &str) -> Result<Self, UnknownNodeError> {
         let members = status.members.iter().map(|member| member.node.as_str());
-        let routed = status.routed.iter().flat_map(|address| address.nodes.iter().map(|announcer| announcer.node.as_str()));
+        let routed = status
+            .routed
+            .iter()
+            .flat_map(|address| address.nodes.iter().map(|announcer| announcer.node.as_str()));
         let owners = status.claims.iter().filter_map(|group| group.owner.as_deref());
         let known: BTreeSet<&str> =
             members.chain(routed).chain(owners).chain([status.node.as_str()]).collect();
         // Of many nodes that announce an address only the first are listed.
-        let all_listed = status.routed.iter().all(|address| address.nodes.len() == address.node_count);
+        let all_listed =
+            status.routed.iter().all(|address| address.nodes.len() == address.node_count);
         if !known.contains(node) && all_listed {
             return Err(UnknownNodeError {
                 node: node.to_owned(),
@@ -170,8 +174,12 @@ fn routed_address(routed: &RoutedAddressStatus, node: &str) -> Option<DrainedAdd
     if routed.node_count > 0 && all_listed && !is_listed {
         return None;
     }
-    let others: Vec<&str> =
-        routed.nodes.iter().map(|announcer| announcer.node.as_str()).filter(|other| *other != node).collect();
+    let others: Vec<&str> = routed
+        .nodes
+        .iter()
+        .map(|announcer| announcer.node.as_str())
+        .filter(|other| *other != node)
+        .collect();
     let unlisted = routed.node_count.saturating_sub(1).saturating_sub(others.len());
     let why = match (others.as_slice(), unlisted) {
         ([], _) if routed.node_count == 0 => {

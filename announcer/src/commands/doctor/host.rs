@@ -103,8 +103,11 @@ pub(super) async fn missing_features(
         (daemon_config.keeps_connections(), &[Duplication]),
         (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
     ];
-    let used: Vec<_> =
-        used.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, features)| features.to_vec()).collect();
+    let used: Vec<_> = used
+        .iter()
+        .filter(|(is_used, _)| *is_used)
+        .flat_map(|(_, features)| features.to_vec())
+        .collect();
     let ask = tokio::task::spawn_blocking(move || {
         let restart = (has_fence && kernel_features::has_fence()).then_some(SetDeletion);
         for feature in used.into_iter().chain(restart) {

@@ -107,10 +107,16 @@ fn checked_permissions_match_printed_rbac_rules() {
         "create events",
         "update leases in kube-system",
     ] {
-        assert!(services.iter().any(|permission| permission == expected), "{expected} in {services:?}");
+        assert!(
+            services.iter().any(|permission| permission == expected),
+            "{expected} in {services:?}"
+        );
     }
     let control_plane = permissions(&["--controlplane", "--address=192.0.2.75"], &[]);
-    assert!(!control_plane.iter().any(|permission| permission.contains("services")), "{control_plane:?}");
+    assert!(
+        !control_plane.iter().any(|permission| permission.contains("services")),
+        "{control_plane:?}"
+    );
     let of_one_namespace = permissions(&["--services"], &[("svc_namespace", "shop")]);
     assert!(of_one_namespace.contains(&"list services in shop".to_owned()), "{of_one_namespace:?}");
 }

@@ -28,8 +28,9 @@ fn flags_become_variables() {
 fn every_option_with_a_variable_is_in_the_manifest() {
     // The file and the command do not exist in the pod, and a password or a key is read from a Secret.
     let elsewhere = ["config-file", "notifyCommand", "peerPass", "metalKey"];
-    for setting in
-        SETTINGS.iter().filter(|setting| !setting.variable.is_empty() && !elsewhere.contains(&setting.name()))
+    for setting in SETTINGS
+        .iter()
+        .filter(|setting| !setting.variable.is_empty() && !elsewhere.contains(&setting.name()))
     {
         let (value, mut environment) = (example_value(setting), prerequisites(setting));
         let mut command = "manifest pod".to_owned();
@@ -63,7 +64,9 @@ fn variables_of(text: &str) -> Vec<(String, String)> {
     let pod: serde_json::Value = serde_saphyr::from_str(text).unwrap();
     let variables = pod["spec"]["containers"][0]["env"].as_array().unwrap();
     let text = |value: &serde_json::Value| value.as_str().map(str::to_owned);
-    let both = variables.iter().map(|variable| Some((text(&variable["name"])?, text(&variable["value"])?)));
+    let both = variables
+        .iter()
+        .map(|variable| Some((text(&variable["name"])?, text(&variable["value"])?)));
     both.flatten().collect()
 }
 
@@ -110,7 +113,11 @@ fn pod_reads_passwords_from_secret() {
     let from = "secretKeyRef:\n              name: kube-vip-bgp\n              key: bgp_peerpass\n";
     assert!(printed.yaml.contains(from), "{}", printed.yaml);
     let command = "kubectl -n kube-system create secret generic kube-vip-bgp";
-    assert!(printed.warnings.iter().any(|warning| warning.contains(command)), "{:?}", printed.warnings);
+    assert!(
+        printed.warnings.iter().any(|warning| warning.contains(command)),
+        "{:?}",
+        printed.warnings
+    );
 }
 
 #[test]

@@ -215,7 +215,8 @@ fn ingress_needs_address_and_is_vip_unless_mode_is_proxy() {
         {"ip": "192.0.2.2", "ipMode": "Proxy"}, {"ip": "192.0.2.3", "ipMode": "VIP", "hostname": "x"},
     ]}}});
     let service = read(object);
-    let found: Vec<_> = service.ingress.iter().map(|entry| (entry.ip.to_string(), entry.is_vip)).collect();
+    let found: Vec<_> =
+        service.ingress.iter().map(|entry| (entry.ip.to_string(), entry.is_vip)).collect();
     let expected = [("192.0.2.1", true), ("192.0.2.3", true)];
     assert_eq!(found, expected.map(|(ip, is_vip)| (ip.to_owned(), is_vip)));
     let proxies: Vec<_> = service.proxy_ingress.iter().map(|entry| entry.ip.to_string()).collect();

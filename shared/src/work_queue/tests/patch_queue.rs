@@ -254,7 +254,8 @@ async fn failing_service_does_not_block_others() {
         });
         outcomes.push(outcome.await);
     }
-    let written: Vec<_> = outcomes.iter().filter(|outcome| outcome.result == WriteResult::Written).collect();
+    let written: Vec<_> =
+        outcomes.iter().filter(|outcome| outcome.result == WriteResult::Written).collect();
     assert_eq!(written.iter().map(|outcome| &outcome.service).collect::<Vec<_>>(), [&key("b")]);
     assert!(queue.pending(&key("a")).is_some());
 }

@@ -134,7 +134,8 @@ async fn theirs() -> Result<Took> {
         Ok(neighbor(PeerName::Address(address.into()), OURS, THEIRS))
     };
     let peers = ROUTERS.iter().map(peer).collect::<Result<Vec<_>>>()?;
-    let mut speaker = Router::start(Program::Gobgp, |program| segment.on(NODE, program), &peers).await?;
+    let mut speaker =
+        Router::start(Program::Gobgp, |program| segment.on(NODE, program), &peers).await?;
     let folder = ScratchFolder::new()?;
     let again = std::iter::repeat_n(COUNT - 1, LAST_PREFIX_REPEATS);
     let all: Vec<_> = (0..COUNT).chain(again).map(address).collect();

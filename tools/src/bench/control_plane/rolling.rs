@@ -64,7 +64,8 @@ fn counts(still: &[Verdict], rolled: &[Verdict]) -> Table {
     let mut table = Table::new("Rolling restarts, counted", &["moves", "failed"]);
     for (what, verdicts) in [("nothing moved", still), ("rolled", rolled)] {
         let moves = verdicts.iter().map(|verdict| verdict.moves).sum::<usize>() as f64;
-        let failed = verdicts.iter().map(|verdict| verdict.all_visits().failed).sum::<usize>() as f64;
+        let failed =
+            verdicts.iter().map(|verdict| verdict.all_visits().failed).sum::<usize>() as f64;
         table.line(what, Unit::Count, &[moves, failed]);
     }
     table

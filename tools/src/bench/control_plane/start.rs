@@ -52,7 +52,8 @@ pub(super) async fn measure(control_planes: &ControlPlanes) -> Result<Table> {
         })
         .await?;
         let placed = monitor.line(0, placed, "the address", SOON).await?;
-        let announces = |frame: &tests::segment::frame::Frame| frame.at >= started && frame.announces(VIP);
+        let announces =
+            |frame: &tests::segment::frame::Frame| frame.at >= started && frame.announces(VIP);
         let frame = capture.first(announces, "a first frame", SOON).await?.at;
         answers.push(answered.saturating_sub(started));
         frames.push(frame.saturating_sub(placed));

@@ -70,7 +70,8 @@ pub(super) async fn measure(scene: &ClusterScenario, report: &mut Report) -> Res
         counts.line(
             &what,
             Unit::Count,
-            &[result.broken, result.resent, result.new_failed, result.new_failed_at_rest].map(|count| count as f64),
+            &[result.broken, result.resent, result.new_failed, result.new_failed_at_rest]
+                .map(|count| count as f64),
         );
         waits.line(
             what,
@@ -171,7 +172,10 @@ async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
     let await_addresses = async |node: &str, has_any: bool| {
         wait::answer(&format!("addresses on {node}: {has_any}"), SPREADS_WITHIN, || async {
             let present = cluster.bed.addresses(node).await?;
-            ensure!(addresses.iter().any(|address| present.contains(address)) == has_any, "{present:?}");
+            ensure!(
+                addresses.iter().any(|address| present.contains(address)) == has_any,
+                "{present:?}"
+            );
             Ok(())
         })
         .await

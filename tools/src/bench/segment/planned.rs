@@ -97,7 +97,11 @@ fn times(kinds: &[(String, Vec<Verdict>)], theirs: &[Verdict]) -> Table {
         let visits = values(verdicts, &|verdict| verdict.all_visits().gap);
         table.bounded_line(format!("{what}: new connections"), Unit::Milliseconds, &visits, ASKED);
         table.line("  pings", Unit::Milliseconds, &values(verdicts, &Verdict::gap));
-        table.line("  two nodes answer", Unit::Milliseconds, &values(verdicts, &|verdict| verdict.overlap));
+        table.line(
+            "  two nodes answer",
+            Unit::Milliseconds,
+            &values(verdicts, &|verdict| verdict.overlap),
+        );
     }
     let what = format!("keepalived ended, {DELETED} times: pings");
     table.line(what, Unit::Milliseconds, &values(theirs, &Verdict::gap));

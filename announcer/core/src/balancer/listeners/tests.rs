@@ -73,13 +73,15 @@ fn ports_of_other_backends_and_programs_are_not_bound() {
     let configs = [balancer(80, &[("web", 80)]), balancer(81, &[("127.0.0.1", 80)])];
     let redirected = BTreeSet::from([Binding::Redirected(ip(VIP))]);
     assert_eq!(plan_listeners(&configs, &surroundings())[0].bindings, redirected);
-    let surroundings = Surroundings { ports_in_use: [configs[0].frontend].into(), ..surroundings() };
+    let surroundings =
+        Surroundings { ports_in_use: [configs[0].frontend].into(), ..surroundings() };
     assert_eq!(plan(configs[0].clone(), &surroundings).bindings, redirected);
 }
 
 #[test]
 fn looping_backend_is_left_out() {
-    let plan = plan(balancer(6443, &[(VIP, 6443), (VIP, 7000), ("192.0.2.101", 6443)]), &surroundings());
+    let plan =
+        plan(balancer(6443, &[(VIP, 6443), (VIP, 7000), ("192.0.2.101", 6443)]), &surroundings());
     assert_eq!(backends(&plan), ["192.0.2.100:7000", "192.0.2.101:6443"]);
     assert_eq!(plan.problems, [ListenerProblem::Loop(SocketAddr::new(ip(VIP), 6443))].into());
 }

@@ -108,14 +108,16 @@ fn only_least_connections_refills_recovered_backend() {
 
 #[test]
 fn first_check_decides_then_rise_and_fall_apply() {
-    let mut harness = Harness::new(&[], |config| (config.health_check.rise, config.health_check.fall) = (3, 2));
+    let mut harness =
+        Harness::new(&[], |config| (config.health_check.rise, config.health_check.fall) = (3, 2));
     harness.set_weights(at(0), &[1]);
     assert!(harness.pool.has_usable_backend());
     let changes =
         [false, true, true, false, true, true, true, false, true, false, false].map(|ok| {
             harness.pool.record_check(at(1), backend(0), ok.then_some(()).ok_or_else(String::new))
         });
-    let changed: Vec<_> = (0..).zip(changes).filter_map(|(at, change)| Some((at, change?))).collect();
+    let changed: Vec<_> =
+        (0..).zip(changes).filter_map(|(at, change)| Some((at, change?))).collect();
     assert_eq!(changed, [(0, BackendState::Down), (6, BackendState::Up), (10, BackendState::Down)]);
     assert_eq!((harness.pool.has_usable_backend(), harness.pool.choose(at(1), &[])), (false, None));
 }
@@ -202,7 +204,8 @@ fn recovered_backend_regains_share_evenly() {
 #[test]
 fn recovered_backend_regains_share_after_slow_start() {
     let times = |config: &mut LoadBalancerConfig| {
-        (config.slow_start, config.drain_time) = (Duration::from_secs(60), Some(Duration::from_secs(3)));
+        (config.slow_start, config.drain_time) =
+            (Duration::from_secs(60), Some(Duration::from_secs(3)));
     };
     let mut harness = Harness::new(&[1, 1], times);
     harness.set_health(at(100), 1, false);

@@ -103,9 +103,8 @@ impl SimulatedLink {
     }
 
     fn paths(&self) -> [PathState; 2] {
-        [0, 1].map(|end| {
-            self.path_changes[end].last().map_or(PathState::Unknown, |(_, path)| *path)
-        })
+        [0, 1]
+            .map(|end| self.path_changes[end].last().map_or(PathState::Unknown, |(_, path)| *path))
     }
 
     /// Returns the intervals between packets that one end has sent since `from`.
@@ -132,7 +131,10 @@ fn unanswered_session_sends_one_packet_per_second() {
     let mut pair = SimulatedLink::disconnected(7);
     pair.run(ms(60_000));
     let intervals = pair.intervals(0, Time::START);
-    assert!(intervals.len() >= 59 && intervals.iter().all(|interval| (ms(750)..=ms(1000)).contains(interval)));
+    assert!(
+        intervals.len() >= 59
+            && intervals.iter().all(|interval| (ms(750)..=ms(1000)).contains(interval))
+    );
     assert!(pair.path_changes[0].is_empty(), "nothing is known of the path");
 }
 
@@ -145,7 +147,9 @@ fn packets_use_negotiated_interval_with_jitter() {
     pair.run(SETTLE_TIME);
     let (to_slow, to_fast) = (pair.intervals(0, from), pair.intervals(1, from));
     assert!(to_slow.iter().all(|interval| (ms(90)..=ms(120)).contains(interval)), "{to_slow:?}");
-    assert!(to_fast.iter().all(|interval| (Duration::from_micros(37_500)..=ms(50)).contains(interval)));
+    assert!(
+        to_fast.iter().all(|interval| (Duration::from_micros(37_500)..=ms(50)).contains(interval))
+    );
     assert!(to_fast.windows(2).any(|pair| pair[0] != pair[1]));
 }
 

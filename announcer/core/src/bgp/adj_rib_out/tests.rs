@@ -60,7 +60,8 @@ fn excess_changes_follow_in_next_batch() {
         (!batch.octets.is_empty()).then_some(batch)
     });
     let batches: Vec<_> = batches.map(|batch| read(&batch)).collect();
-    let counts = batches.iter().map(|batch| batch.iter().map(|update| update.advertised.len()).sum());
+    let counts =
+        batches.iter().map(|batch| batch.iter().map(|update| update.advertised.len()).sum());
     assert_eq!(
         counts.collect::<Vec<usize>>(),
         [MAX_CHANGES_PER_BATCH, MAX_CHANGES_PER_BATCH, 40_000 - 2 * MAX_CHANGES_PER_BATCH]

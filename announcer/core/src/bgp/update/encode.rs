@@ -251,15 +251,22 @@ fn encode_attributes(
     };
     add_list(
         COMMUNITIES,
-        route_attributes.communities.iter().flat_map(|community| community.0.to_be_bytes()).collect(),
+        route_attributes
+            .communities
+            .iter()
+            .flat_map(|community| community.0.to_be_bytes())
+            .collect(),
     );
     add_list(
         EXTENDED_COMMUNITIES,
         route_attributes.extended_communities.iter().flat_map(|community| community.0).collect(),
     );
     add_list(AS4_PATH, as4_path);
-    let large =
-        route_attributes.large_communities.iter().flat_map(|community| community.0).flat_map(u32::to_be_bytes);
+    let large = route_attributes
+        .large_communities
+        .iter()
+        .flat_map(|community| community.0)
+        .flat_map(u32::to_be_bytes);
     add_list(LARGE_COMMUNITY, large.collect());
     octets
 }

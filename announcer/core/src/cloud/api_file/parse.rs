@@ -278,8 +278,9 @@ impl Parser {
                     "write the name of a file after \"secret:\"".to_owned()
                 }
                 Some(secret) => {
-                    self.secrets
-                        .extend(Some(secret.to_owned()).filter(|secret| !self.secrets.contains(secret)));
+                    self.secrets.extend(
+                        Some(secret.to_owned()).filter(|secret| !self.secrets.contains(secret)),
+                    );
                     continue;
                 }
                 None if self.known.iter().any(|known| known == name) => continue,
@@ -311,7 +312,9 @@ impl Parser {
     fn name(&mut self, entry: Entry<'_>) -> Option<String> {
         let name = self.text(entry)?;
         let is_valid = (1..=63).contains(&name.len())
-            && name.chars().all(|character| character.is_ascii_alphanumeric() || " -_.".contains(character));
+            && name
+                .chars()
+                .all(|character| character.is_ascii_alphanumeric() || " -_.".contains(character));
         if is_valid {
             Some(name)
         } else {
@@ -321,7 +324,8 @@ impl Parser {
 
     fn method(&mut self, entry: Entry<'_>) -> Option<Method> {
         let text = self.text(entry)?;
-        let method = Method::ALL.into_iter().find(|method| method.name().eq_ignore_ascii_case(&text));
+        let method =
+            Method::ALL.into_iter().find(|method| method.name().eq_ignore_ascii_case(&text));
         method.or_else(|| {
             self.error(
                 entry.path,
@@ -376,8 +380,12 @@ impl Parser {
                 continue;
             };
             let is_name = !name.is_empty()
-                && name.chars().all(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
-            if !is_name || !text.chars().all(|character| character.is_ascii_graphic() || character == ' ') {
+                && name
+                    .chars()
+                    .all(|character| character.is_ascii_alphanumeric() || "-_".contains(character));
+            if !is_name
+                || !text.chars().all(|character| character.is_ascii_graphic() || character == ' ')
+            {
                 self.error::<()>(
                     &path,
                     "the name or the value has a character that a header cannot have",
@@ -507,7 +515,9 @@ impl Parser {
         for (name, value) in object.fields {
             let path = object.path_of(name);
             let is_name = name.starts_with(|character: char| character.is_ascii_alphabetic())
-                && name.chars().all(|character| character.is_ascii_alphanumeric() || character == '_');
+                && name
+                    .chars()
+                    .all(|character| character.is_ascii_alphanumeric() || character == '_');
             if !is_name || name == "address" || self.known.contains(name) {
                 self.error::<()>(
                     &path,

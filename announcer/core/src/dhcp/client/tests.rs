@@ -47,7 +47,8 @@ impl Fixture {
     }
 
     fn note(&mut self, frames: Vec<Outgoing>) {
-        self.sent.extend(frames.into_iter().map(|frame| (self.now.since_start().as_secs_f64(), frame)));
+        self.sent
+            .extend(frames.into_iter().map(|frame| (self.now.since_start().as_secs_f64(), frame)));
     }
 
     fn step(&mut self) {

@@ -115,5 +115,8 @@ fn first_unresolved_name_is_reported_with_reason() {
     let service = Service { families: vec![Family::V6], ..requesting("web.example", &[]) };
     names.update_service(&service.key, Some(&service));
     let family = "cannot resolve web.example: no IPv6 address, as required by spec.ipFamilies";
-    assert_eq!(names.unresolved(&service).map(|reason| reason.to_string()).as_deref(), Some(family));
+    assert_eq!(
+        names.unresolved(&service).map(|reason| reason.to_string()).as_deref(),
+        Some(family)
+    );
 }

@@ -99,8 +99,12 @@ impl Race {
 
     fn pass(&mut self, time: Duration) {
         let until = self.now + time;
-        while let Some(next) =
-            self.nodes.iter().filter_map(|node| node.0.next_timeout()).min().filter(|due| *due <= until)
+        while let Some(next) = self
+            .nodes
+            .iter()
+            .filter_map(|node| node.0.next_timeout())
+            .min()
+            .filter(|due| *due <= until)
         {
             self.now = self.now.max(next);
             for (sync, _, requests) in &mut self.nodes {
@@ -174,7 +178,8 @@ impl Race {
 
     /// Returns the node that owns the group with the highest epoch.
     fn highest(&self) -> Option<usize> {
-        let owners = self.nodes.iter().enumerate().filter_map(|(node, entry)| Some((entry.1?, node)));
+        let owners =
+            self.nodes.iter().enumerate().filter_map(|(node, entry)| Some((entry.1?, node)));
         owners.max().map(|(_, node)| node)
     }
 

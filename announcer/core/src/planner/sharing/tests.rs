@@ -7,7 +7,8 @@ fn lowest_element_represents_set_in_any_union_order() {
         let mut sets = UnionFind::new();
         let order = pairs.iter().cycle().skip(offset).take(pairs.len());
         order.for_each(|(one, other)| sets.union(one, other));
-        let roots: Vec<_> = [1, 2, 3, 4, 5, 7, 8, 9].iter().map(|element| sets.find(element)).collect();
+        let roots: Vec<_> =
+            [1, 2, 3, 4, 5, 7, 8, 9].iter().map(|element| sets.find(element)).collect();
         assert_eq!(roots, [1, 1, 1, 1, 5, 7, 7, 7]);
     }
 }

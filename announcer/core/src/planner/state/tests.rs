@@ -79,7 +79,8 @@ fn interleaved(events: &[Event], shuffled: &[usize]) -> Vec<Event> {
 fn latest(events: &[Event]) -> Vec<Event> {
     let replaced = |index: usize, event: &Event| {
         let subject = subject(event);
-        let later = events.iter().skip(index + 1).any(|later| generators::subject(later) == subject);
+        let later =
+            events.iter().skip(index + 1).any(|later| generators::subject(later) == subject);
         later && matches!(subject, Subject::Service(_) | Subject::Slice(_))
     };
     let kept = events.iter().enumerate().filter(|(index, event)| !replaced(*index, event));

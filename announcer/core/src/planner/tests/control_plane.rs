@@ -46,7 +46,10 @@ fn addresses_resolved(text: &str) -> Event {
 
 /// Returns the VIPs of `role`.
 fn addresses(plan: &Plan, role: Role) -> BTreeSet<Vip> {
-    groups(plan).filter(|group| group.role == role).flat_map(|group| group.vips.iter().copied()).collect()
+    groups(plan)
+        .filter(|group| group.role == role)
+        .flat_map(|group| group.vips.iter().copied())
+        .collect()
 }
 
 #[test]

@@ -89,9 +89,9 @@ impl Node {
         let (mut ownership, mut announced) = (BTreeMap::new(), BTreeSet::new());
         for (name, groups) in &plan.vip_groups {
             let has_carrier = self.state.common.network.interface(name).unwrap().carrier;
-            let eligible = groups
-                .iter()
-                .filter(|(_, group)| has_carrier && group.nodes.health_of(&self.config.node).is_some());
+            let eligible = groups.iter().filter(|(_, group)| {
+                has_carrier && group.nodes.health_of(&self.config.node).is_some()
+            });
             let owned = |group: &VipGroup| OwnedGroup {
                 name: group.name.clone(),
                 epoch: Epoch(1),
@@ -133,8 +133,12 @@ impl Node {
     /// Returns what the Services of namespace `shop` have that are in its status.
     fn served(&self, plan: &Plan) -> BTreeMap<ServiceKey, Served> {
         let report = super::super::service_report::service_report(&self.state, &self.config);
-        let announced: Vec<_> =
-            report.services.iter().filter(|entry| entry.announced).map(|entry| &entry.service).collect();
+        let announced: Vec<_> = report
+            .services
+            .iter()
+            .filter(|entry| entry.announced)
+            .map(|entry| &entry.service)
+            .collect();
         let of_shop = self
             .state
             .common

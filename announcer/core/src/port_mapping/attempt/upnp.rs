@@ -228,5 +228,8 @@ fn identity(spec: &MappingSpec) -> String {
 
 fn description(spec: &MappingSpec) -> String {
     let text = format!("{} {}", identity(spec), spec.service);
-    text.chars().filter(|character| (' '..='~').contains(character)).take(MAX_DESCRIPTION_LEN).collect()
+    text.chars()
+        .filter(|character| (' '..='~').contains(character))
+        .take(MAX_DESCRIPTION_LEN)
+        .collect()
 }

@@ -103,7 +103,8 @@ impl Mapping {
     }
 
     pub(super) fn goal(&self) -> Goal {
-        let has_other_port = self.grant.is_some_and(|grant| grant.external_port != self.key.port.port);
+        let has_other_port =
+            self.grant.is_some_and(|grant| grant.external_port != self.key.port.port);
         if self.spec.remove || (has_other_port && !self.spec.allow_other_port) {
             Goal::Remove
         } else if self.check_at.is_some() {
@@ -128,8 +129,10 @@ impl Mapping {
         if goal != Goal::Remove {
             self.tried.get_or_insert_default().entry(method).or_default();
             // Adding a pinhole that exists renews it and tells its ID.
-            previous = previous
-                .map(|grant| Grant { pinhole: grant.pinhole.filter(|_| self.is_confirmed), ..grant });
+            previous = previous.map(|grant| Grant {
+                pinhole: grant.pinhole.filter(|_| self.is_confirmed),
+                ..grant
+            });
         }
         Task {
             goal,
@@ -194,8 +197,9 @@ impl Mapping {
         } else if self.goal() != Goal::Remove {
             self.problem = Some(problem);
             let is_taken = matches!(problem, Problem::PortTaken(_));
-            self.grant
-                .take_if(|grant| grant.method == method && (is_taken || problem == Problem::NotKept));
+            self.grant.take_if(|grant| {
+                grant.method == method && (is_taken || problem == Problem::NotKept)
+            });
             // NAT-PMP cannot refuse: it would open another port for a moment.
             self.round.retain(|other| !(is_taken && *other == Method::NatPmp));
         } else if self.is_granted_by(method) {

@@ -61,7 +61,8 @@ fn dropped_mapping_becomes_permanent_also_for_next_owner() {
 
 #[test]
 fn restarted_or_replaced_router_gets_mappings_again() {
-    let changes: [fn(&mut Router); 2] = [|router| router.booted_at = router.now, |router| router.mac += 1];
+    let changes: [fn(&mut Router); 2] =
+        [|router| router.booted_at = router.now, |router| router.mac += 1];
     for method in Method::ALL {
         for change in changes {
             let mut harness = started(&[method], |_| ());
@@ -82,7 +83,10 @@ fn grant_is_reported_until_its_lease_ends() {
     harness.run(3590);
     assert_eq!(outcome(&harness).external_address, Some(PUBLIC));
     harness.run(25);
-    assert_eq!(outcome(&harness), Outcome { problem: Some(Problem::NoAnswer), ..Outcome::default() });
+    assert_eq!(
+        outcome(&harness),
+        Outcome { problem: Some(Problem::NoAnswer), ..Outcome::default() }
+    );
 }
 
 #[test]

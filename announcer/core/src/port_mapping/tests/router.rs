@@ -138,7 +138,11 @@ impl Router {
 
     fn free_port(&self, from: u16, client: IpAddr, port: u16) -> u16 {
         (from..u16::MAX)
-            .find(|external| self.table.get(external).is_none_or(|entry| (entry.client, entry.port) == (client, port)))
+            .find(|external| {
+                self.table
+                    .get(external)
+                    .is_none_or(|entry| (entry.client, entry.port) == (client, port))
+            })
             .unwrap()
     }
 
@@ -252,7 +256,13 @@ impl Router {
                 if action == "AddPortMapping" && external != port("NewExternalPort") {
                     return Err(718);
                 }
-                self.add(external, client, internal_port, lease, text("NewPortMappingDescription").unwrap());
+                self.add(
+                    external,
+                    client,
+                    internal_port,
+                    lease,
+                    text("NewPortMappingDescription").unwrap(),
+                );
                 Ok(format!("<NewReservedPort>{external}</NewReservedPort>"))
             }
             "AddPinhole" => Ok("<UniqueID>7</UniqueID>".to_owned()),

@@ -32,7 +32,8 @@ fn assert_wanted_ports_are_open(harness: &Harness, seed: u64) {
         let outcome = outcomes.get(key).copied();
         if key.port.port == TAKEN && !spec.allow_other_port {
             assert!(
-                outcome.is_none_or(|outcome| matches!(outcome.problem, Some(Problem::PortTaken(_)))),
+                outcome
+                    .is_none_or(|outcome| matches!(outcome.problem, Some(Problem::PortTaken(_)))),
                 "seed {seed}: {outcome:?}"
             );
             continue;
@@ -69,17 +70,22 @@ fn router_has_exactly_wanted_mappings_after_faults() {
             harness.run(5);
             assert_wanted_ports_are_open(&harness, seed);
         }
-        let granted: Vec<_> = harness.client.outcomes().values().filter_map(|outcome| outcome.grant).collect();
+        let granted: Vec<_> =
+            harness.client.outcomes().values().filter_map(|outcome| outcome.grant).collect();
         for (key, spec) in harness.specs.clone() {
             harness.set(&key.to_string(), MappingSpec { remove: true, ..spec });
         }
         harness.run(15);
-        assert!(harness.client.outcomes().values().all(|outcome| outcome.removed), "seed {seed}: {harness:?}");
+        assert!(
+            harness.client.outcomes().values().all(|outcome| outcome.removed),
+            "seed {seed}: {harness:?}"
+        );
         assert_eq!(harness.router.table.remove(&TAKEN), Some(foreign()), "seed {seed}");
         // A permanent mapping stays if its answer was lost, or the router was away for all of its removal.
         for (port, entry) in &harness.router.table {
             assert!(
-                entry.expires_at == u64::MAX && granted.iter().all(|grant| grant.external_port != *port),
+                entry.expires_at == u64::MAX
+                    && granted.iter().all(|grant| grant.external_port != *port),
                 "seed {seed}: {harness:?}"
             );
         }

@@ -60,8 +60,10 @@ fn missing_address_counts_as_expired_only_after_lifetime() {
 
 #[test]
 fn address_expires_before_its_fence_entry() {
-    let valid =
-        |seconds| Lifetime::behind_fence(Duration::from_secs(seconds)).map(|lifetime| lifetime.valid.as_secs());
+    let valid = |seconds| {
+        Lifetime::behind_fence(Duration::from_secs(seconds))
+            .map(|lifetime| lifetime.valid.as_secs())
+    };
     assert_eq!(
         [87, 65, 30, 9, 8, 0].map(valid),
         [Some(60), Some(60), Some(25), Some(4), None, None]

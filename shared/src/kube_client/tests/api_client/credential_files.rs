@@ -40,7 +40,8 @@ async fn files_are_not_checked_for_every_request() {
     dir.write("admin.conf", &kubeconfig(&url(&server), "renewed"));
     assert_eq!(get_version(&client).await, Ok(()));
     let received = server.take_requests();
-    let requests: Vec<_> = received.iter().map(|request| (request.connection, request.token.as_str())).collect();
+    let requests: Vec<_> =
+        received.iter().map(|request| (request.connection, request.token.as_str())).collect();
     assert_eq!(requests, [(1, "first"), (1, "first")], "one connection, kept");
 }
 

@@ -19,7 +19,8 @@ async fn probe_uses_own_connection_to_local_server_only() {
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
     assert_eq!(get_version(&connection.client).await, Ok(()));
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
-    let connections: Vec<_> = local.take_requests().into_iter().map(|request| request.connection).collect();
+    let connections: Vec<_> =
+        local.take_requests().into_iter().map(|request| request.connection).collect();
     assert_eq!(connections, [1, 2, 1]);
     let address = local.address.to_string();
     local.stop().await;
@@ -62,7 +63,8 @@ async fn probe_keeps_credentials_that_became_unreadable() {
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
     dir.write("admin.conf", &kubeconfig("http://192.0.2.1", "renewed"));
     assert_eq!(prober.get("/readyz").await.unwrap(), 200);
-    let requests = server.take_requests().into_iter().map(|request| (request.connection, request.token));
+    let requests =
+        server.take_requests().into_iter().map(|request| (request.connection, request.token));
     let expected = [(1, "first"), (1, "first"), (1, "first"), (2, "renewed")];
     assert_eq!(requests.collect::<Vec<_>>(), expected.map(|(on, token)| (on, token.to_owned())));
 }

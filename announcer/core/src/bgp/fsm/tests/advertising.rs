@@ -110,12 +110,15 @@ fn route_refresh_waits_for_end_of_rib() {
 
 #[test]
 fn route_refreshes_are_limited_to_one_per_second() {
-    let (mut harness, connection) = SessionHarness::established(settings(), &routers_open(), &[ONE]);
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &routers_open(), &[ONE]);
     let mut answers = 0;
     for _ in 0..1_000 {
         request_refresh(&mut harness, connection, Family::V4);
-        answers +=
-            describe(harness.read_all(connection)).iter().filter(|line| *line == "Begin IPv4").count();
+        answers += describe(harness.read_all(connection))
+            .iter()
+            .filter(|line| *line == "Begin IPv4")
+            .count();
         harness.advance(Duration::from_millis(5));
     }
     assert!((5..=6).contains(&answers), "{answers}");
@@ -123,7 +126,8 @@ fn route_refreshes_are_limited_to_one_per_second() {
 
 #[test]
 fn unadvertisable_routes_are_reported_once() {
-    let (mut harness, connection) = SessionHarness::established(settings(), &routers_open(), &[ONE]);
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &routers_open(), &[ONE]);
     harness.set_routes(&[ONE, "2001:db8::1/128"]);
     harness.read_all(connection);
     let example = "2001:db8::1/128".parse().unwrap();

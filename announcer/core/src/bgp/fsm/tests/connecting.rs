@@ -61,7 +61,9 @@ fn connect_failure_reason_is_reported_once() {
     let mut harness = SessionHarness::new(settings());
     harness.advance(secs(120));
     assert_eq!(harness.events(), [&SessionEvent::NotEstablished(CloseReason::ConnectTimeout)]);
-    assert!(harness.session.status().last_error.is_some_and(|(at, _)| at.since_start() > secs(100)));
+    assert!(
+        harness.session.status().last_error.is_some_and(|(at, _)| at.since_start() > secs(100))
+    );
 }
 
 #[test]

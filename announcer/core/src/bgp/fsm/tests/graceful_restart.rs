@@ -55,7 +55,10 @@ fn restart_after_crash_asks_router_to_keep_routes() {
 #[test]
 fn forwarding_state_is_not_preserved_after_boot() {
     let mut harness = SessionHarness::new(settings());
-    assert_eq!(sent_graceful_restart(&mut harness).families, families(ForwardingState::NotPreserved));
+    assert_eq!(
+        sent_graceful_restart(&mut harness).families,
+        families(ForwardingState::NotPreserved)
+    );
     let again = sent_graceful_restart(&mut harness);
     assert_eq!((again.restarted, again.families), (false, families(ForwardingState::Preserved)));
 }

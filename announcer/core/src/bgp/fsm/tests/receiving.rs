@@ -82,5 +82,9 @@ fn bfd_down_closes_session_and_bfd_up_reconnects() {
     assert_eq!(harness.outputs, []);
     harness.handle_input(PeerInput::BfdUp);
     harness.advance(Duration::ZERO);
-    assert!(matches!(harness.outputs.as_slice(), [PeerOutput::Connect(_)]), "{:?}", harness.outputs);
+    assert!(
+        matches!(harness.outputs.as_slice(), [PeerOutput::Connect(_)]),
+        "{:?}",
+        harness.outputs
+    );
 }

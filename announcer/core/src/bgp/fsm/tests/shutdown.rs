@@ -21,7 +21,8 @@ fn node_shutdown() -> ShutdownReason {
 
 #[test]
 fn graceful_shutdown_marks_withdraws_then_closes() {
-    let (mut harness, connection) = SessionHarness::established(settings(), &routers_open(), &[ONE]);
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &routers_open(), &[ONE]);
     harness.handle_input(shutdown_input(node_shutdown(), secs(5)));
     assert_eq!(updates(harness.read_all(connection)).len(), 1);
     let sent: Vec<_> = harness.session.advertised_routes().map(|(_, sent)| sent.clone()).collect();
@@ -58,7 +59,10 @@ fn closing_notification(open: &Open, reason: ShutdownReason) -> Option<Notificat
 #[test]
 fn shutdown_notifies_router_that_would_keep_routes() {
     let expected = Notification::with_text(ErrorCode::ADMINISTRATIVE_SHUTDOWN, "node drained");
-    assert_eq!(closing_notification(&open_with_graceful_restart(), node_shutdown()), Some(expected));
+    assert_eq!(
+        closing_notification(&open_with_graceful_restart(), node_shutdown()),
+        Some(expected)
+    );
     let expected = Notification::from(ErrorCode::PEER_DECONFIGURED);
     assert_eq!(
         closing_notification(&open_with_graceful_restart(), ShutdownReason::Deconfigured),
@@ -109,7 +113,8 @@ fn shutdown_without_session_is_immediate() {
 
 #[test]
 fn connection_loss_during_drain_stops_session() {
-    let (mut harness, connection) = SessionHarness::established(settings(), &routers_open(), &[ONE]);
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &routers_open(), &[ONE]);
     harness.handle_input(shutdown_input(node_shutdown(), secs(5)));
     harness.handle_input(PeerInput::ConnectionLost {
         connection,

@@ -111,7 +111,11 @@ fn reconnect_after_long_session_is_immediate() {
         error: "connection reset by peer".to_owned(),
     });
     harness.advance(Duration::ZERO);
-    assert!(matches!(harness.outputs.last(), Some(PeerOutput::Connect(_))), "{:?}", harness.outputs);
+    assert!(
+        matches!(harness.outputs.last(), Some(PeerOutput::Connect(_))),
+        "{:?}",
+        harness.outputs
+    );
 }
 
 #[test]
@@ -127,7 +131,11 @@ fn lost_incoming_session_is_retried_within_a_second() {
     });
     harness.outputs.clear();
     harness.advance(secs(1));
-    assert!(matches!(harness.outputs.as_slice(), [PeerOutput::Connect(_)]), "{:?}", harness.outputs);
+    assert!(
+        matches!(harness.outputs.as_slice(), [PeerOutput::Connect(_)]),
+        "{:?}",
+        harness.outputs
+    );
 }
 
 #[test]
@@ -149,9 +157,9 @@ fn retry_delay_grows_when_sessions_close_immediately() {
         {
             harness.advance(Duration::from_millis(10));
         }
-        harness
-            .outputs
-            .retain(|output| matches!(output, PeerOutput::Connect(attempt) if *attempt != connection));
+        harness.outputs.retain(
+            |output| matches!(output, PeerOutput::Connect(attempt) if *attempt != connection),
+        );
     }
     let last = begun[5].since(begun[4]);
     assert!(last > secs(7), "{begun:?}");

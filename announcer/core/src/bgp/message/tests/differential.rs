@@ -44,7 +44,9 @@ fn announced(update: BgpUpdateMessage) -> (Vec<IpNet>, Attributes, Vec<u32>) {
             AttributeValue::As4Path(read) => whole_path = Some(read.to_u32_vec_opt(false)),
             AttributeValue::NextHop(address) => advertised.next_hop = Some(address),
             AttributeValue::MultiExitDiscriminator(med) => advertised.med = Some(med),
-            AttributeValue::LocalPreference(preference) => advertised.local_preference = Some(preference),
+            AttributeValue::LocalPreference(preference) => {
+                advertised.local_preference = Some(preference)
+            }
             AttributeValue::Communities(all) => {
                 advertised.communities = all.iter().map(community).collect()
             }
@@ -54,8 +56,10 @@ fn announced(update: BgpUpdateMessage) -> (Vec<IpNet>, Attributes, Vec<u32>) {
             AttributeValue::LargeCommunities(all) => {
                 let large =
                     |[first, second]: [u32; 2], global| LargeCommunity([global, first, second]);
-                advertised.large_communities =
-                    all.iter().map(|community| large(community.local_data, community.global_admin)).collect();
+                advertised.large_communities = all
+                    .iter()
+                    .map(|community| large(community.local_data, community.global_admin))
+                    .collect();
             }
             AttributeValue::MpReachNlri(Nlri { next_hop, prefixes: more, .. }) => {
                 prefixes.extend(nets(more));
@@ -169,7 +173,8 @@ fn their_prefixes(message: &[u8]) -> Option<BTreeSet<IpNet>> {
 #[test]
 fn reference_decoder_agrees_on_mutated_recordings() {
     let recorded = [BIRD, FRR, GOBGP].map(parse_recording);
-    let updates = recorded.iter().flat_map(|stream| messages(stream)).filter(|message| message[18] == 2);
+    let updates =
+        recorded.iter().flat_map(|stream| messages(stream)).filter(|message| message[18] == 2);
     let mut compared = 0;
     for message in updates {
         for at in HEADER_LENGTH..message.len() {

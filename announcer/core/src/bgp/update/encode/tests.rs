@@ -87,7 +87,10 @@ fn ipv4_route_encoding_matches_rfc_4271() {
         0xc0, 8, 8, 0xfd, 0xe9, 0, 0x64, 0xff, 0xff, 0xff, 0x01,
         32, 198, 51, 100, 7,
     ];
-    assert_eq!(announced("198.51.100.7/32", &attributes, &external(), &local()), Ok(golden.to_vec()));
+    assert_eq!(
+        announced("198.51.100.7/32", &attributes, &external(), &local()),
+        Ok(golden.to_vec())
+    );
 }
 
 #[test]
@@ -224,7 +227,8 @@ fn unadvertisable_route_is_withdrawn() {
 #[test]
 fn routes_of_unnegotiated_family_are_not_sent() {
     let only_v4 = Negotiated { families: [Family::V4].into(), ..external() };
-    let (one, other, attributes) = (net("2001:db8::/32"), net("2001:db9::/32"), Attributes::default());
+    let (one, other, attributes) =
+        (net("2001:db8::/32"), net("2001:db9::/32"), Attributes::default());
     let updates = encode_updates([(&one, Some(&attributes)), (&other, None)], &only_v4, &local());
     assert_eq!(
         updates,
@@ -242,7 +246,10 @@ fn hosts(family: Family, count: u32) -> BTreeMap<IpNet, Attributes> {
         Family::V4 => IpNet::from(IpAddr::from((0x0a00_0000 + number).to_be_bytes())),
         Family::V6 => IpNet::from(IpAddr::V6((u128::from(number) << 64 | 1).into())),
     };
-    (0..count).zip(kinds.iter().cycle()).map(|(number, attributes)| (host(number), attributes.clone())).collect()
+    (0..count)
+        .zip(kinds.iter().cycle())
+        .map(|(number, attributes)| (host(number), attributes.clone()))
+        .collect()
 }
 
 #[test]
@@ -250,12 +257,14 @@ fn messages_are_filled_up_to_4096_octets() {
     let with_link = LocalAddresses { link_local: Some(v6("fe80::1")), ..local() };
     for (family, at_least) in [(Family::V4, 700), (Family::V6, 200)] {
         let routes = hosts(family, 10_000);
-        let all: Vec<_> = routes.iter().map(|(prefix, attributes)| (prefix, Some(attributes))).collect();
+        let all: Vec<_> =
+            routes.iter().map(|(prefix, attributes)| (prefix, Some(attributes))).collect();
         let attributes = encode_updates(all.iter().copied(), &external(), &with_link).messages;
         let gone = all.iter().map(|(prefix, _)| (*prefix, None));
         let gone = encode_updates(gone, &external(), &with_link).messages;
         assert!(attributes.iter().chain(&gone).all(|message| message.len() <= 4096));
-        let announced: Vec<_> = attributes.iter().map(|message| read(message).advertised.len()).collect();
+        let announced: Vec<_> =
+            attributes.iter().map(|message| read(message).advertised.len()).collect();
         let withdrawn: Vec<_> = gone.iter().map(|message| read(message).withdrawn.len()).collect();
         assert_eq!(announced.iter().sum::<usize>(), 10_000);
         assert_eq!(withdrawn.iter().sum::<usize>(), 10_000);

@@ -229,8 +229,8 @@ fn other_hosts() -> impl Strategy<Value = Event> {
 }
 
 fn cloud_assignments() -> impl Strategy<Value = Assignments> {
-    let vip =
-        select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"]).prop_map(|text| text.parse().unwrap());
+    let vip = select(vec!["192.0.2.1", "192.0.2.2", "2001:db8::1"])
+        .prop_map(|text| text.parse().unwrap());
     let assignment = (any::<bool>(), proptest::option::of(Just("refused".to_owned())));
     let assignment =
         assignment.prop_map(|(is_assigned, problem)| Assignment { is_assigned, problem });
