@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::election::observer::answered_addresses;
+use crate::election::observer::probe_addresses;
 use announcer_core::model::state::ownership::{OwnershipEvent, ProbeResults, WantedProbes};
 use announcer_core::planner::state::Event;
 use std::collections::BTreeSet;
@@ -40,7 +40,7 @@ async fn run(mut wanted_rx: watch::Receiver<WantedProbes>, events_tx: mpsc::Send
         if let Some((_, interface)) = due.clone().next() {
             let vips =
                 due.filter(|(_, probed_on)| *probed_on == interface).map(|(vip, _)| *vip).collect();
-            let probed = answered_addresses(interface, &vips).await;
+            let probed = probe_addresses(interface, &vips).await;
             to_repeat.retain(|vip| !probed.contains_key(vip));
             results.extend(probed);
             continue;

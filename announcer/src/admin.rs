@@ -87,7 +87,7 @@ fn http_handlers(
     not_ready_rx: watch::Receiver<Option<String>>,
     collector: StatusCollector,
     mut pages: BTreeMap<&'static str, StatusHandler>,
-    shows_all_pages: AddressFilter,
+    is_own_address: AddressFilter,
 ) -> Handlers {
     let ready = move || not_ready_rx.borrow().clone().map_or(Ok(()), Err);
     let collector = Arc::new(collector);
@@ -108,7 +108,7 @@ fn http_handlers(
         ready: Arc::new(ready),
         status_handlers: pages,
         metrics_update: Some(metrics_update),
-        shows_all_pages,
+        is_own_address,
     }
 }
 

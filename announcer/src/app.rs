@@ -44,8 +44,8 @@ pub async fn run(
 
 /// Starts all features. One that is off only registers its metrics.
 fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
-    let kernel_state = vip::start(context, daemon)?;
-    let election_requests_tx = election::start(context, daemon, kernel_state)?;
+    let inherited = vip::start(context, daemon)?;
+    let election_requests_tx = election::start(context, daemon, inherited)?;
     leases::start(context, daemon);
     raft::start(context, daemon)?;
     cluster::start(context, daemon);

@@ -45,6 +45,8 @@ pub struct Daemon {
     pub(crate) node_label: String,
     tasks: JoinSet<anyhow::Result<()>>,
     names: HashMap<Id, &'static str>,
+    /// Of tasks that have ended while another one was stopped.
+    results: BTreeMap<&'static str, anyhow::Result<()>>,
     stop_signals: BTreeMap<&'static str, watch::Sender<bool>>,
     plan_sinks: Vec<PlanSink>,
 }
@@ -151,13 +153,10 @@ impl Daemon {
     pub(crate) async fn stop(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.stop_signals.entry(name).or_default().send_replace(true);
         while self.names.values().any(|running| *running == name) {
-            if let (ended, result) = self.next_end().await
-                && ended == name
-            {
-                return result;
-            }
+            let (ended, result) = self.next_end().await;
+            self.results.insert(ended, result);
         }
-        Ok(())
+        self.results.remove(name).unwrap_or(Ok(()))
     }
 
     async fn next_end(&mut self) -> (&'static str, anyhow::Result<()>) {

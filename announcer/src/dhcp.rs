@@ -27,6 +27,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use types::address::MacAddress;
 use types::state_machine::StateMachine;
+use tokio::sync::broadcast::error::RecvError;
 
 /// Shortest time between two passes over all leases, so that a burst of frames costs one.
 const MIN_PASS_INTERVAL: Duration = Duration::from_millis(20);
@@ -96,7 +97,10 @@ impl Driver {
                 biased;
                 _ = stop_rx.changed() => break,
                 Ok(()) = self.plan_rx.changed() => inputs.push(Input::Planned(Arc::clone(&self.plan_rx.borrow_and_update()))),
-                Ok((ip, mac)) = conflicts_rx.recv() => inputs.push(Input::ConflictFound(ip, mac)),
+                conflict = conflicts_rx.recv() => match conflict {
+                    Err(RecvError::Closed) => break,
+                    found => inputs.extend(found.map(|(ip, mac)| Input::ConflictFound(ip, mac))),
+                },
                 () = self.sockets.readable() => {}
                 () = sleep_until(timeout) => {}
             }

@@ -24,7 +24,7 @@ use crate::election::metrics::HelloMetrics;
 use crate::forwarding::ForwarderChannels;
 use crate::heartbeat::Heartbeat;
 use crate::timer::OneShotTimer;
-use crate::vip::KernelState;
+use crate::vip::InheritedState;
 use announcer_core::election::address_ownership::UnownedGroups;
 use announcer_core::election::frame::{HelloKey, check_sender};
 use announcer_core::election::report::ElectionReport;
@@ -132,7 +132,7 @@ pub(crate) const TASK: &str = "election";
 pub(crate) fn start(
     context: &Context,
     daemon: &mut Daemon,
-    kernel: KernelState,
+    inherited: InheritedState,
 ) -> anyhow::Result<mpsc::Sender<ElectionRequest>> {
     let (config, metrics) = (&context.config, HelloMetrics::register(daemon.registry()));
     daemon.endpoints.heartbeats.push(("hello thread", context.election_heartbeat.clone()));
@@ -152,8 +152,8 @@ pub(crate) fn start(
         sender: config.hello.sender.clone(),
         boot_id: context.boot_id,
         hello,
-        left_to_kernel: kernel.left_to_kernel,
-        forwarding: kernel.forwarding,
+        left_to_kernel: inherited.left_to_kernel,
+        forwarding: inherited.forwarding,
         clock: context.clock,
         heartbeat: context.election_heartbeat.clone(),
         metrics,

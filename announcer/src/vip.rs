@@ -25,7 +25,7 @@ use types::address::Vip;
 pub(crate) const TASK: &str = "vips";
 
 /// What the election needs of the tables in the kernel.
-pub(crate) struct KernelState {
+pub(crate) struct InheritedState {
     /// VIPs that the kernel still answers for since the process before this one ended.
     pub(crate) left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
     /// Channels to the forwarding tables, if connections are kept.
@@ -33,7 +33,7 @@ pub(crate) struct KernelState {
 }
 
 /// Starts the VIP thread. Returns what the election has to know of the kernel.
-pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<KernelState> {
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<InheritedState> {
     let (config, instance) = (&context.config, &context.config.hello.sender.instance);
     let links = LinkMonitorMetrics::register(daemon.registry());
     let metrics = VipMetrics::register(daemon.registry(), links);
@@ -79,5 +79,5 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<Ke
         network_tx: context.network.clone(),
     };
     daemon.supervise(TASK, manager::start(manager_config, metrics, inputs, outputs)?);
-    Ok(KernelState { left_to_kernel, forwarding })
+    Ok(InheritedState { left_to_kernel, forwarding })
 }

@@ -54,7 +54,7 @@ fn documentation_lists_every_finding_with_its_severity() {
 }
 
 #[test]
-fn the_documentation_shows_what_is_printed() {
+fn documented_output_is_current() {
     let text = std::fs::read_to_string(format!("{ROOT}/docs/reference/cli.md")).unwrap();
     let shown = text.split("<!-- ").skip(1).filter_map(|part| part.split_once(" -->\n"));
     let shown: Vec<_> = shown.filter(|(name, _)| name.contains('/')).collect();

@@ -56,7 +56,7 @@ pub struct Handlers {
     /// Runs before each answer to `/metrics`.
     pub metrics_update: Option<MetricsUpdate>,
     /// Where a server that listens on all addresses answers more than health checks, beside loopback.
-    pub shows_all_pages: AddressFilter,
+    pub is_own_address: AddressFilter,
 }
 
 impl Handlers {
@@ -72,7 +72,7 @@ impl Handlers {
             ready: Arc::new(ready),
             status_handlers: BTreeMap::new(),
             metrics_update: None,
-            shows_all_pages: Arc::new(|_| true),
+            is_own_address: Arc::new(|_| true),
         }
     }
 }
@@ -106,7 +106,7 @@ async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handle
             let clients: Vec<Client> = connections.iter().map(|(client, _)| *client).collect();
             connections.remove(index_to_close(&clients));
         }
-        let shows_all = is_bound || local.is_loopback() || (handlers.shows_all_pages)(local);
+        let shows_all = is_bound || local.is_loopback() || (handlers.is_own_address)(local);
         let ip = peer.ip().to_canonical();
         let task =
             serve_connection(stream, registry.clone().filter(|_| shows_all), handlers.clone());

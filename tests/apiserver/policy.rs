@@ -11,7 +11,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use tests::api_server::Bare;
 use tests::cluster::pools::POOLS;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::cluster::{LATER, SYSTEM, wait};
 
 /// An API server where the policy is in force.

@@ -11,7 +11,7 @@ use shared::service_writer::{ServiceWriter, WriteResult};
 use shared::work_queue::VersionedPatch;
 use tests::api_server::Bare;
 use tests::cluster::client_of;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::cluster::service::{NewService, TestService};
 use tests::process::output;
 use tokio::sync::watch;

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use tests::cluster::programs::root;
+use tests::local::root;
 
 /// Differences that are wanted: `VERSION/SUBJECT FACT`, and below it, indented, the reason.
 const DIFFERENCES: &str = "differences.txt";

@@ -4,7 +4,7 @@
 
 use crate::facts::{Facts, files, read_json, recording, write};
 use crate::objects::add_service;
-use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::record::DhcpLeaseRecord;
 use announcer_core::port_mapping::record::{Method, format_record, parse_record};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Service;
@@ -65,7 +65,7 @@ async fn leases(facts: &mut Facts) -> Result<Vec<String>> {
     for service in [plain, named] {
         let now = settled(&service, 2, DHCP_LEASE).await.with_context(|| segment.last_lines())?;
         let text = &now.annotations()[DHCP_LEASE];
-        let record = LeaseRecord::parse(text).context("no record")?;
+        let record = DhcpLeaseRecord::parse(text).context("no record")?;
         let (mac, name) = (record.mac, &service.name);
         let interface = record.macvlan.replace(&service.uid[..8], "<8 characters of the UID>");
         facts.add(format!("{name} has {mac} on {interface}, and is {:?}", record.client_name));
@@ -145,7 +145,7 @@ fn recorded_annotations_round_trip() -> Result<()> {
         ensure!(recorded.values().all(|texts| texts.len() > 1), "{name}: {recorded:?}");
         for text in &recorded[DHCP_LEASE] {
             let (_uid, lease) = text.split_once(' ').context("no UID")?;
-            assert_eq!(LeaseRecord::parse(text).context("not read")?.to_string(), lease, "{name}");
+            assert_eq!(DhcpLeaseRecord::parse(text).context("not read")?.to_string(), lease, "{name}");
         }
         for text in &recorded[PORT_MAPPINGS] {
             let annotations = BTreeMap::from([(PORT_MAPPINGS.to_owned(), text.clone())]);
@@ -165,7 +165,7 @@ async fn announcer_serves_a_recorded_lease() -> Result<()> {
     for (name, path) in files("annotations.json")? {
         let recorded = read_json(&path)?;
         let text = recorded[DHCP_LEASE][1].as_str().context("no lease")?;
-        let lease = LeaseRecord::parse(text).context("not read")?;
+        let lease = DhcpLeaseRecord::parse(text).context("not read")?;
         let mut segment = BareSegment::make(1).await?;
         let named =
             json!({"metadata": {"annotations": {HWADDR: lease.mac.to_string(), HOSTNAME: "web"}}});

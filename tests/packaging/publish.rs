@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use tests::cluster::SOON;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::process::{Running, dies_with_us};
 use tests::scratch::ScratchFolder;
 

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::scratch::ScratchFolder;
 
 const PROGRAMS: [&str; 2] = ["kube-vip", "kube-vip-cloud-provider"];

@@ -10,7 +10,7 @@ use crate::rng::Rng;
 use announcer_core::dhcp::frames::{Incoming, Outgoing};
 use announcer_core::dhcp::leases::{Input, Leases, Output};
 use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, ParentInterface, WantedLease};
-use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::record::DhcpLeaseRecord;
 use announcer_core::dhcp::{ClientMessage, Grant, MessageKind, Reply, Server, ServerMessage};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -41,7 +41,7 @@ enum SimEvent {
     Move(MacAddress, usize),
     ToServer(usize, MacAddress, ClientMessage),
     ToNode(usize, Incoming),
-    Written(LeaseRecord),
+    Written(DhcpLeaseRecord),
     Plan(usize),
     Timeout(usize),
     Delete,
@@ -226,7 +226,7 @@ impl World {
             node.leases.statuses().into_iter().filter(|(_, status)| status.is_writer)
         {
             if node.written.insert(mac, status.record.revision) != Some(status.record.revision) {
-                let record = LeaseRecord::parse(&status.record.to_string())
+                let record = DhcpLeaseRecord::parse(&status.record.to_string())
                     .ok_or("a record cannot be read")?;
                 let at =
                     self.now.max(self.api_away_until) + self.rng.time(Duration::from_millis(500));

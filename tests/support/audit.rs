@@ -1,6 +1,6 @@
 //! What our two programs asked of the API server, from its audit log, against what their roles grant.
 
-use crate::cluster::programs::root;
+use crate::local::root;
 use crate::process::{kubectl, output};
 use anyhow::{Context, Result};
 use serde::Deserialize;

@@ -1,6 +1,6 @@
 //! The double of a cloud's API behind HTTP or HTTPS: records every call, and lets a test spoil the next one of a kind.
 
-use crate::cluster::programs::root;
+use crate::local::root;
 use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
 use crate::peers::{Peers, VIP_V4};

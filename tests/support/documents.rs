@@ -1,6 +1,6 @@
 //! What the documents tell people to type: every command in their blocks of code.
 
-use crate::cluster::programs::root;
+use crate::local::root;
 use anyhow::{Context, Result};
 use std::fs;
 

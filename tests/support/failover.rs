@@ -9,7 +9,6 @@
 //!   api_servers     faults of API servers behind the control-plane VIP
 //! ```
 
-pub mod api_servers;
 pub mod cable;
 pub mod client_probes;
 pub mod e2e;

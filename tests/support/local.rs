@@ -1,6 +1,5 @@
 //! Our two programs as processes of this machine, where a test can kill them between two of their requests.
 
-use crate::cluster::programs::root;
 use crate::lan::Lan;
 use crate::process::{Running, dies_with_us};
 use anyhow::{Context, Result};
@@ -141,4 +140,10 @@ impl Drop for ScratchFile {
         // Somebody else's tidying was faster: nothing is lost.
         drop(std::fs::remove_file(&self.path));
     }
+}
+
+/// The top of the workspace.
+#[must_use]
+pub fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }

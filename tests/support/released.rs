@@ -1,6 +1,6 @@
 //! Released versions, to upgrade from.
 
-use crate::cluster::programs::root;
+use crate::local::root;
 use crate::process::output;
 use anyhow::Result;
 use std::path::PathBuf;

@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use tests::cluster::programs::root;
+use tests::local::root;
 
 /// Packages that decide and never act.
 const PURE: [&str; 3] = ["shared/types", "cloud-provider/ipam", "announcer/core"];

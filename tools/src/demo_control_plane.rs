@@ -12,7 +12,7 @@ use tests::control_planes::writer::Writer;
 use tests::demo_output::{Story, told};
 use tests::e2e_hosts::VIPS;
 use tests::failover::Verdict;
-use tests::failover::api_servers::break_owners;
+use tests::control_planes::failover::break_owners;
 use tests::failover::cable::{Cut, pull_until};
 use tests::failover::client_probes::Watch;
 use tests::failover::planned::replace;

@@ -162,7 +162,7 @@ pub trait CloudApi: Debug + Send {
     ///
     /// # Errors
     /// It does not have what is needed.
-    fn read_prepared(&mut self, body: &Value) -> Result<(), String>;
+    fn read_prepare_response(&mut self, body: &Value) -> Result<(), String>;
 
     /// Returns the request that shows where `vip` is. It changes nothing. Pages are counted from 1.
     ///
@@ -174,7 +174,7 @@ pub trait CloudApi: Debug + Send {
     ///
     /// # Errors
     /// The cloud does not have the address, or it must not be moved.
-    fn read_look(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String>;
+    fn read_lookup(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String>;
 
     /// Takes `spec.providerID` of this Node.
     fn set_provider_id(&mut self, _provider_id: &str) {}

@@ -79,7 +79,7 @@ pub struct Sysctls(pub BTreeMap<String, i64>);
 
 impl Sysctls {
     /// Parameters that are read for an interface, and for `all`.
-    pub const OF_INTERFACE: [&'static str; 6] = [
+    pub const INTERFACE_SYSCTLS: [&'static str; 6] = [
         "ipv4/conf/{}/arp_announce",
         "ipv4/conf/{}/arp_ignore",
         "ipv4/conf/{}/forwarding",

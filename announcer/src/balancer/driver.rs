@@ -11,7 +11,7 @@ use crate::balancer::relay::MAX_PIPES;
 use crate::balancer::status::PublishedBalancer;
 use crate::balancer::worker::{Command, Workers};
 use crate::balancer::{BalancerInputs, BalancerSettings};
-use announcer_core::balancer::listeners::{Binding, ListenerPlan, Surroundings, plan_listeners};
+use announcer_core::balancer::listeners::{Binding, ListenerPlan, ListenerEnvironment, plan_listeners};
 use announcer_core::balancer::redirect::Redirect;
 use announcer_core::balancer::{BackendState, Frontend, LoadBalancerConfig, Protocol, firewall};
 use anyhow::Context;
@@ -202,7 +202,7 @@ impl Driver {
             .balancers
             .iter()
             .filter(|(_, balancer)| !balancer.listeners.is_empty() && !balancer.is_redirected());
-        let around = Surroundings {
+        let around = ListenerEnvironment {
             bound: bound.map(|(frontend, _)| *frontend).collect(),
             vips,
             local_addresses: self.local_addresses.clone(),

@@ -250,7 +250,7 @@ PREFIX            PEER        NEXT HOP   LOCAL-PREF   MED   PREPEND   COMMUNITIE
     }
 
     #[test]
-    fn the_documented_output_is_current() {
+    fn documented_output_is_current() {
         let route = |prefix: &str, attributes| {
             let prefix = prefix.parse().unwrap();
             AdvertisedRoute { prefix, attributes }

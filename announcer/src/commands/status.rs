@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documented_drain_is_current() {
+    fn documented_drain_is_current() {
         let group = |address: &str, service: &str, more: serde_json::Value| {
             let mut group = serde_json::json!({
                 "claim": address, "link": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "sinceSeconds": 1.0,

@@ -7,7 +7,7 @@
 //! Our interfaces are in a link group of their own. No other interface is changed or deleted.
 
 use crate::net::addresses::rtnetlink_io_error;
-use announcer_core::dhcp::leases::{Leases, TrackedLease};
+use announcer_core::dhcp::leases::{Leases, DhcpLease};
 use announcer_core::dhcp::mac_translation::MacTranslations;
 use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
 use announcer_core::dhcp::services::default_macvlan;
@@ -180,7 +180,7 @@ impl Macvlans {
 
     async fn next_state(
         &self,
-        lease: &TrackedLease,
+        lease: &DhcpLease,
         spec: &LinkSpec,
         state: Option<LinkState>,
         now: Time,
@@ -306,7 +306,7 @@ impl Macvlans {
             let lease = leases.all().get(mac).filter(|_| delete_at.is_none());
             translations
                 .announced
-                .extend(lease.into_iter().flat_map(TrackedLease::addresses).map(|vip| (vip, *mac)));
+                .extend(lease.into_iter().flat_map(DhcpLease::addresses).map(|vip| (vip, *mac)));
         }
         by_parent
     }

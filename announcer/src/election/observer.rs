@@ -38,7 +38,7 @@ pub async fn observe_segment(
 }
 
 /// Asks quickly for the first of `vips`, and returns for each of those whether a host answers.
-pub async fn answered_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> ProbeResults {
+pub async fn probe_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> ProbeResults {
     let listen_time = QUICK_PROBE_INTERVAL * PROBES;
     // Nothing is sent to port 0, so the socket gets no hellos.
     let codec = HelloCodec { port: 0, key: None };

@@ -8,7 +8,7 @@ use tests::control_planes::api_servers::BREAKAGES;
 use tests::control_planes::static_pods::StaticPods;
 use tests::control_planes::writer::Writer;
 use tests::failover::Verdict;
-use tests::failover::api_servers::{all_away, break_owners};
+use tests::control_planes::failover::{all_away, break_owners};
 use tests::failover::cable::{Cut, pull_until};
 use tests::failover::planned::replace;
 use tests::failover::process::kill;

@@ -86,7 +86,7 @@ async fn services_page_commands_work() -> Result<()> {
     for command in commands(PAGE)? {
         let mut bash = Command::new("bash");
         bash.args(["-euo", "pipefail", "-c", &command.text.replace(RANGE.0, RANGE.1)]);
-        bash.current_dir(tests::cluster::programs::root()).env("KUBECONFIG", kubeconfig.path());
+        bash.current_dir(tests::local::root()).env("KUBECONFIG", kubeconfig.path());
         printed = output(bash).await?;
         if command.text.starts_with("kubectl apply") {
             cluster.await_cloud_provider().await?;

@@ -1,7 +1,7 @@
 //! A cluster is rolled from a released version to this one and back, and nodes of both stand side by side: addresses stay, and one node
 //! at a time answers for them.
 
-use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::record::DhcpLeaseRecord;
 use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -9,7 +9,8 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER, MANIFESTS, root};
+use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER, MANIFESTS};
+use tests::local::{root, ScratchFile};
 use tests::cluster::service::{ECHO, NewService, TestService, reported};
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{Cluster, LATER, SYSTEM, apply, wait};
@@ -19,7 +20,6 @@ use tests::failover::client_probes::{Mark, Watch};
 use tests::failover::e2e::ClusterScenario;
 use tests::failover::planned::{cordon, rest};
 use tests::home_router::{HomeRouter, PUBLIC};
-use tests::local::ScratchFile;
 use tests::process::{kubectl, output, put_back};
 use tests::released::{self, LONGEST_GAP, LONGEST_OVERLAP};
 use tests::segment::reachability::Reach;
@@ -150,7 +150,7 @@ impl LeasedService {
         let mut service = self.service.now().await?;
         service.annotations_mut().remove(VIP_HOST);
         let record = service.annotations_mut().remove(DHCP_LEASE).context("no lease")?;
-        let lease = LeaseRecord::parse(&record).context(record)?;
+        let lease = DhcpLeaseRecord::parse(&record).context(record)?;
         let addresses: Vec<_> =
             lease.addresses.values().map(|leased| leased.address.ip()).collect();
         let rules = self.router.run("router", "nft", "list chain inet filter prerouting_miniupnpd");

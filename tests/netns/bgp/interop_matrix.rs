@@ -4,7 +4,7 @@ use super::fixture::RouterFixture;
 use super::interop_cases::ROWS;
 use anyhow::{Context, Result};
 use std::fmt::Write;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::routers::Program;
 
 const BEGIN: &str = "<!-- routers: begin -->\n";

@@ -8,7 +8,7 @@ use super::fixture::{NODE, VIPS, none, one, told};
 use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use anyhow::{Context, Result};
 use std::net::IpAddr;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbor};
 use types::address::Family;

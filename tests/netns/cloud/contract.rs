@@ -14,7 +14,7 @@ use simulation::cloud::double::{Call, Double, Fault};
 use simulation::cloud::metal_double::{BASE_PATH, MetalDouble, PROJECT_ID, PROJECT_NAME};
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use tests::cluster::programs::root;
+use tests::local::root;
 use types::bgp::AsNumber;
 use types::cloud_request::{Request, Response, text_at};
 use types::metal::{Location, MetalApi, Reservation};

@@ -1,6 +1,6 @@
 //! Services that ask for DHCP, and what a client sees of them.
 
-use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::record::DhcpLeaseRecord;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
@@ -64,18 +64,18 @@ pub(crate) async fn leased(service: &TestService, count: usize) -> Result<Vec<Ip
         .await
 }
 
-fn record_of(service: &Service) -> Option<LeaseRecord> {
-    LeaseRecord::parse(service.metadata.annotations.as_ref()?.get(DHCP_LEASE)?)
+fn record_of(service: &Service) -> Option<DhcpLeaseRecord> {
+    DhcpLeaseRecord::parse(service.metadata.annotations.as_ref()?.get(DHCP_LEASE)?)
 }
 
-pub(crate) async fn record(service: &TestService) -> Result<LeaseRecord> {
+pub(crate) async fn record(service: &TestService) -> Result<DhcpLeaseRecord> {
     service.becomes("the lease", SOON, record_of).await
 }
 
 /// Waits until all addresses of a Service are leased for longer than now.
 pub(crate) async fn renewed(service: &TestService) -> Result<()> {
     let before = record(service).await?.addresses;
-    let is_later = |record: &LeaseRecord| {
+    let is_later = |record: &DhcpLeaseRecord| {
         before.iter().all(|(family, old)| {
             record
                 .addresses

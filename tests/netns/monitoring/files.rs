@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::path::PathBuf;
-use tests::cluster::programs::root;
+use tests::local::root;
 
 /// The path of `file`.
 pub(crate) fn path(file: &str) -> PathBuf {

@@ -5,8 +5,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use tests::cluster::programs::root;
-use tests::local::ScratchFile;
+use tests::local::{root, ScratchFile};
 use tests::process::output;
 use tokio::process::Command;
 

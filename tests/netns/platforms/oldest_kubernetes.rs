@@ -3,13 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use tests::api_server::Bare;
-use tests::cluster::programs::root;
+use tests::local::{root, cloud_provider};
 use tests::cluster::service::NewService;
 use tests::e2e_hosts::ipv4;
 use tests::failover::client_probes::Watch;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
-use tests::local::cloud_provider;
 use tests::process::{output, run};
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use super::Stack;
 use super::ports::Port;
-use crate::cluster::programs::root;
+use crate::local::root;
 use crate::process::{dies_with_us, output};
 use crate::scratch::ScratchFolder;
 use anyhow::{Result, ensure};

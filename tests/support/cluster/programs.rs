@@ -10,6 +10,7 @@ use kube::api::{Api, DeleteParams, ListParams};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use tokio::sync::{Mutex, OnceCell};
+use crate::local::root;
 
 /// The DaemonSet of the announcer of Services.
 pub const ANNOUNCER: &str = "kube-vip-ds";
@@ -20,11 +21,6 @@ pub const MANIFESTS: [&str; 2] = ["cloud-provider.yaml", "announcer.yaml"];
 /// Label that no node has: a DaemonSet that asks for it has no pods.
 const NOWHERE: &str = "kube-vip.test/nowhere";
 
-/// The top of the workspace.
-#[must_use]
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 /// Applies both manifests, once in the life of this process, and waits until every pod is ready and one announcer leads.
 ///

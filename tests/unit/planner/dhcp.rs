@@ -2,7 +2,7 @@
 
 use super::given::Answer;
 use announcer_core::dhcp::plan::{ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus};
-use announcer_core::dhcp::record::{LeaseRecord, RecordedAddress};
+use announcer_core::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
 use announcer_core::dhcp::services::default_macvlan;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
@@ -13,7 +13,7 @@ use types::address::Vip;
 pub(crate) fn event(answers: BTreeMap<String, Answer>) -> Event {
     let statuses = answers.into_iter().map(|(seed, answer)| {
         let mut record =
-            LeaseRecord::empty(&ClientSpec::new(&seed, default_macvlan(&seed), [].into()));
+            DhcpLeaseRecord::empty(&ClientSpec::new(&seed, default_macvlan(&seed), [].into()));
         let (addresses, problem): (Vec<Vip>, _) = match answer {
             Answer::Addresses(all) => (all.into_iter().flat_map(Vip::new).collect(), None),
             Answer::Error(text) => (Vec::new(), Some(LeaseProblem::Waiting(text))),

@@ -3,7 +3,7 @@
 use super::read;
 use anyhow::{Context, Result};
 use serde_json::Value;
-use tests::cluster::programs::root;
+use tests::local::root;
 
 const CHARTS: [&str; 2] = ["kube-vip", "kube-vip-cloud-provider"];
 

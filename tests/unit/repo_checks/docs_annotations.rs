@@ -2,7 +2,7 @@
 
 use super::read;
 use anyhow::{Result, ensure};
-use tests::cluster::programs::root;
+use tests::local::root;
 
 /// Written on Leases for other nodes only.
 const INTERNAL: [&str; 1] = ["kube-vip.io/renewed"];

@@ -3,7 +3,7 @@
 use super::{files, read, shown};
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::documents::{Command, commands};
 
 /// Folders with the pages for users. `README.md` is one, too.
@@ -36,8 +36,26 @@ fn pages() -> Result<Vec<String>> {
     Ok(pages)
 }
 
-/// What is wrong with `place`, where a document has `command`.
-fn fault(command: &Command, place: &str) -> Result<Option<String>> {
+/// Returns the function `name` of a Rust or shell file, up to the first line that closes a block at its own depth.
+fn body_of<'a>(name: &str, text: &'a str) -> Option<&'a str> {
+    let start = text.find(&format!("fn {name}(")).or_else(|| Some(text.find(&format!("\n{name}() {{"))? + 1))?;
+    let (before, rest) = text.split_at(start);
+    let line = before.rsplit('\n').next()?;
+    let indent = line.strip_suffix(line.trim_start())?;
+    rest.split(&format!("\n{indent}}}")).next()
+}
+
+/// Returns the subcommand of `command`, such as `apply`; otherwise its program, or the variable that it exports.
+fn verb_of(command: &str) -> &str {
+    let words: Vec<&str> = command.split(' ').collect();
+    let is_plain = |word: &str| word.bytes().all(|byte| byte.is_ascii_lowercase());
+    let subcommand = words.iter().zip(words.iter().skip(1)).find(|(before, word)| !before.starts_with('-') && is_plain(word));
+    let first = command.trim_start_matches("export ").split([' ', '=']).next().unwrap_or(command);
+    subcommand.map_or(first, |(_, word)| word)
+}
+
+/// What is wrong with `place`, where `page` has `command`.
+fn fault(page: &str, command: &Command, place: &str) -> Result<Option<String>> {
     if let Some(reason) = place.strip_prefix(NOT_RUN) {
         ensure!(!reason.trim().is_empty(), "no reason why {:?} is not run", command.text);
         return Ok((!command.not_run).then(|| "does not say that it is not run".to_owned()));
@@ -51,21 +69,22 @@ fn fault(command: &Command, place: &str) -> Result<Option<String>> {
         }
         Some((file, name)) => {
             let text = read(&root().join(file))?;
-            [format!("fn {name}("), format!("\n{name}() {{")].iter().any(|it| text.contains(it))
+            let types_the_page = text.contains(page.rsplit('/').next().unwrap_or(page));
+            body_of(name, &text).is_some_and(|body| types_the_page || body.contains(verb_of(&command.text)))
         }
         None => false,
     };
-    Ok((!found).then(|| format!("is run nowhere: there is no {place:?}")))
+    Ok((!found).then(|| format!("is run nowhere: {place:?} is missing, or does not run it")))
 }
 
 #[test]
-fn every_command_in_the_documents_is_run_or_said_not_to_be() -> Result<()> {
+fn documented_command_is_run_by_its_place_or_marked_not_run() -> Result<()> {
     let table = table()?;
     let (mut faults, mut seen) = (Vec::new(), BTreeSet::new());
     for page in pages()? {
         for command in commands(&page)? {
             let fault = match table.get(&command.text) {
-                Some(place) => fault(&command, place)?,
+                Some(place) => fault(&page, &command, place)?,
                 None => Some(format!("is not in {TABLE}")),
             };
             faults.extend(fault.map(|fault| format!("{page}: {:?} {fault}", command.text)));

@@ -3,7 +3,7 @@
 use super::{files, read, shown};
 use anyhow::Result;
 use std::path::Path;
-use tests::cluster::programs::root;
+use tests::local::root;
 
 /// Files that may name a page.
 const EXTENSIONS: [&str; 6] = ["md", "rs", "sh", "toml", "yaml", "txt"];

@@ -3,7 +3,7 @@
 use super::{files, read};
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
-use tests::cluster::programs::root;
+use tests::local::root;
 
 const PAGE: &str = "docs/reference/election.md";
 

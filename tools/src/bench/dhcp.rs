@@ -1,7 +1,7 @@
 //! Addresses by DHCP: one beside `udhcpc`, 200 at once and their failover, and the end of a lease.
 
 use crate::report::{Report, Table, Unit};
-use announcer_core::dhcp::record::LeaseRecord;
+use announcer_core::dhcp::record::DhcpLeaseRecord;
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use std::collections::BTreeSet;
@@ -95,7 +95,7 @@ async fn expiry(segment: &BareSegment, owner: &str) -> Result<f64> {
         .await?
         .metadata
         .annotations
-        .and_then(|annotations| LeaseRecord::parse(annotations.get(DHCP_LEASE)?));
+        .and_then(|annotations| DhcpLeaseRecord::parse(annotations.get(DHCP_LEASE)?));
     let (_, lease) =
         record.and_then(|mut record| record.addresses.pop_first()).context("no record")?;
     monitor

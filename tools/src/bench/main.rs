@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 use tests::cluster::Cluster;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::control_planes::ControlPlanes;
 use tests::stats::written;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::stats::{now, percentile, written};
 
 /// Where the files are.

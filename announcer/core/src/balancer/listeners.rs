@@ -10,7 +10,7 @@ use types::address::Host;
 
 /// What is known of this host and the network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct ListenerEnvironment {
     /// The VIPs, wherever they are now.
     pub vips: BTreeSet<IpAddr>,
     /// Addresses of this host.
@@ -70,7 +70,7 @@ pub enum ListenerProblem {
 #[must_use]
 pub fn plan_listeners(
     configs: &[LoadBalancerConfig],
-    surroundings: &Surroundings,
+    surroundings: &ListenerEnvironment,
 ) -> Vec<ListenerPlan> {
     let backends: Vec<_> = configs.iter().map(|config| surroundings.backends_of(config)).collect();
     let mut reserved = surroundings.ports_in_use.clone();
@@ -128,7 +128,7 @@ fn bindings(
     }
 }
 
-impl Surroundings {
+impl ListenerEnvironment {
     fn backends_of(&self, config: &LoadBalancerConfig) -> Vec<BackendConfig> {
         match &config.backends {
             Backends::Configured(backends) => backends.clone(),

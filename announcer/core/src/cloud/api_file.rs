@@ -196,7 +196,7 @@ impl CloudApi for FileCloud {
             .transpose()
     }
 
-    fn read_prepared(&mut self, body: &Value) -> Result<(), String> {
+    fn read_prepare_response(&mut self, body: &Value) -> Result<(), String> {
         let Some(request) = self.file.prepare.get(self.prepared) else { return Ok(()) };
         let page = std::mem::replace(&mut self.page, 1);
         match request.select(body, page, &self.variables(None, page))? {
@@ -213,7 +213,7 @@ impl CloudApi for FileCloud {
         self.file.look.build(&self.variables(Some(vip), page))
     }
 
-    fn read_look(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
+    fn read_lookup(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
         let ApiFile { look, done, moving, moves, .. } = &self.file;
         let mut variables = self.variables(Some(vip), page);
         let Some(item) = look.select(body, page, &variables)? else {

@@ -100,7 +100,7 @@ impl CloudApi for MetalNode {
         Ok(Some(request))
     }
 
-    fn read_prepared(&mut self, body: &Value) -> Result<(), String> {
+    fn read_prepare_response(&mut self, body: &Value) -> Result<(), String> {
         match (self.project.clone(), self.device.clone()) {
             (Project::Id(_), _) if self.project_id.is_empty() => {
                 self.project_id = only_id(vec![id_of(body)], "project in the response", "")?;
@@ -136,7 +136,7 @@ impl CloudApi for MetalNode {
         self.api.reservations(&self.project_id, page)
     }
 
-    fn read_look(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
+    fn read_lookup(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
         let (ip, page) = (vip.ip(), Page::read(body, "ip_addresses", page)?);
         // Blocks of a VRF are private to it, and may overlap others.
         let items = page.items.iter().filter(|item| text_at(item, "/type") != "vrf");

@@ -91,7 +91,7 @@ impl MetalBgp {
 
     fn read(&mut self, now: Time, body: &Value) -> Result<(), String> {
         match self.step {
-            Step::FindDevice => self.node.read_prepared(body)?,
+            Step::FindDevice => self.node.read_prepare_response(body)?,
             Step::ReadNeighbors => match BgpNeighbor::read(body)? {
                 Some(neighbor) => {
                     self.peers = Some(Ok(node_peers(neighbor)));

@@ -189,7 +189,7 @@ impl Mover {
         let result = result.map_err(|failure| failure.message);
         if self.preparation.open == Some(id) {
             self.preparation.open = None;
-            match result.and_then(|body| self.api.read_prepared(&body)) {
+            match result.and_then(|body| self.api.read_prepare_response(&body)) {
                 Ok(()) => self.preparation.due_at = now,
                 Err(problem) => self.fail_preparation(now, problem),
             }
@@ -198,7 +198,7 @@ impl Mover {
         for (vip, address) in &mut self.addresses {
             let outcome = match address.phase {
                 Phase::Looking(page, Some(open)) if open == id => {
-                    let read = |body: &Value| self.api.read_look(*vip, page, body);
+                    let read = |body: &Value| self.api.read_lookup(*vip, page, body);
                     let observation = result.as_ref().map_err(Clone::clone).and_then(read);
                     observation.and_then(|observation| {
                         address.observe(now, observation, page, self.limits)

@@ -11,7 +11,7 @@ use crate::dhcp::frames::{Incoming, Outgoing, link_local_address};
 use crate::dhcp::plan::{
     ClientSpec, DhcpPlan, LeaseProblem, LeaseStatus, LeaseStatuses, ParentInterface, WantedLease,
 };
-use crate::dhcp::record::{LeaseRecord, RecordedAddress};
+use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
 use crate::dhcp::{Reply, Server, ServerMessage, duid, v4};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -70,10 +70,10 @@ enum Phase {
 
 /// A lease and its clients.
 #[derive(Debug)]
-pub struct TrackedLease {
+pub struct DhcpLease {
     wanted: WantedLease,
     phase: Phase,
-    record: Arc<LeaseRecord>,
+    record: Arc<DhcpLeaseRecord>,
     is_own_record: bool,
     /// The addresses that may be used, with times of this process.
     running: Vec<Lease>,
@@ -121,9 +121,9 @@ impl UnixClock {
     }
 }
 
-impl TrackedLease {
+impl DhcpLease {
     fn new(wanted: WantedLease) -> Self {
-        let record = Arc::new(LeaseRecord::empty(&wanted.spec));
+        let record = Arc::new(DhcpLeaseRecord::empty(&wanted.spec));
         Self {
             wanted,
             phase: Phase::Standby,
@@ -224,7 +224,7 @@ impl TrackedLease {
 
     /// Takes over the record of another node. Clients that run know better; they do not answer with a record at once, or two
     /// holders on a split network would overwrite each other without a pause.
-    fn read_record(&mut self, record: &Arc<LeaseRecord>, clock: UnixClock) {
+    fn read_record(&mut self, record: &Arc<DhcpLeaseRecord>, clock: UnixClock) {
         if self.phase == Phase::Running {
             Arc::make_mut(&mut self.record).revision = record.revision;
             return;
@@ -292,11 +292,11 @@ impl TrackedLease {
             addresses.remove(&family);
             addresses.extend(recorded.map(|recorded| (family, Box::new(recorded))));
             let revision = self.record.revision.saturating_add(1).min(u32::MAX - 1);
-            self.record = Arc::new(LeaseRecord {
+            self.record = Arc::new(DhcpLeaseRecord {
                 revision,
                 retry_at,
                 addresses,
-                ..LeaseRecord::empty(&self.wanted.spec)
+                ..DhcpLeaseRecord::empty(&self.wanted.spec)
             });
             self.is_own_record = true;
         }
@@ -432,7 +432,7 @@ fn explain(problem: &Problem, family: Family, spec: &ClientSpec) -> String {
 #[derive(Debug, Default)]
 pub struct Leases {
     plan: Arc<DhcpPlan>,
-    by_mac: BTreeMap<MacAddress, TrackedLease>,
+    by_mac: BTreeMap<MacAddress, DhcpLease>,
     clock: UnixClock,
     attempts_until_problem: u32,
     random: u64,
@@ -466,7 +466,7 @@ impl Leases {
 
     /// Returns all leases, also those that are being released.
     #[must_use]
-    pub const fn all(&self) -> &BTreeMap<MacAddress, TrackedLease> {
+    pub const fn all(&self) -> &BTreeMap<MacAddress, DhcpLease> {
         &self.by_mac
     }
 
@@ -505,7 +505,7 @@ impl Leases {
         });
         for (mac, wanted) in &plan.leases {
             let lease =
-                self.by_mac.entry(*mac).or_insert_with(|| TrackedLease::new(wanted.clone()));
+                self.by_mac.entry(*mac).or_insert_with(|| DhcpLease::new(wanted.clone()));
             lease.update(now, wanted, self.clock);
             // Anybody who may edit a Service can write a record.
             if lease.clients.is_empty() {
@@ -630,7 +630,7 @@ impl StateMachine for Leases {
             Input::Received(index, frame) => self.receive(now, index, frame),
             Input::ConflictFound(ip, mac) => {
                 // For the control-plane address, the election reports other nodes as well.
-                let is_affected = |lease: &TrackedLease| {
+                let is_affected = |lease: &DhcpLease| {
                     lease.has_address(ip)
                         && lease.wanted.spec.mac != mac
                         && !lease.wanted.spec.is_control_plane()
@@ -681,6 +681,6 @@ impl StateMachine for Leases {
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        self.by_mac.values().filter_map(TrackedLease::next_timeout).min()
+        self.by_mac.values().filter_map(DhcpLease::next_timeout).min()
     }
 }

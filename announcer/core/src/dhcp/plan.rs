@@ -1,6 +1,6 @@
 //! DHCP leases as the planner and the clients exchange them.
 
-use crate::dhcp::record::LeaseRecord;
+use crate::dhcp::record::DhcpLeaseRecord;
 use crate::model::problems::ServiceWarning;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ pub struct ClientSpec {
     /// Addresses to ask for where there is no record of a lease.
     pub requested: Vec<Vip>,
     /// The record on the first of its Services.
-    pub record: Option<Arc<LeaseRecord>>,
+    pub record: Option<Arc<DhcpLeaseRecord>>,
     /// UIDs of its Services; none for the control plane.
     pub service_uids: Vec<String>,
 }
@@ -108,7 +108,7 @@ pub struct LeaseStatus {
     /// Addresses that may be used now.
     pub addresses: Vec<Vip>,
     /// The newest record.
-    pub record: Arc<LeaseRecord>,
+    pub record: Arc<DhcpLeaseRecord>,
     /// This node has made the record or holds the lease, so it writes the record to Services that have an older one.
     pub is_writer: bool,
     /// What is wrong, and what to do.

@@ -33,7 +33,7 @@ impl RecordedAddress {
 
 /// Value of [`DHCP_LEASE`]: `KEY=VALUE` separated by spaces. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LeaseRecord {
+pub struct DhcpLeaseRecord {
     /// Number of changes; tells which of two records is newer without a common clock.
     pub revision: u32,
     /// [`ClientSpec::mac`]; a record of another one does not count.
@@ -48,7 +48,7 @@ pub struct LeaseRecord {
     pub addresses: BTreeMap<Family, Box<RecordedAddress>>,
 }
 
-impl LeaseRecord {
+impl DhcpLeaseRecord {
     /// Returns the record of a client that never had a lease.
     #[must_use]
     pub fn empty(spec: &ClientSpec) -> Self {
@@ -91,7 +91,7 @@ impl LeaseRecord {
     }
 }
 
-impl fmt::Display for LeaseRecord {
+impl fmt::Display for DhcpLeaseRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "revision={} mac={} interface={}", self.revision, self.mac, self.macvlan)?;
         if let Some(name) = &self.client_name {
@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn record_round_trips_without_unknown_keys() {
         assert_eq!(
-            LeaseRecord::parse(&format!(" later=1 {RECORD}\n")).unwrap().to_string(),
+            DhcpLeaseRecord::parse(&format!(" later=1 {RECORD}\n")).unwrap().to_string(),
             RECORD
         );
     }
@@ -150,7 +150,7 @@ mod tests {
             ("192.0.2.7", "0.0.0.0"),
             ("=3", "=-3"),
         ] {
-            assert_eq!(LeaseRecord::parse(&RECORD.replace(good, bad)), None, "{bad}");
+            assert_eq!(DhcpLeaseRecord::parse(&RECORD.replace(good, bad)), None, "{bad}");
         }
     }
 

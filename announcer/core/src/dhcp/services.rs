@@ -6,7 +6,7 @@
 //! ```
 
 use crate::dhcp::plan::{ClientSpec, LeaseProblem, LeaseStatus, LeaseStatuses};
-use crate::dhcp::record::{LeaseRecord, RecordedAddress};
+use crate::dhcp::record::{DhcpLeaseRecord, RecordedAddress};
 use crate::model::affected::Affected;
 use crate::model::config::{ClassRule, Config, ControlPlaneAddress, DhcpConfig};
 use crate::model::eligible_service::AnnotationChanges;
@@ -361,11 +361,11 @@ impl DhcpServices {
 }
 
 /// Returns the record on a Service, unless it came with a copy of another one, whose lease may have been released.
-fn recorded_lease(service: &Service) -> Option<LeaseRecord> {
+fn recorded_lease(service: &Service) -> Option<DhcpLeaseRecord> {
     let text = service.options.dhcp.as_ref()?.record.as_ref()?;
     text.split_whitespace()
         .find(|field| field.strip_prefix("uid=") == Some(&service.uid))
-        .and(LeaseRecord::parse(text))
+        .and(DhcpLeaseRecord::parse(text))
 }
 
 /// Returns the client that `annotations` describe, or what is wrong with them.
@@ -439,7 +439,7 @@ fn parse_client(
     let addresses: BTreeMap<_, _> =
         reported.map(|vip| (vip.family(), Box::new(RecordedAddress::ended(*vip)))).collect();
     if spec.record.is_none() && !addresses.is_empty() {
-        spec.record = Some(Arc::new(LeaseRecord { addresses, ..LeaseRecord::empty(&spec) }));
+        spec.record = Some(Arc::new(DhcpLeaseRecord { addresses, ..DhcpLeaseRecord::empty(&spec) }));
     }
     spec.service_uids = vec![uid.to_owned()];
     Ok(spec)

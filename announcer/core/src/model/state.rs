@@ -39,7 +39,7 @@ pub struct State {
 impl State {
     /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.
     #[must_use]
-    pub fn nodes_on_link(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
+    pub fn nodes_in_subnets_of(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
         let addresses = self.network.addresses();
         let subnets: Vec<IpNet> = addresses
             .iter()

@@ -23,7 +23,7 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             carrier: interface.carrier && interface.mac.is_some(),
             mac: interface.mac,
             gateways: state.network.gateways(name),
-            nodes: state.nodes_on_link(name),
+            nodes: state.nodes_in_subnets_of(name),
             leased: all.features.leased_vips(state),
         };
         let desired = DesiredState {

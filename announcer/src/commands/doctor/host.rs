@@ -58,7 +58,7 @@ pub(super) async fn process_state(
 pub(super) fn sysctls<'a>(interfaces: impl Iterator<Item = &'a InterfaceName>) -> Sysctls {
     let mut sysctls = BTreeMap::new();
     for interface in interfaces.map(|name| name.0.as_str()).chain(["all"]) {
-        for name in Sysctls::OF_INTERFACE {
+        for name in Sysctls::INTERFACE_SYSCTLS {
             let name = name.replace("{}", interface);
             let text = fs::read_to_string(format!("/proc/sys/net/{name}")).unwrap_or_default();
             if let Ok(value) = text.trim().parse() {

@@ -75,7 +75,7 @@ fn facts() -> Facts {
 }
 
 #[test]
-fn the_documentation_shows_what_is_printed() {
+fn documented_output_is_current() {
     let printed = render(&diagnose(&facts()));
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
     let page = std::fs::read_to_string(page).unwrap();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tests::control_planes::ControlPlanes;
 use tests::control_planes::api_servers::BREAKAGES;
 use tests::control_planes::static_pods::StaticPods;
-use tests::failover::api_servers::{all_away, break_owners};
+use tests::control_planes::failover::{all_away, break_owners};
 use tests::stats::written;
 
 /// How often each breaks.

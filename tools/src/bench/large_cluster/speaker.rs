@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
-use tests::cluster::programs::root;
+use tests::local::root;
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
 use tests::process::{Running, output};

@@ -17,8 +17,8 @@ fn balancer(port: u16, backends: &[(&str, u16)]) -> LoadBalancerConfig {
     LoadBalancerConfig::new("lb".to_owned(), Frontend { protocol: Protocol::Tcp, port }, backends)
 }
 
-fn surroundings() -> Surroundings {
-    Surroundings {
+fn surroundings() -> ListenerEnvironment {
+    ListenerEnvironment {
         vips: [ip(VIP)].into(),
         local_addresses: [ip("192.0.2.1")].into(),
         peers: ["192.0.2.1", "192.0.2.2", "cp-3"].map(|peer| peer.parse().unwrap()).to_vec(),
@@ -28,11 +28,11 @@ fn surroundings() -> Surroundings {
             ("web".to_owned(), [ip("192.0.2.50"), ip("2001:db8::50")].into()),
         ]
         .into(),
-        ..Surroundings::default()
+        ..ListenerEnvironment::default()
     }
 }
 
-fn plan(config: LoadBalancerConfig, surroundings: &Surroundings) -> ListenerPlan {
+fn plan(config: LoadBalancerConfig, surroundings: &ListenerEnvironment) -> ListenerPlan {
     plan_listeners(&[config], surroundings).remove(0)
 }
 
@@ -62,8 +62,8 @@ fn port_of_local_backend_is_never_bound() {
 #[test]
 fn unresolved_backend_name_keeps_listener() {
     let config = balancer(80, &[("unknown", 80)]);
-    let listening = Surroundings { bound: [config.frontend].into(), ..surroundings() };
-    for surroundings in [listening, Surroundings { vips: BTreeSet::new(), ..surroundings() }] {
+    let listening = ListenerEnvironment { bound: [config.frontend].into(), ..surroundings() };
+    for surroundings in [listening, ListenerEnvironment { vips: BTreeSet::new(), ..surroundings() }] {
         assert_eq!(plan(config.clone(), &surroundings).bindings, [Binding::AllAddresses].into());
     }
 }
@@ -74,7 +74,7 @@ fn ports_of_other_backends_and_programs_are_not_bound() {
     let redirected = BTreeSet::from([Binding::Redirected(ip(VIP))]);
     assert_eq!(plan_listeners(&configs, &surroundings())[0].bindings, redirected);
     let surroundings =
-        Surroundings { ports_in_use: [configs[0].frontend].into(), ..surroundings() };
+        ListenerEnvironment { ports_in_use: [configs[0].frontend].into(), ..surroundings() };
     assert_eq!(plan(configs[0].clone(), &surroundings).bindings, redirected);
 }
 
@@ -88,7 +88,7 @@ fn looping_backend_is_left_out() {
 
 #[test]
 fn reserved_port_without_vip_is_reported() {
-    let surroundings = Surroundings { vips: BTreeSet::new(), ..surroundings() };
+    let surroundings = ListenerEnvironment { vips: BTreeSet::new(), ..surroundings() };
     let plan = plan(balancer(6443, &[("192.0.2.1", 6443)]), &surroundings);
     assert_eq!((plan.bindings, plan.problems), ([].into(), [ListenerProblem::NoVip].into()));
 }

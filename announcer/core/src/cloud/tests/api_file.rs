@@ -11,7 +11,7 @@ fn with(place: &str, value: Value) -> Value {
 }
 
 fn moves(cloud: &impl CloudApi, id: &str) -> Result<Vec<Request>, String> {
-    match cloud.read_look(vip(1), 1, &json!({"ips": [{"ip": "192.0.2.1", "id": id}]}))? {
+    match cloud.read_lookup(vip(1), 1, &json!({"ips": [{"ip": "192.0.2.1", "id": id}]}))? {
         Observation::NotAssigned(requests) => Ok(requests),
         other => panic!("{other:?}"),
     }
@@ -52,10 +52,10 @@ fn request_with_own_url_gets_no_common_headers() {
     file["look"]["done"] = json!({"/server": "{server}"});
     let mut cloud = cloud_of(&file, "n1");
     assert_eq!(cloud.prepare().unwrap().unwrap().headers, []);
-    cloud.read_prepared(&json!(47)).unwrap();
+    cloud.read_prepare_response(&json!(47)).unwrap();
     let list = json!({"ips": [{"ip": "2001:db8:0::/64", "server": "47"}]});
     assert_eq!(
-        cloud.read_look("2001:db8::1".parse().unwrap(), 1, &list),
+        cloud.read_lookup("2001:db8::1".parse().unwrap(), 1, &list),
         Ok(Observation::Assigned)
     );
 }
@@ -66,9 +66,9 @@ fn full_pages_are_followed_up_to_limit() {
     file["look"]["select"]["pageSize"] = json!(2);
     let (cloud, full) = (cloud_of(&file, "n1"), json!({"ips": [{}, {}]}));
     assert!(cloud.look(vip(1), 3).unwrap().url.ends_with("?page=3"));
-    assert_eq!(cloud.read_look(vip(1), 19, &full), Ok(Observation::NextPage));
-    assert!(cloud.read_look(vip(1), 20, &full).unwrap_err().ends_with("on the first 20 pages"));
-    let error = cloud.read_look(vip(1), 1, &json!({"ips": [{}]})).unwrap_err();
+    assert_eq!(cloud.read_lookup(vip(1), 19, &full), Ok(Observation::NextPage));
+    assert!(cloud.read_lookup(vip(1), 20, &full).unwrap_err().ends_with("on the first 20 pages"));
+    let error = cloud.read_lookup(vip(1), 1, &json!({"ips": [{}]})).unwrap_err();
     assert_eq!(error, "request \"list\": /ips has no item with /ip = 192.0.2.1");
 }
 

@@ -6,8 +6,8 @@ fn node_after(devices: &Value) -> Result<MetalNode, String> {
     let api = MetalApi { url: "https://metal.example".to_owned() };
     let mut node =
         MetalNode::new(api, Project::Id("p".to_owned()), Device::HostName("n1".to_owned()));
-    node.read_prepared(&json!({"id": "p"}))?;
-    node.read_prepared(&json!({"devices": devices}))?;
+    node.read_prepare_response(&json!({"id": "p"}))?;
+    node.read_prepare_response(&json!({"devices": devices}))?;
     assert_eq!(node.prepare(), Ok(None));
     Ok(node)
 }
@@ -17,7 +17,7 @@ fn moves(assignments: &Value) -> Result<Vec<String>, String> {
     let node = node_after(&json!([{"id": "ours", "hostname": "n1"}]))?;
     let vrf = json!({"id": "v", "type": "vrf", "network": "192.0.2.0", "cidr": 24});
     let block = json!({"id": "r", "address": "192.0.2.0", "cidr": 29, "assignments": assignments});
-    Ok(match node.read_look(vip(1), 1, &json!({"ip_addresses": [vrf, block]}))? {
+    Ok(match node.read_lookup(vip(1), 1, &json!({"ip_addresses": [vrf, block]}))? {
         Observation::NotAssigned(requests) => requests
             .iter()
             .map(|request| request.url.replace("https://metal.example", request.method.name()))

@@ -54,7 +54,7 @@ fn nodes_on_link_are_those_in_its_subnets() {
         node("n2", "192.0.2.12"),
         node("n3", "198.51.100.13"),
     ]);
-    assert_eq!(state.common.nodes_on_link(&eth0), ["192.0.2.12".parse().unwrap()].into());
+    assert_eq!(state.common.nodes_in_subnets_of(&eth0), ["192.0.2.12".parse().unwrap()].into());
 }
 
 /// Returns `events` in the order of `shuffled`, but keeps the order among events about the same subject.

@@ -176,7 +176,7 @@ proptest! {
     fn routes_are_drained_before_they_are_withdrawn(events in events()) {
         let mut planner = Planner::new(config_for_all_nodes());
         let state = state_after(events.clone());
-        let before = prefixes(&plan_after(&mut planner, 0, events));
+        let before = prefixes(&plan_after(&mut planner, 0, events.into_iter().chain([unrelated()])));
         let better = NodeName("n2".to_owned());
         let there = prefixes(&plan(&state, &Config { node: better.clone(), ..config_for_all_nodes() }));
         let better = BTreeSet::from([better]);
@@ -184,7 +184,7 @@ proptest! {
         let here = Ownership { healthier_nodes, ..Ownership::default() };
         let interface = InterfaceName("eth0".to_owned());
         let healthier = Event::Ownership(OwnershipEvent::OwnershipChanged(BTreeMap::from([(interface, here)])));
-        let draining = plan_after(&mut planner, 10, [healthier]);
+        let draining = plan_after(&mut planner, 10, [healthier, unrelated()]);
         prop_assert_eq!(&prefixes(&draining), &before);
         let is_draining = |prefix| draining.routes.get(prefix).is_some_and(|route| **route == route.with_graceful_shutdown());
         prop_assert!(draining.draining_routes.iter().all(is_draining));

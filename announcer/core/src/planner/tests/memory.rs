@@ -60,19 +60,20 @@ fn vip_host_is_written_once_per_epoch_and_address_if_wrong() {
     let mut planner = Planner::new(config());
     plan_after(&mut planner, 0, start());
     let web = service("web", "192.0.2.1");
-    let mut update = |events: Vec<Event>| {
-        let mut plan = plan_after(&mut planner, 1, events);
+    let update = |planner: &mut Planner, events: Vec<Event>| {
+        let mut plan = plan_after(planner, 1, events);
         let update = plan.status_updates.remove(&web.key);
         update.map(|update| (update.ingress.is_some(), update.vip_host.map(|host| host.epoch.0)))
     };
-    assert_eq!(update(owned(&web, 7).into()), Some((true, Some(7))));
-    assert_eq!(update(vec![unrelated()]), Some((true, Some(7))), "until it is written");
+    assert_eq!(update(&mut planner, owned(&web, 7).into()), Some((true, Some(7))));
+    assert_eq!(update(&mut planner, vec![unrelated()]), Some((true, Some(7))), "until it is written");
     let written = Event::Cluster(ClusterEvent::VipHostWritten(web.key.clone(), Epoch(7)));
-    assert_eq!(update(vec![written.clone()]), None, "nothing is planned for it");
-    assert_eq!(update(vec![unrelated()]), Some((true, None)));
-    assert_eq!(update(owned(&web, 8).into()), Some((true, Some(8))));
+    planner.handle_input(Time::START, written.clone());
+    assert_eq!(planner.handle_timeout(Time::at(Duration::from_secs(1))), [], "it leads to no plan");
+    assert_eq!(update(&mut planner, vec![unrelated()]), Some((true, None)));
+    assert_eq!(update(&mut planner, owned(&web, 8).into()), Some((true, Some(8))));
     let again = [Event::Cluster(ClusterEvent::ServiceDeleted(web.key.clone())), written];
-    assert_eq!(update(again.into_iter().chain(owned(&web, 7)).collect()), Some((true, Some(7))));
+    assert_eq!(update(&mut planner, again.into_iter().chain(owned(&web, 7)).collect()), Some((true, Some(7))));
 }
 
 #[test]
