@@ -44,7 +44,7 @@ fn files(folder: &Path, extension: &str) -> Result<Vec<PathBuf>> {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if path.is_dir() && name != "target" && !name.starts_with('.') {
             found.extend(files(&path, extension)?);
-        } else if path.extension().is_some_and(|it| it == extension) {
+        } else if path.extension().is_some_and(|found| found == extension) {
             found.push(path);
         }
     }
@@ -92,10 +92,10 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
             product.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let used = uses.entry(module.clone()).or_default();
         for rest in product.split("crate::").skip(1) {
-            let group = rest.strip_prefix('{').and_then(|it| it.split_once('}')).map(|it| it.0);
+            let group = rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).map(|parts| parts.0);
             let names = group.map_or(vec![rest], |group| group.split(',').map(str::trim).collect());
-            let name = |it: &str| {
-                it.split(|c: char| !c.is_alphanumeric() && c != '_')
+            let name = |item: &str| {
+                item.split(|c: char| !c.is_alphanumeric() && c != '_')
                     .next()
                     .unwrap_or_default()
                     .to_owned()
@@ -239,7 +239,7 @@ fn pure_packages_repeat_the_lint_settings_of_the_workspace() -> Result<()> {
 }
 
 #[test]
-fn every_package_uses_the_lints_of_the_workspace() -> Result<()> {
+fn packages_all_use_the_lints_of_the_workspace() -> Result<()> {
     let manifest = read(&root().join("Cargo.toml"))?;
     let members = manifest.lines().skip_while(|line| !line.starts_with("members")).skip(1);
     let members: Vec<_> = members
@@ -275,7 +275,7 @@ fn scripts_name_no_folder_of_one_machine() -> Result<()> {
 }
 
 #[test]
-fn the_manifest_that_is_kept_is_the_one_that_is_printed() -> Result<()> {
+fn committed_manifest_equals_the_printed_one() -> Result<()> {
     let kept = read(&root().join("manifests/announcer.yaml"))?;
     let kept: Vec<_> = kept.lines().skip_while(|line| line.starts_with('#')).collect();
     let around = announcer::config::Environment::default();
@@ -289,7 +289,7 @@ fn the_manifest_that_is_kept_is_the_one_that_is_printed() -> Result<()> {
 }
 
 #[test]
-fn the_figure_of_a_hello_is_the_one_in_the_code() -> Result<()> {
+fn hello_diagram_in_the_manual_equals_the_one_in_the_code() -> Result<()> {
     let code = read(&root().join("announcer/core/src/election/frame.rs"))?;
     let in_code = code.lines().filter_map(|line| line.strip_prefix("//! "));
     let drawn = |line: &&str| line.starts_with(['|', '+']);

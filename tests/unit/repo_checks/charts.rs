@@ -24,7 +24,7 @@ fn charts_have_the_version_of_the_programs() -> Result<()> {
 }
 
 #[test]
-fn values_have_the_names_and_defaults_of_kube_vips_own_charts() -> Result<()> {
+fn chart_values_have_the_names_and_defaults_of_the_original_charts() -> Result<()> {
     for chart in CHARTS {
         let mut expected = yaml(&format!("tests/golden/charts/{chart}/values.yaml"))?;
         expected["image"]["repository"] = format!("localhost/{chart}").into();

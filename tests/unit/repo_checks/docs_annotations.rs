@@ -8,14 +8,14 @@ use tests::local::root;
 const INTERNAL: [&str; 1] = ["kube-vip.io/renewed"];
 
 #[test]
-fn every_annotation_is_documented() -> Result<()> {
+fn annotations_are_all_documented() -> Result<()> {
     let code = read(&root().join("shared/types/src/annotations.rs"))?;
     let values =
         code.lines().filter_map(|line| line.split_once(": &str = \"")?.1.split('"').next());
-    let annotations: Vec<_> = values.filter(|it| it.contains("kube-vip.io/")).collect();
+    let annotations: Vec<_> = values.filter(|value| value.contains("kube-vip.io/")).collect();
     ensure!(annotations.len() > 15, "{annotations:?}: the check cannot read the code");
     let page = read(&root().join("docs/reference/annotations.md"))?;
-    let missing = annotations.into_iter().filter(|it| !INTERNAL.contains(it) && !page.contains(it));
+    let missing = annotations.into_iter().filter(|annotation| !INTERNAL.contains(annotation) && !page.contains(annotation));
     assert_eq!(missing.map(str::to_owned).collect::<Vec<_>>(), super::NONE);
     Ok(())
 }

@@ -19,13 +19,13 @@ fn anchor(heading: &str) -> String {
 fn has_heading(page: &Path, wanted: &str) -> Result<bool> {
     let text = read(page)?;
     let headings = text.lines().filter_map(|line| line.strip_prefix('#'));
-    Ok(headings.map(|heading| anchor(heading.trim_start_matches('#'))).any(|it| it == wanted))
+    Ok(headings.map(|heading| anchor(heading.trim_start_matches('#'))).any(|found| found == wanted))
 }
 
 /// The targets of the links in `text` that lead to other files or headings of this repository.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
-    targets.map(|(target, _)| target).filter(|it| !it.contains("://") && !it.contains(' '))
+    targets.map(|(target, _)| target).filter(|target| !target.contains("://") && !target.contains(' '))
 }
 
 /// The pages that `text` names by their path from the top of the repository.
@@ -37,7 +37,7 @@ fn named_pages(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn every_link_leads_to_a_page_and_a_heading() -> Result<()> {
+fn links_lead_to_existing_pages_and_headings() -> Result<()> {
     let (mut faults, mut count) = (Vec::new(), 0);
     for page in files(&root(), "md")? {
         let text = read(&page)?;
@@ -59,7 +59,7 @@ fn every_link_leads_to_a_page_and_a_heading() -> Result<()> {
 }
 
 #[test]
-fn every_page_that_a_file_names_exists() -> Result<()> {
+fn pages_named_in_files_exist() -> Result<()> {
     let mut faults = Vec::new();
     for extension in EXTENSIONS {
         for file in files(&root(), extension)? {
