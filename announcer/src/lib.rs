@@ -29,6 +29,7 @@ pub mod net;
 pub mod port_filter;
 pub mod port_mapping;
 pub mod raft;
+mod renamed_metrics;
 pub mod receive_time;
 pub mod reload;
 pub mod routing_table;

@@ -114,7 +114,7 @@ impl Metrics {
         );
         registry.register(
             "reservations_unused",
-            "Those of them that belong to no Service, and still cost money",
+            "Reservations at Equinix Metal that belong to no Service, and still cost money",
             metrics.unused_reservations.clone(),
         );
         registry.register_collector(Box::new(metrics.pool_gauges.clone()));

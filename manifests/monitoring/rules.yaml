@@ -29,7 +29,7 @@ groups:
         }} was taken over {{ $value }} times in 15 minutes
       description: >-
         Each move ends the open connections. The Events of the Service name the reason of each move. Mostly nodes lose hellos
-        (kube_vip_hellos_missed_total grows) or lack processor time (kube_vip_segment_late_turns_total grows).
+        (kube_vip_hellos_missed_total grows) or lack processor time (kube_vip_segment_late_wakeups_total grows).
   - alert: KubeVipFenceMissing
     expr: (kube_vip_fence_installed == 0) * on (job, instance) group_left (node) kube_vip_build_info
     for: 5m

@@ -2,6 +2,7 @@
 //! change their meaning (docs/reference/cli.md).
 
 pub mod drain;
+mod former_names;
 
 use crate::balancer::LoadBalancerStatus;
 use crate::dhcp::plan::DhcpLeaseStatus;
@@ -27,9 +28,11 @@ pub struct Status {
     /// Instance name of the process.
     pub instance: String,
     /// Interfaces that may have VIPs, by name.
-    pub links: Vec<InterfaceStatus>,
+    #[serde(flatten, with = "former_names::interfaces")]
+    pub interfaces: Vec<InterfaceStatus>,
     /// All known VIP groups, by interface and name.
-    pub claims: Vec<VipGroupStatus>,
+    #[serde(flatten, with = "former_names::groups")]
+    pub groups: Vec<VipGroupStatus>,
     /// Other nodes whose hellos were received, by interface and name.
     pub members: Vec<MemberStatus>,
     /// All Services of type LoadBalancer that the process watches, by namespace and name. Missing before 0.2.0.
@@ -59,12 +62,14 @@ pub struct Status {
 #[serde(rename_all = "camelCase")]
 pub struct InterfaceStatus {
     /// Name of the interface.
-    pub link: String,
+    #[serde(flatten, with = "former_names::interface")]
+    pub interface: String,
     /// The node has discovered the others and may own VIPs.
     pub settled: bool,
-    /// Health of the node: `fit`, `spared` or `failing`, followed by `control plane failing` if its own API server does
-    /// not respond.
-    pub standing: String,
+    /// Health of the node: `healthy`, `excluded` or `failing`, followed by the health of its own API server if that is not
+    /// healthy, as in `control plane slow`.
+    #[serde(flatten, with = "former_names::health")]
+    pub health: String,
     /// Interval of its hellos.
     pub interval_seconds: f64,
     /// Number of VIP groups that it owns on this interface.
@@ -79,9 +84,11 @@ pub struct InterfaceStatus {
 #[serde(rename_all = "camelCase")]
 pub struct VipGroupStatus {
     /// Name of the group.
-    pub claim: String,
+    #[serde(flatten, with = "former_names::group")]
+    pub group: String,
     /// Interface of the group.
-    pub link: String,
+    #[serde(flatten, with = "former_names::interface")]
+    pub interface: String,
     /// Purpose of the group.
     #[serde(default)]
     pub role: Role,
@@ -102,9 +109,9 @@ pub struct VipGroupStatus {
     pub why: Option<String>,
     /// Node that takes over if the owner fails.
     pub next: Option<String>,
-    /// Health of that node for this group, as in `standing`.
-    #[serde(default)]
-    pub next_standing: Option<String>,
+    /// Health of that node for this group, as in [`InterfaceStatus::health`].
+    #[serde(flatten, with = "former_names::next_health")]
+    pub next_health: Option<String>,
     /// Why there is no such node: a label of [`NoSuccessorReason`](crate::election::report::NoSuccessorReason).
     #[serde(default)]
     pub no_next: Option<String>,
@@ -133,13 +140,15 @@ pub struct MemberStatus {
     /// Instance name of the process; only processes of the same instance share VIP groups.
     pub instance: String,
     /// Interface that its hellos arrive on.
-    pub link: String,
+    #[serde(flatten, with = "former_names::interface")]
+    pub interface: String,
     /// Time since its last hello.
     pub heard_seconds: f64,
     /// Interval of its hellos, as announced by itself.
     pub interval_seconds: f64,
-    /// Health of the node: `fit`, `spared` or `failing`.
-    pub standing: String,
+    /// Health of the node: `healthy`, `excluded` or `failing`.
+    #[serde(flatten, with = "former_names::health")]
+    pub health: String,
     /// Number of VIP groups that it owns.
     pub owned: u32,
     /// Its hellos have stopped.
@@ -153,7 +162,8 @@ pub struct KeptConnections {
     /// The former owner.
     pub node: String,
     /// Interface that their packets are forwarded on.
-    pub link: String,
+    #[serde(flatten, with = "former_names::interface")]
+    pub interface: String,
     /// Their VIP; other nodes only tell the sum for all VIPs.
     pub address: Option<IpAddr>,
     /// Number of open TCP connections.
@@ -203,8 +213,9 @@ pub const MAX_ROUTED_NODES: usize = 8;
 pub struct RoutedNodeStatus {
     /// Name of the node.
     pub node: String,
-    /// Its health: `fit`, `spared` or `failing`.
-    pub standing: String,
+    /// Its health: `healthy`, `excluded` or `failing`.
+    #[serde(flatten, with = "former_names::health")]
+    pub health: String,
 }
 
 /// What the planner knows of Services.
@@ -243,9 +254,9 @@ impl Status {
         context: StatusContext,
     ) -> Self {
         let interfaces = reports.iter().map(|(name, report)| InterfaceStatus {
-            link: name.0.clone(),
+            interface: name.0.clone(),
             settled: report.settled,
-            standing: report.health.to_string(),
+            health: report.health.to_string(),
             interval_seconds: report.interval.as_secs_f64(),
             owned: report.groups.iter().filter(|group| group.ours).count(),
             unfenced: report.unfenced,
@@ -256,7 +267,7 @@ impl Status {
                 report.groups.iter().map(|group| group_status(group, now, name, report, &context))
             })
             .collect();
-        groups.sort_by(|a, b| (&a.link, &a.claim).cmp(&(&b.link, &b.claim)));
+        groups.sort_by(|a, b| (&a.interface, &a.group).cmp(&(&b.interface, &b.group)));
         let mut members: Vec<_> = reports
             .iter()
             .flat_map(|(name, report)| {
@@ -264,7 +275,7 @@ impl Status {
             })
             .collect();
         members
-            .sort_by(|a, b| (&a.link, &a.node, &a.instance).cmp(&(&b.link, &b.node, &b.instance)));
+            .sort_by(|a, b| (&a.interface, &a.node, &a.instance).cmp(&(&b.interface, &b.node, &b.instance)));
         let kept =
             reports.iter().flat_map(|(name, report)| kept_connections(this_process, name, report));
         let failures = reports.iter().filter_map(|(name, report)| {
@@ -274,8 +285,8 @@ impl Status {
         Self {
             node: this_process.node.0.clone(),
             instance: this_process.instance.clone(),
-            links: interfaces.collect(),
-            claims: groups,
+            interfaces: interfaces.collect(),
+            groups: groups,
             members,
             services: context.services.services,
             routed: context.services.routed,
@@ -301,7 +312,7 @@ fn kept_connections(
     let elsewhere = report.forwarding.elsewhere.iter().map(|(node, count)| (node, None, count));
     let all = here.chain(elsewhere).map(|(node, address, count)| KeptConnections {
         node: node.0.clone(),
-        link: interface.0.clone(),
+        interface: interface.0.clone(),
         address,
         connections: *count,
     });
@@ -327,8 +338,8 @@ fn group_status(
     let owner = group.owner.as_ref();
     let silent = report.members.iter().filter(|member| member.silent).map(|member| &member.sender);
     VipGroupStatus {
-        claim: group.name.0.clone(),
-        link: interface.0.clone(),
+        group: group.name.0.clone(),
+        interface: interface.0.clone(),
         role: group.role,
         addresses: group.vips.iter().map(address).collect(),
         owner: owner.map(|sender| sender.node.0.clone()),
@@ -338,7 +349,7 @@ fn group_status(
         cause: group.reason.as_ref().map(TakeoverReason::label).map(str::to_owned),
         why: group.reason.as_ref().map(TakeoverReason::to_string),
         next: group.next_owner.as_ref().map(|sender| sender.node.0.clone()),
-        next_standing: group.next_health.map(|health| group.role.health_word(health).to_owned()),
+        next_health: group.next_health.map(|health| group.role.health_word(health).to_owned()),
         no_next: group.no_successor.map(|reason| reason.label().to_owned()),
         epoch: group.epoch.0,
     }
@@ -348,10 +359,10 @@ fn member_status(member: &MemberReport, now: Time, interface: &InterfaceName) ->
     MemberStatus {
         node: member.sender.node.0.clone(),
         instance: member.sender.instance.clone(),
-        link: interface.0.clone(),
+        interface: interface.0.clone(),
         heard_seconds: now.since(member.last_hello_at).as_secs_f64(),
         interval_seconds: member.interval.as_secs_f64(),
-        standing: member.health.to_string(),
+        health: member.health.to_string(),
         owned: member.owned_count,
         silent: member.silent,
     }

@@ -134,10 +134,10 @@ ADDRESS     SERVICE                   INTERFACE   OWNER       SINCE       REASON
 SERVICE      NOT ANNOUNCED BECAUSE
 default/db   no endpoints: check its pods and its selector, or set the annotation kube-vip.io/allow-reconcile-without-endpoints
 
-NODE        INTERFACE   LAST HELLO   INTERVAL   HEALTH   GROUPS   NOTE
-n1 (here)   eth0        -            50ms       spared   1
-n2          eth0        31ms ago     50ms       fit      0
-n3          eth0        1s ago       50ms       fit      1        no hellos
+NODE        INTERFACE   LAST HELLO   INTERVAL   HEALTH     GROUPS   NOTE
+n1 (here)   eth0        -            50ms       excluded   1
+n2          eth0        31ms ago     50ms       healthy    0
+n3          eth0        1s ago       50ms       healthy    1        no hellos
 ";
 
 #[test]
@@ -257,12 +257,12 @@ async fn status_combines_hello_thread_and_controller_loop() {
     let (services, _, _loop) = answer_requests(controller_loop);
     let status = status(&collector(hello_requests_tx, services)).await;
     assert_eq!((status.node.as_str(), status.notes.len()), ("n1", 0));
-    let names: Vec<_> = status.claims.iter().map(|group| group.claim.as_str()).collect();
+    let names: Vec<_> = status.groups.iter().map(|group| group.group.as_str()).collect();
     assert_eq!(names, ["lease:kube-system/plndr-svcs-lock", "vip:192.0.2.3", "vip:192.0.2.4"]);
-    let first = &status.claims[0].addresses[0];
+    let first = &status.groups[0].addresses[0];
     assert_eq!(first.services, ["default/api", "default/web"]);
-    assert!(first.here && !status.claims[0].addresses[1].here);
-    assert!(status.claims[1].owner_silent, "no hellos from n3");
+    assert!(first.here && !status.groups[0].addresses[1].here);
+    assert!(status.groups[1].owner_silent, "no hellos from n3");
     assert_eq!(status.services, self::services().services);
 }
 
@@ -282,7 +282,7 @@ async fn status_falls_back_to_own_groups_after_a_timeout() {
     let (services, _) = mpsc::channel(1);
     let status = status(&collector(hello_requests_tx, services)).await;
     assert_eq!(status.notes.len(), 2, "{:?}", status.notes);
-    let group = &status.claims[0];
+    let group = &status.groups[0];
     assert_eq!((group.owner.as_deref(), group.ours, group.epoch), (Some("n1"), true, 7));
     assert_eq!(group.why.as_deref(), Some("no owner"));
 }

@@ -1,5 +1,6 @@
 //! Metrics of BGP sessions. The label `peer` has the format of kube-vip: `192.0.2.1:179`.
 
+use crate::renamed_metrics::register_renamed;
 use announcer_core::bgp::session_status::{
     CloseReason, MessageCounts, SessionState, SessionStatus,
 };
@@ -99,18 +100,15 @@ impl BgpMetrics {
             "Times that a session with a peer was established",
             established,
         );
-        registry.register(
-            "bgp_prefixes_told",
+        register_renamed(registry, "bgp_prefixes_advertised", "bgp_prefixes_told",
             "Prefixes advertised to a peer",
             advertised_prefixes,
         );
-        registry.register(
-            "bgp_prefixes_untold",
+        register_renamed(registry, "bgp_prefixes_unadvertisable", "bgp_prefixes_untold",
             "Prefixes that cannot be advertised to a peer",
             unadvertised_prefixes,
         );
-        registry.register(
-            "bgp_prefixes_heard",
+        register_renamed(registry, "bgp_prefixes_received", "bgp_prefixes_heard",
             "Prefixes received from a peer; they are not used",
             received_prefixes,
         );

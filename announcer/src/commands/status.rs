@@ -222,7 +222,7 @@ fn address_from_file(file: ConfigFile, environment: &[(String, String)]) -> Opti
 /// The line of a VIP is complete in itself, so that `grep` finds everything about it.
 pub(crate) fn render_status(status: &Status) -> String {
     let mut parts = Vec::new();
-    let rows: Vec<_> = status.claims.iter().flat_map(group_rows).collect();
+    let rows: Vec<_> = status.groups.iter().flat_map(group_rows).collect();
     if rows.is_empty() {
         parts.push("No VIPs.\n".to_owned());
     } else {
@@ -244,7 +244,7 @@ pub(crate) fn render_status(status: &Status) -> String {
     parts.extend(port_mapping::status::render(&status.services));
     parts.extend(balancer::status::render(&status.load_balancers));
     parts.extend(status.raft.as_ref().map(raft::status::render));
-    let own_rows = status.links.iter().map(|interface| own_row(status, interface));
+    let own_rows = status.interfaces.iter().map(|interface| own_row(status, interface));
     let member_rows = status.members.iter().map(|member| member_row(status, member));
     let mut rows: Vec<_> = own_rows.chain(member_rows).collect();
     rows.sort_by(|a, b| a.get(1).cmp(&b.get(1)));
@@ -285,12 +285,12 @@ fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String
     [
         address.map_or_else(|| "(none)".to_owned(), |address| address.address.to_string()),
         or_dash(&services),
-        group.link.clone(),
+        group.interface.clone(),
         owner,
         group.since_seconds.map_or_else(|| "-".to_owned(), format_age),
         or_dash(&group.why),
         or_dash(&group.next),
-        group.claim.clone(),
+        group.group.clone(),
         note.to_owned(),
     ]
 }
@@ -305,7 +305,7 @@ fn kept_connections_row(status: &Status, kept: &KeptConnections) -> [String; 4] 
     let here = if kept.node == status.node { " (here)" } else { "" };
     [
         format!("{}{here}", kept.node),
-        kept.link.clone(),
+        kept.interface.clone(),
         kept.address.map_or_else(|| "(all)".to_owned(), |ip| ip.to_string()),
         kept.connections.to_string(),
     ]
@@ -319,10 +319,10 @@ fn own_row(status: &Status, interface: &InterfaceStatus) -> [String; 7] {
     };
     [
         format!("{} (here)", status.node),
-        interface.link.clone(),
+        interface.interface.clone(),
         "-".to_owned(),
         format_duration(interface.interval_seconds),
-        interface.standing.clone(),
+        interface.health.clone(),
         interface.owned.to_string(),
         note.to_owned(),
     ]
@@ -337,10 +337,10 @@ fn member_row(status: &Status, member: &MemberStatus) -> [String; 7] {
     };
     [
         node,
-        member.link.clone(),
+        member.interface.clone(),
         format_age(member.heard_seconds),
         format_duration(member.interval_seconds),
-        member.standing.clone(),
+        member.health.clone(),
         member.owned.to_string(),
         if member.silent { "no hellos" } else { "" }.to_owned(),
     ]
@@ -368,7 +368,7 @@ fn drained_row(address: &DrainedAddress) -> [String; 5] {
     [
         address.address.to_string(),
         services,
-        address.link.clone().unwrap_or_else(|| "-".to_owned()),
+        address.interface.clone().unwrap_or_else(|| "-".to_owned()),
         address.next.clone().unwrap_or_else(|| "(none)".to_owned()),
         address.why.clone(),
     ]

@@ -1,5 +1,6 @@
 //! Metrics of the controller loop.
 
+use crate::renamed_metrics::register_renamed;
 use announcer_core::model::state::State;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
@@ -29,8 +30,7 @@ impl ControllerMetrics {
             "VIPs configured on an interface of this node and announced",
             metrics.announced_vips.clone(),
         );
-        registry.register(
-            "owned_claims",
+        register_renamed(registry, "owned_groups", "owned_claims",
             "VIP groups that this node owns",
             metrics.owned_groups.clone(),
         );

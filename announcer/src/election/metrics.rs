@@ -1,5 +1,6 @@
 //! Metrics of the hello election.
 
+use crate::renamed_metrics::{deprecation, register_renamed};
 use announcer_core::election::{ElectionEvent, Input, Output, ReleaseReason};
 use announcer_core::model::vip_groups::TakeoverReason;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -16,6 +17,7 @@ const TAKEOVER_BUCKETS: [f64; 10] = [0.02, 0.035, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5
 pub struct HelloMetrics {
     taken_over: Family<CauseLabel, Counter>,
     released: Family<CauseLabel, Counter>,
+    released_by_former_cause: Family<CauseLabel, Counter>,
     takeover_time: Histogram,
     missed: Counter,
     conflicts: Counter,
@@ -44,6 +46,11 @@ fn counter_by_cause(causes: &[&'static str]) -> Family<CauseLabel, Counter> {
     family
 }
 
+/// Returns the label that `cause` has in `claims_lost`.
+fn former_cause(cause: &'static str) -> &'static str {
+    if cause == ReleaseReason::DuplicateNodeName.label() { "impostor" } else { cause }
+}
+
 impl HelloMetrics {
     /// Creates and registers the metrics.
     #[must_use]
@@ -52,6 +59,7 @@ impl HelloMetrics {
         let metrics = Self {
             taken_over: counter_by_cause(&TakeoverReason::LABELS),
             released: counter_by_cause(&ReleaseReason::LABELS),
+            released_by_former_cause: counter_by_cause(&ReleaseReason::LABELS.map(former_cause)),
             takeover_time: Histogram::new(TAKEOVER_BUCKETS),
             missed: counter(),
             conflicts: counter(),
@@ -69,14 +77,17 @@ impl HelloMetrics {
     }
 
     fn register_moves(&self, registry: &mut Registry) {
-        registry.register(
-            "claims_taken",
+        register_renamed(registry, "groups_taken_over", "claims_taken",
             "VIP groups taken over, by cause",
             self.taken_over.clone(),
         );
-        registry.register("claims_lost", "VIP groups released, by cause", self.released.clone());
+        registry.register("groups_released", "VIP groups released, by cause", self.released.clone());
+        let former = self.released_by_former_cause.clone();
+        registry.register("claims_lost", deprecation("groups_released"), former);
+        let help = deprecation("takeover_seconds");
+        registry.register_with_unit("taking", help, Unit::Seconds, self.takeover_time.clone());
         registry.register_with_unit(
-            "taking",
+            "takeover",
             "Time from the last hello of a failed owner to the takeover of its VIPs",
             Unit::Seconds,
             self.takeover_time.clone(),
@@ -105,8 +116,7 @@ impl HelloMetrics {
             "Hellos dropped because they are malformed or not signed with our key",
             self.invalid_hellos.clone(),
         );
-        registry.register(
-            "segment_questions",
+        register_renamed(registry, "segment_probes", "segment_questions",
             "ARP probes and neighbour solicitations sent to find out who answers for an address",
             self.probes.clone(),
         );
@@ -120,8 +130,7 @@ impl HelloMetrics {
             "Hellos and probes that could not be sent",
             self.send_errors.clone(),
         );
-        registry.register(
-            "segment_late_turns",
+        register_renamed(registry, "segment_late_wakeups", "segment_late_turns",
             "Timers of the hello thread that expired more than 10 milliseconds late, for lack of CPU",
             self.late_timers.clone(),
         );
@@ -130,16 +139,18 @@ impl HelloMetrics {
     /// Counts an event. Unlike the log, this misses none.
     pub(crate) fn count_event(&self, event: &ElectionEvent) {
         match event {
-            ElectionEvent::TakenOver { reason: cause, owner_silence: after, .. } => {
-                self.taken_over.get_or_create(&CauseLabel { cause: cause.label() }).inc();
-                if !after.is_zero() {
-                    self.takeover_time.observe(after.as_secs_f64());
+            ElectionEvent::TakenOver { reason, owner_silence, .. } => {
+                self.taken_over.get_or_create(&CauseLabel { cause: reason.label() }).inc();
+                if !owner_silence.is_zero() {
+                    self.takeover_time.observe(owner_silence.as_secs_f64());
                 }
             }
-            ElectionEvent::Released { reason: why, .. } => {
-                self.released.get_or_create(&CauseLabel { cause: why.label() }).inc();
+            ElectionEvent::Released { reason, .. } => {
+                self.released.get_or_create(&CauseLabel { cause: reason.label() }).inc();
+                let former = CauseLabel { cause: former_cause(reason.label()) };
+                self.released_by_former_cause.get_or_create(&former).inc();
             }
-            ElectionEvent::HellosLost(counter) => drop(self.missed.inc_by(*counter)),
+            ElectionEvent::HellosLost(count) => drop(self.missed.inc_by(*count)),
             ElectionEvent::AddressConflict { .. } => drop(self.conflicts.inc()),
             ElectionEvent::DuplicateNodeName(_)
             | ElectionEvent::HelloIntervalRaised(_)

@@ -482,16 +482,16 @@ impl Role {
         }
     }
 
-    /// Health as a word in the status: `fit`, `spared`, `failing`; for the control plane `fit`, `late`,
-    /// `silent`, `down`.
+    /// Health as a word in the status: `healthy`, `excluded`, `failing`; for the control plane `healthy`, `slow`,
+    /// `unresponsive`, `down`.
     #[must_use]
     pub const fn health_word(self, health: NodeHealth) -> &'static str {
         match (self, health) {
-            (_, NodeHealth::HEALTHY) => "fit",
-            (Self::Services, NodeHealth::EXCLUDED) => "spared",
+            (_, NodeHealth::HEALTHY) => "healthy",
+            (Self::Services, NodeHealth::EXCLUDED) => "excluded",
             (Self::Services, _) => "failing",
-            (Self::ControlPlane, NodeHealth::SLOW) => "late",
-            (Self::ControlPlane, NodeHealth::UNRESPONSIVE) => "silent",
+            (Self::ControlPlane, NodeHealth::SLOW) => "slow",
+            (Self::ControlPlane, NodeHealth::UNRESPONSIVE) => "unresponsive",
             (Self::ControlPlane, _) => "down",
         }
     }
@@ -525,7 +525,7 @@ impl NodeHealthByRole {
     }
 }
 
-/// Health for Services, followed by that for the control plane unless it is healthy: `fit`, `spared, control
+/// Health for Services, followed by that for the control plane unless it is healthy: `healthy`, `excluded, control
 /// plane down`.
 impl fmt::Display for NodeHealthByRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

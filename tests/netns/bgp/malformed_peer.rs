@@ -168,7 +168,7 @@ async fn counted(segment: &BareSegment) -> Result<()> {
     for line in [
         format!("manager_bgp_session_info{{state=\"SESSION_STATE_ESTABLISHED\",{good}}} 1"),
         format!("bgp_sessions_established_total{{{good}}} 1"),
-        format!("bgp_prefixes_told{{{good}}} 2"),
+        format!("bgp_prefixes_advertised{{{good}}} 2"),
         format!("bgp_session_last_error_info{{error=\"hold timer expired\",{bad}}} 1"),
     ] {
         ensure!(page.contains(&format!("\nkube_vip_{line}\n")), "no {line} in:\n{page}");

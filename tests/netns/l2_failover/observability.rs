@@ -38,11 +38,11 @@ async fn agreed(lan: &Lan, nodes: &[String], owner: &str) -> Result<Vec<Status>>
         let mut next = BTreeSet::new();
         for node in nodes {
             let status = status(lan, node).await?;
-            ensure!(!status.claims.is_empty(), "{node} knows of nothing");
-            for claim in &status.claims {
-                ensure!(claim.owner.as_deref() == Some(owner), "{node} says {claim:?}");
-                ensure!(claim.ours == (node == owner), "{node} says {claim:?}");
-                next.insert(claim.next.clone());
+            ensure!(!status.groups.is_empty(), "{node} knows of nothing");
+            for group in &status.groups {
+                ensure!(group.owner.as_deref() == Some(owner), "{node} says {group:?}");
+                ensure!(group.ours == (node == owner), "{node} says {group:?}");
+                next.insert(group.next.clone());
             }
             all.push(status);
         }
@@ -78,8 +78,8 @@ async fn status_and_probes_match_the_observed_owner() -> Result<()> {
     let watch = Watch::start(&segment, &addresses).await?;
     let owner = watch.owner().await?;
     let said = agreed(&segment, &nodes, &owner).await?;
-    let claim = said.first().and_then(|status| status.claims.first()).context("no claim")?;
-    for (address, expected) in claim.addresses.iter().zip(addresses) {
+    let group = said.first().and_then(|status| status.groups.first()).context("no group")?;
+    for (address, expected) in group.addresses.iter().zip(addresses) {
         ensure!(address.address == expected && address.services == ["default/web"], "{address:?}");
     }
     let text = asked(&segment, &owner, &[]).await?.stdout;
@@ -102,9 +102,9 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
     let taker = watch.next_owner(owner, LATER).await?;
     let others: Vec<_> = segment.nodes().iter().filter(|node| *node != owner).cloned().collect();
     for status in agreed(segment, &others, &taker).await? {
-        let claim = status.claims.first().context("no claim")?;
-        ensure!(claim.cause.as_deref() == Some("silence"), "{} says {claim:?}", status.node);
-        ensure!(claim.why.as_deref() == Some(&format!("no hello from {owner}")), "{claim:?}");
+        let group = status.groups.first().context("no group")?;
+        ensure!(group.cause.as_deref() == Some("silence"), "{} says {group:?}", status.node);
+        ensure!(group.why.as_deref() == Some(&format!("no hello from {owner}")), "{group:?}");
         let silent =
             status.members.iter().filter(|member| member.silent).map(|member| member.node.as_str());
         ensure!(silent.eq([owner]), "{} says {:?}", status.node, status.members);
@@ -118,7 +118,9 @@ async fn replaced(segment: &BareSegment, watch: &Watch, owner: &str) -> Result<(
     ensure!(page(segment, owner, "/livez").await?.0 == "200", "it lives");
     let (_, metrics) = page(segment, &taker, "/metrics").await?;
     for line in [
+        "kube_vip_groups_taken_over_total{cause=\"silence\"} 1",
         "kube_vip_claims_taken_total{cause=\"silence\"} 1",
+        "kube_vip_takeover_seconds_count 1",
         "kube_vip_taking_seconds_count 1",
         "kube_vip_first_frame_seconds_count 2",
         "kube_vip_owned_addresses 2",
@@ -137,7 +139,7 @@ async fn burst_of_moves_is_logged_in_few_lines() -> Result<()> {
     for number in 100..100 + MANY {
         segment.expose(&format!("web-{number}"), &[ipv4(number)], &nodes).await?;
     }
-    let owned = |status: &Status| status.claims.iter().filter(|claim| claim.ours).count();
+    let owned = |status: &Status| status.groups.iter().filter(|group| group.ours).count();
     let all = usize::from(MANY);
     wait::answer("owners of everything", LATER, || async {
         let (one, other) = (status(&segment, "n1").await?, status(&segment, "n2").await?);

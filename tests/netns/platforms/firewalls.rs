@@ -40,9 +40,9 @@ async fn ufw_needs_only_the_configured_port_open() -> Result<()> {
         .peers
         .status("n1", "the VIPs", |status| {
             status
-                .claims
+                .groups
                 .iter()
-                .any(|claim| claim.addresses.iter().filter(|address| address.here).count() == 2)
+                .any(|group| group.addresses.iter().filter(|address| address.here).count() == 2)
         })
         .await?;
     let inner = single.up(&[true, true]).await?.listeners;
@@ -117,7 +117,7 @@ async fn doctor_names_blocked_raft_ports() -> Result<()> {
     peers.start_all("")?;
     peers
         .status("n1", "an owner", |status| {
-            status.claims.iter().any(|claim| claim.owner.is_some() && claim.next.is_some())
+            status.groups.iter().any(|group| group.owner.is_some() && group.next.is_some())
         })
         .await?;
     let found = peers.doctor("n1").await?.stdout;

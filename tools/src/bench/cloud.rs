@@ -124,7 +124,7 @@ async fn since_takeover(lan: &Lan, owner: &str, arrivals: Arrivals) -> Result<Ro
         let status: Status =
             serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?;
         let seconds =
-            status.claims.iter().find(|claim| claim.ours).and_then(|claim| claim.since_seconds);
+            status.groups.iter().find(|group| group.ours).and_then(|group| group.since_seconds);
         asked_at
             .checked_sub(Duration::try_from_secs_f64(seconds.context("not the owner")?)?)
             .context("too long ago")

@@ -119,7 +119,7 @@ fn sort_by_health(nodes: &mut [&Node]) {
 fn to_status(node: &&Node) -> RoutedNodeStatus {
     RoutedNodeStatus {
         node: node.name.0.clone(),
-        standing: Role::Services.health_word(node.health).to_owned(),
+        health: Role::Services.health_word(node.health).to_owned(),
     }
 }
 

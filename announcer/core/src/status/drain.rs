@@ -2,7 +2,7 @@
 //! ranking of the running election, as its status reports it.
 
 use crate::election::report::NoSuccessorReason;
-use crate::status::{RoutedAddressStatus, Status, VipGroupStatus};
+use crate::status::{RoutedAddressStatus, Status, VipGroupStatus, former_names};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -33,9 +33,11 @@ pub struct DrainedAddress {
     /// Services or control plane.
     pub role: Role,
     /// Interface of its VIP group; `None` for an address that is reached by routes alone.
-    pub link: Option<String>,
+    #[serde(flatten, with = "former_names::interface")]
+    pub interface: Option<String>,
     /// Name of its VIP group.
-    pub claim: Option<String>,
+    #[serde(flatten, with = "former_names::group")]
+    pub group: Option<String>,
     /// Next owner, or the first of the nodes that go on announcing it.
     pub next: Option<String>,
     /// When it moves; `None` if it goes nowhere, or other nodes announce it already.
@@ -76,7 +78,7 @@ impl SimulatedDrain {
             .routed
             .iter()
             .flat_map(|address| address.nodes.iter().map(|announcer| announcer.node.as_str()));
-        let owners = status.claims.iter().filter_map(|group| group.owner.as_deref());
+        let owners = status.groups.iter().filter_map(|group| group.owner.as_deref());
         let known: BTreeSet<&str> =
             members.chain(routed).chain(owners).chain([status.node.as_str()]).collect();
         // Of many nodes that announce an address only the first are listed.
@@ -89,7 +91,7 @@ impl SimulatedDrain {
                 known: known.into_iter().collect::<Vec<_>>().join(", "),
             });
         }
-        let owned = status.claims.iter().filter(|group| group.owner.as_deref() == Some(node));
+        let owned = status.groups.iter().filter(|group| group.owner.as_deref() == Some(node));
         let owned = owned.flat_map(|group| owned_addresses(group, node));
         let routed = status.routed.iter().filter_map(|address| routed_address(address, node));
         Ok(Self {
@@ -116,8 +118,8 @@ fn owned_addresses<'a>(
         address: address.address,
         services: address.services.clone(),
         role: group.role,
-        link: Some(group.link.clone()),
-        claim: Some(group.claim.clone()),
+        interface: Some(group.interface.clone()),
+        group: Some(group.group.clone()),
         next: group.next.clone(),
         when,
         why: why.clone(),
@@ -128,14 +130,14 @@ fn owned_addresses<'a>(
 fn move_time(group: &VipGroupStatus) -> MoveTime {
     let healthy = group.role.health_word(NodeHealth::HEALTHY);
     match group.role {
-        Role::Services if group.next_standing.as_deref() == Some(healthy) => MoveTime::Cordoned,
+        Role::Services if group.next_health.as_deref() == Some(healthy) => MoveTime::Cordoned,
         Role::Services | Role::ControlPlane => MoveTime::Stopped,
     }
 }
 
 fn stopped_reason(group: &VipGroupStatus, node: &str) -> String {
     let stops = format!("when kube-vip on {node} stops");
-    match (group.role, &group.next, &group.next_standing) {
+    match (group.role, &group.next, &group.next_health) {
         (Role::Services, Some(next), Some(health)) => {
             format!("{stops}: {next} is {health}, so a cordon alone does not move it")
         }
@@ -148,11 +150,11 @@ fn no_next_reason(group: &VipGroupStatus, node: &str) -> String {
     let reason = group.no_next.as_deref();
     let is = |expected: NoSuccessorReason| reason == Some(expected.label());
     if is(NoSuccessorReason::NoMember) {
-        format!("no other node is heard on {}", group.link)
+        format!("no other node is heard on {}", group.interface)
     } else if is(NoSuccessorReason::NoCandidate) {
         format!(
             "the other nodes on {} announce other addresses: they have another cluster, instance_name or Lease name",
-            group.link
+            group.interface
         )
     } else if is(NoSuccessorReason::NoEndpoint) && group.role == Role::Services {
         format!(
@@ -194,8 +196,8 @@ fn routed_address(routed: &RoutedAddressStatus, node: &str) -> Option<DrainedAdd
         address: routed.address,
         services: routed.services.clone(),
         role: Role::Services,
-        link: None,
-        claim: None,
+        interface: None,
+        group: None,
         next: others.first().map(|name| (*name).to_owned()),
         when: None,
         why,
@@ -258,7 +260,7 @@ mod tests {
             (Some("n3"), Some(MoveTime::Stopped)),
         ];
         assert_eq!(moves, expected);
-        assert!(found[1].why.contains("n2 is spared"), "{found:?}");
+        assert!(found[1].why.contains("n2 is excluded"), "{found:?}");
         assert_eq!(drained(&groups, &[], "n3"), []);
     }
 
