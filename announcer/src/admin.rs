@@ -17,7 +17,6 @@ use announcer_core::model::interface_input::{
     InstalledByInterface, InterfaceInput, InterfaceInputs,
 };
 use announcer_core::model::vip_groups::OwnershipByInterface;
-use announcer_core::raft::RaftStatus;
 use announcer_core::status::{ServiceReport, Status, StatusContext};
 use anyhow::Context as _;
 use shared::cli::OutputFormat;

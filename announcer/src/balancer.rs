@@ -31,18 +31,17 @@ use crate::config::Mode;
 use crate::config::standalone::StandaloneConfig;
 use crate::context::Context;
 use crate::daemon::Daemon;
-use announcer_core::balancer::{LoadBalancerConfig, LoadBalancerStatus};
+use announcer_core::balancer::LoadBalancerConfig;
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::state::health::{HealthEvent, ServerHealth};
 use announcer_core::planner::state::Event;
 use anyhow::Context as _;
-use shared::clock::Clock;
 use shared::kube_client::connector::ApiServers;
 use shared::tasks::spawn_thread;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use types::address::Host;
 
 /// What is configured.

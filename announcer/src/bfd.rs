@@ -25,7 +25,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::net::{SocketAddr, SocketAddrV6};
 use std::num::NonZeroU32;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use types::state_machine::{StateMachine, Time};
 
 /// Handle of the BFD thread. The thread ends when all clones and all path watches are dropped.

@@ -35,7 +35,6 @@ use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
 use announcer_core::model::config::PeerSource;
 use anyhow::Context as _;
 use shared::clock::Clock;
-use shared::events::EventRecorder;
 use shared::http_admin::StatusHandler;
 use shared::signals;
 use shared::tasks::AbortOnDrop;

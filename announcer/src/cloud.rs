@@ -6,7 +6,7 @@
 mod command;
 pub(crate) mod metal_bgp;
 
-use crate::config::cloud::{ApiConfig, CloudConfig};
+use crate::config::cloud::ApiConfig;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::k8s::provider_id::read_provider_id;
@@ -28,7 +28,7 @@ use prometheus_client::registry::Registry;
 use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::{CloudClient, CloudRequestMetrics};
 use shared::signals;
-use shared::tasks::{AbortOnDrop, send_if_changed};
+use shared::tasks::send_if_changed;
 use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::sync::Arc;

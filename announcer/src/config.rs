@@ -204,9 +204,9 @@ impl DaemonConfig {
             let namespace = &self.services_namespace;
             (&class.name, class.accept_unset, services_lease.to_string(), interface, namespace)
         });
-        let control_plane = control_plane.as_ref().map(|it| {
-            let interface = it.interface.as_ref().map(ToString::to_string);
-            (&it.addresses, it.port, it.lease.to_string(), interface)
+        let control_plane = control_plane.as_ref().map(|config| {
+            let interface = config.interface.as_ref().map(ToString::to_string);
+            (&config.addresses, config.port, config.lease.to_string(), interface)
         });
         hash64(format!("{services:?} {control_plane:?}").as_bytes())
     }
@@ -308,8 +308,8 @@ fn parse_sources_and_format(
         // The rest of a password with a space, or the value of a misspelt flag.
         let follows_secret = arguments
             .iter()
-            .take_while(|it| **it != argument)
-            .any(|it| may_take_secret(it, all_options));
+            .take_while(|earlier| **it != argument)
+            .any(|earlier| may_take_secret(earlier, all_options));
         options.errors.push(match follows_secret {
             true => "unexpected argument, not shown because it may be part of a secret".to_owned(),
             false => format!("unexpected argument {argument:?}"),
@@ -317,18 +317,18 @@ fn parse_sources_and_format(
     }
     let file = env.config_file.as_ref().filter(|_| options.text(&CONFIG_FILE).is_some());
     let is_first_format =
-        file.is_some_and(|it| file::apply_config_file(&mut options, all_options, it, env));
+        file.is_some_and(|contents| file::apply_config_file(&mut options, all_options, contents, env));
     (options, is_first_format)
 }
 
 fn may_take_secret(argument: &str, all_options: &[Setting]) -> bool {
     let Some(flag) =
-        argument.strip_prefix('-').and_then(|it| it.trim_start_matches('-').split('=').next())
+        argument.strip_prefix('-').and_then(|name| name.trim_start_matches('-').split('=').next())
     else {
         return false;
     };
-    let setting = all_options.iter().find(|it| it.flag == flag || it.aliases.contains(&flag));
-    setting.is_none_or(|it| it.kind == ValueKind::Secret)
+    let setting = all_options.iter().find(|setting| setting.flag == flag || setting.aliases.contains(&flag));
+    setting.is_none_or(|setting| setting.kind == ValueKind::Secret)
 }
 
 /// Parses the comma-separated items of `setting`, whose flag may be repeated. Each invalid one is an error.
@@ -343,12 +343,12 @@ fn list_items<T>(
         _ => vec![text],
     };
     let items =
-        texts.iter().flat_map(|it| it.split(',')).map(str::trim).filter(|it| !it.is_empty());
+        texts.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|item| !item.is_empty());
     let parsed: Vec<_> =
-        items.map(|it| parse(it).map_err(|error| format!("{source}: {error}"))).collect();
+        items.map(|item| parse(item).map_err(|error| format!("{source}: {error}"))).collect();
     parsed
         .into_iter()
-        .filter_map(|it| it.map_err(|error| options.errors.push(error)).ok())
+        .filter_map(|item| item.map_err(|error| options.errors.push(error)).ok())
         .collect()
 }
 
@@ -376,15 +376,15 @@ fn build_config(
         Some(_) => (false, !options.get(&DISABLE_VIP) && options.text(&ADDRESS).is_some()),
         None => control_plane::enabled_features(options),
     };
-    let local_peer = standalone.as_ref().and_then(|it| it.local_peer.as_ref());
-    let node_name = local_peer.map_or_else(|| node_name(options, env), |it| it.id.clone());
-    let link = options.configured(&INTERFACE);
+    let local_peer = standalone.as_ref().and_then(|standalone| standalone.local_peer.as_ref());
+    let node_name = local_peer.map_or_else(|| node_name(options, env), |peer| peer.id.clone());
+    let interface = options.configured(&INTERFACE);
     let namespace = LeaseNamespace::from_options(options, env);
-    let group = options.get(&SERVICES_LEASE_NAME).in_namespace(&namespace);
+    let services_lease = options.get(&SERVICES_LEASE_NAME).in_namespace(&namespace);
     let (control_plane, dns_mode) = control_plane::config(
         options,
         &namespace,
-        link.clone(),
+        interface.clone(),
         control_plane,
         modes.leader_election,
     );
@@ -396,18 +396,18 @@ fn build_config(
     // The election uses the Services Lease, or the control-plane Lease where Services are off.
     let control_plane_only = control_plane.as_ref().filter(|_| !services);
     let lease = control_plane_only
-        .map_or_else(|| group.clone(), |control_plane_only| control_plane_only.lease.clone());
-    let port = control_plane.as_ref().map(|it| it.port);
-    if services && control_plane.as_ref().is_some_and(|it| it.lease == group) {
+        .map_or_else(|| services_lease.clone(), |config| config.lease.clone());
+    let port = control_plane.as_ref().map(|config| config.port);
+    if services && control_plane.as_ref().is_some_and(|config| config.lease == services_lease) {
         let message = format!(
-            "servicesLeaseName (svc_leasename): {group} is already the control-plane Lease; use another name"
+            "servicesLeaseName (svc_leasename): {services_lease} is already the control-plane Lease; use another name"
         );
         options.errors.push(message);
     }
     let log_level = options.get(&LOG_LEVEL);
     let instance = if services { "svc" } else { "cp" };
     let hello = election::hello_config(options, node_name.clone(), instance);
-    let config = services::config(options, node_name.clone(), link, group);
+    let config = services::config(options, node_name.clone(), interface, services_lease);
     let ownership_mode = modes.ownership_mode(config.ownership_mode);
     let both_on_one_lease = services
         && ownership_mode != OwnershipMode::AllNodes
@@ -498,14 +498,14 @@ fn arp_interval(options: &mut ParsedSettings) -> Duration {
 /// Returns the kubeconfig search order of kube-vip: the configured file, if it exists (the default path does not count
 /// as configured), then the default paths. With `local_port`, the API server on this host is tried first.
 fn kubeconfig_search(options: &mut ParsedSettings, local_port: Option<u16>) -> KubeClientOptions {
-    let reach = ServerOverrides { local_port, address: options.configured(&KUBERNETES_ADDRESS) };
+    let server = ServerOverrides { local_port, address: options.configured(&KUBERNETES_ADDRESS) };
     let preferred = options.text(&KUBECONFIG).filter(|path| *path != ADMIN_CONF).map(PathBuf::from);
     let home = std::env::home_dir().map(|home| home.join(".kube/config"));
     let default_paths = std::iter::once(PathBuf::from(ADMIN_CONF)).chain(home).collect();
     KubeClientOptions {
         preferred,
         defaults: default_paths,
-        server: reach,
+        server,
         ..KubeClientOptions::default()
     }
 }
@@ -672,8 +672,8 @@ fn warn_without_effect(options: &mut ParsedSettings, settings: &[Setting]) {
 /// Returns the prefixes of the variables in `table`, such as `vip_`. Only lower-case ones: Kubernetes itself sets
 /// upper-case variables, such as `VIP_PORT` for a Service called `vip`.
 fn known_variable_prefixes(table: &[Setting]) -> Vec<&'static str> {
-    let first = table.iter().filter_map(|it| it.variable.split_inclusive('_').next());
-    first.filter(|it| it.ends_with('_') && it.to_lowercase() == *it).collect()
+    let first = table.iter().filter_map(|setting| setting.variable.split_inclusive('_').next());
+    first.filter(|prefix| prefix.ends_with('_') && prefix.to_lowercase() == *prefix).collect()
 }
 
 fn report_unsupported(options: &mut ParsedSettings) {
@@ -735,7 +735,7 @@ impl ParsedConfig {
         let Self { options, file_paths, .. } = self;
         let read = |path: &PathBuf| options.parse_value(&HELLO_KEY_FILE, |_| hello_key(path));
         let hello_key = file_paths.hello_key.as_ref().and_then(read);
-        let load_files = |check: &ControlPlaneHealthCheck| {
+        let build_client = |check: &ControlPlaneHealthCheck| {
             let ca_file = check.ca_file.as_deref();
             let setting = match ca_file {
                 Some(_) => HEALTH_CHECK_CA_FILE.setting,
@@ -743,7 +743,7 @@ impl ParsedConfig {
             };
             options.parse_value(&setting, |_| check.url.build_client(ca_file))
         };
-        let health_client = file_paths.health_check.as_ref().and_then(load_files);
+        let health_client = file_paths.health_check.as_ref().and_then(build_client);
         options.errors.extend(file_paths.cloud.check_files());
         if !options.errors.is_empty() {
             self.daemon_config = Err(ConfigErrors(without_repeats(options.errors.clone())));
@@ -803,7 +803,7 @@ fn parse_probes_port(text: &str) -> Result<Option<SocketAddr>, String> {
     }
 }
 
-/// Returns the additional address for probes, if one is configured that `admin` does not cover.
+/// Returns the additional address for probes, if one is configured that `http` does not cover.
 fn probes_address(options: &mut ParsedSettings, http: Option<SocketAddr>) -> Option<SocketAddr> {
     let probes = options.get(&HEALTH_CHECK_PORT)?;
     let Some(http) = http.filter(|http| http.port() == probes.port()) else {

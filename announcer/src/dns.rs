@@ -4,7 +4,7 @@ use crate::config::Mode;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use announcer_core::dns::{DnsChange, DnsEvent, DnsTracker, LookupResult, Output};
-use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use announcer_core::model::config::{ControlPlaneAddress, DnsMode};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use futures::StreamExt;

@@ -19,7 +19,6 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use ipnet::IpNet;
 use shared::clock::{Clock, sleep_until};
-use shared::tasks::AbortOnDrop;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Poll;

@@ -22,7 +22,6 @@ use announcer_core::model::bgp_peer::{
     NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
 };
 use announcer_core::model::interface::InterfaceName;
-use prometheus_client::registry::Registry;
 use shared::events::EventMetrics;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use shared::metrics_docs::metrics_markdown;

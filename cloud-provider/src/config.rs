@@ -241,7 +241,7 @@ const IGNORED_FLAGS: &[(&str, ValueKind)] = &[
     ("vmodule", ValueKind::Text),
 ];
 
-/// Parses the command-line arguments (without the program name) and the environment. `host` identifies this process in
+/// Parses the command-line arguments (without the program name) and the environment. `identity` names this process in
 /// the Lease.
 ///
 /// # Errors

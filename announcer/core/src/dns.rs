@@ -16,7 +16,7 @@
 
 pub mod service_names;
 
-use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use crate::model::config::{ControlPlaneAddress, DnsMode};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;

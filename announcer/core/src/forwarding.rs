@@ -22,7 +22,7 @@ pub mod table;
 use crate::forwarding::peers::Peers;
 use crate::forwarding::rules::ForwardingRules;
 use crate::model::forwarding_advert::{
-    ForwardingAdvert, ForwardingFailure, ForwardingReport, MAX_RING_NODES, VipBuckets,
+    ForwardingAdvert, ForwardingFailure, ForwardingReport, VipBuckets,
 };
 use crate::model::hello::{GroupId, Hello, ReportedState, Sender};
 use crate::model::interface_input::ForwardingPlan;
@@ -31,7 +31,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
-use types::kubernetes::NodeName;
 use types::state_machine::{StateMachine, Time};
 
 /// Longest time for which a former owner serves connections: conntrack remembers vanished clients for days.

@@ -1,7 +1,7 @@
 //! Gives the planner the BGP peers that the API of Equinix Metal has for this node.
 
 use crate::cloud::CloudMetrics;
-use crate::config::cloud::{ApiConfig, CloudConfig};
+use crate::config::cloud::ApiConfig;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use announcer_core::cloud::metal_bgp::MetalBgp;
@@ -9,9 +9,7 @@ use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::CloudClient;
-use shared::tasks::AbortOnDrop;
 use tokio::sync::mpsc;
-use types::kubernetes::NodeName;
 use types::state_machine::StateMachine;
 
 /// Starts the task, if the peers come from Equinix Metal.

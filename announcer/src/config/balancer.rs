@@ -77,7 +77,7 @@ pub(super) fn config(
     let balancers =
         match nested_value(options, &LOAD_BALANCERS).filter(|_| is_set(options, &LOAD_BALANCERS)) {
             Some((value, place)) => place
-                .read_list(options, value, |it| read_balancer(it, std::mem::take(&mut overrides))),
+                .read_list(options, value, |fields| read_balancer(fields, std::mem::take(&mut overrides))),
             None => {
                 options.parse_value(&LOAD_BALANCERS, |_| {
                     Err::<(), _>("expected a list of keys with values")
@@ -86,7 +86,7 @@ pub(super) fn config(
             }
         };
     let mut frontends = BTreeSet::new();
-    for balancer in balancers.iter().filter(|it| !frontends.insert(it.frontend)) {
+    for balancer in balancers.iter().filter(|balancer| !frontends.insert(balancer.frontend)) {
         options
             .errors
             .push(format!("loadBalancers: two of them have the port {}", balancer.frontend));
@@ -113,7 +113,7 @@ fn api_server_balancer(options: &mut ParsedSettings, local_port: u16) -> LoadBal
         _ => Err(format!("{text:?} is not one of local, masquerade, tunnel, directroute and bypass")),
     });
     let ignored = options.errors.split_off(errors_before);
-    options.warnings.extend(ignored.into_iter().map(|it| it + "; using the default"));
+    options.warnings.extend(ignored.into_iter().map(|error| error + "; using the default"));
     config.drain_time = options.configured(&LB_DRAIN_TIME).unwrap_or(Some(API_SERVER_DRAIN_TIME));
     config
 }
@@ -213,10 +213,10 @@ fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
     fields.update(&mut config.bind_to_vip, "bindToVip", parse_go_bool);
     fields.update(&mut config.algorithm, "algorithm", parse_algorithm);
     fields.update(&mut config.connect_timeout, "connectTimeout", parse_duration);
-    fields.update(&mut config.retries, "retries", |it| parse_as(it, "a number from 0 to 255"));
+    fields.update(&mut config.retries, "retries", |text| parse_as(text, "a number from 0 to 255"));
     fields.update(&mut config.idle_timeout, "idleTimeout", parse_optional_duration);
-    fields.update(&mut config.slow_start, "slowStart", |it| {
-        Ok(parse_optional_duration(it)?.unwrap_or_default())
+    fields.update(&mut config.slow_start, "slowStart", |text| {
+        Ok(parse_optional_duration(text)?.unwrap_or_default())
     });
     fields.update(&mut config.drain_time, "drainTime", parse_optional_duration);
     fields.update(&mut config.proxy_protocol, "proxyProtocol", parse_proxy_protocol);
@@ -225,7 +225,7 @@ fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
     fields.update(&mut config.splice, "splice", parse_go_bool);
     let is_udp = config.frontend.protocol == Protocol::Udp;
     if let Some((value, place)) = fields.nested("healthCheck") {
-        let check = place.read(fields.options, value, |it| Some(read_health_check(it, is_udp)));
+        let check = place.read(fields.options, value, |check| Some(read_health_check(check, is_udp)));
         config.health_check = check.unwrap_or_else(|| config.health_check.clone());
     }
     if is_udp && config.proxy_protocol.is_some() {
@@ -256,8 +256,8 @@ fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
     fields.update(&mut check.interval, "interval", parse_duration);
     fields.update(&mut check.timeout, "timeout", parse_duration);
     for (count, key) in [(&mut check.rise, "rise"), (&mut check.fall, "fall")] {
-        fields.update(count, key, |it| {
-            parse_as(it, "a number from 1 to 255").map(std::num::NonZeroU8::get)
+        fields.update(count, key, |text| {
+            parse_as(text, "a number from 1 to 255").map(std::num::NonZeroU8::get)
         });
     }
     check
@@ -265,7 +265,7 @@ fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
 
 fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
     fields.ignore("parsedURL");
-    let weight = fields.get("weight", |it| parse_as(it, "a weight from 0 to 65535")).unwrap_or(1);
+    let weight = fields.get("weight", |text| parse_as(text, "a weight from 0 to 65535")).unwrap_or(1);
     let url_key = ["url", "rawURL"].into_iter().find(|key| fields.has(key));
     let address = match url_key.filter(|_| !fields.has("address")) {
         Some(key) => {
@@ -366,7 +366,7 @@ fn parse_check_kind(text: &str) -> Result<CheckKind, String> {
 }
 
 fn parse_path(text: &str) -> Result<String, String> {
-    let is_valid = text.starts_with('/') && text.bytes().all(|it| it.is_ascii_graphic());
+    let is_valid = text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_graphic());
     is_valid
         .then(|| text.to_owned())
         .ok_or_else(|| format!("{text:?} is not a path without spaces, such as /readyz"))
@@ -377,10 +377,10 @@ fn parse_statuses(text: &str) -> Result<Vec<RangeInclusive<u16>>, String> {
     if text.eq_ignore_ascii_case("any") {
         return Ok(vec![0..=999]);
     }
-    let status = |text: &str| text.trim().parse().ok().filter(|it| (100..=599).contains(it));
+    let status = |text: &str| text.trim().parse().ok().filter(|status| (100..=599).contains(status));
     let range = |part: &str| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(status(first)?..=status(last)?).filter(|it| !it.is_empty())
+        Some(status(first)?..=status(last)?).filter(|range| !range.is_empty())
     };
     let ranges: Option<_> = text.split(',').map(range).collect();
     ranges.ok_or_else(|| format!("{text:?} is not any, or HTTP statuses such as 200-299,403"))

@@ -104,7 +104,7 @@ fn configured_peers(options: &mut ParsedSettings, env: &Environment) -> Vec<Peer
     // Peers without next hops of their own get these.
     let next_hop_options = [MPBGP_NEXT_HOP, MPBGP_IPV4, MPBGP_IPV6].into_iter();
     let defaults: PeerFields = next_hop_options
-        .filter_map(|it| Some((normalize_key(it.variable), options.text(&it)?.to_owned())))
+        .filter_map(|setting| Some((normalize_key(setting.variable), options.text(&setting)?.to_owned())))
         .collect();
     let mut peers =
         options.parse_value(&BGP_PEERS, |text| parse_peers(text, &defaults)).unwrap_or_default();
@@ -114,13 +114,13 @@ fn configured_peers(options: &mut ParsedSettings, env: &Environment) -> Vec<Peer
     let multihop = options.get(&MULTIHOP);
     let Some(address) = address else {
         let peer_options = peers.iter_mut().map(|peer| &mut peer.options);
-        for peer_options in peer_options.filter(|it| it.password.is_none()) {
+        for peer_options in peer_options.filter(|peer| peer.password.is_none()) {
             peer_options.password.clone_from(&default_password);
         }
         return peers;
     };
     let name = PeerName::Address(address);
-    if peers.iter().any(|it| it.name == name) {
+    if peers.iter().any(|peer| peer.name == name) {
         let message =
             format!("peerAddress (bgp_peeraddress): {name} is also in bgp_peers; remove it here");
         options.errors.push(message);
@@ -144,8 +144,8 @@ fn configured_peers(options: &mut ParsedSettings, env: &Environment) -> Vec<Peer
 
 fn router_id(options: &mut ParsedSettings) -> RouterIdSource {
     let id = options.configured(&ROUTER_ID).map(RouterIdSource::Configured);
-    let link = options.text(&ROUTER_INTERFACE).map(|name| InterfaceName(name.to_owned()));
-    id.or(link.map(RouterIdSource::Interface)).unwrap_or(RouterIdSource::Auto)
+    let interface = options.text(&ROUTER_INTERFACE).map(|name| InterfaceName(name.to_owned()));
+    id.or(interface.map(RouterIdSource::Interface)).unwrap_or(RouterIdSource::Auto)
 }
 
 pub(super) fn parse_router_id(text: &str) -> Result<RouterId, String> {
@@ -350,7 +350,7 @@ impl PeerFieldReader<'_> {
     fn bfd(&self) -> Result<Option<Bfd>, String> {
         let [enabled, receive, transmit, multiplier] = BFD_FIELDS;
         let interval = |name: &str| {
-            let millis = self.parsed::<u32>(name)?.map(|it| Duration::from_millis(it.into()));
+            let millis = self.parsed::<u32>(name)?.map(|millis| Duration::from_millis(millis.into()));
             let interval = millis.unwrap_or(DEFAULT_BFD_INTERVAL);
             let message = || format!("{name} must be at least {} ms", MIN_BFD_INTERVAL.as_millis());
             (interval >= MIN_BFD_INTERVAL).then_some(interval).ok_or_else(message)

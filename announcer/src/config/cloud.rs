@@ -102,8 +102,8 @@ impl CloudConfig {
                 Err(error) => Some(error.to_string()),
             };
             errors.extend(
-                error.map(|it| {
-                    format!("notifyCommand (vip_notify_command): {}: {it}", path.display())
+                error.map(|error| {
+                    format!("notifyCommand (vip_notify_command): {}: {error}", path.display())
                 }),
             );
         }
@@ -211,7 +211,7 @@ fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>,
     let path = options.configured(&PROVIDER_CONFIG);
     // For a manifest the file is not read; it may have everything that the options lack.
     let Some(files) = &env.cloud_files else { return (None, CloudMode::Metal) };
-    let file_name = path.as_deref().map(|it| format!("{}: ", it.display())).unwrap_or_default();
+    let file_name = path.as_deref().map(|path| format!("{}: ", path.display())).unwrap_or_default();
     let settings = files.provider_config.clone().transpose().and_then(|text| {
         MetalSettings::parse(text.as_deref(), &env.variables)
             .map_err(|error| format!("{file_name}{error}"))
@@ -264,7 +264,7 @@ fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>,
 
 /// Parses the path of the notify command. A relative one would depend on the working directory and on `PATH`.
 pub(super) fn parse_command(text: &str) -> Result<PathBuf, String> {
-    let path = Some(PathBuf::from(text)).filter(|it| it.is_absolute());
+    let path = Some(PathBuf::from(text)).filter(|path| path.is_absolute());
     path.ok_or_else(|| format!("{text:?} is not an absolute path, such as /etc/kube-vip/notify.sh"))
 }
 

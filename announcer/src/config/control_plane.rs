@@ -112,12 +112,12 @@ pub(super) fn parse_annotations(text: &str) -> Result<BTreeMap<String, String>, 
 
 /// Returns whether `key` is a qualified name, `name` or `prefix/name`, as the API requires for labels and annotations.
 fn is_annotation_key(key: &str) -> bool {
-    let (prefix, name) = key.split_once('/').map_or((None, key), |(it, name)| (Some(it), name));
+    let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
     let inner = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     let ends = [name.bytes().next(), name.bytes().last()];
     let is_valid_name = name.len() <= 63
         && name.bytes().all(inner)
-        && ends.iter().all(|it| it.is_some_and(|byte| byte.is_ascii_alphanumeric()));
+        && ends.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()));
     is_valid_name && prefix.is_none_or(is_dns_subdomain)
 }
 

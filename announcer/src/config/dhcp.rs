@@ -25,7 +25,7 @@ pub(super) fn config(
     let ddns = options.get(&DDNS);
     if ddns
         && control_plane
-            .is_some_and(|it| !matches!(it.addresses.as_slice(), [ControlPlaneAddress::Dns(_)]))
+            .is_some_and(|config| !matches!(config.addresses.as_slice(), [ControlPlaneAddress::Dns(_)]))
     {
         options
             .warnings

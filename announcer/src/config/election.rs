@@ -53,8 +53,8 @@ pub(super) fn parse_secret_path(text: &str) -> Result<PathBuf, String> {
 pub(super) fn unreadable_secret(path: &Path, error: &std::io::Error) -> String {
     let text = path.to_string_lossy();
     let is_base64 =
-        text.len() >= 16 && text.chars().all(|it| it.is_ascii_alphanumeric() || "+/=".contains(it));
-    let is_real = path.ancestors().any(|it| it.parent().is_some() && it.exists());
+        text.len() >= 16 && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "+/=".contains(letter));
+    let is_real = path.ancestors().any(|ancestor| ancestor.parent().is_some() && ancestor.exists());
     if is_real || path.is_absolute() && !is_base64 {
         format!("cannot read {}: {error}", path.display())
     } else {

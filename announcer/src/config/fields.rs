@@ -21,7 +21,7 @@ pub(super) fn nested_value(
 ) -> Option<(Value, Place)> {
     let (source, text) = options.source_and_value(setting)?;
     let value =
-        serde_json::from_str(text).ok().filter(|it: &Value| it.is_object() || it.is_array())?;
+        serde_json::from_str(text).ok().filter(|value: &Value| value.is_object() || value.is_array())?;
     let place = match source {
         SettingSource::File { path, key } => {
             Place { path: key.clone(), file: format!(" in {path}") }
@@ -102,8 +102,8 @@ impl Fields<'_> {
 
     /// Removes `key`, and returns it as written with its value.
     fn take(&mut self, key: &str) -> Option<(String, Value)> {
-        let is_it = |(name, _): &mut (String, Value)| name.eq_ignore_ascii_case(key);
-        let mut found: Vec<_> = self.entries.extract_if(.., is_it).collect();
+        let has_key = |(name, _): &mut (String, Value)| name.eq_ignore_ascii_case(key);
+        let mut found: Vec<_> = self.entries.extract_if(.., has_key).collect();
         if let [(first, _), (second, _), ..] = found.as_slice() {
             self.error(first, &format!("same setting as {second:?}, keep one of them"));
         }

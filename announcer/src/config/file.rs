@@ -89,12 +89,12 @@ fn merge_first_format(
 ) {
     let mut used = Vec::new();
     for (key, value) in entries {
-        let is_one_of = |keys: &[&str]| keys.iter().any(|it| it.eq_ignore_ascii_case(&key));
+        let is_one_of = |keys: &[&str]| keys.iter().any(|name| name.eq_ignore_ascii_case(&key));
         let is_zero = match &value {
             FileValue::Plain(text) => ["", "0", "false"].contains(&text.as_str()),
             other => *other == FileValue::Unset,
         };
-        let turns_off = |it: &Setting| it.default == "true" && is_known_key(&[*it], &key);
+        let turns_off = |setting: &Setting| setting.default == "true" && is_known_key(&[*setting], &key);
         let zero_counts = is_known_key(&[ARP.setting, HTTP_ADDRESS.setting], &key)
             || key.to_lowercase().starts_with("hello")
             || table.iter().any(turns_off);
@@ -121,7 +121,7 @@ fn merge_first_format(
 fn flatten_object(table: &[Setting], key: String, value: Value) -> Vec<(String, FileValue)> {
     let prefix = format!("{key}.");
     let is_nested_key =
-        |name: &&str| name.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(&prefix));
+        |name: &&str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(&prefix));
     let mut names = table.iter().flat_map(|setting| setting.keys);
     match value {
         Value::Object(fields) if names.any(is_nested_key) => {
@@ -145,7 +145,7 @@ fn parse_entries(
         yaml()
     } else {
         let first_format =
-            yaml().ok().filter(|OrderedMap(it)| standalone::is_first_format(it, env));
+            yaml().ok().filter(|OrderedMap(entries)| standalone::is_first_format(entries, env));
         first_format.ok_or_else(|| "the file name must end in .yaml, .yml or .json".to_owned())
     };
     match entries {

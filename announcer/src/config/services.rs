@@ -17,11 +17,11 @@ pub(super) fn config(
     options: &mut ParsedSettings,
     node: NodeName,
     interface: Option<InterfaceName>,
-    group: ObjectKey,
+    services_lease: ObjectKey,
 ) -> Config {
     let by_subnet = options.text(&SERVICES_INTERFACE) == Some("auto");
     let configured = if by_subnet { None } else { options.configured(&SERVICES_INTERFACE) };
-    let services_link = configured.or(interface);
+    let services_interface = configured.or(interface);
     if options.get(&PER_SERVICE_ELECTION_ON_DEMAND) {
         options.warnings.push(
             "per_service_election_on_demand has no effect: the annotation \
@@ -33,10 +33,10 @@ pub(super) fn config(
     let pools = ObjectKey::new(options.get(&POOLS_NAMESPACE), options.get(&POOLS_CONFIG_MAP));
     Config {
         tenant_pools: options.get(&TENANT_ISOLATION).then_some(pools),
-        services_interface: services_link,
+        services_interface,
         interface_by_subnet: by_subnet,
         class: class_rule(options),
-        services_lease: group,
+        services_lease,
         ownership_mode: if per_service { OwnershipMode::PerService } else { OwnershipMode::Single },
         update_status: !options.get(&DISABLE_SERVICE_UPDATES),
         label_node: options.get(&ENABLE_NODE_LABELING),

@@ -206,13 +206,13 @@ fn check_peers(options: &mut ParsedSettings, config: &StandaloneConfig) {
     if config.remote_peers.len() > MAX_REMOTE_PEERS {
         error(format!("remotePeers: more than {MAX_REMOTE_PEERS} peers; three or five are enough"));
     }
-    let is_reported = options.errors.iter().any(|it| it.to_lowercase().contains("localpeer"));
+    let is_reported = options.errors.iter().any(|error| error.to_lowercase().contains("localpeer"));
     if config.local_peer.is_none() && !config.remote_peers.is_empty() && !is_reported {
         let message = "localPeer (vip_localpeer): id, address and port of this host are required beside remotePeers";
         options.errors.push(message.to_owned());
     }
     let is_vip = |peer: &&Peer| {
-        config.addresses.iter().any(|it| matches!(it, ControlPlaneAddress::Vip(vip) if peer.host == Host::Address(vip.ip())))
+        config.addresses.iter().any(|address| matches!(address, ControlPlaneAddress::Vip(vip) if peer.host == Host::Address(vip.ip())))
     };
     for peer in config.peers().filter(is_vip) {
         options.warnings.push(format!(
@@ -254,7 +254,7 @@ fn check_other_options(options: &mut ParsedSettings, disable_vip: bool, has_bala
     ];
     options
         .errors
-        .extend(errors.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, it)| it.to_owned()));
+        .extend(errors.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, message)| message.to_owned()));
 }
 
 #[cfg(test)]

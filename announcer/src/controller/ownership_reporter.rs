@@ -4,7 +4,6 @@ use crate::context::InterfaceEvent;
 use announcer_core::election::{ElectionEvent, ReleaseReason};
 use announcer_core::model::hello::GroupId;
 use announcer_core::model::interface::InterfaceName;
-use announcer_core::model::state::State;
 use announcer_core::model::vip_groups::{TakeoverReason, VipGroup};
 use announcer_core::planner::state::PlannerState;
 use announcer_core::vip::log_batch::{LogBatcher, LogItem, LogLine};

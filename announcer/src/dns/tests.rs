@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::sync::Mutex;
 use tokio::time::Instant;
 use types::address::Vip;
-use types::kubernetes::ObjectKey;
 
 /// A fake resolver with one response per lookup, each delayed by some seconds; further lookups never return.
 struct FakeResolver(Mutex<Vec<(u64, io::Result<Vec<IpAddr>>)>>);

@@ -6,24 +6,17 @@ use crate::election::metrics::HelloMetrics;
 use crate::heartbeat::Heartbeat;
 use announcer_core::election::ReleaseReason;
 use announcer_core::election::by_lease::{LeadershipTerm, ownership_events, ownership_of_leader};
-use announcer_core::model::heard_members::HeardMembers;
-use announcer_core::model::hello::BootId;
-use announcer_core::model::interface::InterfaceName;
-use announcer_core::model::interface_input::{InstalledByInterface, InterfaceInputs};
-use announcer_core::model::recorded_owners::RecordedOwners;
+use announcer_core::model::interface_input::InterfaceInputs;
 use announcer_core::model::vip_groups::{Ownership, OwnershipByInterface};
-use announcer_core::planner::state::Event;
 use anyhow::Context as _;
 use shared::clock::Clock;
 use shared::kube_client::local_api_server::LocalApiServer;
 use shared::leader_election::{LeaderElection, Leadership};
-use shared::tasks::AbortOnDrop;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
-use types::address::Vip;
 use types::kubernetes::NodeName;
 
 /// How often the leader checks that its Lease is still valid.

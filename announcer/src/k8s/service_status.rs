@@ -10,9 +10,8 @@ use serde_json::{Map, Value, json};
 use shared::service_writer::ServicePart;
 use shared::work_queue::VersionedPatch;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::fmt::Display;
-use types::annotations::{PORT_MAPPINGS, VIP_HOST};
+use std::fmt::{self, Display};
+use types::annotations::VIP_HOST;
 use types::kubernetes::{Ingress, ResourceVersion};
 
 /// A patch of a Service status.

@@ -19,7 +19,6 @@ use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
 use shared::kube_client::KubeConnection;
 use shared::kube_client::connector::ApiServers;
-use shared::tasks::AbortOnDrop;
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
 use std::net::{IpAddr, SocketAddr};

@@ -283,7 +283,7 @@ impl IpamState {
     /// could need different nodes, and a Service without ports uses the whole address.
     fn may_share_address(&self, service: &Service) -> bool {
         let allowed =
-            self.pools.as_ref().is_some_and(|it| it.options.allows_sharing(&service.key.namespace));
+            self.pools.as_ref().is_some_and(|pools| pools.options.allows_sharing(&service.key.namespace));
         allowed && can_share(service)
     }
 
@@ -381,7 +381,7 @@ impl IpamState {
         };
         let others = || self.in_use.holders(vip).filter(|other| *other != key);
         let uses_port = |other: &ServiceKey, port: &ServicePort| {
-            self.records.get(other).is_some_and(|it| it.service.ports.contains(port))
+            self.records.get(other).is_some_and(|record| record.service.ports.contains(port))
         };
         for port in &record.service.ports {
             if !others().any(|other| uses_port(other, port)) {

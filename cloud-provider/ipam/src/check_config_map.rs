@@ -94,7 +94,7 @@ fn unusable_pools(ipam: &IpamState) -> Vec<Finding> {
 
 fn overlapping_pools(ipam: &IpamState) -> Vec<Finding> {
     let mut by_pool: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    let is_used = |key: &str| ipam.pools.as_ref().is_none_or(|it| it.shadowed_by(key).is_none());
+    let is_used = |key: &str| ipam.pools.as_ref().is_none_or(|pools| pools.shadowed_by(key).is_none());
     let used = ipam.overlaps().filter(|(one, other, _)| is_used(one) && is_used(other));
     for (one, other, first) in used {
         by_pool.entry(one).or_default().push(format!("{other} (from {first})"));
@@ -544,8 +544,8 @@ fn check_pool(key: &str, value: &str) -> Vec<Finding> {
     }
     let ignored_markers = [Family::V4, Family::V6].into_iter().filter(|family| {
         let of_family =
-            |it: &&PoolEntry| matches!(it, PoolEntry::Range { family: other, .. } if other == family);
-        read.contains(&PoolEntry::AskDhcp(*family)) && read.iter().any(|it| of_family(&it))
+            |entry: &&PoolEntry| matches!(entry, PoolEntry::Range { family: other, .. } if other == family);
+        read.contains(&PoolEntry::AskDhcp(*family)) && read.iter().any(|entry| of_family(&entry))
     });
     faults.extend(ignored_markers.map(|family| {
         let message = format!(

@@ -177,7 +177,7 @@ impl IpamState {
         let pool = self
             .pools
             .as_ref()
-            .and_then(|it| it.for_namespace(&record.service.key.namespace)?.as_ref().ok());
+            .and_then(|pools| pools.for_namespace(&record.service.key.namespace)?.as_ref().ok());
         let need = Need::Release {
             is_named: write.annotation == Edit::Remove,
             has_pool_address: pool
@@ -227,11 +227,11 @@ impl IpamState {
     /// Returns whether a node, the control plane, or a Service that is not being deleted has `vip`.
     fn stays_in_use(&self, vip: Vip) -> bool {
         self.in_use.reserver(vip).is_some()
-            || self.in_use.holders(vip).any(|it| !self.is_deleting(it))
+            || self.in_use.holders(vip).any(|holder| !self.is_deleting(holder))
     }
 
     fn is_deleting(&self, key: &ServiceKey) -> bool {
-        self.records.get(key).is_some_and(|it| it.service.deleting)
+        self.records.get(key).is_some_and(|record| record.service.deleting)
     }
 
     /// Returns the Services that may get an address from the cloud, or have one to give back. Those of other classes count,
@@ -244,7 +244,7 @@ impl IpamState {
         };
         let waiting =
             self.records.iter().filter(move |(_, record)| is_waiting(record)).map(|(key, _)| key);
-        waiting.chain(self.cloud.iter().flat_map(|it| &it.open))
+        waiting.chain(self.cloud.iter().flat_map(|cloud| &cloud.open))
     }
 }
 

@@ -174,7 +174,7 @@ impl ServiceRecord {
             self.owned = SortedVecSet::default();
         }
         let new_ports =
-            after.ports.iter().filter(|it| self.new_ports.contains(it) || !before.contains(it));
+            after.ports.iter().filter(|port| self.new_ports.contains(port) || !before.contains(port));
         self.new_ports = new_ports.copied().collect();
     }
 }

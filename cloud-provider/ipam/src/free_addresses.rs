@@ -156,7 +156,7 @@ impl FreeAddresses {
         };
         for free_list in &pool_range.free_lists {
             if let Some(free_list) =
-                self.free_lists.get_mut(*free_list).filter(|it| it.set.contains(vip))
+                self.free_lists.get_mut(*free_list).filter(|list| list.set.contains(vip))
             {
                 change(free_list, number);
             }
@@ -253,7 +253,7 @@ fn pool_ranges(free_lists: &[PoolFreeList], family: Family) -> Vec<PoolRange> {
     // The first address of a range of a pool (true), or the first one behind it (false).
     let mut edges = Vec::new();
     for (index, free_list) in
-        free_lists.iter().enumerate().filter(|(_, it)| it.set.family() == family)
+        free_lists.iter().enumerate().filter(|(_, list)| list.set.family() == family)
     {
         for range in free_list.set.all_ranges().iter() {
             edges.push((*range.start(), true, index));

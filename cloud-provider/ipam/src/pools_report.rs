@@ -187,7 +187,7 @@ impl IpamState {
         };
         let entries = all.into_iter().map(entry);
         // The addresses of nodes are listed only if they are in a pool, or a Service uses them, too.
-        entries.filter(|it| !it.pools.is_empty() || !it.services.is_empty()).collect()
+        entries.filter(|entry| !entry.pools.is_empty() || !entry.services.is_empty()).collect()
     }
 
     /// Returns the keys of the pools that contain `vip`.

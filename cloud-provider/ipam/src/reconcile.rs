@@ -152,7 +152,7 @@ impl IpamState {
     /// Returns the edit that sets the interface configured for the namespace, unless the Service has one.
     pub(crate) fn interface(&self, service: &Service) -> Edit<String> {
         let named = service.interface.as_ref().is_some_and(|name| !name.is_empty());
-        match self.pools.as_ref().and_then(|it| it.options.interface(&service.key.namespace)) {
+        match self.pools.as_ref().and_then(|pools| pools.options.interface(&service.key.namespace)) {
             Some(name) if !named => Edit::Set(name.to_owned()),
             _ => Edit::Keep,
         }
@@ -162,7 +162,7 @@ impl IpamState {
     /// removed only if it is the one configured for the namespace.
     fn clean_up(&self, service: &Service) -> Option<ServiceWrite> {
         let pools = self.pools.as_ref();
-        let configured = pools.and_then(|it| it.options.interface(&service.key.namespace));
+        let configured = pools.and_then(|pools| pools.options.interface(&service.key.namespace));
         let mut write = ServiceWrite::clean_up(service);
         if configured.is_some() && service.interface.as_deref() == configured {
             write.interface = Edit::Remove;
@@ -283,7 +283,7 @@ fn requests_of_annotation(record: &ServiceRecord) -> Result<Vec<AddressRequest>,
     let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
     let mut annotated = if record.pending_edit.lost_family {
         let fits = |request: &AddressRequest| service.families.contains(&request.family());
-        let listed = text.split(',').filter(|one| one.trim().parse().is_ok_and(|it| fits(&it)));
+        let listed = text.split(',').filter(|one| one.trim().parse().is_ok_and(|request| fits(&request)));
         parse_requested_addresses(
             service,
             &listed.collect::<Vec<_>>().join(","),
@@ -435,7 +435,7 @@ fn outside_pool_addresses(
         return record.outside_pool.clone();
     }
     let (before, current) =
-        (before.and_then(|it| it.as_ref().ok()), current.and_then(|it| it.as_ref().ok()));
+        (before.and_then(|pool| pool.as_ref().ok()), current.and_then(|pool| pool.as_ref().ok()));
     let is_outside = |vip: &&Vip| {
         (contains(before, **vip) || record.outside_pool.contains(vip)) && !contains(current, **vip)
     };

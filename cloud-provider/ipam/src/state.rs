@@ -47,7 +47,7 @@ pub struct IpamState {
     pub(crate) waiting_for_pools: BTreeSet<ServiceKey>,
     pub(crate) waiting: WaitQueues,
     pub(crate) plan: Plan,
-    /// Services whose entries in the plan may have changed since the last [`IpamState::take_changed`].
+    /// Services whose entries in the plan may have changed since the last [`IpamState::take_replanned`].
     pub(crate) changed: BTreeSet<ServiceKey>,
     /// What Services need from Equinix Metal; `None` if it is not configured.
     pub(crate) cloud: Option<CloudNeeds>,

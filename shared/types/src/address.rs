@@ -259,7 +259,7 @@ impl FromStr for Host {
 
     /// Parses a name or an address, which may stand in brackets.
     fn from_str(text: &str) -> Result<Self, String> {
-        let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(text);
+        let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
         match bare.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
             Ok(ip) if ip.is_unspecified() || ip.is_multicast() => {
                 Err(format!("{text:?} is not the address of a host"))

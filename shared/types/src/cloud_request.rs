@@ -157,7 +157,7 @@ impl Request {
         };
         let reason = describe_error(*status, json.as_ref());
         let is_rejected = (400..500).contains(status) && *status != 408;
-        Err(failure(&reason, !is_rejected, retry_after.map(|it| it.min(MAX_RETRY_AFTER))))
+        Err(failure(&reason, !is_rejected, retry_after.map(|pause| pause.min(MAX_RETRY_AFTER))))
     }
 }
 
@@ -166,7 +166,7 @@ fn describe_error(status: u16, json: Option<&Value>) -> String {
     let mut description = format!("status {status}");
     let text = json.map(error_text).unwrap_or_default();
     if !text.is_empty() {
-        let printable = text.chars().map(|it| if it.is_control() { ' ' } else { it });
+        let printable = text.chars().map(|letter| if letter.is_control() { ' ' } else { letter });
         description.push_str(": ");
         description.extend(printable.take(MAX_ERROR_TEXT));
     }
@@ -234,15 +234,15 @@ pub fn check_url(url: &str) -> Result<bool, String> {
     if authority.contains('@') {
         return Err("a URL must not contain a user name or password".to_owned());
     }
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-._:[]".contains(it);
-    let port = authority.rsplit_once(':').map(|(_, port)| port).filter(|it| !it.ends_with(']'));
+    let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._:[]".contains(letter);
+    let port = authority.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.ends_with(']'));
     if !["https", "http"].contains(&scheme) || authority.is_empty() {
         Err(format!("{url:?} is not a URL such as https://api.example.com/v1"))
     } else if !authority.chars().all(is_plain) {
         Err(format!("{authority:?} is not a host name or address"))
-    } else if port.is_some_and(|it| it.parse::<u16>().is_err()) {
+    } else if port.is_some_and(|port| port.parse::<u16>().is_err()) {
         Err(format!("{authority:?} has an invalid port"))
-    } else if !url.chars().all(|it| it.is_ascii_graphic() && it != '#' && it != '\\') {
+    } else if !url.chars().all(|letter| letter.is_ascii_graphic() && it != '#' && it != '\\') {
         Err(format!("{url:?} has a space or another character that a URL cannot have"))
     } else {
         Ok(scheme == "https")
@@ -285,7 +285,7 @@ mod tests {
 
     #[test]
     fn a_pause_is_limited_and_counts_for_429_and_503_only() {
-        let pause = |status, asked| failure(status, "", asked).retry_after.map(|it| it.as_secs());
+        let pause = |status, asked| failure(status, "", asked).retry_after.map(|pause| pause.as_secs());
         assert_eq!([pause(429, Some(7)), pause(503, Some(7))], [Some(7), Some(7)]);
         assert_eq!([pause(429, Some(86_400)), pause(429, None)], [Some(300), Some(0)]);
         assert_eq!([pause(422, Some(7)), pause(503, None)], [None, None]);

@@ -37,9 +37,9 @@ impl DhcpAnnotations {
     #[must_use]
     pub fn read(annotations: &BTreeMap<String, String>) -> Option<Self> {
         let text =
-            |name| Some(annotations.get(name)?.trim().to_owned()).filter(|it| !it.is_empty());
+            |name| Some(annotations.get(name)?.trim().to_owned()).filter(|text| !text.is_empty());
         let flag =
-            |name| text(name).map(|it| matches!(it.to_lowercase().as_str(), "true" | "t" | "1"));
+            |name| text(name).map(|value| matches!(value.to_lowercase().as_str(), "true" | "t" | "1"));
         let read = Self {
             hwaddr: text(HWADDR),
             requested_ip: text(REQUESTED_IP),

@@ -239,7 +239,7 @@ impl Service {
     /// Returns the addresses of which its status says that another Service had them first.
     #[must_use]
     pub fn shared_addresses(&self) -> &[Vip] {
-        self.conditions.as_ref().map(|it| it.shared.as_slice()).unwrap_or_default()
+        self.conditions.as_ref().map(|conditions| conditions.shared.as_slice()).unwrap_or_default()
     }
 
     /// Returns the DNS name whose group its status says it has.
@@ -281,7 +281,7 @@ impl Service {
     /// Returns whether its DNS name gets addresses by DHCP, instead of being looked up.
     #[must_use]
     pub fn uses_ddns(&self) -> bool {
-        self.options.dhcp.as_ref().is_some_and(|it| it.ddns)
+        self.options.dhcp.as_ref().is_some_and(|dhcp| dhcp.ddns)
     }
 
     /// Returns the DNS names whose addresses it requests; none if another element is invalid.

@@ -36,7 +36,7 @@ impl MetalApi {
             ("X-Consumer-Token".to_owned(), vec![HeaderPart::Text("kube-vip".to_owned())]),
         ];
         let request = Request::new(name, method, format!("{}{path}", self.url));
-        Request { headers, body: body.map(|it| it.to_string()), ..request }
+        Request { headers, body: body.map(|body| body.to_string()), ..request }
     }
 
     fn get(&self, name: &str, path: &str) -> Request {
@@ -268,27 +268,27 @@ impl BgpNeighbor {
     /// A field is missing or invalid.
     pub fn read(body: &Value) -> Result<Option<Self>, String> {
         let neighbors = Page::read(body, "bgp_neighbors", 1)?.items;
-        let Some(item) = neighbors.iter().find(|it| text_at(it, "/address_family") == "4") else {
+        let Some(item) = neighbors.iter().find(|neighbor| text_at(neighbor, "/address_family") == "4") else {
             return Ok(None);
         };
         let invalid = |key| format!("the BGP neighbor of this device has no valid {key}");
         let as_number = |key| {
             // The contract types them as signed, so those above 2^31 may arrive negative.
-            let number = item.get(key).and_then(Value::as_i64).and_then(|it| {
-                u32::try_from(it).ok().or_else(|| i32::try_from(it).ok().map(i32::cast_unsigned))
+            let number = item.get(key).and_then(Value::as_i64).and_then(|number| {
+                u32::try_from(number).ok().or_else(|| i32::try_from(number).ok().map(i32::cast_unsigned))
             });
-            number.filter(|it| *it > 0).map(AsNumber).ok_or_else(|| invalid(key))
+            number.filter(|number| *number > 0).map(AsNumber).ok_or_else(|| invalid(key))
         };
         let peers: Option<Vec<IpAddr>> =
-            list(item, "peer_ips").map(|it| it.as_str()?.parse().ok()).collect();
+            list(item, "peer_ips").map(|address| address.as_str()?.parse().ok()).collect();
         let password = Some(text_at(item, "/md5_password"));
         Ok(Some(Self {
             local_as: as_number("customer_as")?,
             source: text_at(item, "/customer_ip").parse().map_err(|_| invalid("customer_ip"))?,
             peer_as: as_number("peer_as")?,
-            peers: peers.filter(|it| !it.is_empty()).ok_or_else(|| invalid("peer_ips"))?,
+            peers: peers.filter(|peers| !peers.is_empty()).ok_or_else(|| invalid("peer_ips"))?,
             password: password
-                .filter(|it| !it.is_empty() && text_at(item, "/md5_enabled") != "false")
+                .filter(|password| !password.is_empty() && text_at(item, "/md5_enabled") != "false")
                 .map(Password::from),
             multihop: is_true(item, "multihop"),
         }))
@@ -307,7 +307,7 @@ pub fn id_of(item: &Value) -> String {
 #[must_use]
 pub fn block_of(item: &Value) -> Option<IpNet> {
     let address: IpAddr =
-        ["/address", "/network"].iter().find_map(|it| text_at(item, it).parse().ok())?;
+        ["/address", "/network"].iter().find_map(|pointer| text_at(item, pointer).parse().ok())?;
     match text_at(item, "/cidr").parse() {
         Ok(length) => IpNet::new(address, length).ok(),
         Err(_) => Some(address.into()),

@@ -550,7 +550,7 @@ impl PoolOptions {
 
     /// Returns whether Services of `namespace` may use `feature` although tenants are isolated.
     pub fn allows(&self, namespace: &str, feature: Feature) -> bool {
-        self.scoped(&self.features, namespace).is_some_and(|it| it.contains(&feature))
+        self.scoped(&self.features, namespace).is_some_and(|allowed| allowed.contains(&feature))
     }
 
     fn scoped<'a, T>(&self, by_scope: &'a BTreeMap<String, T>, namespace: &str) -> Option<&'a T> {

@@ -25,7 +25,7 @@ impl PortMappingOptions {
         let record = annotations.get(PORT_MAPPINGS).cloned().unwrap_or_default();
         (is_true(FORWARD_UPNP) || !record.is_empty()).then(|| Self {
             requested: is_true(FORWARD_UPNP),
-            lease: annotations.get(UPNP_LEASE_DURATION).filter(|it| !it.is_empty()).cloned(),
+            lease: annotations.get(UPNP_LEASE_DURATION).filter(|text| !text.is_empty()).cloned(),
             allow_other_port: is_true(UPNP_ALLOW_OTHER_PORT),
             record,
         })

@@ -296,7 +296,7 @@ impl ParsedSettings {
         let mut found: BTreeMap<(&str, bool), String> = BTreeMap::new();
         for (key, value) in new.into_iter().chain(old) {
             let source = SettingSource::File { path: path.to_owned(), key: key.clone() };
-            let named = |it: &&Setting| is_key(it, &key) || is_deprecated_key(it, &key);
+            let named = |setting: &&Setting| is_key(setting, &key) || is_deprecated_key(setting, &key);
             let Some(setting) = settings.iter().find(named) else {
                 self.errors.push(format!("{source}: there is no such key"));
                 continue;
@@ -523,9 +523,9 @@ fn flag_with_short_form(setting: &Setting) -> String {
 /// Markdown table with flag, variable, default and description.
 #[must_use]
 pub fn settings_markdown(settings: &[Setting]) -> String {
-    let rows = settings.iter().map(|it| {
-        let variable = code_list([it.variable]);
-        [code_list([flag_with_short_form(it)]), variable, it.default.to_owned(), it.help.to_owned()]
+    let rows = settings.iter().map(|setting| {
+        let variable = code_list([setting.variable]);
+        [code_list([flag_with_short_form(setting)]), variable, setting.default.to_owned(), setting.help.to_owned()]
     });
     markdown_table(["flag", "variable", "default", "meaning"], rows)
 }
@@ -533,15 +533,15 @@ pub fn settings_markdown(settings: &[Setting]) -> String {
 /// Markdown table with configuration key, first version and deprecated names in addition.
 #[must_use]
 pub fn full_settings_markdown(settings: &[Setting]) -> String {
-    let rows = settings.iter().map(|it| {
+    let rows = settings.iter().map(|setting| {
         [
-            code_list([flag_with_short_form(it)]),
-            code_list([it.variable]),
-            keys(it),
-            it.default.to_owned(),
-            it.help.to_owned(),
-            it.since.to_owned(),
-            code_list(it.deprecated_names()),
+            code_list([flag_with_short_form(setting)]),
+            code_list([setting.variable]),
+            keys(setting),
+            setting.default.to_owned(),
+            setting.help.to_owned(),
+            setting.since.to_owned(),
+            code_list(setting.deprecated_names()),
         ]
     });
     markdown_table(["flag", "variable", "key", "default", "meaning", "since", "old names"], rows)
@@ -552,10 +552,10 @@ pub fn full_settings_markdown(settings: &[Setting]) -> String {
 pub fn setting_names_markdown<'a>(
     settings: impl IntoIterator<Item = (&'a Setting, &'a str)>,
 ) -> String {
-    let rows = settings.into_iter().map(|(it, feature)| {
-        let names = [code_list([flag_with_short_form(it)]), code_list([it.variable]), keys(it)];
+    let rows = settings.into_iter().map(|(setting, feature)| {
+        let names = [code_list([flag_with_short_form(setting)]), code_list([setting.variable]), keys(setting)];
         let [flag, variable, key] = names;
-        [flag, variable, key, code_list(it.deprecated_names()), feature.to_owned()]
+        [flag, variable, key, code_list(setting.deprecated_names()), feature.to_owned()]
     });
     markdown_table(["flag", "variable", "key", "old names", "feature"], rows)
 }

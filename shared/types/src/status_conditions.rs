@@ -26,13 +26,13 @@ impl StatusConditions {
     #[must_use]
     pub fn parse(mut others: Vec<Value>) -> Option<Self> {
         let mut take = |kind: &str| {
-            let index = others.iter().position(|it| it.get("type").is_some_and(|it| it == kind))?;
+            let index = others.iter().position(|condition| condition.get("type").is_some_and(|name| name == kind))?;
             Some(others.remove(index).get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
         };
         let shared =
             take(SHARED_ADDRESS).unwrap_or_default().split(',').flat_map(str::parse).collect();
         let dns_group = take(DNS_GROUP);
-        Some(Self { shared, dns_group, others }).filter(|it| *it != Self::default())
+        Some(Self { shared, dns_group, others }).filter(|conditions| *it != Self::default())
     }
 
     /// Returns the list; `now` is in the format of RFC 3339.
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn what_is_written_is_read_with_the_conditions_of_others() {
-        let shared = ["192.0.2.1", "2001:db8::1"].map(|it| it.parse().unwrap()).into();
+        let shared = ["192.0.2.1", "2001:db8::1"].map(|text| text.parse().unwrap()).into();
         let conditions = StatusConditions {
             shared,
             dns_group: Some("a.example".to_owned()),

@@ -62,14 +62,14 @@ impl Feature {
             }),
             // The announcer writes the derived address back.
             Self::MacAddress => {
-                let hwaddr = service.options.dhcp.as_ref().and_then(|it| it.hwaddr.as_ref());
-                hwaddr.is_some_and(|it| *it != derived_mac(&service.uid).to_string())
+                let hwaddr = service.options.dhcp.as_ref().and_then(|dhcp| dhcp.hwaddr.as_ref());
+                hwaddr.is_some_and(|hwaddr| *it != derived_mac(&service.uid).to_string())
             }
             Self::Interface => service.interface.as_deref().map(str::trim).is_some_and(|name| {
                 !matches!(name, "" | "auto") && Some(name) != pools.options.interface(namespace)
             }),
             Self::PortMapping => {
-                service.options.port_mapping.as_ref().is_some_and(|it| it.requested)
+                service.options.port_mapping.as_ref().is_some_and(|mapping| mapping.requested)
             }
         }
     }
@@ -85,7 +85,7 @@ impl FromStr for Feature {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::ALL.into_iter().find(|it| it.name() == text).ok_or_else(|| {
+        Self::ALL.into_iter().find(|feature| feature.name() == text).ok_or_else(|| {
             format!("{text:?} is not one of {}", Self::ALL.map(Self::name).join(", "))
         })
     }
@@ -94,7 +94,7 @@ impl FromStr for Feature {
 /// Returns the features that `service` asks for, and that `pools` do not allow its namespace.
 pub fn forbidden_features(service: &Service, pools: &Pools) -> impl Iterator<Item = Feature> {
     let is_allowed = |feature| pools.options.allows(&service.key.namespace, feature);
-    Feature::ALL.into_iter().filter(move |it| !is_allowed(*it) && it.is_requested(service, pools))
+    Feature::ALL.into_iter().filter(move |feature| !is_allowed(*feature) && feature.is_requested(service, pools))
 }
 
 /// Says that `namespace` must not use `feature`, and what to do.

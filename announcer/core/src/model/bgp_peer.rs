@@ -1,7 +1,6 @@
 //! Options of a BGP peer, and the parameters of a session with it.
 
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};

@@ -19,7 +19,7 @@ fn read(arguments: &str, file: &str) -> Result<DaemonConfig, String> {
         &arguments,
         &Environment { host_name: "n1".to_owned(), cloud_files, ..Environment::default() },
     )
-    .map_err(|it| it.to_string())
+    .map_err(|errors| errors.to_string())
 }
 
 fn metal_of(daemon_config: &DaemonConfig) -> &MetalConfig {
@@ -30,7 +30,7 @@ fn metal_of(daemon_config: &DaemonConfig) -> &MetalConfig {
 }
 
 fn warns(daemon_config: &DaemonConfig, text: &str) -> bool {
-    daemon_config.warnings.iter().any(|it| it.contains(text))
+    daemon_config.warnings.iter().any(|warning| warning.contains(text))
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn metal_without_a_url_sends_nothing_and_does_not_end_the_program() {
 fn a_notify_command_works_beside_arp_and_replaces_it_if_that_is_off() {
     let modes = |more: &str| {
         read(&format!("--services --notifyCommand=/bin/x{more}"), "")
-            .map(|it| (it.config.arp, it.config.cloud))
+            .map(|parsed| (parsed.config.arp, parsed.config.cloud))
     };
     assert_eq!([modes(""), modes(" --arp=false")], [Ok((true, false)), Ok((false, true))]);
     assert!(

@@ -124,7 +124,7 @@ fn every_key_of_kube_vip_is_known_and_may_be_empty() {
 fn an_unsupported_feature_in_a_file_is_a_warning() {
     let text = "etcd: {endpoints: '192.0.2.1:2379'}";
     let warnings = with_file("f.yaml", text, &["--services"]).unwrap().warnings;
-    assert!(warnings.iter().any(|it| it.contains("election by etcd")), "{warnings:?}");
+    assert!(warnings.iter().any(|warning| warning.contains("election by etcd")), "{warnings:?}");
 }
 
 #[test]

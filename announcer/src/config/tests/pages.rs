@@ -7,7 +7,7 @@ fn ports(flags: &[&str]) -> Result<[Option<u16>; 2], Vec<String>> {
     let mut options = ParsedSettings::parse(SETTINGS, &flags, &[]);
     let http = http_address(&mut options);
     let probes = probes_address(&mut options, http);
-    let port = |address: Option<SocketAddr>| address.map(|it| it.port());
+    let port = |address: Option<SocketAddr>| address.map(|address| address.port());
     if options.errors.is_empty() { Ok([port(http), port(probes)]) } else { Err(options.errors) }
 }
 

@@ -64,13 +64,13 @@ impl Listing {
         self.total = page.total;
         for reservation in page.items.iter().map(Reservation::read) {
             has_changed |= !self.ids.insert(reservation.id.clone());
-            let has_tag = |tag: &str| reservation.tags.iter().any(|it| it == tag);
+            let has_tag = |tag: &str| reservation.tags.iter().any(|other| other == tag);
             // A larger block was tagged by hand, and its other addresses may be in use elsewhere.
             let is_single =
-                reservation.block.is_none_or(|it| it.prefix_len() == it.max_prefix_len());
+                reservation.block.is_none_or(|block| block.prefix_len() == block.max_prefix_len());
             let is_ours = is_single && has_tag(&cluster_tag) && USAGE_TAGS.into_iter().any(has_tag);
             if let Some(tag) =
-                reservation.tags.iter().find(|it| is_ours && it.starts_with("service="))
+                reservation.tags.iter().find(|tag| is_ours && tag.starts_with("service="))
             {
                 self.by_service.entry(tag.clone()).or_default().push(reservation);
             }
@@ -124,7 +124,7 @@ mod tests {
         let mut listing = Listing::default();
         assert_eq!(listing.add_page(&body, "c1"), Ok(true));
         assert_eq!(
-            listing.of_service("service=a").iter().map(|it| it.id.as_str()).collect::<Vec<_>>(),
+            listing.of_service("service=a").iter().map(|reservation| reservation.id.as_str()).collect::<Vec<_>>(),
             ["ours", "older"]
         );
     }

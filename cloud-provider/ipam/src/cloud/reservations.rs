@@ -130,7 +130,7 @@ impl Job {
     /// Stops waiting for the requested reservation if `listing` has it.
     fn find_requested(&mut self, listing: &Listing) {
         let has_new = |pending: &mut PendingReserve| {
-            listing.of_service(&self.tag).iter().any(|it| !pending.known_ids.contains(&it.id))
+            listing.of_service(&self.tag).iter().any(|reservation| !pending.known_ids.contains(&reservation.id))
         };
         if self.pending.take_if(has_new).is_some() {
             self.late_reserve_until = Time::START;
@@ -210,7 +210,7 @@ impl Reservations {
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
         (
-            self.listing.iter().flat_map(|it| it.by_service.values()).map(Vec::len).sum(),
+            self.listing.iter().flat_map(|listing| listing.by_service.values()).map(Vec::len).sum(),
             self.unused.len(),
         )
     }
@@ -246,7 +246,7 @@ impl Reservations {
     /// Returns the next page of a list, else a write, else the first page of a list that is due.
     fn next_request(&mut self, now: Time, steps: Vec<Step>) -> Option<(Purpose, Request)> {
         let is_inherited =
-            self.listing.as_ref().is_some_and(|it| it.started_at < self.inherited_until);
+            self.listing.as_ref().is_some_and(|listing| listing.started_at < self.inherited_until);
         let mut list_at =
             if is_inherited { self.audit_at.min(self.inherited_until) } else { self.audit_at };
         for step in steps.into_iter().filter(|_| self.partial.is_none()) {
@@ -287,7 +287,7 @@ impl Reservations {
                 has_requested: false,
             });
         }
-        let listed_at = self.listing.as_ref().map_or(Time::START, |it| it.started_at);
+        let listed_at = self.listing.as_ref().map_or(Time::START, |listing| listing.started_at);
         let is_writing =
             self.open.as_ref().is_some_and(|(purpose, _)| !matches!(purpose, Purpose::List));
         self.jobs.retain(|key, job| {
@@ -336,7 +336,7 @@ impl Reservations {
                 problem
                     .into_iter()
                     .for_each(|problem| ipam.set_answer(key, Answer::Failed(problem)));
-                let listed_at = self.listing.as_ref().map_or(now, |it| it.started_at);
+                let listed_at = self.listing.as_ref().map_or(now, |listing| listing.started_at);
                 step.unwrap_or(Step::List(listed_at + LIST_BACKOFF.max))
             }
         }
@@ -344,13 +344,13 @@ impl Reservations {
 
     /// Returns the list if it began at `time` or later.
     fn listing_since(&self, time: Time) -> Option<&Listing> {
-        self.listing.as_ref().filter(|it| it.started_at >= time)
+        self.listing.as_ref().filter(|listing| listing.started_at >= time)
     }
 
     /// Returns the step that waits for a list from which a write may be decided; `None` if the current one will do.
     fn wait_before_write(&self, now: Time, attempts: &Attempts, since: Time) -> Option<Step> {
         let listing = self.listing_since(since.max(attempts.ended_at));
-        let is_fresh = listing.is_some_and(|it| now < it.ended_at + MAX_LISTING_AGE);
+        let is_fresh = listing.is_some_and(|listing| now < listing.ended_at + MAX_LISTING_AGE);
         (!is_fresh || now < attempts.retry_at).then(|| Step::List(since.max(attempts.retry_at)))
     }
 
@@ -367,18 +367,18 @@ impl Reservations {
         };
         // Skip reservations whose address a user has given to another Service.
         let is_available =
-            |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.is_used(vip, Some(key)));
+            |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, Some(key)));
         let available = listing.of_service(&job.tag).iter().filter(is_available);
-        let is_held = |it: &Reservation| address_of(it).is_some_and(|vip| ipam.is_used(vip, None));
+        let is_held = |reservation: &Reservation| address_of(reservation).is_some_and(|vip| ipam.is_used(vip, None));
         if let Some(found) =
-            available.min_by_key(|it| (!is_held(it), usable_address(it).is_none(), &it.id))
+            available.min_by_key(|reservation| (!is_held(reservation), usable_address(reservation).is_none(), &reservation.id))
         {
             let inherited_until =
                 if job.has_requested { Time::START } else { self.inherited_until };
             let safe_at = self
                 .late_releases
                 .get(&found.id)
-                .map_or(inherited_until, |it| inherited_until.max(*it));
+                .map_or(inherited_until, |released_at| inherited_until.max(*released_at));
             return match usable_address(found) {
                 Some(_) if listing.started_at < safe_at => Ok(Step::List(safe_at)),
                 Some(vip) => Ok(Step::Answer(Answer::Reserved(vip))),
@@ -391,7 +391,7 @@ impl Reservations {
         if listing.started_at < job.late_reserve_until {
             return Ok(Step::List(job.late_reserve_until.min(listing.started_at + POLL_INTERVAL)));
         }
-        if let Some(address) = job.pending.as_ref().and_then(|it| it.confirmed.as_ref()) {
+        if let Some(address) = job.pending.as_ref().and_then(|pending| pending.confirmed.as_ref()) {
             // A retry would reserve another address each time.
             return Err(format!(
                 "{address} was reserved, but the API does not list it with its tags; delete it, and create the Service again"
@@ -436,17 +436,17 @@ impl Reservations {
         };
         let to_release = if ipam.is_deleting(key) {
             // The last Service that shares an address gives it back, whichever Service it was reserved for.
-            let is_held = |it: &&Reservation| {
-                address_of(it).is_some_and(|vip| ipam.in_use.holders(vip).any(|it| it == key))
+            let is_held = |reservation: &&Reservation| {
+                address_of(reservation).is_some_and(|vip| ipam.in_use.holders(vip).any(|holder| holder == key))
             };
             let held = listing.by_service.values().flatten().filter(is_held);
             let is_free =
-                |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.stays_in_use(vip));
+                |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.stays_in_use(vip));
             listing.of_service(&job.tag).iter().chain(held).find(is_free)
         } else {
             let except = is_named.then_some(key);
             let is_free =
-                |it: &&Reservation| address_of(it).is_none_or(|vip| !ipam.is_used(vip, except));
+                |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, except));
             listing.of_service(&job.tag).iter().find(is_free)
         };
         match to_release {
@@ -497,7 +497,7 @@ impl Reservations {
     /// Finds the unused reservations again if they may have changed, or one is about to be given back.
     fn audit(&mut self, now: Time, ipam: &mut IpamState) {
         let has_changed_addresses =
-            ipam.cloud.as_mut().is_some_and(|it| std::mem::take(&mut it.has_changed_addresses));
+            ipam.cloud.as_mut().is_some_and(|cloud| std::mem::take(&mut cloud.has_changed_addresses));
         let is_due = self.unused.values().any(|job| job.free_at.is_some_and(|at| now >= at));
         let Some(listing) = &self.listing else { return };
         if !(std::mem::take(&mut self.needs_audit) || has_changed_addresses || is_due) {
@@ -513,8 +513,8 @@ impl Reservations {
             }
             // The delay is for a Service that the watch has not shown yet.
             let free_at =
-                known.as_ref().and_then(|it| it.free_at).unwrap_or(now + LATE_REQUEST_TIME);
-            let attempts = known.map(|it| it.attempts).unwrap_or_default();
+                known.as_ref().and_then(|known| known.free_at).unwrap_or(now + LATE_REQUEST_TIME);
+            let attempts = known.map(|known| known.attempts).unwrap_or_default();
             let job = UnusedJob {
                 reservation: reservation.clone(),
                 free_at: is_freed.then_some(free_at),
@@ -553,18 +553,18 @@ impl Reservations {
                 let reservation = result.as_ref().ok().map(Reservation::read);
                 if let Some(job) = self.jobs.get_mut(&key).filter(|_| may_be_executed) {
                     (job.late_reserve_until, job.has_requested) = (now + LATE_REQUEST_TIME, true);
-                    let known = self.listing.iter().flat_map(|it| it.of_service(&job.tag));
-                    let confirmed = reservation.as_ref().map(|it| {
-                        address_of(it).map_or_else(|| it.id.clone(), |vip| vip.to_string())
+                    let known = self.listing.iter().flat_map(|listing| listing.of_service(&job.tag));
+                    let confirmed = reservation.as_ref().map(|reservation| {
+                        address_of(reservation).map_or_else(|| reservation.id.clone(), |vip| vip.to_string())
                     });
                     let confirmed = confirmed
-                        .map(|it| if it.is_empty() { "an address".to_owned() } else { it });
+                        .map(|address| if address.is_empty() { "an address".to_owned() } else { address });
                     job.pending = Some(PendingReserve {
-                        known_ids: known.map(|it| it.id.clone()).collect(),
+                        known_ids: known.map(|reservation| reservation.id.clone()).collect(),
                         confirmed,
                     });
                 }
-                self.reports.extend(reservation.map(|it| Report::Reserved(key.clone(), it)));
+                self.reports.extend(reservation.map(|reservation| Report::Reserved(key.clone(), reservation)));
                 (Some(key), None)
             }
             Purpose::Release(key, reservation, deletes) => {

@@ -18,8 +18,8 @@ proptest! {
                     tree.remove(&value);
                 }
                 _ => {
-                    small.retain(|it| *it != value);
-                    tree.retain(|it| *it != value);
+                    small.retain(|element| *it != value);
+                    tree.retain(|element| *it != value);
                 }
             }
             prop_assert!(small.iter().eq(tree.iter()));

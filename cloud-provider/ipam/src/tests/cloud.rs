@@ -70,7 +70,7 @@ impl Cloud {
                 block
             }
             Method::Delete => {
-                self.blocks.retain(|it| !request.url.ends_with(&text_at(it, "/id")));
+                self.blocks.retain(|block| !request.url.ends_with(&text_at(block, "/id")));
                 Value::Null
             }
             _ => json!({"ip_addresses": self.blocks}),
@@ -88,7 +88,7 @@ impl Cloud {
                 self.reservations.handle_reply(self.now + Duration::from_millis(1), &reply);
             } else if !self.fixture.plan().writes.is_empty() {
                 self.fixture.settle();
-            } else if let Some(next) = self.reservations.next_timeout().filter(|it| *it < end) {
+            } else if let Some(next) = self.reservations.next_timeout().filter(|timeout| *timeout < end) {
                 self.now = next;
             } else {
                 return self.now = end;
@@ -97,7 +97,7 @@ impl Cloud {
     }
 
     fn count(&self, name: &str) -> usize {
-        self.requests.iter().filter(|it| *it == name).count()
+        self.requests.iter().filter(|request| *request == name).count()
     }
 
     fn create(&mut self, service: Service) -> ServiceKey {
@@ -107,7 +107,7 @@ impl Cloud {
     }
 
     fn delete(&mut self, key: &ServiceKey) -> bool {
-        self.fixture.edit(key, |it| it.deleting = true);
+        self.fixture.edit(key, |service| service.deleting = true);
         self.run(60);
         !self.fixture.cluster.services.contains_key(key)
     }
@@ -128,7 +128,7 @@ fn many_new_services_share_their_lists() {
 fn a_replaced_service_gets_its_address_again() {
     let mut cloud = Cloud::new(Api::Works, true);
     let web = cloud.create(service("shop", "web"));
-    cloud.fixture.edit(&web, |it| *it = Service { uid: it.uid.clone(), ..service("shop", "web") });
+    cloud.fixture.edit(&web, |stored| *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") });
     cloud.run(600);
     assert_eq!(
         (cloud.fixture.addresses(&web), cloud.count("reserve"), cloud.count("release")),
@@ -156,7 +156,7 @@ fn a_shared_address_is_given_back_with_the_last_service() {
 fn a_shared_address_is_given_back_when_its_services_are_deleted_together() {
     let mut cloud = Cloud::new(Api::Works, false);
     let [web, tls] = share_address(&mut cloud);
-    cloud.fixture.edit(&web, |it| it.deleting = true);
+    cloud.fixture.edit(&web, |service| service.deleting = true);
     assert!(cloud.delete(&tls) && cloud.blocks.is_empty());
     assert!(cloud.fixture.cluster.services.is_empty());
 }
@@ -169,7 +169,7 @@ fn a_second_reservation_of_a_service_is_given_back_without_being_told_to() {
     (second["id"], second["address"]) = (json!("second"), json!("192.0.2.99"));
     cloud.blocks.push(second);
     cloud.run(AUDIT_INTERVAL.as_secs() + 60);
-    assert_eq!(cloud.blocks.iter().map(|it| &it["id"]).collect::<Vec<_>>(), ["r1"]);
+    assert_eq!(cloud.blocks.iter().map(|block| &block["id"]).collect::<Vec<_>>(), ["r1"]);
 }
 
 #[test]
@@ -177,13 +177,13 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
     let own = Some("198.51.100.1".to_owned());
-    cloud.fixture.edit(&web, |it| (it.loadbalancer_ips, it.load_balancer_ip) = (own.clone(), own));
+    cloud.fixture.edit(&web, |service| (service.loadbalancer_ips, service.load_balancer_ip) = (own.clone(), own));
     cloud.run(60);
     cloud.reservations.take_reports();
     cloud.run(2 * AUDIT_INTERVAL.as_secs());
     let reports = cloud.reservations.take_reports();
     assert_eq!(
-        reports.iter().filter(|it| matches!(it, Report::Unused(_, false))).count(),
+        reports.iter().filter(|report| matches!(report, Report::Unused(_, false))).count(),
         2,
         "{reports:?}"
     );
@@ -194,9 +194,9 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
 fn a_replaced_service_that_gets_another_address_has_its_reservation_reported_at_once() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
-    cloud.fixture.edit(&web, |it| *it = Service { uid: it.uid.clone(), ..service("shop", "web") });
+    cloud.fixture.edit(&web, |stored| *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") });
     cloud.reservations.advance(cloud.now, &mut cloud.fixture.ipam);
-    cloud.fixture.edit(&web, |it| it.loadbalancer_ips = Some("198.51.100.1".to_owned()));
+    cloud.fixture.edit(&web, |service| service.loadbalancer_ips = Some("198.51.100.1".to_owned()));
     cloud.run(1);
     assert_eq!(cloud.reservations.counts(), (1, 1));
 }

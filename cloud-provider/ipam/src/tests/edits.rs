@@ -139,7 +139,7 @@ fn the_interface_of_the_namespace_is_named_where_the_user_names_none() {
         service("lab", "c"),
         annotated("shop", "d", "192.0.2.7"),
     ]
-    .map(|it| fixture.store(it));
+    .map(|service| fixture.store(service));
     fixture.settle();
     let named = keys.each_ref().map(|key| fixture.service(key).interface.clone());
     assert_eq!(named, [Some("eth1".to_owned()), Some("eth7".to_owned()), None, None]);

@@ -17,7 +17,7 @@ fn reserved(reserver: Reserver, addresses: &[&str]) -> Event {
 }
 
 fn names(held: &HeldAddress) -> Vec<String> {
-    let services = held.services.iter().map(|it| format!("{}/{}", it.namespace, it.name));
+    let services = held.services.iter().map(|service| format!("{}/{}", service.namespace, service.name));
     services.chain(held.reservers.iter().cloned()).collect()
 }
 
@@ -46,7 +46,7 @@ fn counts_each_pool_and_family_and_what_nodes_have_of_it() {
 fn a_pool_that_nobody_is_served_from_says_which_one_stands_before_it() {
     let pools = [("cidr-global", ","), ("range-global", "192.0.2.1"), ("range-shop", "192.0.2.2")];
     let found = report(vec![], vec![pools_seen(&pools)]);
-    let hidden = found.pools.iter().map(|it| (it.pool.as_str(), it.shadowed_by.as_deref()));
+    let hidden = found.pools.iter().map(|usage| (usage.pool.as_str(), usage.shadowed_by.as_deref()));
     let expected = [("range-global", Some("cidr-global")), ("range-shop", None)];
     assert_eq!(hidden.collect::<Vec<_>>(), expected);
 }
@@ -56,7 +56,7 @@ fn a_pool_that_cannot_be_used_says_why() {
     let found =
         report(vec![], vec![pools_seen(&[("cidr-lab", ","), ("cidr-shop", "192.0.2.1,x/8")])]);
     let faults: Vec<_> =
-        found.faults.iter().map(|it| (it.pool.as_str(), it.message.as_str())).collect();
+        found.faults.iter().map(|fault| (fault.pool.as_str(), fault.message.as_str())).collect();
     assert_eq!(faults[0], ("cidr-lab", "is empty"));
     assert!(faults[1].1.starts_with("invalid entry \"x/8\":"), "{faults:?}");
     assert_eq!(found.pools, []);
@@ -75,7 +75,7 @@ fn names_everyone_who_has_an_address_and_every_pool_that_it_is_in() {
     let found =
         report(services, vec![nodes, reserved(Reserver::ControlPlaneVip, &["192.0.2.1"]), pools]);
     let lines: Vec<_> =
-        found.addresses.iter().map(|it| (it.address, it.pools.clone(), names(it))).collect();
+        found.addresses.iter().map(|entry| (entry.address, entry.pools.clone(), names(entry))).collect();
     let both = ["cidr-global", "cidr-shop"].map(str::to_owned).to_vec();
     let own = vec!["shop/own".to_owned()];
     assert_eq!(
@@ -114,7 +114,7 @@ fn a_service_that_is_refused_says_why_and_one_that_need_not_wait_says_so() {
     let waiting: Vec<_> = found
         .waiting
         .iter()
-        .map(|it| (it.namespace.as_str(), it.name.as_str(), it.reason.as_str()))
+        .map(|service| (service.namespace.as_str(), service.name.as_str(), service.reason.as_str()))
         .collect();
     assert_eq!(
         waiting,

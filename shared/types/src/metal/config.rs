@@ -58,7 +58,7 @@ impl MetalSettings {
         let [api_key, project_id, url, metadata_url, metro, facility, local_as, bgp_password] =
             values;
         let url_of = |key, text: Option<String>| {
-            text.map(|it| parse_url(&it).map_err(|error| format!("{key}: {error}"))).transpose()
+            text.map(|url| parse_url(&url).map_err(|error| format!("{key}: {error}"))).transpose()
         };
         let as_number = |text: String| {
             text.parse()
@@ -77,7 +77,7 @@ impl MetalSettings {
             url: url_of("base-url", url)?,
             metadata_url: url_of("metadata-url", metadata_url)?,
             location: metro.map(Location::Metro).or(facility.map(Location::Facility)),
-            local_as: local_as.map(as_number).transpose()?.filter(|it| it.0 > 0),
+            local_as: local_as.map(as_number).transpose()?.filter(|number| number.0 > 0),
             bgp_password: bgp_password.map(Password::from),
             unused_keys: fields
                 .iter()
@@ -137,7 +137,7 @@ fn field(fields: &Map<String, Value>, key: &str) -> Result<Option<String>, Strin
         (Some((_, Value::Number(number))), _) => number.to_string(),
         (Some((name, _)), _) => return Err(format!("{name}: expected a string")),
     };
-    Ok(Some(text).filter(|it| !it.is_empty()))
+    Ok(Some(text).filter(|text| !text.is_empty()))
 }
 
 #[cfg(test)]

@@ -5,9 +5,7 @@ use crate::bgp::peers::router_id_from_name;
 use crate::model::bgp_peer::{
     NextHopMode, NextHops, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
-use crate::model::config::{
-    Aggregates, BgpConfig, DnsMode, OwnershipMode, PeerSource, RouterIdSource,
-};
+use crate::model::config::{Aggregates, BgpConfig, OwnershipMode, PeerSource, RouterIdSource};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress};
 use crate::model::state::ownership::OwnershipEvent;

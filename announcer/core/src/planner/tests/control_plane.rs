@@ -1,7 +1,7 @@
 //! The control-plane address with Services, before their lists are complete, and without them.
 
 use super::*;
-use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
+use crate::model::config::{ControlPlaneAddress, ControlPlaneConfig};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, Interface};
 use crate::model::state::health::{HealthEvent, ServerHealth};

@@ -21,7 +21,7 @@ fn one(text: &str) -> PeerSpec {
 fn kube_vips_own_examples_are_read() {
     let peers = parse_peers("192.168.0.10:65000::false,192.168.0.11:65001::false:190").unwrap();
     let peer_fields: Vec<_> =
-        peers.iter().map(|it| (it.name.to_string(), it.options.port)).collect();
+        peers.iter().map(|peer| (peer.name.to_string(), peer.options.port)).collect();
     assert_eq!(peer_fields, [("192.168.0.10".to_owned(), 179), ("192.168.0.11".to_owned(), 190)]);
     assert_eq!(peers[1].options.peer_as, Some(AsNumber(65001)));
     let ipv6 = one("[fd00::2]:65000:secret:true");
@@ -35,7 +35,7 @@ fn kube_vips_own_examples_are_read() {
     }
     let both = parse_peers("unnumbered:eth0,unnumbered:eth1:65000::true").unwrap();
     let peer_fields: Vec<_> =
-        both.iter().map(|it| (it.name.to_string(), it.options.peer_as)).collect();
+        both.iter().map(|peer| (peer.name.to_string(), peer.options.peer_as)).collect();
     let expected = [("eth0", None), ("eth1", Some(AsNumber(65000)))];
     assert_eq!(peer_fields, expected.map(|(name, number)| (name.to_owned(), number)));
 }
@@ -66,7 +66,7 @@ fn a_peer_may_have_its_own_options() {
         (PeerDistance::TtlSecurity(1), true)
     );
     assert_eq!(peer.options.role, Some(BgpRole::CUSTOMER));
-    let hops = ["192.0.2.9", "2001:db8::9"].map(|it| it.parse::<IpAddr>().unwrap());
+    let hops = ["192.0.2.9", "2001:db8::9"].map(|text| text.parse::<IpAddr>().unwrap());
     assert_eq!(peer.next_hops, NextHopMode::Explicit(hops.into_iter().collect()));
 }
 
