@@ -8,7 +8,8 @@ pub mod sample;
 pub mod status;
 
 use crate::commands::status::QueryCommand;
-use crate::config::options::{DAEMON_FLAGS, MANIFEST_FLAGS, SETTINGS, STANDALONE_SETTINGS};
+use crate::config::flags::{DAEMON_FLAGS, MANIFEST_FLAGS};
+use crate::config::options::{SETTINGS, STANDALONE_SETTINGS};
 use types::settings::{Setting, help_table};
 
 /// A command.

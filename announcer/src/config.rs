@@ -9,31 +9,45 @@ mod dhcp;
 pub mod election;
 mod fields;
 pub mod file;
+pub mod flags;
 pub mod options;
+pub(crate) mod process;
 pub mod services;
 pub mod standalone;
+pub mod unsupported;
 
 use crate::config::cloud::{CloudConfig, CloudFiles, CloudMode};
-use crate::config::control_plane::ControlPlaneHealthCheck;
+use crate::config::control_plane::{
+    ADDRESS, ControlPlaneHealthCheck, DETECT_CONTROL_PLANE, HEALTH_CHECK_URL,
+};
 use crate::config::election::LeaseNamespace;
 use crate::config::file::ConfigFile;
-use crate::config::options::{
-    ADDRESS, ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, CONFIG_FILE, DAEMON_FLAGS,
-    DETECT_CONTROL_PLANE, DISABLE_VIP, DRY_RUN, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PORT,
-    HEALTH_CHECK_URL, HELLO_KEY_FILE, HTTP_ADDRESS, IGNORED, INTERFACE, KUBECONFIG,
-    KUBERNETES_ADDRESS, LEADER_ELECTION, LEADER_ELECTION_TYPE, LO_GLOBAL_SCOPE, LOG_LEVEL,
-    LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT, NODE_NAME, NOTIFY_COMMAND, ROUTE_PROTOCOL,
-    ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES_LEASE_NAME, SETTINGS, STANDALONE_SETTINGS,
-    UNSUPPORTED, VIP_SUBNET, Without,
+use crate::config::flags::{DAEMON_FLAGS, DRY_RUN};
+use crate::config::options::{SETTINGS, STANDALONE_SETTINGS};
+use crate::config::process::{
+    CONFIG_FILE, HEALTH_CHECK_PORT, HTTP_ADDRESS, KUBECONFIG, KUBERNETES_ADDRESS, LOG_LEVEL,
+    NODE_NAME,
 };
+use crate::config::services::{ROUTE_PROTOCOL, ROUTING_TABLE, SERVICE_NAMESPACE};
 use crate::config::standalone::StandaloneConfig;
+use crate::config::unsupported::{IGNORED, LEADER_ELECTION_TYPE, UNSUPPORTED, UnsupportedKind};
 use announcer_core::balancer::LoadBalancerConfig;
 use announcer_core::cloud::OwnerStore;
+use announcer_core::cloud::options::NOTIFY_COMMAND;
 use announcer_core::election::ElectionPolicy;
 use announcer_core::election::frame::HelloKey;
+use announcer_core::election::options::{
+    HELLO_KEY_FILE, LEADER_ELECTION, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
+};
 use announcer_core::forwarding::JOIN_TIME;
+use announcer_core::health::options::HEALTH_CHECK_CA_FILE;
+use announcer_core::leases::options::SERVICES_LEASE_NAME;
 use announcer_core::model::config::{
     ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
+};
+use announcer_core::raft::options::DISABLE_VIP;
+use announcer_core::vip::options::{
+    ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, INTERFACE, LO_GLOBAL_SCOPE, PrefixLengths, VIP_SUBNET,
 };
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
 use shared::cloud_client::secrets::read_bytes;
@@ -41,14 +55,12 @@ use shared::kube_client::local_api_server::HealthClient;
 use shared::kube_client::{KubeClientOptions, ServerOverrides};
 use shared::log::LogLevel;
 use std::collections::BTreeSet;
-use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use types::hash::hash64;
-use types::kubernetes::{NodeName, is_dns_label, is_dns_subdomain};
-use types::settings::{
-    ParsedSettings, Setting, SettingSource, ValueKind, parse_as, unknown_variables,
-};
+use types::kubernetes::NodeName;
+use types::settings::{ParsedSettings, Setting, SettingSource, ValueKind, unknown_variables};
 
 /// kubeadm's kubeconfig, which is mounted into a static pod.
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
@@ -308,7 +320,7 @@ fn parse_sources_and_format(
         // The rest of a password with a space, or the value of a misspelt flag.
         let follows_secret = arguments
             .iter()
-            .take_while(|earlier| **it != argument)
+            .take_while(|earlier| **earlier != argument)
             .any(|earlier| may_take_secret(earlier, all_options));
         options.errors.push(match follows_secret {
             true => "unexpected argument, not shown because it may be part of a secret".to_owned(),
@@ -316,8 +328,8 @@ fn parse_sources_and_format(
         });
     }
     let file = env.config_file.as_ref().filter(|_| options.text(&CONFIG_FILE).is_some());
-    let is_first_format =
-        file.is_some_and(|contents| file::apply_config_file(&mut options, all_options, contents, env));
+    let is_first_format = file
+        .is_some_and(|contents| file::apply_config_file(&mut options, all_options, contents, env));
     (options, is_first_format)
 }
 
@@ -327,7 +339,8 @@ fn may_take_secret(argument: &str, all_options: &[Setting]) -> bool {
     else {
         return false;
     };
-    let setting = all_options.iter().find(|setting| setting.flag == flag || setting.aliases.contains(&flag));
+    let setting =
+        all_options.iter().find(|setting| setting.flag == flag || setting.aliases.contains(&flag));
     setting.is_none_or(|setting| setting.kind == ValueKind::Secret)
 }
 
@@ -342,8 +355,11 @@ fn list_items<T>(
         SettingSource::Flag(_) => options.all_values(setting).collect(),
         _ => vec![text],
     };
-    let items =
-        texts.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|item| !item.is_empty());
+    let items = texts
+        .iter()
+        .flat_map(|text| text.split(','))
+        .map(str::trim)
+        .filter(|item| !item.is_empty());
     let parsed: Vec<_> =
         items.map(|item| parse(item).map_err(|error| format!("{source}: {error}"))).collect();
     parsed
@@ -380,7 +396,7 @@ fn build_config(
     let node_name = local_peer.map_or_else(|| node_name(options, env), |peer| peer.id.clone());
     let interface = options.configured(&INTERFACE);
     let namespace = LeaseNamespace::from_options(options, env);
-    let services_lease = options.get(&SERVICES_LEASE_NAME).in_namespace(&namespace);
+    let services_lease = options.get(&SERVICES_LEASE_NAME).in_namespace(namespace.name());
     let (control_plane, dns_mode) = control_plane::config(
         options,
         &namespace,
@@ -395,8 +411,8 @@ fn build_config(
     let control_plane = control_plane.filter(|_| modes.unsupported.is_none());
     // The election uses the Services Lease, or the control-plane Lease where Services are off.
     let control_plane_only = control_plane.as_ref().filter(|_| !services);
-    let lease = control_plane_only
-        .map_or_else(|| services_lease.clone(), |config| config.lease.clone());
+    let lease =
+        control_plane_only.map_or_else(|| services_lease.clone(), |config| config.lease.clone());
     let port = control_plane.as_ref().map(|config| config.port);
     if services && control_plane.as_ref().is_some_and(|config| config.lease == services_lease) {
         let message = format!(
@@ -418,7 +434,7 @@ fn build_config(
                         control plane, not both; run two processes or enable hellos";
         options.errors.push(message.to_owned());
     }
-    let all_options = services::routing_table(options, &hello.sender.instance);
+    let routing_table = services::routing_table(options, &hello.sender.instance);
     let http_address = http_address(options);
     let lease_settings = election::lease_settings(options, node_name.0.clone());
     let load_balancers =
@@ -429,7 +445,7 @@ fn build_config(
             unsupported_mode: modes.unsupported,
             cloud: modes.cloud,
             bgp: modes.bgp,
-            routing_table: modes.routing_table.then_some(all_options),
+            routing_table: modes.routing_table.then_some(routing_table),
             services,
             dhcp: dhcp::config(options, control_plane.as_ref(), dns_mode),
             control_plane,
@@ -502,47 +518,7 @@ fn kubeconfig_search(options: &mut ParsedSettings, local_port: Option<u16>) -> K
     let preferred = options.text(&KUBECONFIG).filter(|path| *path != ADMIN_CONF).map(PathBuf::from);
     let home = std::env::home_dir().map(|home| home.join(".kube/config"));
     let default_paths = std::iter::once(PathBuf::from(ADMIN_CONF)).chain(home).collect();
-    KubeClientOptions {
-        preferred,
-        defaults: default_paths,
-        server,
-        ..KubeClientOptions::default()
-    }
-}
-
-fn parse_log_level(text: &str) -> Result<LogLevel, String> {
-    parse_as(text, "a log level: -4 debug, 0 info, 4 warn, 8 error").map(LogLevel::from_kube_vip)
-}
-
-/// Prefix lengths of VIPs (`vip_subnet`). Installers write that of the nodes' subnet, which kube-vip never used for
-/// more than the address on the interface.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PrefixLengths {
-    /// 32 and 128.
-    Host,
-    /// Any others, or the placeholders `auto` and 0, which kube-vip replaces.
-    Subnet,
-}
-
-/// Parses a prefix length for each family, or a single one.
-fn parse_prefix_lengths(text: &str) -> Result<PrefixLengths, String> {
-    let mut lengths = PrefixLengths::Host;
-    for part in text.split(',') {
-        match part.trim().trim_start_matches('/') {
-            "32" | "128" => {}
-            "auto" => lengths = PrefixLengths::Subnet,
-            length if length.parse::<u8>().is_ok_and(|length| length <= 128) => {
-                lengths = PrefixLengths::Subnet;
-            }
-            _ => return Err(format!("{part:?} is not a prefix length, such as 32 or 128")),
-        }
-    }
-    Ok(lengths)
-}
-
-fn parse_namespace(text: &str) -> Result<String, String> {
-    let message = || format!("{text:?} is not a valid namespace name");
-    is_dns_label(text).then(|| text.to_owned()).ok_or_else(message)
+    KubeClientOptions { preferred, defaults: default_paths, server, ..KubeClientOptions::default() }
 }
 
 // Announcement modes (ARP/NDP, BGP, routing table) and leader election.
@@ -695,7 +671,7 @@ pub(crate) fn is_enabled(options: &mut ParsedSettings, setting: &Setting) -> boo
 
 /// Returns the enabled announcement mode that is not supported.
 fn unsupported_mode(options: &mut ParsedSettings) -> Option<&'static str> {
-    let modes = UNSUPPORTED.iter().filter(|(.., without)| *without == Without::Mode);
+    let modes = UNSUPPORTED.iter().filter(|(.., kind)| *kind == UnsupportedKind::AnnouncementMode);
     modes.into_iter().find(|(setting, ..)| is_enabled(options, setting)).map(|(_, name, _)| *name)
 }
 
@@ -760,47 +736,12 @@ fn hello_key(path: &Path) -> Result<HelloKey, String> {
 
 // Addresses of the HTTP servers for metrics, status and probes.
 
-const fn all_interfaces(port: u16) -> SocketAddr {
-    SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
-}
-
 /// Returns the address that serves metrics, status and probes, which `kube-vip status` also queries; `None` if off.
 pub(crate) fn http_address(options: &mut ParsedSettings) -> Option<SocketAddr> {
     if options.is_explicitly_empty(&HTTP_ADDRESS) {
         return None;
     }
     Some(options.get(&HTTP_ADDRESS))
-}
-
-/// Parses an address as Go's `net.Listen` does: without a host it means all interfaces, and a host may be a name.
-fn parse_http_address(text: &str) -> Result<SocketAddr, String> {
-    let port = |port: &str| port.parse::<u16>().map_err(|_| format!("{port:?} is not a port"));
-    match text.rsplit_once(':') {
-        Some(("", number)) => port(number).map(all_interfaces),
-        Some((host, number)) if is_host_name(host) => {
-            let resolved = (host, port(number)?).to_socket_addrs();
-            let resolved = resolved.map_err(|error| format!("cannot resolve {host}: {error}"))?;
-            // Go prefers IPv4, too.
-            let address = resolved.min_by_key(SocketAddr::is_ipv6);
-            address.ok_or_else(|| format!("{host} has no address"))
-        }
-        _ => parse_as(text, "an address and port, such as :2112"),
-    }
-}
-
-/// Returns whether `text` is a DNS name and no address, not even a mistyped one.
-fn is_host_name(text: &str) -> bool {
-    let top_level = text.rsplit('.').next().unwrap_or_default();
-    is_dns_subdomain(text) && !top_level.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// Parses the port for probes, with the limits of kube-vip; 0 is none.
-fn parse_probes_port(text: &str) -> Result<Option<SocketAddr>, String> {
-    match text.parse() {
-        Ok(0) => Ok(None),
-        Ok(port @ 1024..) => Ok(Some(all_interfaces(port))),
-        _ => Err(format!("{text:?} is not a port from 1024 to 65535, or 0 for none")),
-    }
 }
 
 /// Returns the additional address for probes, if one is configured that `http` does not cover.

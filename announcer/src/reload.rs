@@ -1,12 +1,16 @@
 //! Reads the configuration file again when it changes, and at SIGHUP.
 
+use crate::config::control_plane::ADDRESS;
 use crate::config::file::ConfigFile;
-use crate::config::options::{
-    ADDRESS, DISABLE_VIP, INTERFACE, LB_BACKENDS, LB_BIND_TO_VIP, LB_DRAIN_TIME, LB_NAME, LB_PORT,
-    LB_TYPE, LOAD_BALANCERS, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER,
-};
 use crate::config::{DaemonConfig, Environment, ParsedConfig, all_options};
 use crate::daemon::Daemon;
+use announcer_core::balancer::options::{
+    LB_BACKENDS, LB_BIND_TO_VIP, LB_DRAIN_TIME, LB_NAME, LB_PORT, LB_TYPE, LOAD_BALANCERS,
+};
+use announcer_core::raft::options::{
+    DISABLE_VIP, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER,
+};
+use announcer_core::vip::options::INTERFACE;
 use anyhow::Context as _;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;

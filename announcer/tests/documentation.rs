@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 use announcer::commands::status;
-use announcer::config::options::{
-    DAEMON_FLAGS, DOCTOR_FLAGS, IGNORED, MANIFEST_FLAGS, SETTINGS, STANDALONE_SETTINGS, UNSUPPORTED,
-};
+use announcer::config::flags::{DAEMON_FLAGS, DOCTOR_FLAGS, MANIFEST_FLAGS};
+use announcer::config::options::{SETTINGS, STANDALONE_SETTINGS};
+use announcer::config::unsupported::{IGNORED, UNSUPPORTED};
 use types::settings::{full_settings_markdown, setting_names_markdown, settings_markdown};
 
 /// Checks that `page` has `table` between the markers called `name`.

@@ -10,11 +10,12 @@ use shared::log::LogLevel;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
+use types::define_settings;
 use types::kubernetes::ObjectKey;
 use types::leader_election::LeaseSettings;
 use types::settings::{
-    ParsedSettings, Setting, TypedSetting, ValueKind, parse_as, parse_from_str, parse_go_bool,
-    parse_go_duration, parse_text, unknown_variables,
+    ParsedSettings, Setting, ValueKind, parse_as, parse_from_str, parse_go_bool, parse_go_duration,
+    parse_text, unknown_variables,
 };
 
 /// The configuration of the program.
@@ -45,152 +46,103 @@ pub struct Config {
 #[error("cannot start:\n  {}", .0.join("\n  "))]
 pub struct ReadConfigError(pub Vec<String>);
 
-const fn value<T>(
-    flag: &'static str,
-    default: &'static str,
-    help: &'static str,
-    parser: fn(&str) -> Result<T, String>,
-) -> TypedSetting<T> {
-    Setting::new(flag, "", ValueKind::Text, default, help).parsed_by(parser)
+define_settings! {
+    /// All settings. `--help` and docs/reference/cloud-provider.md are made from this table.
+    pub const SETTINGS = [
+        NAMESPACE: String {
+            variable: "KUBEVIP_NAMESPACE",
+            default: "kube-system", parser: parse_text,
+            help: "Namespace of the ConfigMap with the address pools.",
+        }
+        CONFIG_MAP: String {
+            variable: "KUBEVIP_CONFIG_MAP",
+            default: "kubevip", parser: parse_text,
+            help: "Name of the ConfigMap with the address pools.",
+        }
+        CLASS_ENABLED: bool {
+            variable: "KUBEVIP_ENABLE_LOADBALANCERCLASS",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Serve Services with a certain spec.loadBalancerClass instead of those without one.",
+        }
+        CLASS_NAME: String {
+            variable: "KUBEVIP_CUSTOM_LOADBALANCERCLASS_NAME",
+            default: "kube-vip.io/kube-vip-class", parser: parse_class,
+            help: "The spec.loadBalancerClass to serve.",
+        }
+        LEADER_ELECT: bool {
+            flag: "leader-elect",
+            kind: Bool, default: "true", parser: parse_go_bool,
+            help: "Enable leader election; disable only with a single replica.",
+        }
+        LEASE_NAME: String {
+            flag: "leader-elect-resource-name",
+            default: "kube-vip-cloud-controller", parser: parse_text,
+            help: "Name of the Lease.",
+        }
+        LEASE_NAMESPACE: String {
+            flag: "leader-elect-resource-namespace",
+            default: "kube-system", parser: parse_text,
+            help: "Namespace of the Lease.",
+        }
+        LEASE_DURATION: Duration {
+            flag: "leader-elect-lease-duration",
+            default: "15s", parser: parse_duration,
+            help: "How long the Lease is valid without a renewal.",
+        }
+        RENEW_DEADLINE: Duration {
+            flag: "leader-elect-renew-deadline",
+            default: "10s", parser: parse_duration,
+            help: "How long a leader keeps leading without a successful renewal.",
+        }
+        RETRY_PERIOD: Duration {
+            flag: "leader-elect-retry-period",
+            default: "2s", parser: parse_duration,
+            help: "Pause between two attempts to acquire or renew the Lease.",
+        }
+        SECURE_PORT: u16 {
+            flag: "secure-port",
+            default: "10258", parser: |text| parse_as(text, "a port, such as 10258"),
+            help: "Port for metrics and probes (plain HTTP); 0 disables it.",
+        }
+        BIND_ADDRESS: IpAddr {
+            flag: "bind-address",
+            default: "::", parser: |text| parse_as(text, "an IP address, such as 0.0.0.0"),
+            help: "Listen address for metrics and probes.",
+        }
+        OUTSIDE_CLUSTER: bool {
+            flag: "OutSideCluster",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Use the kubeconfig in the home directory.",
+        }
+        KUBECONFIG: PathBuf {
+            flag: "kubeconfig",
+            parser: parse_from_str,
+            help: "Kubeconfig to use outside a pod.",
+        }
+        // These two have variables because `kubectl apply` keeps a variable that a patch has added, but not an argument.
+        PROVIDER_CONFIG: PathBuf {
+            flag: "provider-config", variable: "KUBEVIP_PROVIDER_CONFIG",
+            parser: parse_from_str,
+            help: "JSON file with the settings of Equinix Metal; Services without a pool get a reserved address.",
+        }
+        FREE_UNUSED: bool {
+            flag: "free-unused-reservations", variable: "KUBEVIP_FREE_UNUSED_RESERVATIONS",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
+        }
+        // One name for both programs.
+        TENANT_ISOLATION: bool {
+            flag: "tenant-isolation", variable: "tenant_isolation",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Services get only addresses of their namespace's pool, and share none across namespaces. Set it for kube-vip, too.",
+        }
+        VERBOSITY: u8 {
+            flag: "v",
+            default: "2", parser: |text| parse_as(text, "a log level from 0 to 255, such as 2"),
+            help: "Log level; 4 or higher enables debug messages.",
+        }
+    ];
 }
-
-const fn variable(
-    variable: &'static str,
-    default: &'static str,
-    help: &'static str,
-    parser: fn(&str) -> Result<String, String>,
-) -> TypedSetting<String> {
-    Setting::new("", variable, ValueKind::Text, default, help).parsed_by(parser)
-}
-
-const fn switch(
-    flag: &'static str,
-    default: &'static str,
-    help: &'static str,
-) -> TypedSetting<bool> {
-    Setting::new(flag, "", ValueKind::Bool, default, help).parsed_by(parse_go_bool)
-}
-
-const NAMESPACE: TypedSetting<String> = variable(
-    "KUBEVIP_NAMESPACE",
-    "kube-system",
-    "Namespace of the ConfigMap with the address pools.",
-    parse_text,
-);
-const CONFIG_MAP: TypedSetting<String> = variable(
-    "KUBEVIP_CONFIG_MAP",
-    "kubevip",
-    "Name of the ConfigMap with the address pools.",
-    parse_text,
-);
-const CLASS_ENABLED: TypedSetting<bool> = Setting::new(
-    "",
-    "KUBEVIP_ENABLE_LOADBALANCERCLASS",
-    ValueKind::Bool,
-    "false",
-    "Serve Services with a certain spec.loadBalancerClass instead of those without one.",
-)
-.parsed_by(parse_go_bool);
-const CLASS_NAME: TypedSetting<String> = variable(
-    "KUBEVIP_CUSTOM_LOADBALANCERCLASS_NAME",
-    "kube-vip.io/kube-vip-class",
-    "The spec.loadBalancerClass to serve.",
-    parse_class,
-);
-const LEADER_ELECT: TypedSetting<bool> =
-    switch("leader-elect", "true", "Enable leader election; disable only with a single replica.");
-const LEASE_NAME: TypedSetting<String> = value(
-    "leader-elect-resource-name",
-    "kube-vip-cloud-controller",
-    "Name of the Lease.",
-    parse_text,
-);
-const LEASE_NAMESPACE: TypedSetting<String> =
-    value("leader-elect-resource-namespace", "kube-system", "Namespace of the Lease.", parse_text);
-const LEASE_DURATION: TypedSetting<Duration> = value(
-    "leader-elect-lease-duration",
-    "15s",
-    "How long the Lease is valid without a renewal.",
-    parse_duration,
-);
-const RENEW_DEADLINE: TypedSetting<Duration> = value(
-    "leader-elect-renew-deadline",
-    "10s",
-    "How long a leader keeps leading without a successful renewal.",
-    parse_duration,
-);
-const RETRY_PERIOD: TypedSetting<Duration> = value(
-    "leader-elect-retry-period",
-    "2s",
-    "Pause between two attempts to acquire or renew the Lease.",
-    parse_duration,
-);
-const SECURE_PORT: TypedSetting<u16> = value(
-    "secure-port",
-    "10258",
-    "Port for metrics and probes (plain HTTP); 0 disables it.",
-    |text| parse_as(text, "a port, such as 10258"),
-);
-const BIND_ADDRESS: TypedSetting<IpAddr> =
-    value("bind-address", "::", "Listen address for metrics and probes.", |text| {
-        parse_as(text, "an IP address, such as 0.0.0.0")
-    });
-const OUTSIDE_CLUSTER: TypedSetting<bool> =
-    switch("OutSideCluster", "false", "Use the kubeconfig in the home directory.");
-const KUBECONFIG: TypedSetting<PathBuf> =
-    value("kubeconfig", "", "Kubeconfig to use outside a pod.", parse_from_str);
-// These two have variables because `kubectl apply` keeps a variable that a patch has added, but not an argument.
-const PROVIDER_CONFIG: TypedSetting<PathBuf> = Setting::new(
-    "provider-config",
-    "KUBEVIP_PROVIDER_CONFIG",
-    ValueKind::Text,
-    "",
-    "JSON file with the settings of Equinix Metal; Services without a pool get a reserved address.",
-)
-.parsed_by(parse_from_str);
-const FREE_UNUSED: TypedSetting<bool> = Setting::new(
-    "free-unused-reservations",
-    "KUBEVIP_FREE_UNUSED_RESERVATIONS",
-    ValueKind::Bool,
-    "false",
-    "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
-)
-.parsed_by(parse_go_bool);
-// One name for both programs.
-const TENANT_ISOLATION: TypedSetting<bool> = Setting::new(
-    "tenant-isolation",
-    "tenant_isolation",
-    ValueKind::Bool,
-    "false",
-    "Services get only addresses of their namespace's pool, and share none across namespaces. Set it for kube-vip, too.",
-)
-.parsed_by(parse_go_bool);
-const VERBOSITY: TypedSetting<u8> =
-    value("v", "2", "Log level; 4 or higher enables debug messages.", |text| {
-        parse_as(text, "a log level from 0 to 255, such as 2")
-    });
-
-/// All settings. `--help` and docs/reference/cloud-provider.md are made from this table.
-pub const SETTINGS: &[Setting] = &[
-    NAMESPACE.setting,
-    CONFIG_MAP.setting,
-    CLASS_ENABLED.setting,
-    CLASS_NAME.setting,
-    LEADER_ELECT.setting,
-    LEASE_NAME.setting,
-    LEASE_NAMESPACE.setting,
-    LEASE_DURATION.setting,
-    RENEW_DEADLINE.setting,
-    RETRY_PERIOD.setting,
-    SECURE_PORT.setting,
-    BIND_ADDRESS.setting,
-    OUTSIDE_CLUSTER.setting,
-    KUBECONFIG.setting,
-    PROVIDER_CONFIG.setting,
-    FREE_UNUSED.setting,
-    TENANT_ISOLATION.setting,
-    VERBOSITY.setting,
-];
 
 /// The [`SETTINGS`] that select the cluster, the ConfigMap and the Services. Commands accept them too.
 pub(crate) const CLUSTER_SETTINGS: [Setting; 6] = [
@@ -251,7 +203,8 @@ pub fn read(
     environment: &[(String, String)],
     identity: &str,
 ) -> Result<Config, ReadConfigError> {
-    let ignored = IGNORED_FLAGS.iter().map(|(flag, kind)| Setting::new(flag, "", *kind, "", ""));
+    let ignored =
+        IGNORED_FLAGS.iter().map(|(flag, kind)| Setting { flag, kind: *kind, ..Setting::EMPTY });
     let ignored: Vec<_> = ignored.collect();
     let settings = [SETTINGS, &ignored].concat();
     let mut parsed_settings = ParsedSettings::parse(&settings, arguments, environment);

@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
-use types::settings::{Setting, TypedSetting, ValueKind};
+use types::define_settings;
 use types::text::printable;
 
 /// Handles `--help` and `version`; returns `None` when neither was requested.
@@ -88,11 +88,13 @@ pub enum OutputFormat {
     Json,
 }
 
-/// The flag `--output`.
-pub const OUTPUT_FLAG: TypedSetting<OutputFormat> =
-    Setting::new("output", "", ValueKind::Text, "text", "Output format: text or json.")
-        .with_aliases(&["o"])
-        .parsed_by(OutputFormat::parse);
+define_settings! {
+    pub const OUTPUT_FLAG: OutputFormat {
+        flag: "output", aliases: &["o"],
+        default: "text", parser: OutputFormat::parse,
+        help: "Output format: text or json.",
+    }
+}
 
 impl OutputFormat {
     fn parse(text: &str) -> Result<Self, String> {

@@ -4,6 +4,7 @@
 pub mod connection_counters;
 pub mod firewall;
 pub mod listeners;
+pub mod options;
 pub mod pool;
 pub mod proxy_protocol;
 pub mod redirect;

@@ -7,6 +7,7 @@ pub mod message;
 pub mod node_peers;
 pub mod notification;
 pub mod open;
+pub mod options;
 pub mod peers;
 pub mod routes;
 pub mod session_status;

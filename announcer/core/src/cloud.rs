@@ -12,6 +12,7 @@ pub mod metal;
 pub mod metal_bgp;
 pub mod mover;
 pub mod notifier;
+pub mod options;
 pub mod planning;
 mod template;
 

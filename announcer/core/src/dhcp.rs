@@ -9,6 +9,7 @@ pub mod client;
 pub mod frames;
 pub mod leases;
 pub mod mac_translation;
+pub mod options;
 pub mod plan;
 pub(crate) mod planning;
 pub mod record;

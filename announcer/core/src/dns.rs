@@ -14,6 +14,7 @@
 //! For Services the tracker keeps the whole answer. The planner chooses from it by the same rule (`choose_addresses`):
 //! each Service has its own address families, and its status tells all nodes which address is in use.
 
+pub mod options;
 pub mod service_names;
 
 use crate::model::config::{ControlPlaneAddress, DnsMode};

@@ -21,6 +21,7 @@ mod lease_conflicts;
 mod lease_view;
 mod members;
 mod node_macs;
+pub mod options;
 mod owner;
 mod ranking;
 mod rebalance;

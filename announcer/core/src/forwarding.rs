@@ -15,6 +15,7 @@
 //! One packet that reaches a node without rules resets its connection. So a node installs its rules before it joins a
 //! ring, and keeps them for a while after it has left. Nothing here has an influence on who owns a VIP.
 
+pub mod options;
 mod peers;
 pub mod rules;
 pub mod table;

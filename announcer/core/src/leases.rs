@@ -20,6 +20,7 @@
 //! While hellos tell who owns what, Leases are hardly read and node Leases seldom renewed: with a thousand nodes, each
 //! request of one is a thousand requests for the API server, and each write to a watched Lease a thousand events.
 
+pub mod options;
 pub mod tracked_lease;
 pub mod view;
 

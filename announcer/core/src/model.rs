@@ -11,6 +11,7 @@ pub mod host_network;
 pub mod interface;
 pub mod interface_input;
 pub mod interface_resolver;
+pub mod options;
 pub mod problems;
 pub mod recorded_owners;
 pub mod reserved_addresses;

@@ -26,6 +26,8 @@
 //! ports. Later fragments are accepted, because they are useless without the first one. The filter is stateless, so
 //! replies to connections that this node opens from a VIP are dropped, too.
 
+pub mod options;
+
 use crate::wire::ethernet::EtherType;
 use crate::wire::nftables::rule::{
     FRAG_FRAG_OFF, IP_FRAG_OFF, META_L4PROTO, Rule, TH_DPORT, daddr,

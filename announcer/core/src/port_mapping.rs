@@ -12,6 +12,7 @@ pub mod client;
 mod discovery;
 pub mod igd;
 pub mod nat_pmp;
+pub mod options;
 pub mod pcp;
 pub mod plan;
 pub(crate) mod planning;

@@ -9,6 +9,8 @@
 //!
 //! The raft leader only orders the writes. It need not be the owner.
 
+pub mod options;
+
 use crate::model::hello::{Epoch, GroupId};
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use serde::{Deserialize, Serialize};

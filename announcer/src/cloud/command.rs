@@ -1,6 +1,6 @@
 //! Runs the notify command, with the arguments that keepalived passes to its notify scripts. No shell is involved.
 
-use crate::config::bgp::contains_password;
+use announcer_core::bgp::options::peer_list::contains_password;
 use announcer_core::cloud::notifier::NotifyState;
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;

@@ -4,7 +4,8 @@ mod host;
 mod kubernetes;
 
 use crate::commands::doctor::kubernetes::{api_facts, read_cluster};
-use crate::config::options::{DOCTOR_FLAGS, SETTINGS, STRICT};
+use crate::config::flags::{DOCTOR_FLAGS, STRICT};
+use crate::config::options::SETTINGS;
 use crate::config::{
     ConfigErrors, DaemonConfig, Environment, LoadedFiles, ParsedConfig, other_options,
 };

@@ -3,25 +3,38 @@
 mod cloud;
 
 use crate::commands::manifest::cloud::CloudMount;
-use crate::config::bgp::contains_password;
-use crate::config::election::{lease_timings, mountable_parent_dir};
-use crate::config::options::{
-    ADDRESS, ARP, BGP, BGP_PEERS, CLOUD_API_FILE, CONTROL_PLANE, DISABLE_VIP, HELLO_KEY_FILE,
-    HTTP_ADDRESS, IMAGE, IN_CLUSTER, INTERFACE, JOIN_KUBECONFIG, KUBECONFIG, LB_CLASS_NAME,
-    LEADER_ELECTION, LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD,
-    LOAD_BALANCERS, LOCAL_PEER, MANIFEST_FLAGS, METAL, METAL_KEY, NAMESPACE, NODE_NAME,
-    PEER_PASSWORD_FILE, PORT, PROVIDER_CONFIG, PROVIDER_ID, REMOTE_PEERS, ROLE, ROLE_BINDING,
-    ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES, SERVICES_LEASE_NAME, SETTINGS, TAINT, UNSUPPORTED,
+use crate::config::control_plane::{ADDRESS, CONTROL_PLANE, PORT};
+use crate::config::election::lease_timings;
+use crate::config::flags::{
+    IMAGE, IN_CLUSTER, JOIN_KUBECONFIG, MANIFEST_FLAGS, ROLE, ROLE_BINDING, TAINT,
 };
+use crate::config::options::SETTINGS;
+use crate::config::process::{HTTP_ADDRESS, KUBECONFIG, NODE_NAME};
+use crate::config::services::{LB_CLASS_NAME, ROUTING_TABLE, SERVICE_NAMESPACE, SERVICES};
+use crate::config::unsupported::UNSUPPORTED;
 use crate::config::{
     ADMIN_CONF, ConfigErrors, DaemonConfig, Environment, ParsedConfig, http_address, is_enabled,
     other_options, parse_sources,
+};
+use announcer_core::balancer::options::LOAD_BALANCERS;
+use announcer_core::bgp::options::peer_list::contains_password;
+use announcer_core::bgp::options::{BGP, BGP_PEERS, PEER_PASSWORD_FILE};
+use announcer_core::cloud::options::{
+    CLOUD_API_FILE, METAL, METAL_KEY, PROVIDER_CONFIG, PROVIDER_ID,
+};
+use announcer_core::election::options::{HELLO_KEY_FILE, LEADER_ELECTION};
+use announcer_core::leases::options::{
+    LEASE_DURATION, LEASE_NAME, LEASE_RENEW_DEADLINE, LEASE_RETRY_PERIOD, NAMESPACE,
+    SERVICES_LEASE_NAME,
 };
 use announcer_core::manifest::{
     BGP_SECRET, Credentials, NodeSelection, ObjectNames, PodOptions, RbacOptions, RbacScope,
     SecretDir, Variable, daemonset, pod, rbac,
 };
 use announcer_core::model::config::{BgpConfig, PeerSource};
+use announcer_core::model::options::mountable_parent_dir;
+use announcer_core::raft::options::{DISABLE_VIP, LOCAL_PEER, REMOTE_PEERS};
+use announcer_core::vip::options::{ARP, INTERFACE};
 use std::path::Path;
 use types::settings::{ParsedSettings, Setting, ValueKind, parse_go_bool};
 use types::text::without_url_passwords;

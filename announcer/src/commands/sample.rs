@@ -2,15 +2,17 @@
 //! pod that runs with it.
 
 use crate::commands::manifest::GeneratedManifest;
-use crate::config::options::{
-    ADDRESS, ARP, HELLO_KEY_FILE, IMAGE, INTERFACE, LB_BACKENDS, LB_BIND_TO_VIP, LB_NAME, LB_PORT,
-    LB_TYPE, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER,
-};
+use crate::config::control_plane::ADDRESS;
+use crate::config::flags::IMAGE;
 use crate::config::{ConfigErrors, DaemonConfig, Environment, all_options, parse_config};
+use announcer_core::balancer::options::{LB_BACKENDS, LB_BIND_TO_VIP, LB_NAME, LB_PORT, LB_TYPE};
 use announcer_core::balancer::{Backends, LoadBalancerConfig};
+use announcer_core::election::options::HELLO_KEY_FILE;
 use announcer_core::manifest::{standalone_pod, yaml_string};
 use announcer_core::model::config::ControlPlaneAddress;
 use announcer_core::raft::Peer;
+use announcer_core::raft::options::{LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER};
+use announcer_core::vip::options::{ARP, INTERFACE};
 use types::settings::{ParsedSettings, Setting};
 
 /// Options of the sample file, with the value of those that are not given.

@@ -2,7 +2,7 @@
 
 use crate::bgp::status;
 use crate::config::file::ConfigFile;
-use crate::config::options::HTTP_ADDRESS;
+use crate::config::process::HTTP_ADDRESS;
 use crate::config::{self, Environment, http_address};
 use crate::{balancer, dhcp, port_mapping, raft};
 use announcer_core::manifest::CONFIG_PATH;
@@ -20,8 +20,9 @@ use shared::cli::{
 use shared::http_admin::http_get;
 use std::net::SocketAddr;
 use std::process::ExitCode;
+use types::define_settings;
 use types::kubernetes::Role;
-use types::settings::{ParsedSettings, Setting, TypedSetting, ValueKind, help_table, parse_text};
+use types::settings::{ParsedSettings, Setting, help_table, parse_text};
 
 /// A subcommand that queries the process. The process serves JSON at the path of the same name.
 #[derive(Debug, Clone, Copy)]
@@ -84,14 +85,13 @@ struct QueryArgs {
     simulated_drain: Option<String>,
 }
 
-const SIMULATE_DRAIN: TypedSetting<String> = Setting::new(
-    "simulate-drain",
-    "",
-    ValueKind::Text,
-    "",
-    "Print where the VIPs of this node would go if it was drained, instead.",
-)
-.parsed_by(parse_text);
+define_settings! {
+    const SIMULATE_DRAIN: String {
+        flag: "simulate-drain",
+        parser: parse_text,
+        help: "Print where the VIPs of this node would go if it was drained, instead.",
+    }
+}
 
 /// Returns the options that all queries have.
 #[must_use]

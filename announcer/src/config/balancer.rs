@@ -1,41 +1,30 @@
-//! Options of load balancers: the list in a configuration file, the one that flags and variables describe, and `lb_enable`.
+//! Builds load balancers from their options: the list in a configuration file, the one that flags and variables describe, and `lb_enable`.
 
-use crate::config::control_plane::{parse_port, parse_positive};
 use crate::config::fields::{Fields, nested_value};
-use crate::config::options::{
-    LB_BACKENDS, LB_BIND_TO_VIP, LB_CHECK_INTERVAL, LB_DRAIN_TIME, LB_ENABLE, LB_FORWARDING_METHOD,
-    LB_NAME, LB_PORT, LB_TYPE, LOAD_BALANCERS,
-};
 use crate::config::standalone::is_set;
 use crate::config::{list_items, warn_without_effect};
+use announcer_core::balancer::options::{
+    BalancerType, LB_BACKENDS, LB_BIND_TO_VIP, LB_CHECK_INTERVAL, LB_DRAIN_TIME, LB_ENABLE,
+    LB_FORWARDING_METHOD, LB_NAME, LB_PORT, LB_TYPE, LOAD_BALANCERS, parse_algorithm,
+    parse_backend, parse_check_kind, parse_duration, parse_host, parse_name,
+    parse_optional_duration, parse_path, parse_proxy_protocol, parse_statuses, parse_type,
+    parse_url,
+};
 use announcer_core::balancer::{
-    Algorithm, BackendConfig, Backends, CheckKind, Frontend, HealthCheck, LoadBalancerConfig,
-    Protocol, ProxyProtocol,
+    BackendConfig, Backends, CheckKind, Frontend, HealthCheck, LoadBalancerConfig, Protocol,
 };
 use announcer_core::model::config::ControlPlaneConfig;
+use announcer_core::model::options::{parse_port, parse_positive};
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
 use std::time::Duration;
-use types::address::Host;
-use types::settings::{ParsedSettings, SettingSource, parse_as, parse_go_bool, parse_go_duration};
+use types::settings::{ParsedSettings, SettingSource, parse_as, parse_go_bool};
 
 /// Limit of load balancers.
 const MAX_LOAD_BALANCERS: usize = 64;
 /// Limit of backends of one.
 const MAX_BACKENDS: usize = 256;
-/// Range of timeouts and intervals.
-const DURATION_RANGE: RangeInclusive<Duration> =
-    Duration::from_millis(10)..=Duration::from_secs(30 * 24 * 3600);
 /// Time over which `lb_enable` moves connections.
 const API_SERVER_DRAIN_TIME: Duration = Duration::from_secs(60);
-
-/// The type of a load balancer as it is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BalancerType {
-    Tcp,
-    Udp,
-    Http,
-}
 
 /// What flags and variables say of the first load balancer; it takes precedence over the file.
 #[derive(Debug, Default)]
@@ -76,8 +65,9 @@ pub(super) fn config(
     let mut overrides = overrides(options);
     let balancers =
         match nested_value(options, &LOAD_BALANCERS).filter(|_| is_set(options, &LOAD_BALANCERS)) {
-            Some((value, place)) => place
-                .read_list(options, value, |fields| read_balancer(fields, std::mem::take(&mut overrides))),
+            Some((value, place)) => place.read_list(options, value, |fields| {
+                read_balancer(fields, std::mem::take(&mut overrides))
+            }),
             None => {
                 options.parse_value(&LOAD_BALANCERS, |_| {
                     Err::<(), _>("expected a list of keys with values")
@@ -225,7 +215,8 @@ fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
     fields.update(&mut config.splice, "splice", parse_go_bool);
     let is_udp = config.frontend.protocol == Protocol::Udp;
     if let Some((value, place)) = fields.nested("healthCheck") {
-        let check = place.read(fields.options, value, |check| Some(read_health_check(check, is_udp)));
+        let check =
+            place.read(fields.options, value, |check| Some(read_health_check(check, is_udp)));
         config.health_check = check.unwrap_or_else(|| config.health_check.clone());
     }
     if is_udp && config.proxy_protocol.is_some() {
@@ -265,7 +256,8 @@ fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
 
 fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
     fields.ignore("parsedURL");
-    let weight = fields.get("weight", |text| parse_as(text, "a weight from 0 to 65535")).unwrap_or(1);
+    let weight =
+        fields.get("weight", |text| parse_as(text, "a weight from 0 to 65535")).unwrap_or(1);
     let url_key = ["url", "rawURL"].into_iter().find(|key| fields.has(key));
     let address = match url_key.filter(|_| !fields.has("address")) {
         Some(key) => {
@@ -283,119 +275,4 @@ fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
         }
     }
     address.map(|(host, port)| BackendConfig { host, port, weight })
-}
-
-fn parse_host(text: &str) -> Result<Host, String> {
-    let has_port = parse_backend(text).is_ok();
-    text.parse().map_err(|error| {
-        if has_port { format!("{text:?} has a port, which belongs in the key port") } else { error }
-    })
-}
-
-/// Parses `address:port`.
-pub(crate) fn parse_backend(text: &str) -> Result<BackendConfig, String> {
-    let wrong = || format!("{text:?} is not address:port, or [address]:port for IPv6");
-    let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
-    if host.contains(':') && !host.starts_with('[') {
-        return Err(wrong());
-    }
-    Ok(BackendConfig { host: host.parse()?, port: parse_port(port)?, weight: 1 })
-}
-
-/// Parses the URL of a backend of the type `http`, of which host and port count.
-fn parse_url(text: &str) -> Result<(Host, u16), String> {
-    let url = text.parse::<hyper::Uri>().ok();
-    let parts = url.as_ref().and_then(|url| match url.scheme_str()? {
-        "http" => Some((url.host()?, url.port_u16().unwrap_or(80))),
-        "https" => Some((url.host()?, url.port_u16().unwrap_or(443))),
-        _ => None,
-    });
-    let (host, port) = parts.ok_or("it is not a URL that begins with http:// or https://")?;
-    Ok((host.parse()?, port))
-}
-
-pub(super) fn parse_name(text: &str) -> Result<String, String> {
-    let is_valid = text.len() <= 253 && !text.contains(char::is_control);
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| format!("{text:?} is not one line of at most 253 bytes"))
-}
-
-/// Returns the value that `text` names, in any case and with or without hyphens.
-fn parse_word<T: Copy>(text: &str, words: &[(&str, T)], wanted: &str) -> Result<T, String> {
-    let word = text.replace(['-', '_', ' '], "");
-    let found = words.iter().find(|(name, _)| name.eq_ignore_ascii_case(&word));
-    found.map(|(_, value)| *value).ok_or_else(|| format!("{text:?} is not {wanted}"))
-}
-
-pub(super) fn parse_type(text: &str) -> Result<BalancerType, String> {
-    use BalancerType::{Http, Tcp, Udp};
-    parse_word(text, &[("tcp", Tcp), ("udp", Udp), ("http", Http)], "tcp, udp or http")
-}
-
-fn parse_algorithm(text: &str) -> Result<Algorithm, String> {
-    use Algorithm::{LeastConnections, RoundRobin};
-    let words = [
-        ("leastConnections", LeastConnections),
-        ("leastconn", LeastConnections),
-        ("roundRobin", RoundRobin),
-    ];
-    parse_word(text, &words, "leastConnections or roundRobin")
-}
-
-fn parse_proxy_protocol(text: &str) -> Result<Option<ProxyProtocol>, String> {
-    let (v1, v2) = (Some(ProxyProtocol::V1), Some(ProxyProtocol::V2));
-    parse_word(
-        text,
-        &[("v1", v1), ("1", v1), ("v2", v2), ("2", v2), ("none", None), ("false", None)],
-        "v1, v2 or none",
-    )
-}
-
-fn parse_check_kind(text: &str) -> Result<CheckKind, String> {
-    use CheckKind::{Connect, Http, Https, None, Tcp, Tls};
-    let words = [
-        ("tcp", Tcp),
-        ("connect", Connect),
-        ("tls", Tls),
-        ("http", Http),
-        ("https", Https),
-        ("none", None),
-    ];
-    parse_word(text, &words, "tcp, connect, tls, http, https or none")
-}
-
-fn parse_path(text: &str) -> Result<String, String> {
-    let is_valid = text.starts_with('/') && text.bytes().all(|byte| byte.is_ascii_graphic());
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| format!("{text:?} is not a path without spaces, such as /readyz"))
-}
-
-/// Parses `any`, or statuses and ranges such as `200-299,403`.
-fn parse_statuses(text: &str) -> Result<Vec<RangeInclusive<u16>>, String> {
-    if text.eq_ignore_ascii_case("any") {
-        return Ok(vec![0..=999]);
-    }
-    let status = |text: &str| text.trim().parse().ok().filter(|status| (100..=599).contains(status));
-    let range = |part: &str| {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(status(first)?..=status(last)?).filter(|range| !range.is_empty())
-    };
-    let ranges: Option<_> = text.split(',').map(range).collect();
-    ranges.ok_or_else(|| format!("{text:?} is not any, or HTTP statuses such as 200-299,403"))
-}
-
-fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = parse_go_duration(text).map_err(|error| error.to_string())?;
-    let is_in_range = DURATION_RANGE.contains(&duration);
-    is_in_range.then_some(duration).ok_or_else(|| format!("{text:?} is not between 10ms and 720h"))
-}
-
-/// Parses a duration of which zero means "off".
-pub(super) fn parse_optional_duration(text: &str) -> Result<Option<Duration>, String> {
-    match parse_go_duration(text) {
-        Ok(Duration::ZERO) => Ok(None),
-        _ => parse_duration(text).map(Some),
-    }
 }

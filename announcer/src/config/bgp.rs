@@ -1,31 +1,24 @@
-//! Options of BGP.
+//! Builds the configuration of BGP from its options.
 
 use crate::config::Environment;
 use crate::config::election::unreadable_secret;
-use crate::config::options::{
+use announcer_core::bgp::options::peer_list::{
+    PeerFields, default_next_hops, normalize_key, parse_peers,
+};
+use announcer_core::bgp::options::{
     ANNOTATIONS, BGP, BGP_AGGREGATE, BGP_ATTACH_VIPS, BGP_LISTEN, BGP_PEERS, HOLD_TIME,
     KEEPALIVE_INTERVAL, LOCAL_AS, MPBGP_IPV4, MPBGP_IPV6, MPBGP_NEXT_HOP, MULTIHOP, PEER_ADDRESS,
     PEER_AS, PEER_PASSWORD, PEER_PASSWORD_FILE, ROUTER_ID, ROUTER_INTERFACE, SOURCE_ADDRESS,
     SOURCE_INTERFACE,
 };
 use announcer_core::model::bgp_peer::{
-    BGP_PORT, Bfd, BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance, PeerName,
-    PeerOptions, PeerSpec, RouterId, UpdateSource,
+    MULTIHOP_DISTANCE, NextHopMode, PeerDistance, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
 use announcer_core::model::config::{Aggregates, BgpConfig, PeerSource, RouterIdSource};
 use announcer_core::model::interface::InterfaceName;
-use ipnet::IpNet;
-use serde_json::{Map, Value};
 use shared::cloud_client::secrets::read_bytes;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
-use std::net::Ipv4Addr;
-use std::num::NonZeroU8;
-use std::str::FromStr;
-use std::time::Duration;
-use types::bgp::service_annotations::{parse_communities, parse_next_hops, parse_prepend};
-use types::bgp::{AsNumber, Attributes, Password};
-use types::settings::{ParsedSettings, parse_go_bool};
+use types::bgp::Password;
+use types::settings::ParsedSettings;
 
 /// Returns the BGP configuration, or `None` if BGP is off. The options are validated in any case. With `from_metal`, the
 /// peers come from the API of Equinix Metal.
@@ -102,9 +95,12 @@ fn default_password(options: &mut ParsedSettings, env: &Environment) -> Option<P
 /// a peer it applies to all peers that have no password.
 fn configured_peers(options: &mut ParsedSettings, env: &Environment) -> Vec<PeerSpec> {
     // Peers without next hops of their own get these.
-    let next_hop_options = [MPBGP_NEXT_HOP, MPBGP_IPV4, MPBGP_IPV6].into_iter();
+    let next_hop_options =
+        [MPBGP_NEXT_HOP.setting, MPBGP_IPV4.setting, MPBGP_IPV6.setting].into_iter();
     let defaults: PeerFields = next_hop_options
-        .filter_map(|setting| Some((normalize_key(setting.variable), options.text(&setting)?.to_owned())))
+        .filter_map(|setting| {
+            Some((normalize_key(setting.variable), options.text(&setting)?.to_owned()))
+        })
         .collect();
     let mut peers =
         options.parse_value(&BGP_PEERS, |text| parse_peers(text, &defaults)).unwrap_or_default();
@@ -148,13 +144,6 @@ fn router_id(options: &mut ParsedSettings) -> RouterIdSource {
     id.or(interface.map(RouterIdSource::Interface)).unwrap_or(RouterIdSource::Auto)
 }
 
-pub(super) fn parse_router_id(text: &str) -> Result<RouterId, String> {
-    match text.parse::<Ipv4Addr>() {
-        Ok(id) if !id.is_unspecified() => Ok(RouterId(id)),
-        _ => Err(format!("{text:?} is not a router ID, written as an IPv4 address")),
-    }
-}
-
 fn local_endpoint(options: &mut ParsedSettings) -> UpdateSource {
     let address = options.configured(&SOURCE_ADDRESS);
     let interface = options.text(&SOURCE_INTERFACE).map(str::to_owned);
@@ -164,376 +153,3 @@ fn local_endpoint(options: &mut ParsedSettings) -> UpdateSource {
     }
     UpdateSource { address, interface }
 }
-
-pub(super) fn parse_aggregates(text: &str) -> Result<BTreeSet<IpNet>, String> {
-    let read = |text: &str| {
-        let prefix = text.trim().parse::<IpNet>();
-        let prefix = prefix.map_err(|_| format!("{text:?} is not a prefix, such as 192.0.2.0/24"));
-        prefix.map(|prefix| prefix.trunc())
-    };
-    text.split(',').filter(|text| !text.trim().is_empty()).map(read).collect()
-}
-
-pub(super) fn parse_as_number(text: &str) -> Result<AsNumber, String> {
-    match text.parse() {
-        Ok(number) if number > 0 => Ok(AsNumber(number)),
-        _ => Err(format!("{text:?} is not an AS number from 1 to {}", u32::MAX)),
-    }
-}
-
-/// Parses the hold time in seconds (RFC 4271 section 4.2).
-pub(super) fn parse_hold_time(text: &str) -> Result<Duration, String> {
-    match text.parse::<u16>() {
-        Ok(seconds) if seconds == 0 || seconds >= 3 => Ok(Duration::from_secs(seconds.into())),
-        _ => Err(format!("{text:?} is not a hold time: 0, or 3 to 65535 seconds")),
-    }
-}
-
-pub(super) fn parse_keepalive(text: &str) -> Result<Duration, String> {
-    match text.parse::<u16>() {
-        Ok(seconds) if seconds > 0 => Ok(Duration::from_secs(seconds.into())),
-        _ => Err(format!("{text:?} is not a keepalive interval of 1 to 65535 seconds")),
-    }
-}
-
-// Parses the options of one BGP peer.
-
-/// Options of one peer by name, in lower case and without `_`.
-pub(crate) type PeerFields = BTreeMap<String, String>;
-
-/// Names of the BFD options, in the order of the short form.
-const BFD_FIELDS: [&str; 4] =
-    ["bfdenabled", "bfdreceiveinterval", "bfdtransmitinterval", "bfddetectmultiplier"];
-/// Names of all other options.
-const PEER_FIELDS: [&str; 17] = [
-    "address",
-    "interface",
-    "as",
-    "password",
-    "multihop",
-    "port",
-    "nexthop",
-    "mpbgpnexthop",
-    "mpbgpipv4",
-    "mpbgpipv6",
-    "communities",
-    "localpref",
-    "med",
-    "prepend",
-    "ttlsecurity",
-    "gracefulnotification",
-    "role",
-];
-
-/// Default interval of BFD packets, as in kube-vip.
-const DEFAULT_BFD_INTERVAL: Duration = Duration::from_millis(300);
-/// Default detection multiplier of BFD, as in kube-vip.
-const DEFAULT_BFD_MULTIPLIER: NonZeroU8 = NonZeroU8::MIN.saturating_add(2);
-/// Minimum interval of BFD packets: threads are not scheduled reliably below.
-const MIN_BFD_INTERVAL: Duration = Duration::from_millis(10);
-
-/// Returns the peer that `fields` describe, with next hops from `defaults` if it has none.
-///
-/// # Errors
-/// A message about the first invalid option. It never quotes values: with a field too many or too few, the password is
-/// in the place of another one.
-fn parse_peer(fields: &PeerFields, defaults: &PeerFields) -> Result<PeerSpec, String> {
-    let known = |name: &&String| PEER_FIELDS.iter().chain(&BFD_FIELDS).any(|known| known == name);
-    if !fields.keys().all(|name| known(&name)) {
-        return Err(format!("unknown option; use one of {}", PEER_FIELDS.join(", ")));
-    }
-    let fields = PeerFieldReader { fields, defaults };
-    let name = match (fields.text("address"), fields.text("interface")) {
-        (Some(_), None) => PeerName::Address(fields.required("address")?),
-        (None, Some(interface)) => PeerName::Interface(interface.to_owned()),
-        _ => return Err("an address is required, or unnumbered: and an interface".to_owned()),
-    };
-    let peer_as = fields.parsed("as")?.filter(|number| *number > 0).map(AsNumber);
-    if peer_as.is_none() && matches!(name, PeerName::Address(_)) {
-        return Err(format!("the AS number of {name} is missing; write {name}:AS"));
-    }
-    let port = fields.parsed("port")?.unwrap_or(BGP_PORT);
-    if port == 0 {
-        return Err("port: 0 is not valid".to_owned());
-    }
-    let options = PeerOptions {
-        port,
-        peer_as,
-        password: fields.text("password").map(|text| Password::from(text.to_owned())),
-        distance: fields.distance()?,
-        bfd: fields.bfd()?,
-        graceful_notification: fields.parse_bool("gracefulnotification")?,
-        role: fields.role()?,
-        attributes: fields.attributes()?,
-    };
-    Ok(PeerSpec { name, options, next_hops: fields.next_hop_mode()? })
-}
-
-/// Returns the next hops in `defaults`, for a peer without its own.
-///
-/// # Errors
-/// The options are invalid.
-fn default_next_hops(defaults: &PeerFields) -> Result<NextHopMode, String> {
-    PeerFieldReader { fields: defaults, defaults }.next_hop_mode()
-}
-
-struct PeerFieldReader<'a> {
-    fields: &'a PeerFields,
-    defaults: &'a PeerFields,
-}
-
-impl PeerFieldReader<'_> {
-    fn text(&self, name: &str) -> Option<&str> {
-        let fields = self.fields.get(name).filter(|text| !text.is_empty());
-        fields.or_else(|| self.defaults.get(name)).map(String::as_str)
-    }
-
-    fn parsed<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, String> {
-        let parse = |text: &str| text.parse().map_err(|error| format!("{name}: {error}"));
-        self.text(name).map(parse).transpose()
-    }
-
-    fn required<T: FromStr<Err: Display>>(&self, name: &str) -> Result<T, String> {
-        self.parsed(name)?.ok_or_else(|| format!("{name} is missing"))
-    }
-
-    fn parse_bool(&self, name: &str) -> Result<bool, String> {
-        let parse =
-            |text: &str| parse_go_bool(text).map_err(|_| format!("{name} is not true or false"));
-        Ok(self.text(name).map(parse).transpose()?.unwrap_or_default())
-    }
-
-    fn distance(&self) -> Result<PeerDistance, String> {
-        match (self.parse_bool("multihop")?, self.parsed::<u8>("ttlsecurity")?) {
-            (false, None) => Ok(PeerDistance::Direct),
-            (true, None) => Ok(MULTIHOP_DISTANCE),
-            (false, Some(hops)) if hops > 0 => Ok(PeerDistance::TtlSecurity(hops)),
-            (false, Some(_)) => {
-                Err("ttl_security: must be at least 1, for a directly connected peer".to_owned())
-            }
-            (true, Some(_)) => {
-                Err("ttl_security: conflicts with multihop; remove multihop".to_owned())
-            }
-        }
-    }
-
-    /// Returns the BGP role of this node (RFC 9234). It advertises only its own routes and is never a provider.
-    fn role(&self) -> Result<Option<BgpRole>, String> {
-        match self.text("role") {
-            None => Ok(None),
-            Some("customer") => Ok(Some(BgpRole::CUSTOMER)),
-            Some("rs-client") => Ok(Some(BgpRole::ROUTE_SERVER_CLIENT)),
-            Some(_) => Err("role is not customer or rs-client".to_owned()),
-        }
-    }
-
-    fn next_hop_mode(&self) -> Result<NextHopMode, String> {
-        if let Some(text) = self.text("nexthop") {
-            let addresses = parse_next_hops(text).map_err(|error| format!("next_hop: {error}"))?;
-            return Ok(NextHopMode::Explicit(addresses.into_values().collect()));
-        }
-        match self.text("mpbgpnexthop") {
-            None | Some("auto_sourceip" | "auto_sourceif") => Ok(NextHopMode::Auto),
-            Some("fixed") => {
-                let fixed =
-                    NextHops { v4: self.parsed("mpbgpipv4")?, v6: self.parsed("mpbgpipv6")? };
-                let is_empty = fixed == NextHops::default();
-                let message = "mpbgp_nexthop=fixed: set mpbgp_ipv4 or mpbgp_ipv6";
-                if is_empty { Err(message.to_owned()) } else { Ok(NextHopMode::Fixed(fixed)) }
-            }
-            Some(_) => {
-                Err("mpbgp_nexthop is not one of fixed, auto_sourceip and auto_sourceif".to_owned())
-            }
-        }
-    }
-
-    fn bfd(&self) -> Result<Option<Bfd>, String> {
-        let [enabled, receive, transmit, multiplier] = BFD_FIELDS;
-        let interval = |name: &str| {
-            let millis = self.parsed::<u32>(name)?.map(|millis| Duration::from_millis(millis.into()));
-            let interval = millis.unwrap_or(DEFAULT_BFD_INTERVAL);
-            let message = || format!("{name} must be at least {} ms", MIN_BFD_INTERVAL.as_millis());
-            (interval >= MIN_BFD_INTERVAL).then_some(interval).ok_or_else(message)
-        };
-        let (receive, transmit) = (interval(receive)?, interval(transmit)?);
-        let multiplier = self.parsed(multiplier)?.unwrap_or(DEFAULT_BFD_MULTIPLIER);
-        Ok(self.parse_bool(enabled)?.then_some(Bfd { transmit, receive, multiplier }))
-    }
-
-    fn attributes(&self) -> Result<Attributes, String> {
-        let mut attributes = Attributes {
-            local_preference: self.parsed("localpref")?,
-            med: self.parsed("med")?,
-            ..Attributes::default()
-        };
-        if let Some(text) = self.text("prepend") {
-            attributes.prepend = parse_prepend(text)?;
-        }
-        if let Some(text) = self.text("communities") {
-            parse_communities(&mut attributes, text)?;
-        }
-        Ok(attributes)
-    }
-}
-
-// Parses lists of BGP peers: kube-vip's short form, or a JSON list like the one in its configuration file.
-//
-// ```text
-//   192.0.2.1:65000:password:true:179:mpbgp_nexthop=fixed;mpbgp_ipv6=2001:db8::1:true;300;300;3
-//   address   AS    password |    port  options                                  BFD: rx, tx (ms), multiplier
-//                            multihop
-//   [2001:db8::2]:65000      unnumbered:eth0:65000      192.0.2.1:65000:::179:communities=[65000:100 no-export];med=10
-// ```
-
-/// Names of the leading fields of the short form, in their order; options and BFD follow.
-const LEADING_FIELDS: [&str; 5] = ["address", "as", "password", "multihop", "port"];
-/// Prefix of an unnumbered peer.
-const UNNUMBERED_PREFIX: &str = "unnumbered:";
-
-/// Parses all peers in `text`; peers without next hops get those in `defaults`.
-///
-/// # Errors
-/// A message for each invalid peer, without its password.
-fn parse_peers(text: &str, defaults: &PeerFields) -> Result<Vec<PeerSpec>, String> {
-    let mut peers: Vec<PeerSpec> = Vec::new();
-    let mut errors = Vec::new();
-    for (peer_fields, number) in split_peers(text)?.into_iter().zip(1..) {
-        let known = |peer: &PeerSpec| peers.iter().any(|known| known.name == peer.name);
-        match peer_fields.and_then(|peer_fields| parse_peer(&peer_fields, defaults)) {
-            Ok(peer) if known(&peer) => errors.push(format!("{} is listed twice", peer.name)),
-            Ok(peer) => peers.push(peer),
-            Err(error) => errors.push(format!("peer {number}: {error}")),
-        }
-    }
-    match (errors.is_empty(), peers.is_empty()) {
-        (true, false) => Ok(peers),
-        (true, true) => Err("no peer is listed; write address:AS".to_owned()),
-        (false, _) => Err(errors.join("; ")),
-    }
-}
-
-/// Returns whether the peers in `text` contain a password.
-pub(crate) fn contains_password(text: &str) -> bool {
-    // An invalid list may contain a password anywhere.
-    let Ok(peers) = split_peers(text) else { return true };
-    let has_password = |peer_fields: Result<PeerFields, String>| {
-        peer_fields.map_or(true, |peer_fields| {
-            peer_fields.get("password").is_some_and(|text| !text.is_empty())
-        })
-    };
-    peers.into_iter().any(has_password)
-}
-
-/// Splits `text` into peers and parses the fields of each.
-fn split_peers(text: &str) -> Result<Vec<Result<PeerFields, String>>, String> {
-    if text.trim_start().starts_with("[{") {
-        let list: Vec<Map<String, Value>> =
-            serde_json::from_str(text).map_err(|_| "not a JSON list of objects".to_owned())?;
-        return Ok(list.into_iter().map(from_json).collect());
-    }
-    let each = split_outside_brackets(text, ',')
-        .into_iter()
-        .map(str::trim)
-        .filter(|text| !text.is_empty());
-    Ok(each.map(from_short_form).collect())
-}
-
-fn from_json(peer: Map<String, Value>) -> Result<PeerFields, String> {
-    let text = |(name, value): (String, Value)| {
-        let text = match value {
-            Value::String(text) => text,
-            Value::Null => String::new(),
-            Value::Array(parts) => {
-                let texts = parts.iter().map(|part| part.as_str());
-                texts.collect::<Option<Vec<_>>>().ok_or_else(|| invalid_field(&name))?.join(" ")
-            }
-            Value::Bool(_) | Value::Number(_) => value.to_string(),
-            Value::Object(_) => return Err(invalid_field(&name)),
-        };
-        Ok((normalize_key(&name), text))
-    };
-    peer.into_iter().map(text).collect()
-}
-
-fn invalid_field(name: &str) -> String {
-    format!("{name}: expected a string, a number or a list of strings")
-}
-
-fn from_short_form(text: &str) -> Result<PeerFields, String> {
-    let mut peer_fields = PeerFields::new();
-    let rest = match text.strip_prefix(UNNUMBERED_PREFIX) {
-        Some(rest) => {
-            let (interface, rest) = rest.split_once(':').unwrap_or((rest, ""));
-            peer_fields.insert("interface".to_owned(), interface.to_owned());
-            format!(":{rest}")
-        }
-        None => match text.strip_prefix('[') {
-            Some(ipv6) => {
-                let (address, rest) = ipv6.split_once(']').ok_or("\"]\" is missing")?;
-                peer_fields.insert("address".to_owned(), address.to_owned());
-                rest.to_owned()
-            }
-            None => text.to_owned(),
-        },
-    };
-    let mut fields = split_outside_brackets(&rest, ':').into_iter();
-    for (name, field) in LEADING_FIELDS.iter().zip(fields.by_ref()) {
-        // kube-vip before 1.2 writes options after a slash.
-        let (field, options) = match field.split_once('/') {
-            Some((field, options)) if *name == "multihop" => (field, options),
-            _ => (field, ""),
-        };
-        if !field.is_empty() {
-            peer_fields.insert((*name).to_owned(), field.to_owned());
-        }
-        add_options(&mut peer_fields, options)?;
-    }
-    add_options(&mut peer_fields, fields.next().unwrap_or_default())?;
-    let bfd: Vec<&str> = fields.next().unwrap_or_default().split(';').collect();
-    if bfd.len() == BFD_FIELDS.len() {
-        let each = BFD_FIELDS.iter().zip(bfd).filter(|(_, text)| !text.is_empty());
-        peer_fields.extend(each.map(|(name, text)| ((*name).to_owned(), text.to_owned())));
-    } else if bfd != [""] {
-        return Err("BFD needs four parts, such as true;300;300;3".to_owned());
-    }
-    if fields.next().is_some() {
-        return Err("more than seven fields".to_owned());
-    }
-    Ok(peer_fields)
-}
-
-/// Parses semicolon-separated options, each as `name=value`.
-fn add_options(peer_fields: &mut PeerFields, options: &str) -> Result<(), String> {
-    for option in options.split(';').filter(|option| !option.is_empty()) {
-        let (name, value) =
-            option.split_once('=').ok_or("an option without a value; write name=value")?;
-        peer_fields.insert(normalize_key(name), value.trim_matches(['[', ']']).to_owned());
-    }
-    Ok(())
-}
-
-/// Splits `text` at `separator`, except within brackets after `=`.
-fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
-    let (mut parts, mut start, mut in_brackets, mut previous) = (Vec::new(), 0, false, separator);
-    for (index, character) in text.char_indices() {
-        match character {
-            '[' if previous == '=' => in_brackets = true,
-            ']' => in_brackets = false,
-            character if character == separator && !in_brackets => {
-                parts.push(text.get(start..index).unwrap_or_default());
-                start = index + character.len_utf8();
-            }
-            _ => {}
-        }
-        previous = character;
-    }
-    parts.push(text.get(start..).unwrap_or_default());
-    parts
-}
-
-fn normalize_key(name: &str) -> String {
-    name.to_lowercase().replace('_', "")
-}
-
-#[cfg(test)]
-mod tests;

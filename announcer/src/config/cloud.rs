@@ -1,13 +1,14 @@
-//! Options of clouds that move addresses by an API: Equinix Metal, a file of requests, and the notify command.
+//! Builds the configuration of a cloud from its options and files.
 
 use crate::config::file::parse_object;
-use crate::config::options::{
-    BGP, CLOUD_API_FILE, LOCAL_AS, METAL, METAL_KEY, METAL_METADATA_URL, METAL_PROJECT,
-    METAL_PROJECT_ID, METAL_URL, NOTIFY_COMMAND, PROVIDER_CONFIG, PROVIDER_ID,
-};
 use crate::config::{Environment, warn_without_effect};
+use announcer_core::bgp::options::{BGP, LOCAL_AS};
 use announcer_core::cloud::api_file::ApiFile;
 use announcer_core::cloud::metal::{Device, MetalNode, Project};
+use announcer_core::cloud::options::{
+    CLOUD_API_FILE, METAL, METAL_KEY, METAL_METADATA_URL, METAL_PROJECT, METAL_PROJECT_ID,
+    METAL_URL, NOTIFY_COMMAND, PROVIDER_CONFIG, PROVIDER_ID,
+};
 use shared::cloud_client::secrets::{Secrets, read_file};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -101,11 +102,9 @@ impl CloudConfig {
                 Ok(_) => None,
                 Err(error) => Some(error.to_string()),
             };
-            errors.extend(
-                error.map(|error| {
-                    format!("notifyCommand (vip_notify_command): {}: {error}", path.display())
-                }),
-            );
+            errors.extend(error.map(|error| {
+                format!("notifyCommand (vip_notify_command): {}: {error}", path.display())
+            }));
         }
         errors
     }
@@ -260,12 +259,6 @@ fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>,
         bgp_password: settings.bgp_password,
     });
     (metal.map(ApiConfig::Metal), CloudMode::Metal)
-}
-
-/// Parses the path of the notify command. A relative one would depend on the working directory and on `PATH`.
-pub(super) fn parse_command(text: &str) -> Result<PathBuf, String> {
-    let path = Some(PathBuf::from(text)).filter(|path| path.is_absolute());
-    path.ok_or_else(|| format!("{text:?} is not an absolute path, such as /etc/kube-vip/notify.sh"))
 }
 
 #[cfg(test)]

@@ -1,20 +1,55 @@
 //! Options of the control-plane VIP.
 
 use crate::config::election::LeaseNamespace;
-use crate::config::options::{
-    ADDRESS, CONTROL_PLANE, DNS_MODE, HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PERIOD,
-    HEALTH_CHECK_THRESHOLD, HEALTH_CHECK_TIMEOUT, HEALTH_CHECK_URL, LEASE_ANNOTATIONS, LEASE_NAME,
-    PORT, SERVICES,
+use crate::config::services::SERVICES;
+use announcer_core::dns::options::DNS_MODE;
+use announcer_core::health::options::{
+    HEALTH_CHECK_CA_FILE, HEALTH_CHECK_PERIOD, HEALTH_CHECK_THRESHOLD, HEALTH_CHECK_TIMEOUT,
 };
+use announcer_core::leases::options::{LEASE_ANNOTATIONS, LEASE_NAME};
 use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DnsMode};
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::options::parse_port;
 use shared::kube_client::local_api_server::HealthUrl;
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use types::address::{Vip, parse_dns_name};
-use types::kubernetes::is_dns_subdomain;
-use types::settings::ParsedSettings;
+use types::define_settings;
+use types::settings::{ParsedSettings, parse_from_str, parse_go_bool};
+
+define_settings! {
+    /// Options of the control-plane VIP.
+    pub(crate) const SETTINGS = [
+        CONTROL_PLANE: bool {
+            flag: "controlplane", variable: "cp_enable", keys: &["enableControlPlane"],
+            aliases: &["controlPlane", "enableControlPane"],
+            kind: Bool, default_description: "true if an address is set and Services are off",
+            parser: parse_go_bool,
+            help: "Announce the control-plane VIP.",
+        }
+        ADDRESS: Vec<ControlPlaneAddress> {
+            flag: "address", variable: "address", aliases: &["vip", "vip_address"],
+            parser: parse_vip_list,
+            help: "Control-plane VIPs: addresses and DNS names, comma-separated. Names are resolved every 3 s; an address that is no longer in DNS is kept for 60 s.",
+        }
+        PORT: u16 {
+            flag: "port", variable: "port",
+            default: "6443", parser: parse_port,
+            help: "Port of the API server on this node.",
+        }
+        DETECT_CONTROL_PLANE: bool {
+            flag: "autodetectcp", variable: "cp_detect", keys: &["detectControlPlane"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "No effect: the API server of this node is always found at 127.0.0.1.",
+        }
+        HEALTH_CHECK_URL: HealthUrl {
+            flag: "controlPlaneHealthCheckAddress", variable: "control_plane_health_check_address",
+            keys: &["controlPlaneHealthCheck.address"],
+            parser: parse_from_str,
+            help: "URL of the control-plane health check, instead of /readyz of the API server on this node.",
+        }
+    ];
+}
 
 /// Returns whether Services and the control plane are announced. An address alone enables the control plane, as in
 /// older kube-vip documentation.
@@ -50,7 +85,7 @@ pub(super) fn config(
         let message = "controlplane (cp_enable): an address is required; set --address or the variable \"address\"";
         options.errors.push(message.to_owned());
     }
-    let lease = options.get(&LEASE_NAME).in_namespace(namespace);
+    let lease = options.get(&LEASE_NAME).in_namespace(namespace.name());
     let config = enabled.then_some(ControlPlaneConfig {
         interface,
         addresses: vips,
@@ -63,7 +98,7 @@ pub(super) fn config(
 }
 
 /// Parses comma-separated addresses and DNS names; duplicates are dropped.
-pub(super) fn parse_vip_list(text: &str) -> Result<Vec<ControlPlaneAddress>, String> {
+fn parse_vip_list(text: &str) -> Result<Vec<ControlPlaneAddress>, String> {
     let mut vips = Vec::new();
     for part in text.split(',') {
         let vip = parse_vip(part.trim())?;
@@ -80,78 +115,6 @@ fn parse_vip(text: &str) -> Result<ControlPlaneAddress, String> {
     }
     let dns_name = parse_dns_name(text).map(ControlPlaneAddress::Dns);
     dns_name.ok_or_else(|| format!("{text:?} is neither an IP address nor a DNS name"))
-}
-
-pub(super) fn parse_dns_mode(text: &str) -> Result<DnsMode, String> {
-    match text.to_lowercase().as_str() {
-        "first" => Ok(DnsMode::First),
-        "ipv4" => Ok(DnsMode::Ipv4),
-        "ipv6" => Ok(DnsMode::Ipv6),
-        "dual" => Ok(DnsMode::Dual),
-        _ => Err(format!("{text:?} is not one of first, ipv4, ipv6 and dual")),
-    }
-}
-
-/// Parses a port other than 0.
-pub(super) fn parse_port(text: &str) -> Result<u16, String> {
-    match text.parse::<u16>() {
-        Ok(number) if number > 0 => Ok(number),
-        _ => Err(format!("{text:?} is not a port from 1 to 65535")),
-    }
-}
-
-pub(super) fn parse_annotations(text: &str) -> Result<BTreeMap<String, String>, String> {
-    let read: BTreeMap<String, String> = serde_json::from_str(text)
-        .map_err(|error| format!("{text:?} is not a JSON object of strings: {error}"))?;
-    // The API server would reject the whole Lease because of one invalid key.
-    match read.keys().find(|key| !is_annotation_key(key)) {
-        Some(key) => Err(format!("{key:?} is not a valid annotation key")),
-        None => Ok(read),
-    }
-}
-
-/// Returns whether `key` is a qualified name, `name` or `prefix/name`, as the API requires for labels and annotations.
-fn is_annotation_key(key: &str) -> bool {
-    let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
-    let inner = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-    let ends = [name.bytes().next(), name.bytes().last()];
-    let is_valid_name = name.len() <= 63
-        && name.bytes().all(inner)
-        && ends.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()));
-    is_valid_name && prefix.is_none_or(is_dns_subdomain)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_is_an_ip_address_or_a_dns_name() {
-        let vip = |text: &str| ControlPlaneAddress::Vip(Vip::new(text.parse().unwrap()).unwrap());
-        let dns = |text: &str| ControlPlaneAddress::Dns(text.to_owned());
-        assert_eq!(parse_vip_list("192.0.2.40"), Ok(vec![vip("192.0.2.40")]));
-        let both = vec![vip("192.0.2.40"), vip("2001:db8::40")];
-        assert_eq!(parse_vip_list("192.0.2.40, 2001:db8::40,192.0.2.40"), Ok(both));
-        assert_eq!(
-            parse_vip_list("API.example.com.,k8s"),
-            Ok(vec![dns("api.example.com"), dns("k8s")])
-        );
-        for text in ["192.0.2.400", "a..b", "", "a,", "0.0.0.0", "127.0.0.1", "192.0.2.1/24", "a b"]
-        {
-            assert!(parse_vip_list(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn annotations_have_names_that_the_api_takes() {
-        for key in ["a", "example.com/team", "team_1.x-y"] {
-            assert!(parse_annotations(&format!(r#"{{"{key}": "b"}}"#)).is_ok(), "{key}");
-        }
-        for key in ["", "bad key", "/x", "x/", "a/b/c", "-x", "x.", "Ex/x"] {
-            assert!(parse_annotations(&format!(r#"{{"{key}": "b"}}"#)).is_err(), "{key}");
-        }
-        assert!(parse_annotations(r#"{"a": 1}"#).is_err());
-    }
 }
 
 // Options of the control-plane health check.
@@ -181,7 +144,24 @@ pub(super) fn health_check(options: &mut ParsedSettings) -> Option<ControlPlaneH
     Some(ControlPlaneHealthCheck { url: url?, ca_file, period, timeout, threshold })
 }
 
-pub(super) fn parse_positive(text: &str) -> Result<u32, String> {
-    let number = text.parse().ok().filter(|number| *number > 0);
-    number.ok_or_else(|| format!("{text:?} is not a positive number"))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_an_ip_address_or_a_dns_name() {
+        let vip = |text: &str| ControlPlaneAddress::Vip(Vip::new(text.parse().unwrap()).unwrap());
+        let dns = |text: &str| ControlPlaneAddress::Dns(text.to_owned());
+        assert_eq!(parse_vip_list("192.0.2.40"), Ok(vec![vip("192.0.2.40")]));
+        let both = vec![vip("192.0.2.40"), vip("2001:db8::40")];
+        assert_eq!(parse_vip_list("192.0.2.40, 2001:db8::40,192.0.2.40"), Ok(both));
+        assert_eq!(
+            parse_vip_list("API.example.com.,k8s"),
+            Ok(vec![dns("api.example.com"), dns("k8s")])
+        );
+        for text in ["192.0.2.400", "a..b", "", "a,", "0.0.0.0", "127.0.0.1", "192.0.2.1/24", "a b"]
+        {
+            assert!(parse_vip_list(text).is_err(), "{text}");
+        }
+    }
 }

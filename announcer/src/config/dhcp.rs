@@ -1,7 +1,7 @@
 //! Settings of DHCP. Invalid values of the two that 0.1.0 ignored are warnings.
 
-use crate::config::control_plane::parse_dns_mode;
-use crate::config::options::{DDNS, DHCP_ATTEMPTS, DHCP_MODE, DHCP_NODE_MAC};
+use announcer_core::dhcp::options::{DDNS, DHCP_ATTEMPTS, DHCP_MODE, DHCP_NODE_MAC};
+use announcer_core::dns::options::parse_dns_mode;
 use announcer_core::model::config::{ControlPlaneAddress, ControlPlaneConfig, DhcpConfig, DnsMode};
 use types::address::Family;
 use types::settings::ParsedSettings;
@@ -24,8 +24,9 @@ pub(super) fn config(
     });
     let ddns = options.get(&DDNS);
     if ddns
-        && control_plane
-            .is_some_and(|config| !matches!(config.addresses.as_slice(), [ControlPlaneAddress::Dns(_)]))
+        && control_plane.is_some_and(|config| {
+            !matches!(config.addresses.as_slice(), [ControlPlaneAddress::Dns(_)])
+        })
     {
         options
             .warnings

@@ -20,8 +20,9 @@ pub(super) fn nested_value(
     setting: &Setting,
 ) -> Option<(Value, Place)> {
     let (source, text) = options.source_and_value(setting)?;
-    let value =
-        serde_json::from_str(text).ok().filter(|value: &Value| value.is_object() || value.is_array())?;
+    let value = serde_json::from_str(text)
+        .ok()
+        .filter(|value: &Value| value.is_object() || value.is_array())?;
     let place = match source {
         SettingSource::File { path, key } => {
             Place { path: key.clone(), file: format!(" in {path}") }

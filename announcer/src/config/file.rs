@@ -1,13 +1,14 @@
 //! Reads the configuration file.
 
-use crate::config::options::{ARP, CONFIG_FILE, HTTP_ADDRESS};
+use crate::config::process::{CONFIG_FILE, HTTP_ADDRESS};
 use crate::config::{Environment, standalone};
+use announcer_core::vip::options::ARP;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use serde_saphyr::UserMessageFormatter;
+use std::fmt;
 use std::fs::File;
-use std::io::Read;
-use std::{fmt, io};
+use std::io::{self, Read};
 use types::settings::{FileValue, ParsedSettings, Setting, is_known_key};
 
 /// Maximum size of a configuration file in bytes.
@@ -94,7 +95,8 @@ fn merge_first_format(
             FileValue::Plain(text) => ["", "0", "false"].contains(&text.as_str()),
             other => *other == FileValue::Unset,
         };
-        let turns_off = |setting: &Setting| setting.default == "true" && is_known_key(&[*setting], &key);
+        let turns_off =
+            |setting: &Setting| setting.default == "true" && is_known_key(&[*setting], &key);
         let zero_counts = is_known_key(&[ARP.setting, HTTP_ADDRESS.setting], &key)
             || key.to_lowercase().starts_with("hello")
             || table.iter().any(turns_off);
@@ -120,8 +122,9 @@ fn merge_first_format(
 /// Returns `key` with its value. An object whose fields are options is flattened into `KEY.FIELD` entries.
 fn flatten_object(table: &[Setting], key: String, value: Value) -> Vec<(String, FileValue)> {
     let prefix = format!("{key}.");
-    let is_nested_key =
-        |name: &&str| name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(&prefix));
+    let is_nested_key = |name: &&str| {
+        name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(&prefix))
+    };
     let mut names = table.iter().flat_map(|setting| setting.keys);
     match value {
         Value::Object(fields) if names.any(is_nested_key) => {

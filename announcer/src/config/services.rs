@@ -1,16 +1,77 @@
 //! Options of Services.
 
-use crate::config::options::{
-    CLEAN_ROUTING_TABLE, DISABLE_SERVICE_UPDATES, ENABLE_NODE_LABELING, ENABLE_SERVICE_SECURITY,
-    ENABLE_UPNP, KEEP_CONNECTIONS, LB_CLASS_LEGACY_HANDLING, LB_CLASS_NAME, LB_CLASS_ONLY,
-    PER_SERVICE_ELECTION_ON_DEMAND, POOLS_CONFIG_MAP, POOLS_NAMESPACE, ROUTE_PROTOCOL, ROUTE_TYPE,
-    ROUTING_TABLE_ID, SERVICES_ELECTION, SERVICES_INTERFACE, TENANT_ISOLATION,
-};
 use crate::net::addresses::AddressMark;
+use announcer_core::election::options::{PER_SERVICE_ELECTION_ON_DEMAND, SERVICES_ELECTION};
+use announcer_core::forwarding::options::KEEP_CONNECTIONS;
 use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::options::parse_namespace;
+use announcer_core::port_filter::options::ENABLE_SERVICE_SECURITY;
+use announcer_core::port_mapping::options::ENABLE_UPNP;
+use announcer_core::vip::options::SERVICES_INTERFACE;
+use types::define_settings;
 use types::kubernetes::{NodeName, ObjectKey};
-use types::settings::ParsedSettings;
+use types::settings::{ParsedSettings, parse_go_bool, parse_text};
+
+define_settings! {
+    /// Options of Services.
+    pub(crate) const SETTINGS = [
+        SERVICES: bool {
+            flag: "services", variable: "svc_enable", keys: &["enableServices"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Announce Services of type LoadBalancer.",
+        }
+        SERVICE_NAMESPACE: String {
+            variable: "svc_namespace", keys: &["serviceNamespace"],
+            default_description: "all namespaces", parser: parse_namespace,
+            help: "Namespace whose Services are announced.",
+        }
+        LB_CLASS_NAME: String {
+            flag: "lbClassName", variable: "lb_class_name",
+            keys: &["lbClassName", "loadBalancerClassName"],
+            default: "kube-vip.io/kube-vip-class", empty_means_none: true, parser: parse_text,
+            help: "loadBalancerClass to serve; set it to an empty value for none.",
+        }
+        LB_CLASS_ONLY: bool {
+            flag: "lbClassOnly", variable: "lb_class_only",
+            keys: &["lbClassOnly", "loadBalancerClassOnly"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Ignore Services without a loadBalancerClass.",
+        }
+        LB_CLASS_LEGACY_HANDLING: bool {
+            flag: "lbClassNameLegacyHandling", variable: "lb_class_legacy_handling",
+            keys: &["lbClassNameLegacyHandling", "loadBalancerClassLegacyHandling"],
+            kind: Bool, default: "true", parser: parse_go_bool,
+            help: "Also announce Services without a loadBalancerClass; false: only if lb_class_name is set to an empty value.",
+        }
+        DISABLE_SERVICE_UPDATES: bool {
+            flag: "disableServiceUpdates", variable: "disable_service_updates",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Do not write the status and the annotation kube-vip.io/vipHost of Services, but announce an address that another controller has written into the status.",
+        }
+        ENABLE_NODE_LABELING: bool {
+            flag: "enableNodeLabeling", variable: "enable_node_labeling",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Label the Node with the Services that it announces, and with the control-plane address if it owns that.",
+        }
+        TENANT_ISOLATION: bool {
+            flag: "tenantIsolation", variable: "tenant_isolation",
+            kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
+            help: "Announce only addresses of a namespace's own pool, share none across namespaces, and allow DHCP, hardware addresses, interfaces and port mappings only by allow-features-NAMESPACE in the ConfigMap. Set it for the cloud provider, too.",
+        }
+        // The names of the cloud provider, so that both programs can have the same variables.
+        POOLS_NAMESPACE: String {
+            flag: "poolsNamespace", variable: "KUBEVIP_NAMESPACE",
+            default: "kube-system", since: "0.3.0", parser: parse_text,
+            help: "Namespace of the ConfigMap with the address pools, for tenant_isolation.",
+        }
+        POOLS_CONFIG_MAP: String {
+            flag: "poolsConfigMap", variable: "KUBEVIP_CONFIG_MAP",
+            default: "kubevip", since: "0.3.0", parser: parse_text,
+            help: "Name of the ConfigMap with the address pools, for tenant_isolation.",
+        }
+    ];
+}
 
 /// Returns the planner configuration; `interface` is used where none is configured for Services.
 pub(super) fn config(
@@ -66,6 +127,38 @@ fn class_rule(options: &mut ParsedSettings) -> ClassRule {
 
 // Options of the kernel routing table that a routing daemon reads.
 
+define_settings! {
+    /// Options of the routing table.
+    pub(crate) const ROUTING_TABLE_SETTINGS = [
+        ROUTING_TABLE: bool {
+            flag: "table", variable: "vip_routingtable", keys: &["enableRoutingTable"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Routing table mode: keep routes to the VIPs that this node serves in a kernel routing table, for a routing daemon on this host.",
+        }
+        ROUTING_TABLE_ID: u32 {
+            flag: "tableID", variable: "vip_routingtableid", keys: &["routingTableID"],
+            default: "198", parser: parse_table_id,
+            help: "Number of the routing table.",
+        }
+        ROUTE_TYPE: RouteType {
+            flag: "tableType", variable: "vip_routingtabletype", keys: &["routingTableType"],
+            default: "1", parser: parse_route_type,
+            help: "Type of the routes in the routing table: 1 unicast, 2 local, 6 blackhole, 7 unreachable, 8 prohibit.",
+        }
+        ROUTE_PROTOCOL: u8 {
+            flag: "routingProtocol", variable: "vip_routingprotocol",
+            default_description: "248; 249 if only the control plane is announced",
+            parser: parse_route_protocol,
+            help: "Protocol number that marks the routes of kube-vip.",
+        }
+        CLEAN_ROUTING_TABLE: bool {
+            flag: "cleanRoutingTable", variable: "vip_cleanroutingtable",
+            kind: Bool, default: "true", parser: parse_go_bool,
+            help: "Remove routes that a previous kube-vip process left in the routing table.",
+        }
+    ];
+}
+
 /// First route protocol number that no routing daemon uses (`/etc/iproute2/rt_protos`).
 const FIRST_FREE_PROTOCOL: u8 = 200;
 
@@ -91,7 +184,7 @@ pub(super) fn default_route_protocol(instance: &str) -> u8 {
     }
 }
 
-pub(super) fn parse_table_id(text: &str) -> Result<u32, String> {
+fn parse_table_id(text: &str) -> Result<u32, String> {
     match text.parse() {
         Ok(number) if number > 0 => Ok(number),
         _ => Err(format!("{text:?} is not a routing table number, such as 198")),
@@ -99,7 +192,7 @@ pub(super) fn parse_table_id(text: &str) -> Result<u32, String> {
 }
 
 /// Parses a route protocol number. Up to 4 they belong to the kernel and to `ip route add` (`RTPROT_*`).
-pub(super) fn parse_route_protocol(text: &str) -> Result<u8, String> {
+fn parse_route_protocol(text: &str) -> Result<u8, String> {
     match text.parse() {
         Ok(number) if number > 4 => Ok(number),
         _ => Err(format!(
@@ -108,7 +201,7 @@ pub(super) fn parse_route_protocol(text: &str) -> Result<u8, String> {
     }
 }
 
-pub(super) fn parse_route_type(text: &str) -> Result<RouteType, String> {
+fn parse_route_type(text: &str) -> Result<RouteType, String> {
     let route_types = [
         RouteType::UNICAST,
         RouteType::LOCAL,

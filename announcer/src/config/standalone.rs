@@ -1,18 +1,21 @@
 //! Options of a host outside a cluster, and the configuration file of kube-vip 0.1 to 0.3 that has them.
 
-use crate::config::control_plane::parse_port;
+use crate::config::control_plane::ADDRESS;
 use crate::config::fields::{Fields, nested_value};
-use crate::config::options::{
-    ADDRESS, ARP, DISABLE_VIP, HELLO_INTERVAL, HELLO_KEY_FILE, LEADER_ELECTION, LOAD_BALANCERS,
-    LOCAL_PEER, REMOTE_PEERS, SERVICES, SINGLE_NODE, START_AS_LEADER,
-};
+use crate::config::services::SERVICES;
 use crate::config::{Environment, list_items, warn_without_effect};
+use announcer_core::balancer::options::LOAD_BALANCERS;
+use announcer_core::election::options::{HELLO_INTERVAL, HELLO_KEY_FILE, LEADER_ELECTION};
 use announcer_core::model::config::ControlPlaneAddress;
+use announcer_core::model::options::parse_port;
+use announcer_core::raft::options::{
+    DISABLE_VIP, LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER, parse_id, parse_peer,
+};
 use announcer_core::raft::{Peer, RaftConfig};
+use announcer_core::vip::options::ARP;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::address::Host;
-use types::kubernetes::NodeName;
 use types::settings::{ParsedSettings, Setting, SettingSource};
 
 /// Port of a peer in a file that names none.
@@ -172,24 +175,6 @@ fn read_peer(fields: &mut Fields<'_>) -> Option<Peer> {
     Some(Peer { id: id?, host: host?, port })
 }
 
-/// Parses `id:address:port`. An IPv6 address may stand in brackets.
-pub(crate) fn parse_peer(text: &str) -> Result<Peer, String> {
-    let parts = text.split_once(':').and_then(|(id, rest)| Some((id, rest.rsplit_once(':')?)));
-    let (id, (host, port)) = parts.ok_or_else(|| format!("{text:?} is not id:address:port"))?;
-    Ok(Peer { id: parse_id(id)?, host: host.parse()?, port: parse_port(port)? })
-}
-
-/// Parses the ID of a peer, which is free text, into a name that fits into a hello.
-fn parse_id(text: &str) -> Result<NodeName, String> {
-    let id: String = text.to_lowercase().split_whitespace().collect::<Vec<_>>().join("-");
-    let id = id.escape_default().to_string();
-    if (1..=253).contains(&id.len()) {
-        Ok(NodeName(id))
-    } else {
-        Err(format!("{text:?} is not an id of 1 to 253 characters"))
-    }
-}
-
 fn check_peers(options: &mut ParsedSettings, config: &StandaloneConfig) {
     let mut error = |message: String| options.errors.push(message);
     let (mut ids, mut sockets) = (BTreeSet::new(), BTreeSet::new());
@@ -252,9 +237,9 @@ fn check_other_options(options: &mut ParsedSettings, disable_vip: bool, has_bala
             "helloInterval (vip_hello_interval): hellos cannot be off outside a cluster",
         ),
     ];
-    options
-        .errors
-        .extend(errors.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, message)| message.to_owned()));
+    options.errors.extend(
+        errors.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, message)| message.to_owned()),
+    );
 }
 
 #[cfg(test)]

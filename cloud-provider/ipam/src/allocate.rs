@@ -282,8 +282,10 @@ impl IpamState {
     /// Returns whether `service` may share an address with others. With `externalTrafficPolicy: Local` the Services
     /// could need different nodes, and a Service without ports uses the whole address.
     fn may_share_address(&self, service: &Service) -> bool {
-        let allowed =
-            self.pools.as_ref().is_some_and(|pools| pools.options.allows_sharing(&service.key.namespace));
+        let allowed = self
+            .pools
+            .as_ref()
+            .is_some_and(|pools| pools.options.allows_sharing(&service.key.namespace));
         allowed && can_share(service)
     }
 

@@ -94,7 +94,8 @@ fn unusable_pools(ipam: &IpamState) -> Vec<Finding> {
 
 fn overlapping_pools(ipam: &IpamState) -> Vec<Finding> {
     let mut by_pool: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    let is_used = |key: &str| ipam.pools.as_ref().is_none_or(|pools| pools.shadowed_by(key).is_none());
+    let is_used =
+        |key: &str| ipam.pools.as_ref().is_none_or(|pools| pools.shadowed_by(key).is_none());
     let used = ipam.overlaps().filter(|(one, other, _)| is_used(one) && is_used(other));
     for (one, other, first) in used {
         by_pool.entry(one).or_default().push(format!("{other} (from {first})"));

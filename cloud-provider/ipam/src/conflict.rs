@@ -173,8 +173,10 @@ impl ServiceRecord {
         if before.is_empty() != after.ports.is_empty() {
             self.owned = SortedVecSet::default();
         }
-        let new_ports =
-            after.ports.iter().filter(|port| self.new_ports.contains(port) || !before.contains(port));
+        let new_ports = after
+            .ports
+            .iter()
+            .filter(|port| self.new_ports.contains(port) || !before.contains(port));
         self.new_ports = new_ports.copied().collect();
     }
 }

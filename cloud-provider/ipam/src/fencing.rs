@@ -17,7 +17,8 @@ impl IpamState {
             self.is_managed(service) && !service.deleting && !has_no_late_writes(service)
         };
         let services = self.records.values().map(|record| &record.service);
-        let keys: Vec<_> = services.filter(needs_fencing).map(|service| service.key.clone()).collect();
+        let keys: Vec<_> =
+            services.filter(needs_fencing).map(|service| service.key.clone()).collect();
         for key in keys {
             self.plan_fencing_update(&key);
             self.pending_fences.insert(key);

@@ -152,7 +152,8 @@ impl IpamState {
     /// Returns the edit that sets the interface configured for the namespace, unless the Service has one.
     pub(crate) fn interface(&self, service: &Service) -> Edit<String> {
         let named = service.interface.as_ref().is_some_and(|name| !name.is_empty());
-        match self.pools.as_ref().and_then(|pools| pools.options.interface(&service.key.namespace)) {
+        match self.pools.as_ref().and_then(|pools| pools.options.interface(&service.key.namespace))
+        {
             Some(name) if !named => Edit::Set(name.to_owned()),
             _ => Edit::Keep,
         }
@@ -283,7 +284,8 @@ fn requests_of_annotation(record: &ServiceRecord) -> Result<Vec<AddressRequest>,
     let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
     let mut annotated = if record.pending_edit.lost_family {
         let fits = |request: &AddressRequest| service.families.contains(&request.family());
-        let listed = text.split(',').filter(|one| one.trim().parse().is_ok_and(|request| fits(&request)));
+        let listed =
+            text.split(',').filter(|one| one.trim().parse().is_ok_and(|request| fits(&request)));
         parse_requested_addresses(
             service,
             &listed.collect::<Vec<_>>().join(","),

@@ -9,13 +9,15 @@ use ipam::state::Snapshot;
 use serde::Serialize;
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
-use shared::cli;
-use shared::cli::{OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr, print_stdout};
+use shared::cli::{
+    self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr, print_stdout,
+};
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::process::ExitCode;
+use types::define_settings;
 use types::kubernetes::ObjectKey;
-use types::settings::{Setting, TypedSetting, ValueKind, parse_go_bool};
+use types::settings::parse_go_bool;
 
 /// The `check` command.
 pub const COMMAND: Command = Command {
@@ -27,24 +29,29 @@ pub const COMMAND: Command = Command {
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
 
-const FILENAME: Setting = Setting::new(
-    "filename",
-    "",
-    ValueKind::Text,
-    "",
-    "YAML or JSON file with the ConfigMap; other objects in it are ignored. - reads standard input. May be repeated.",
-)
-.with_aliases(&["f"]);
-const OFFLINE: TypedSetting<bool> =
-    bool_flag("offline", "Check the files only, without reading the cluster.");
-const STRICT: TypedSetting<bool> = bool_flag("strict", "Exit with status 1 on warnings, too.");
+define_settings! {
+    const FILENAME {
+        flag: "filename", aliases: &["f"],
+        help: "YAML or JSON file with the ConfigMap; other objects in it are ignored. - reads standard input. May be repeated.",
+    }
+}
+define_settings! {
+    const OFFLINE: bool {
+        flag: "offline",
+        kind: Bool, default: "false", parser: parse_go_bool,
+        help: "Check the files only, without reading the cluster.",
+    }
+}
+define_settings! {
+    const STRICT: bool {
+        flag: "strict",
+        kind: Bool, default: "false", parser: parse_go_bool,
+        help: "Exit with status 1 on warnings, too.",
+    }
+}
 
 /// Files have to be smaller than this, in bytes: ten times the largest object that an API server stores.
 const MAX_FILE_LEN: u64 = 15 << 20;
-
-const fn bool_flag(flag: &'static str, help: &'static str) -> TypedSetting<bool> {
-    Setting::new(flag, "", ValueKind::Bool, "false", help).parsed_by(parse_go_bool)
-}
 
 struct CheckArgs {
     files: Vec<String>,

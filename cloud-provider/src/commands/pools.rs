@@ -14,20 +14,21 @@ use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use shared::cli::{
-    OUTPUT_FLAG, OutputFormat, exit_with_usage_error, format_table, print_stderr, print_stdout,
+    self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, format_table, print_stderr,
+    print_stdout,
 };
-use shared::convert::reserved_addresses;
 use shared::convert::service_without_managed_fields::ServiceObject;
+use shared::convert::{self, reserved_addresses};
 use shared::kube_client::metrics::ApiRequestMetrics;
 use shared::kube_client::{ConnectError, REQUEST_TIMEOUT, connect, explain};
 use shared::resolver::SystemResolver;
-use shared::{cli, convert};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Display};
 use std::process::ExitCode;
 use tokio::time::timeout;
 use types::address::Vip;
-use types::settings::{Setting, TypedSetting, ValueKind, parse_go_bool};
+use types::define_settings;
+use types::settings::parse_go_bool;
 
 /// The `pools` command.
 pub const COMMAND: Command = Command {
@@ -39,14 +40,13 @@ pub const COMMAND: Command = Command {
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
 
-const SUMMARY: TypedSetting<bool> = Setting::new(
-    "summary",
-    "",
-    ValueKind::Bool,
-    "false",
-    "Print pool usage only, without holders; text output only.",
-)
-.parsed_by(parse_go_bool);
+define_settings! {
+    const SUMMARY: bool {
+        flag: "summary",
+        kind: Bool, default: "false", parser: parse_go_bool,
+        help: "Print pool usage only, without holders; text output only.",
+    }
+}
 
 struct PoolsArgs {
     output: OutputFormat,

@@ -242,7 +242,10 @@ pub fn check_url(url: &str) -> Result<bool, String> {
         Err(format!("{authority:?} is not a host name or address"))
     } else if port.is_some_and(|port| port.parse::<u16>().is_err()) {
         Err(format!("{authority:?} has an invalid port"))
-    } else if !url.chars().all(|letter| letter.is_ascii_graphic() && it != '#' && it != '\\') {
+    } else if !url
+        .chars()
+        .all(|letter| letter.is_ascii_graphic() && letter != '#' && letter != '\\')
+    {
         Err(format!("{url:?} has a space or another character that a URL cannot have"))
     } else {
         Ok(scheme == "https")
@@ -285,7 +288,8 @@ mod tests {
 
     #[test]
     fn a_pause_is_limited_and_counts_for_429_and_503_only() {
-        let pause = |status, asked| failure(status, "", asked).retry_after.map(|pause| pause.as_secs());
+        let pause =
+            |status, asked| failure(status, "", asked).retry_after.map(|pause| pause.as_secs());
         assert_eq!([pause(429, Some(7)), pause(503, Some(7))], [Some(7), Some(7)]);
         assert_eq!([pause(429, Some(86_400)), pause(429, None)], [Some(300), Some(0)]);
         assert_eq!([pause(422, Some(7)), pause(503, None)], [None, None]);

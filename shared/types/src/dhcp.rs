@@ -38,8 +38,9 @@ impl DhcpAnnotations {
     pub fn read(annotations: &BTreeMap<String, String>) -> Option<Self> {
         let text =
             |name| Some(annotations.get(name)?.trim().to_owned()).filter(|text| !text.is_empty());
-        let flag =
-            |name| text(name).map(|value| matches!(value.to_lowercase().as_str(), "true" | "t" | "1"));
+        let flag = |name| {
+            text(name).map(|value| matches!(value.to_lowercase().as_str(), "true" | "t" | "1"))
+        };
         let read = Self {
             hwaddr: text(HWADDR),
             requested_ip: text(REQUESTED_IP),

@@ -268,14 +268,18 @@ impl BgpNeighbor {
     /// A field is missing or invalid.
     pub fn read(body: &Value) -> Result<Option<Self>, String> {
         let neighbors = Page::read(body, "bgp_neighbors", 1)?.items;
-        let Some(item) = neighbors.iter().find(|neighbor| text_at(neighbor, "/address_family") == "4") else {
+        let Some(item) =
+            neighbors.iter().find(|neighbor| text_at(neighbor, "/address_family") == "4")
+        else {
             return Ok(None);
         };
         let invalid = |key| format!("the BGP neighbor of this device has no valid {key}");
         let as_number = |key| {
             // The contract types them as signed, so those above 2^31 may arrive negative.
             let number = item.get(key).and_then(Value::as_i64).and_then(|number| {
-                u32::try_from(number).ok().or_else(|| i32::try_from(number).ok().map(i32::cast_unsigned))
+                u32::try_from(number)
+                    .ok()
+                    .or_else(|| i32::try_from(number).ok().map(i32::cast_unsigned))
             });
             number.filter(|number| *number > 0).map(AsNumber).ok_or_else(|| invalid(key))
         };

@@ -1,20 +1,18 @@
 //! Parses flags, environment variables and configuration files against a table of settings, and reports all
 //! errors at once.
 //!
-//! Each setting is one constant, a [`TypedSetting`] with names, default, description and parser. Each program lists its
-//! constants in one table, which is used to collect the values in [`ParsedSettings`] and to generate the documentation.
+//! [`define_settings!`](crate::define_settings) makes one constant of each setting, and a list of them. Each program joins
+//! its lists into one table, which is used to collect the values in [`ParsedSettings`] and to generate the documentation.
 //! [`ParsedSettings::get`] returns the value of a constant. Flags take precedence over the environment,
 //! the environment over the file, and the file over defaults. As in kube-vip, an empty variable counts as
 //! unset.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::marker::PhantomData;
 use std::ops::Deref;
 use std::str::FromStr;
 use std::time::Duration;
-
-/// Default of [`Setting::since`].
-const FIRST_VERSION: &str = "0.1.0";
 
 /// Type of value that a setting takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +41,7 @@ pub struct Setting {
     pub aliases: &'static [&'static str],
     /// Type of the value.
     pub kind: ValueKind,
-    /// Default value, or its description if it depends on something else; empty if there is none.
+    /// The default as it is shown: a value, or a description if it depends on something else; empty if there is none.
     pub default: &'static str,
     /// Description for `--help` and the documentation.
     pub help: &'static str,
@@ -54,57 +52,18 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// Creates a setting that exists since the first version.
-    #[must_use]
-    pub const fn new(
-        flag: &'static str,
-        variable: &'static str,
-        kind: ValueKind,
-        default: &'static str,
-        help: &'static str,
-    ) -> Self {
-        Self {
-            flag,
-            variable,
-            keys: &[],
-            aliases: &[],
-            kind,
-            default,
-            help,
-            since: FIRST_VERSION,
-            empty_means_none: false,
-        }
-    }
-
-    /// Names the first version with this setting.
-    #[must_use]
-    pub const fn since(self, version: &'static str) -> Self {
-        Self { since: version, ..self }
-    }
-
-    /// Lets an empty variable mean "none".
-    #[must_use]
-    pub const fn empty_means_none(self) -> Self {
-        Self { empty_means_none: true, ..self }
-    }
-
-    /// Adds deprecated names, or the short form of the flag.
-    #[must_use]
-    pub const fn with_aliases(self, aliases: &'static [&'static str]) -> Self {
-        Self { aliases, ..self }
-    }
-
-    /// Adds names in a configuration file.
-    #[must_use]
-    pub const fn with_file_keys(self, keys: &'static [&'static str]) -> Self {
-        Self { keys, ..self }
-    }
-
-    /// Adds the parser of the value.
-    #[must_use]
-    pub const fn parsed_by<T>(self, parser: fn(&str) -> Result<T, String>) -> TypedSetting<T> {
-        TypedSetting { setting: self, parser }
-    }
+    /// What a definition does not name: a text without names and default, which exists since the first version.
+    pub const EMPTY: Self = Self {
+        flag: "",
+        variable: "",
+        keys: &[],
+        aliases: &[],
+        kind: ValueKind::Text,
+        default: "",
+        help: "",
+        since: "0.1.0",
+        empty_means_none: false,
+    };
 
     /// The key of the setting in [`ParsedSettings`].
     #[must_use]
@@ -133,32 +92,130 @@ impl Setting {
     }
 }
 
-/// Setting with the parser of its value.
+/// Setting with the parser of its value. `D` is [`DefaultValue`] or [`NoDefaultValue`].
 #[derive(Debug)]
-pub struct TypedSetting<T> {
+pub struct TypedSetting<T, D> {
     /// Names, default and description, as listed in the table of all settings.
     pub setting: Setting,
     parser: fn(&str) -> Result<T, String>,
+    default: PhantomData<D>,
 }
 
-impl<T> TypedSetting<T> {
-    /// The default value.
-    ///
-    /// # Panics
-    /// The default is only a description; use [`ParsedSettings::configured`] for such a setting.
+/// Marks a setting whose default is a value, so that [`ParsedSettings::get`] takes it.
+#[derive(Debug)]
+pub enum DefaultValue {}
+
+/// Marks a setting whose default is missing or only described; it is read by [`ParsedSettings::configured`].
+#[derive(Debug)]
+pub enum NoDefaultValue {}
+
+impl<T, D> TypedSetting<T, D> {
+    /// For [`define_settings!`](crate::define_settings), which chooses `D`.
+    #[doc(hidden)]
     #[must_use]
-    #[expect(clippy::expect_used, reason = "the same at every start, so that each test would fail")]
-    pub fn default_value(&self) -> T {
-        (self.parser)(self.setting.default).expect("the default is a value")
+    pub const fn new(setting: Setting, parser: fn(&str) -> Result<T, String>) -> Self {
+        Self { setting, parser, default: PhantomData }
     }
 }
 
-impl<T> Deref for TypedSetting<T> {
+impl<T> TypedSetting<T, DefaultValue> {
+    /// The default value.
+    ///
+    /// # Panics
+    /// The parser refuses the `default` of the definition.
+    #[must_use]
+    #[expect(clippy::expect_used, reason = "the same at every start, so that each test would fail")]
+    pub fn default_value(&self) -> T {
+        (self.parser)(self.setting.default).expect("a default is valid")
+    }
+}
+
+impl<T, D> Deref for TypedSetting<T, D> {
     type Target = Setting;
 
     fn deref(&self) -> &Setting {
         &self.setting
     }
+}
+
+/// Defines a constant for each setting and the list of them, or a single constant without a list.
+///
+/// ```
+/// # use types::settings::parse_from_str;
+/// types::define_settings! {
+///     /// Options of the server.
+///     const SETTINGS = [
+///         PORT: u16 {
+///             flag: "port", variable: "server_port",
+///             default: "80", parser: parse_from_str,
+///             help: "Port to listen on.",
+///         }
+///     ];
+/// }
+/// assert_eq!((PORT.default_value(), SETTINGS), (80, &[PORT.setting][..]));
+/// ```
+///
+/// The fields are those of [`Setting`], in the order of the last rule; only `help` is required. `default` is a value, and
+/// `default_description` is prose in its place. With a type and a `parser` the constant is a [`TypedSetting`], otherwise a
+/// [`Setting`].
+#[macro_export]
+macro_rules! define_settings {
+    (@listed $name:ident) => { $name };
+    (@listed $name:ident $type:ty) => { $name.setting };
+    (@type [] $default:tt) => { $crate::settings::Setting };
+    (@type [$type:ty] []) => { $crate::settings::TypedSetting<$type, $crate::settings::NoDefaultValue> };
+    (@type [$type:ty] $default:tt) => { $crate::settings::TypedSetting<$type, $crate::settings::DefaultValue> };
+    (@value $setting:expr) => { $setting };
+    (@value $setting:expr, $parser:expr) => { $crate::settings::TypedSetting::new($setting, $parser) };
+    (
+        $(#[$doc:meta])*
+        $vis:vis const $list:ident = [$($name:ident $(: $type:ty)? { $($field:tt)* })*];
+    ) => {
+        $(#[$doc])*
+        $vis const $list: &[$crate::settings::Setting] =
+            &[$($crate::define_settings!(@listed $name $($type)?)),*];
+        $($crate::define_settings! { $vis const $name $(: $type)? { $($field)* } })*
+    };
+    ($vis:vis const $name:ident $(: $type:ty)? {
+        $(flag: $flag:expr,)? $(variable: $variable:expr,)?
+        $(keys: $keys:expr,)? $(aliases: $aliases:expr,)?
+        $(kind: $kind:ident,)? $(default: $default:expr,)? $(default_description: $prose:expr,)?
+        $(empty_means_none: $empty:expr,)? $(since: $since:expr,)? $(parser: $parser:expr,)?
+        help: $help:literal,
+    }) => {
+        #[doc = $help]
+        $vis const $name: $crate::define_settings!(@type [$($type)?] [$($default)?]) =
+            $crate::define_settings!(@value $crate::settings::Setting {
+                $(flag: $flag,)? $(variable: $variable,)? $(keys: $keys,)? $(aliases: $aliases,)?
+                $(kind: $crate::settings::ValueKind::$kind,)? $(default: $default,)? $(default: $prose,)?
+                $(empty_means_none: $empty,)? $(since: $since,)?
+                help: $help,
+                ..$crate::settings::Setting::EMPTY
+            } $(, $parser)?);
+    };
+}
+
+/// Joins constant lists of settings into one.
+#[macro_export]
+macro_rules! join_settings {
+    ($($list:expr),+ $(,)?) => {
+        &$crate::settings::join::<{ 0 $(+ $list.len())+ }>(&[$($list),+])
+    };
+}
+
+/// For [`join_settings!`](crate::join_settings), which counts `N`.
+#[doc(hidden)]
+#[must_use]
+pub const fn join<const N: usize>(mut lists: &[&[Setting]]) -> [Setting; N] {
+    let mut joined = [Setting::EMPTY; N];
+    let mut unfilled = joined.as_mut_slice();
+    while let [list, other_lists @ ..] = lists {
+        let (part, rest) = unfilled.split_at_mut(list.len());
+        part.copy_from_slice(list);
+        unfilled = rest;
+        lists = other_lists;
+    }
+    joined
 }
 
 /// Takes any text as it is.
@@ -296,7 +353,8 @@ impl ParsedSettings {
         let mut found: BTreeMap<(&str, bool), String> = BTreeMap::new();
         for (key, value) in new.into_iter().chain(old) {
             let source = SettingSource::File { path: path.to_owned(), key: key.clone() };
-            let named = |setting: &&Setting| is_key(setting, &key) || is_deprecated_key(setting, &key);
+            let named =
+                |setting: &&Setting| is_key(setting, &key) || is_deprecated_key(setting, &key);
             let Some(setting) = settings.iter().find(named) else {
                 self.errors.push(format!("{source}: there is no such key"));
                 continue;
@@ -324,21 +382,21 @@ impl ParsedSettings {
                 return;
             }
         };
-        let source_and_value = self.values.get(setting.name());
-        if source_and_value.is_none_or(|(source, source_and_value)| {
-            source_and_value.is_empty() && matches!(source, SettingSource::File { .. })
+        let before = self.values.get(setting.name());
+        if before.is_none_or(|(source, text)| {
+            text.is_empty() && matches!(source, SettingSource::File { .. })
         }) {
             self.values.insert(setting.name(), (source, text));
         }
     }
 
     /// The value of `setting`, or its default if it is unset, empty or invalid. An error is recorded.
-    pub fn get<T>(&mut self, setting: &TypedSetting<T>) -> T {
+    pub fn get<T>(&mut self, setting: &TypedSetting<T, DefaultValue>) -> T {
         self.configured(setting).unwrap_or_else(|| setting.default_value())
     }
 
     /// The value of `setting`; `None` if it is unset, empty or invalid. An error is recorded.
-    pub fn configured<T>(&mut self, setting: &TypedSetting<T>) -> Option<T> {
+    pub fn configured<T, D>(&mut self, setting: &TypedSetting<T, D>) -> Option<T> {
         self.parse_value(setting, setting.parser)
     }
 
@@ -427,9 +485,8 @@ impl ParsedSettings {
             };
             let (flag, inline_value) =
                 flag.split_once('=').map_or((flag, None), |(flag, value)| (flag, Some(value)));
-            let source_and_value = argument
-                .split_once('=')
-                .map_or(argument.as_str(), |(source_and_value, _)| source_and_value);
+            let flag_as_typed =
+                argument.split_once('=').map_or(argument.as_str(), |(flag, _)| flag);
             // A setting without a flag cannot be matched by an empty name.
             let named = |setting: &&Setting| {
                 !flag.is_empty()
@@ -437,11 +494,11 @@ impl ParsedSettings {
                     && (setting.flag == flag || setting.aliases.contains(&flag))
             };
             let Some(setting) = settings.iter().find(named) else {
-                self.errors.push(format!("{source_and_value}: there is no such flag"));
+                self.errors.push(format!("{flag_as_typed}: there is no such flag"));
                 continue;
             };
             if setting.flag != flag && setting.short_flag() != Some(flag) {
-                self.warn_deprecated(source_and_value, &format!("--{}", setting.flag));
+                self.warn_deprecated(flag_as_typed, &format!("--{}", setting.flag));
             }
             let value = match (inline_value, setting.kind) {
                 (Some(value), _) => Some(value.to_owned()),
@@ -449,25 +506,23 @@ impl ParsedSettings {
                 (None, _) => rest.next().cloned(),
             };
             match value {
-                Some(value) => self.set_flag(setting, source_and_value, value),
-                None => self.errors.push(format!("{source_and_value}: missing value")),
+                Some(value) => self.set_flag(setting, flag_as_typed, value),
+                None => self.errors.push(format!("{flag_as_typed}: missing value")),
             }
         }
     }
 
     /// The last flag wins, except that a deprecated name never replaces the current one.
-    fn set_flag(&mut self, setting: &Setting, source_and_value: &str, value: String) {
-        let name = |source_and_value: &str| source_and_value.trim_start_matches('-').to_owned();
-        let old = |source_and_value: &str| {
-            setting.deprecated_names().any(|old| old == name(source_and_value))
-        };
+    fn set_flag(&mut self, setting: &Setting, flag_as_typed: &str, value: String) {
+        let old =
+            |flag: &str| setting.deprecated_names().any(|old| old == flag.trim_start_matches('-'));
         let before = self.values.get(setting.name());
         let has_current_name =
             matches!(before, Some((SettingSource::Flag(before), _)) if !old(before));
         self.flags.push((setting.name(), value.clone()));
-        if !(has_current_name && old(source_and_value)) {
+        if !(has_current_name && old(flag_as_typed)) {
             self.values
-                .insert(setting.name(), (SettingSource::Flag(source_and_value.to_owned()), value));
+                .insert(setting.name(), (SettingSource::Flag(flag_as_typed.to_owned()), value));
         }
     }
 
@@ -525,7 +580,12 @@ fn flag_with_short_form(setting: &Setting) -> String {
 pub fn settings_markdown(settings: &[Setting]) -> String {
     let rows = settings.iter().map(|setting| {
         let variable = code_list([setting.variable]);
-        [code_list([flag_with_short_form(setting)]), variable, setting.default.to_owned(), setting.help.to_owned()]
+        [
+            code_list([flag_with_short_form(setting)]),
+            variable,
+            setting.default.to_owned(),
+            setting.help.to_owned(),
+        ]
     });
     markdown_table(["flag", "variable", "default", "meaning"], rows)
 }
@@ -553,7 +613,11 @@ pub fn setting_names_markdown<'a>(
     settings: impl IntoIterator<Item = (&'a Setting, &'a str)>,
 ) -> String {
     let rows = settings.into_iter().map(|(setting, feature)| {
-        let names = [code_list([flag_with_short_form(setting)]), code_list([setting.variable]), keys(setting)];
+        let names = [
+            code_list([flag_with_short_form(setting)]),
+            code_list([setting.variable]),
+            keys(setting),
+        ];
         let [flag, variable, key] = names;
         [flag, variable, key, code_list(setting.deprecated_names()), feature.to_owned()]
     });

@@ -26,13 +26,15 @@ impl StatusConditions {
     #[must_use]
     pub fn parse(mut others: Vec<Value>) -> Option<Self> {
         let mut take = |kind: &str| {
-            let index = others.iter().position(|condition| condition.get("type").is_some_and(|name| name == kind))?;
+            let index = others
+                .iter()
+                .position(|condition| condition.get("type").is_some_and(|name| name == kind))?;
             Some(others.remove(index).get("message")?.as_str()?.rsplit_once(": ")?.1.to_owned())
         };
         let shared =
             take(SHARED_ADDRESS).unwrap_or_default().split(',').flat_map(str::parse).collect();
         let dns_group = take(DNS_GROUP);
-        Some(Self { shared, dns_group, others }).filter(|conditions| *it != Self::default())
+        Some(Self { shared, dns_group, others }).filter(|conditions| *conditions != Self::default())
     }
 
     /// Returns the list; `now` is in the format of RFC 3339.

@@ -63,7 +63,7 @@ impl Feature {
             // The announcer writes the derived address back.
             Self::MacAddress => {
                 let hwaddr = service.options.dhcp.as_ref().and_then(|dhcp| dhcp.hwaddr.as_ref());
-                hwaddr.is_some_and(|hwaddr| *it != derived_mac(&service.uid).to_string())
+                hwaddr.is_some_and(|hwaddr| *hwaddr != derived_mac(&service.uid).to_string())
             }
             Self::Interface => service.interface.as_deref().map(str::trim).is_some_and(|name| {
                 !matches!(name, "" | "auto") && Some(name) != pools.options.interface(namespace)
@@ -94,7 +94,9 @@ impl FromStr for Feature {
 /// Returns the features that `service` asks for, and that `pools` do not allow its namespace.
 pub fn forbidden_features(service: &Service, pools: &Pools) -> impl Iterator<Item = Feature> {
     let is_allowed = |feature| pools.options.allows(&service.key.namespace, feature);
-    Feature::ALL.into_iter().filter(move |feature| !is_allowed(*feature) && feature.is_requested(service, pools))
+    Feature::ALL
+        .into_iter()
+        .filter(move |feature| !is_allowed(*feature) && feature.is_requested(service, pools))
 }
 
 /// Says that `namespace` must not use `feature`, and what to do.

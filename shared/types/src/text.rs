@@ -47,7 +47,8 @@ pub fn without_url_passwords(text: &str) -> String {
             let user = part.get(..*at).unwrap_or_default();
             let (before_path, _) = user.split_once('/').unwrap_or((user, ""));
             let is_port = |text: &str| text.parse::<u16>().is_ok();
-            before_path == user || before_path.rsplit_once(':').is_some_and(|(_, port)| !is_port(port))
+            before_path == user
+                || before_path.rsplit_once(':').is_some_and(|(_, port)| !is_port(port))
         });
         hidden.push_str("://");
         hidden.push_str(user_len.and_then(|at| part.get(at + 1..)).unwrap_or(part));

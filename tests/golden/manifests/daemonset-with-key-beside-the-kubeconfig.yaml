@@ -76,10 +76,10 @@ spec:
           value: "1"
         - name: prometheus_server
           value: ":2113"
-        - name: vip_hello_key
-          value: "/etc/kubernetes/k"
         - name: k8s_config_file
           value: "/etc/kubernetes/admin.conf"
+        - name: vip_hello_key
+          value: "/etc/kubernetes/k"
         livenessProbe:
           httpGet: {path: /livez, port: 2113}
           initialDelaySeconds: 5

@@ -48,28 +48,30 @@ spec:
       value: "2"
     - name: prometheus_server
       value: "127.0.0.1:9000"
+    - name: vip_nodename
+      value: "n1"
+    - name: vip_loglevel
+      value: "4"
     - name: cp_detect
       value: "true"
     - name: vip_servicesinterface
       value: "auto"
-    - name: vip_nodename
-      value: "n1"
-    - name: svc_election
+    - name: vip_allow_interface_not_up
       value: "true"
-    - name: vip_preserve_on_leadership_loss
+    - name: svc_election
       value: "true"
     - name: vip_loseleadership
       value: "true"
     - name: vip_loseleadership_timeout_seconds
       value: "5"
-    - name: vip_allow_interface_not_up
-      value: "true"
     - name: vip_hello_interval
       value: "10ms"
     - name: vip_hello_port
       value: "2120"
     - name: instance_name
       value: "one"
+    - name: vip_preserve_on_leadership_loss
+      value: "true"
     - name: lb_class_name
       value: "own"
     - name: lb_class_only
@@ -80,8 +82,6 @@ spec:
       value: "true"
     - name: enable_service_security
       value: "true"
-    - name: vip_loglevel
-      value: "4"
     livenessProbe:
       httpGet: {path: /livez, port: 9000, host: "127.0.0.1"}
       initialDelaySeconds: 5

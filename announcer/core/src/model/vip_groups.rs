@@ -1,5 +1,7 @@
 //! VIP groups that this node may own according to the plan, and the groups it owns according to the election.
 
+use crate::election::by_lease::{LeadershipTerm, ownership_events, ownership_of_leader};
+use crate::election::{ElectionEvent, ReleaseReason};
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::interface::InterfaceName;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! The files of a cloud in a manifest. They have its API key, so they are mounted and never printed.
 
 use super::{ManifestKind, Target};
-use crate::config::election::mountable_parent_dir;
-use crate::config::options::{CLOUD_API_FILE, METAL, NOTIFY_COMMAND, PROVIDER_CONFIG};
+use announcer_core::cloud::options::{CLOUD_API_FILE, METAL, NOTIFY_COMMAND, PROVIDER_CONFIG};
 use announcer_core::manifest::{Credentials, SecretDir};
+use announcer_core::model::options::mountable_parent_dir;
 use std::path::Path;
 use types::settings::ParsedSettings;
 

@@ -39,7 +39,10 @@ fn errors(text: &str) -> Vec<String> {
 #[track_caller]
 fn assert_mentions(messages: &[String], parts: &[&str]) {
     for part in parts {
-        assert!(messages.iter().any(|message| message.contains(part)), "{part} is missing in {messages:#?}");
+        assert!(
+            messages.iter().any(|message| message.contains(part)),
+            "{part} is missing in {messages:#?}"
+        );
     }
 }
 
@@ -56,7 +59,8 @@ fn a_file_of_the_first_format_gives_peers_vip_and_load_balancers() {
     assert_eq!((balancer.name.as_str(), balancer.frontend.port), ("API servers", 8443));
     assert!(balancer.bind_to_vip && balancer.idle_timeout.is_none());
     let Backends::Configured(backends) = &balancer.backends else { panic!() };
-    let backends: Vec<_> = backends.iter().map(|backend| backend.host.with_port(backend.port)).collect();
+    let backends: Vec<_> =
+        backends.iter().map(|backend| backend.host.with_port(backend.port)).collect();
     assert_eq!(backends, ["192.0.2.11:6443", "cp2.example.org:6443"]);
     assert_eq!(parsed.warnings.len(), 1, "{:?}", parsed.warnings);
     assert_mentions(&parsed.warnings, &["in the clear"]);

@@ -100,7 +100,8 @@ const INSTALLERS: [(&str, &[(&str, &str)]); 3] = [
 fn variables_of_installers_announce_the_control_plane() {
     for (installer, variables) in INSTALLERS {
         let variables = [variables, &[("address", "192.0.2.60")]].concat();
-        let daemon_config = read(&[], &variables).unwrap_or_else(|errors| panic!("{installer}: {errors}"));
+        let daemon_config =
+            read(&[], &variables).unwrap_or_else(|errors| panic!("{installer}: {errors}"));
         assert!(daemon_config.config.control_plane.is_some(), "{installer}");
         let unknown = daemon_config.warnings.iter().find(|warning| warning.contains("unknown"));
         assert_eq!(unknown, None, "{installer}");
@@ -115,7 +116,11 @@ fn a_mode_that_is_not_supported_is_not_replaced_by_arp() {
         (alone.config.arp, alone.config.unsupported_mode),
         (false, Some(announcer_core::model::config::UnusableMode::Unsupported("WireGuard")))
     );
-    assert!(alone.warnings.iter().any(|warning| warning.contains("WireGuard")), "{:?}", alone.warnings);
+    assert!(
+        alone.warnings.iter().any(|warning| warning.contains("WireGuard")),
+        "{:?}",
+        alone.warnings
+    );
     let beside_arp = read(&["--arp"], &wireguard).unwrap();
     assert_eq!((beside_arp.config.arp, beside_arp.config.unsupported_mode), (true, None));
     let control_plane = ["--controlplane", "--address=192.0.2.1", "--wireguard"];

@@ -1,4 +1,5 @@
 use crate::config::options::SETTINGS;
+use crate::config::process::parse_http_address;
 use crate::config::*;
 
 /// Returns the ports of both servers, or all errors.

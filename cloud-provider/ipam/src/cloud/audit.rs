@@ -18,7 +18,9 @@ pub(super) fn find_unused<'a>(listing: &'a Listing, ipam: &IpamState) -> Vec<Unu
     let mut unused = Vec::new();
     let mut in_progress: Option<BTreeSet<String>> = None;
     for (tag, reservations) in &listing.by_service {
-        let is_used = |reservation: &Reservation| address_of(reservation).is_some_and(|vip| ipam.is_used(vip, None));
+        let is_used = |reservation: &Reservation| {
+            address_of(reservation).is_some_and(|vip| ipam.is_used(vip, None))
+        };
         if reservations.iter().all(is_used) {
             continue;
         }

@@ -124,7 +124,11 @@ mod tests {
         let mut listing = Listing::default();
         assert_eq!(listing.add_page(&body, "c1"), Ok(true));
         assert_eq!(
-            listing.of_service("service=a").iter().map(|reservation| reservation.id.as_str()).collect::<Vec<_>>(),
+            listing
+                .of_service("service=a")
+                .iter()
+                .map(|reservation| reservation.id.as_str())
+                .collect::<Vec<_>>(),
             ["ours", "older"]
         );
     }

@@ -130,7 +130,10 @@ impl Job {
     /// Stops waiting for the requested reservation if `listing` has it.
     fn find_requested(&mut self, listing: &Listing) {
         let has_new = |pending: &mut PendingReserve| {
-            listing.of_service(&self.tag).iter().any(|reservation| !pending.known_ids.contains(&reservation.id))
+            listing
+                .of_service(&self.tag)
+                .iter()
+                .any(|reservation| !pending.known_ids.contains(&reservation.id))
         };
         if self.pending.take_if(has_new).is_some() {
             self.late_reserve_until = Time::START;
@@ -366,13 +369,16 @@ impl Reservations {
             return Ok(Step::List(now));
         };
         // Skip reservations whose address a user has given to another Service.
-        let is_available =
-            |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, Some(key)));
+        let is_available = |reservation: &&Reservation| {
+            address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, Some(key)))
+        };
         let available = listing.of_service(&job.tag).iter().filter(is_available);
-        let is_held = |reservation: &Reservation| address_of(reservation).is_some_and(|vip| ipam.is_used(vip, None));
-        if let Some(found) =
-            available.min_by_key(|reservation| (!is_held(reservation), usable_address(reservation).is_none(), &reservation.id))
-        {
+        let is_held = |reservation: &Reservation| {
+            address_of(reservation).is_some_and(|vip| ipam.is_used(vip, None))
+        };
+        if let Some(found) = available.min_by_key(|reservation| {
+            (!is_held(reservation), usable_address(reservation).is_none(), &reservation.id)
+        }) {
             let inherited_until =
                 if job.has_requested { Time::START } else { self.inherited_until };
             let safe_at = self
@@ -437,16 +443,19 @@ impl Reservations {
         let to_release = if ipam.is_deleting(key) {
             // The last Service that shares an address gives it back, whichever Service it was reserved for.
             let is_held = |reservation: &&Reservation| {
-                address_of(reservation).is_some_and(|vip| ipam.in_use.holders(vip).any(|holder| holder == key))
+                address_of(reservation)
+                    .is_some_and(|vip| ipam.in_use.holders(vip).any(|holder| holder == key))
             };
             let held = listing.by_service.values().flatten().filter(is_held);
-            let is_free =
-                |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.stays_in_use(vip));
+            let is_free = |reservation: &&Reservation| {
+                address_of(reservation).is_none_or(|vip| !ipam.stays_in_use(vip))
+            };
             listing.of_service(&job.tag).iter().chain(held).find(is_free)
         } else {
             let except = is_named.then_some(key);
-            let is_free =
-                |reservation: &&Reservation| address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, except));
+            let is_free = |reservation: &&Reservation| {
+                address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, except))
+            };
             listing.of_service(&job.tag).iter().find(is_free)
         };
         match to_release {
@@ -496,8 +505,10 @@ impl Reservations {
 
     /// Finds the unused reservations again if they may have changed, or one is about to be given back.
     fn audit(&mut self, now: Time, ipam: &mut IpamState) {
-        let has_changed_addresses =
-            ipam.cloud.as_mut().is_some_and(|cloud| std::mem::take(&mut cloud.has_changed_addresses));
+        let has_changed_addresses = ipam
+            .cloud
+            .as_mut()
+            .is_some_and(|cloud| std::mem::take(&mut cloud.has_changed_addresses));
         let is_due = self.unused.values().any(|job| job.free_at.is_some_and(|at| now >= at));
         let Some(listing) = &self.listing else { return };
         if !(std::mem::take(&mut self.needs_audit) || has_changed_addresses || is_due) {
@@ -553,18 +564,23 @@ impl Reservations {
                 let reservation = result.as_ref().ok().map(Reservation::read);
                 if let Some(job) = self.jobs.get_mut(&key).filter(|_| may_be_executed) {
                     (job.late_reserve_until, job.has_requested) = (now + LATE_REQUEST_TIME, true);
-                    let known = self.listing.iter().flat_map(|listing| listing.of_service(&job.tag));
+                    let known =
+                        self.listing.iter().flat_map(|listing| listing.of_service(&job.tag));
                     let confirmed = reservation.as_ref().map(|reservation| {
-                        address_of(reservation).map_or_else(|| reservation.id.clone(), |vip| vip.to_string())
+                        address_of(reservation)
+                            .map_or_else(|| reservation.id.clone(), |vip| vip.to_string())
                     });
-                    let confirmed = confirmed
-                        .map(|address| if address.is_empty() { "an address".to_owned() } else { address });
+                    let confirmed = confirmed.map(|address| {
+                        if address.is_empty() { "an address".to_owned() } else { address }
+                    });
                     job.pending = Some(PendingReserve {
                         known_ids: known.map(|reservation| reservation.id.clone()).collect(),
                         confirmed,
                     });
                 }
-                self.reports.extend(reservation.map(|reservation| Report::Reserved(key.clone(), reservation)));
+                self.reports.extend(
+                    reservation.map(|reservation| Report::Reserved(key.clone(), reservation)),
+                );
                 (Some(key), None)
             }
             Purpose::Release(key, reservation, deletes) => {

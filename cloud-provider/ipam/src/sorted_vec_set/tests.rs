@@ -18,8 +18,8 @@ proptest! {
                     tree.remove(&value);
                 }
                 _ => {
-                    small.retain(|element| *it != value);
-                    tree.retain(|element| *it != value);
+                    small.retain(|element| *element != value);
+                    tree.retain(|element| *element != value);
                 }
             }
             prop_assert!(small.iter().eq(tree.iter()));

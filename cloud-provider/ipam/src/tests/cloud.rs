@@ -88,7 +88,9 @@ impl Cloud {
                 self.reservations.handle_reply(self.now + Duration::from_millis(1), &reply);
             } else if !self.fixture.plan().writes.is_empty() {
                 self.fixture.settle();
-            } else if let Some(next) = self.reservations.next_timeout().filter(|timeout| *timeout < end) {
+            } else if let Some(next) =
+                self.reservations.next_timeout().filter(|timeout| *timeout < end)
+            {
                 self.now = next;
             } else {
                 return self.now = end;
@@ -128,7 +130,9 @@ fn many_new_services_share_their_lists() {
 fn a_replaced_service_gets_its_address_again() {
     let mut cloud = Cloud::new(Api::Works, true);
     let web = cloud.create(service("shop", "web"));
-    cloud.fixture.edit(&web, |stored| *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") });
+    cloud.fixture.edit(&web, |stored| {
+        *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") }
+    });
     cloud.run(600);
     assert_eq!(
         (cloud.fixture.addresses(&web), cloud.count("reserve"), cloud.count("release")),
@@ -177,7 +181,9 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
     let own = Some("198.51.100.1".to_owned());
-    cloud.fixture.edit(&web, |service| (service.loadbalancer_ips, service.load_balancer_ip) = (own.clone(), own));
+    cloud.fixture.edit(&web, |service| {
+        (service.loadbalancer_ips, service.load_balancer_ip) = (own.clone(), own)
+    });
     cloud.run(60);
     cloud.reservations.take_reports();
     cloud.run(2 * AUDIT_INTERVAL.as_secs());
@@ -194,7 +200,9 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
 fn a_replaced_service_that_gets_another_address_has_its_reservation_reported_at_once() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
-    cloud.fixture.edit(&web, |stored| *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") });
+    cloud.fixture.edit(&web, |stored| {
+        *stored = Service { uid: stored.uid.clone(), ..service("shop", "web") }
+    });
     cloud.reservations.advance(cloud.now, &mut cloud.fixture.ipam);
     cloud.fixture.edit(&web, |service| service.loadbalancer_ips = Some("198.51.100.1".to_owned()));
     cloud.run(1);

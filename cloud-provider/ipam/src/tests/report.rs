@@ -17,7 +17,8 @@ fn reserved(reserver: Reserver, addresses: &[&str]) -> Event {
 }
 
 fn names(held: &HeldAddress) -> Vec<String> {
-    let services = held.services.iter().map(|service| format!("{}/{}", service.namespace, service.name));
+    let services =
+        held.services.iter().map(|service| format!("{}/{}", service.namespace, service.name));
     services.chain(held.reservers.iter().cloned()).collect()
 }
 
@@ -46,7 +47,8 @@ fn counts_each_pool_and_family_and_what_nodes_have_of_it() {
 fn a_pool_that_nobody_is_served_from_says_which_one_stands_before_it() {
     let pools = [("cidr-global", ","), ("range-global", "192.0.2.1"), ("range-shop", "192.0.2.2")];
     let found = report(vec![], vec![pools_seen(&pools)]);
-    let hidden = found.pools.iter().map(|usage| (usage.pool.as_str(), usage.shadowed_by.as_deref()));
+    let hidden =
+        found.pools.iter().map(|usage| (usage.pool.as_str(), usage.shadowed_by.as_deref()));
     let expected = [("range-global", Some("cidr-global")), ("range-shop", None)];
     assert_eq!(hidden.collect::<Vec<_>>(), expected);
 }
@@ -74,8 +76,11 @@ fn names_everyone_who_has_an_address_and_every_pool_that_it_is_in() {
     let nodes = reserved(Reserver::Node("n1".to_owned()), &["192.0.2.200", "203.0.113.1"]);
     let found =
         report(services, vec![nodes, reserved(Reserver::ControlPlaneVip, &["192.0.2.1"]), pools]);
-    let lines: Vec<_> =
-        found.addresses.iter().map(|entry| (entry.address, entry.pools.clone(), names(entry))).collect();
+    let lines: Vec<_> = found
+        .addresses
+        .iter()
+        .map(|entry| (entry.address, entry.pools.clone(), names(entry)))
+        .collect();
     let both = ["cidr-global", "cidr-shop"].map(str::to_owned).to_vec();
     let own = vec!["shop/own".to_owned()];
     assert_eq!(

@@ -15,7 +15,8 @@ fn on_port(name: &str, number: u16) -> Service {
 #[test]
 fn ports_that_differ_share_the_lowest_address_and_the_same_port_takes_the_next() {
     let mut fixture = IpamFixture::with_pools(POOL);
-    let keys = [on_port("a", 80), on_port("b", 443), on_port("c", 80)].map(|service| fixture.store(service));
+    let keys = [on_port("a", 80), on_port("b", 443), on_port("c", 80)]
+        .map(|service| fixture.store(service));
     let udp = ServicePort { protocol: Protocol::Udp, port: 80 };
     let other_protocol = fixture.store(Service { ports: vec![udp], ..service("shop", "d") });
     fixture.settle();
@@ -31,7 +32,8 @@ fn downwards_the_highest_shared_address_comes_first() {
         ("allow-share-global", "1"),
         ("search-order", "desc"),
     ]);
-    let keys = [on_port("a", 80), on_port("b", 80), on_port("c", 443)].map(|service| fixture.store(service));
+    let keys = [on_port("a", 80), on_port("b", 80), on_port("c", 443)]
+        .map(|service| fixture.store(service));
     fixture.settle();
     let given = keys.map(|key| fixture.addresses(&key).to_owned());
     assert_eq!(given, ["10.0.0.3", "10.0.0.2", "10.0.0.3"]);
@@ -43,7 +45,8 @@ fn an_address_that_is_named_singly_is_shared_in_its_place() {
         ("cidr-global", "10.0.0.255,10.0.1.1"),
         ("allow-share-global", "true"),
     ]);
-    let keys = [on_port("a", 80), on_port("b", 80), on_port("c", 443)].map(|service| fixture.store(service));
+    let keys = [on_port("a", 80), on_port("b", 80), on_port("c", 443)]
+        .map(|service| fixture.store(service));
     fixture.settle();
     let given = keys.map(|key| fixture.addresses(&key).to_owned());
     assert_eq!(given, ["10.0.0.255", "10.0.1.1", "10.0.0.255"]);
@@ -67,7 +70,8 @@ fn nobody_shares_with_a_policy_of_local_or_without_ports() {
 fn ipv6_addresses_are_never_shared() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let six = |from: Service| Service { families: vec![Family::V6], ..from };
-    let keys = [six(on_port("a", 80)), six(on_port("b", 443))].map(|service| fixture.store(service));
+    let keys =
+        [six(on_port("a", 80)), six(on_port("b", 443))].map(|service| fixture.store(service));
     fixture.settle();
     let given = keys.map(|key| fixture.addresses(&key).to_owned());
     assert_eq!(given, ["2001:db8::1", "2001:db8::2"]);

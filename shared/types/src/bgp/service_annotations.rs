@@ -118,7 +118,8 @@ pub fn parse_next_hops(text: &str) -> Result<BTreeMap<Family, IpAddr>, String> {
     let mut next_hops = BTreeMap::new();
     for text in text.split([',', ' ']).filter(|text| !text.is_empty()) {
         let address: Option<IpAddr> = text.parse().ok();
-        let address = address.filter(|address| !address.is_unspecified() && !address.is_multicast());
+        let address =
+            address.filter(|address| !address.is_unspecified() && !address.is_multicast());
         let address = address.ok_or_else(|| format!("{text:?} is not a unicast IP address"))?;
         if next_hops.insert(Family::of(address), address).is_some() {
             return Err(format!("{text:?} is a second next hop of its address family, keep one"));

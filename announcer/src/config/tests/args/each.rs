@@ -73,8 +73,9 @@ fn flag_variable_and_key_are_equivalent_and_have_an_effect() {
 #[test]
 fn an_explicit_default_is_the_same_as_no_value() {
     // A default that is a description cannot be set; one is the name of another option.
-    let is_literal =
-        |setting: &&Setting| !setting.default.contains([' ', '\'']) && setting.default != "vip_interface";
+    let is_literal = |setting: &&Setting| {
+        !setting.default.contains([' ', '\'']) && setting.default != "vip_interface"
+    };
     let all: Vec<_> = SETTINGS.iter().filter(is_literal).collect();
     assert!(all.len() > 50, "{}", all.len());
     for setting in all {

@@ -1,10 +1,15 @@
 use crate::settings::*;
 
-const ARP: Setting =
-    Setting::new("arp", "vip_arp", ValueKind::Bool, "", "").with_file_keys(&["enableARP"]);
+const ARP: Setting = Setting {
+    flag: "arp",
+    variable: "vip_arp",
+    kind: ValueKind::Bool,
+    keys: &["enableARP"],
+    ..Setting::EMPTY
+};
 const PORT: Setting =
-    Setting::new("port", "port", ValueKind::Text, "", "").with_aliases(&["oldPort"]);
-const NOTES: Setting = Setting::new("", "notes", ValueKind::Object, "", "");
+    Setting { flag: "port", variable: "port", aliases: &["oldPort"], ..Setting::EMPTY };
+const NOTES: Setting = Setting { variable: "notes", kind: ValueKind::Object, ..Setting::EMPTY };
 const SETTINGS: &[Setting] = &[ARP, PORT, NOTES];
 
 fn read(arguments: &[&str], environment: &[(&str, &str)]) -> ParsedSettings {
@@ -47,7 +52,7 @@ fn an_empty_variable_is_unset_and_an_old_name_warns() {
 
 #[test]
 fn a_letter_is_short_for_its_flag_and_may_be_repeated() {
-    let file = Setting::new("filename", "", ValueKind::Text, "", "").with_aliases(&["f"]);
+    let file = Setting { flag: "filename", aliases: &["f"], ..Setting::EMPTY };
     let arguments = ["-f", "a", "--filename=b", "-f=c", "-f"].map(str::to_owned);
     let typed = ParsedSettings::parse(&[file], &arguments, &[]);
     assert_eq!(typed.all_values(&file).collect::<Vec<_>>(), ["a", "b", "c"]);
@@ -58,7 +63,7 @@ fn a_letter_is_short_for_its_flag_and_may_be_repeated() {
 
 #[test]
 fn dashes_without_a_name_are_no_flag_even_where_a_setting_has_none() {
-    let nameless = Setting::new("", "vip_rate", ValueKind::Text, "", "");
+    let nameless = Setting { variable: "vip_rate", ..Setting::EMPTY };
     let arguments = ["--", "1", "-", "2", "--=3"].map(str::to_owned);
     let typed = ParsedSettings::parse(&[nameless], &arguments, &[]);
     assert_eq!(typed.text(&nameless), None);
@@ -145,11 +150,11 @@ fn of_an_old_and_a_new_name_in_one_file_the_new_one_wins_unless_it_says_nothing(
 
 #[test]
 fn an_empty_variable_says_something_where_it_may() {
-    let class = Setting::new("class", "class", ValueKind::Text, "", "");
+    let class = Setting { flag: "class", variable: "class", ..Setting::EMPTY };
     let environment = [("class".to_owned(), String::new())];
     assert!(!ParsedSettings::parse(&[class], &[], &environment).is_explicitly_empty(&class));
     assert!(
-        ParsedSettings::parse(&[class.empty_means_none()], &[], &environment)
+        ParsedSettings::parse(&[Setting { empty_means_none: true, ..class }], &[], &environment)
             .is_explicitly_empty(&class)
     );
 }
@@ -164,7 +169,7 @@ fn what_cannot_be_read_is_answered_by_what_is_wanted() {
 
 #[test]
 fn the_documentation_has_every_name() {
-    let two = SETTINGS[0].with_file_keys(&["enableARP", "gratuitousARP"]);
+    let two = Setting { keys: &["enableARP", "gratuitousARP"], ..SETTINGS[0] };
     let row = setting_names_markdown([(&two, "ARP")]);
     let expected = "| `--arp` | `vip_arp` | `enableARP`, `gratuitousARP` |  | ARP |";
     assert!(row.contains(expected), "{row}");

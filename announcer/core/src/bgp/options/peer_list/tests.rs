@@ -1,7 +1,5 @@
-use crate::config::bgp::*;
-use announcer_core::model::bgp_peer::{
-    BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance,
-};
+use super::*;
+use crate::model::bgp_peer::{BgpRole, MULTIHOP_DISTANCE, NextHopMode, NextHops, PeerDistance};
 use std::net::IpAddr;
 use std::num::NonZeroU8;
 use std::time::Duration;
@@ -9,7 +7,7 @@ use types::bgp::community::Community;
 use types::bgp::{AsNumber, Password};
 
 fn parse_peers(text: &str) -> Result<Vec<PeerSpec>, String> {
-    crate::config::bgp::parse_peers(text, &PeerFields::new())
+    super::parse_peers(text, &PeerFields::new())
 }
 
 fn one(text: &str) -> PeerSpec {

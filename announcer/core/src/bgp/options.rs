@@ -1,0 +1,169 @@
+//! Options of BGP.
+
+pub mod peer_list;
+
+use crate::model::bgp_peer::RouterId;
+use crate::model::options::parse_secret_path;
+use ipnet::IpNet;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::PathBuf;
+use std::time::Duration;
+use types::bgp::AsNumber;
+use types::define_settings;
+use types::settings::{parse_from_str, parse_go_bool, parse_text};
+
+define_settings! {
+    /// All options of this feature.
+    pub const SETTINGS = [
+        BGP: bool {
+            flag: "bgp", variable: "bgp_enable", keys: &["enableBGP"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Advertise VIPs by BGP, from every node that can serve them, or with leader election from one.",
+        }
+        LOCAL_AS: AsNumber {
+            flag: "localAS", variable: "bgp_as", keys: &["BGPConfig.AS"],
+            default: "65000", parser: parse_as_number,
+            help: "AS number of this node.",
+        }
+        // A secret, because it contains the passwords of the peers.
+        BGP_PEERS: String {
+            flag: "bgppeers", variable: "bgp_peers", keys: &["BGPConfig.Peers"],
+            kind: Secret, parser: parse_text,
+            help: "BGP peers, comma-separated: address:AS:password:multihop:port:options:BFD.",
+        }
+        PEER_ADDRESS: IpAddr {
+            flag: "peerAddress", variable: "bgp_peeraddress", keys: &["BGPPeerConfig.Address"],
+            parser: parse_from_str,
+            help: "Address of an additional peer.",
+        }
+        PEER_AS: AsNumber {
+            flag: "peerAS", variable: "bgp_peeras", keys: &["BGPPeerConfig.AS"],
+            default: "65000", parser: parse_as_number,
+            help: "AS number of the peer at bgp_peeraddress.",
+        }
+        PEER_PASSWORD: String {
+            flag: "peerPass", variable: "bgp_peerpass", keys: &["BGPPeerConfig.Password"],
+            kind: Secret, parser: parse_text,
+            help: "TCP MD5 password of the peer at bgp_peeraddress; without such a peer, of all peers in bgp_peers that have none.",
+        }
+        PEER_PASSWORD_FILE: PathBuf {
+            flag: "peerPassFile", variable: "bgp_peerpass_file",
+            parser: parse_secret_path,
+            help: "File with the TCP MD5 password, instead of bgp_peerpass.",
+        }
+        MULTIHOP: bool {
+            flag: "multihop", variable: "bgp_multihop", keys: &["BGPPeerConfig.MultiHop"],
+            aliases: &["multiHop"],
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Whether the peer at bgp_peeraddress is behind other routers.",
+        }
+        ROUTER_ID: RouterId {
+            flag: "bgpRouterID", variable: "bgp_routerid", keys: &["BGPConfig.RouterID"],
+            default_description: "the first IPv4 address of the default route's interface",
+            parser: parse_router_id,
+            help: "BGP router ID of this node, written as an IPv4 address; must be unique.",
+        }
+        ROUTER_INTERFACE: String {
+            variable: "bgp_routerinterface",
+            parser: parse_text,
+            help: "Interface whose first IPv4 address is the router ID.",
+        }
+        SOURCE_ADDRESS: IpAddr {
+            flag: "sourceIP", variable: "bgp_sourceip", keys: &["BGPConfig.SourceIP"],
+            aliases: &["bgp_source_ip"],
+            default_description: "from the routing table", parser: parse_from_str,
+            help: "Source address of BGP connections.",
+        }
+        SOURCE_INTERFACE: String {
+            flag: "sourceIF", variable: "bgp_sourceif", keys: &["BGPConfig.SourceIF"],
+            aliases: &["bgp_source_if"],
+            default_description: "from the routing table", parser: parse_text,
+            help: "Source interface of BGP connections, instead of an address.",
+        }
+        MPBGP_NEXT_HOP: String {
+            variable: "mpbgp_nexthop", keys: &["BGPConfig.MpbgpNexthop"],
+            default: "auto_sourceif", parser: parse_text,
+            help: "Next hop for the address family that the session does not use: auto_sourceip and auto_sourceif take it from the interface to the peer, fixed takes mpbgp_ipv4 and mpbgp_ipv6.",
+        }
+        MPBGP_IPV4: String {
+            variable: "mpbgp_ipv4", keys: &["BGPConfig.MpbgpIPv4"],
+            parser: parse_text,
+            help: "IPv4 next hop for mpbgp_nexthop=fixed.",
+        }
+        MPBGP_IPV6: String {
+            variable: "mpbgp_ipv6", keys: &["BGPConfig.MpbgpIPv6"],
+            parser: parse_text,
+            help: "IPv6 next hop for mpbgp_nexthop=fixed.",
+        }
+        HOLD_TIME: Duration {
+            flag: "bgpHoldTimer", variable: "bgp_hold_time", keys: &["BGPConfig.HoldTime"],
+            default: "30", parser: parse_hold_time,
+            help: "BGP hold time in seconds: 3 or more, or 0 for none.",
+        }
+        KEEPALIVE_INTERVAL: Duration {
+            flag: "bgpKeepAliveInterval", variable: "bgp_keepalive_interval",
+            keys: &["BGPConfig.KeepaliveInterval"],
+            default: "10", parser: parse_keepalive,
+            help: "BGP keepalive interval in seconds; at most a third of the hold time is used.",
+        }
+        BGP_LISTEN: bool {
+            flag: "bgpListen", variable: "bgp_listen",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Also accept connections from peers, on port 179.",
+        }
+        BGP_AGGREGATE: BTreeSet<IpNet> {
+            flag: "bgpAggregate", variable: "bgp_aggregate",
+            parser: parse_aggregates,
+            help: "Prefixes to advertise instead of the VIPs in them, comma-separated.",
+        }
+        BGP_ATTACH_VIPS: bool {
+            flag: "bgpAttachIPToInterface", variable: "bgp_attach_ip_to_interface",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Also configure Service VIPs on vip_servicesinterface (not needed for BGP).",
+        }
+        ANNOTATIONS: String {
+            flag: "annotations", variable: "annotation",
+            parser: parse_text,
+            help: "Read peers from annotations of the Node with this prefix, such as metal.equinix.com, and wait for them.",
+        }
+    ];
+}
+
+fn parse_router_id(text: &str) -> Result<RouterId, String> {
+    match text.parse::<Ipv4Addr>() {
+        Ok(id) if !id.is_unspecified() => Ok(RouterId(id)),
+        _ => Err(format!("{text:?} is not a router ID, written as an IPv4 address")),
+    }
+}
+
+fn parse_aggregates(text: &str) -> Result<BTreeSet<IpNet>, String> {
+    let read = |text: &str| {
+        let prefix = text.trim().parse::<IpNet>();
+        let prefix = prefix.map_err(|_| format!("{text:?} is not a prefix, such as 192.0.2.0/24"));
+        prefix.map(|prefix| prefix.trunc())
+    };
+    text.split(',').filter(|text| !text.trim().is_empty()).map(read).collect()
+}
+
+fn parse_as_number(text: &str) -> Result<AsNumber, String> {
+    match text.parse() {
+        Ok(number) if number > 0 => Ok(AsNumber(number)),
+        _ => Err(format!("{text:?} is not an AS number from 1 to {}", u32::MAX)),
+    }
+}
+
+/// Parses the hold time in seconds (RFC 4271 section 4.2).
+fn parse_hold_time(text: &str) -> Result<Duration, String> {
+    match text.parse::<u16>() {
+        Ok(seconds) if seconds == 0 || seconds >= 3 => Ok(Duration::from_secs(seconds.into())),
+        _ => Err(format!("{text:?} is not a hold time: 0, or 3 to 65535 seconds")),
+    }
+}
+
+fn parse_keepalive(text: &str) -> Result<Duration, String> {
+    match text.parse::<u16>() {
+        Ok(seconds) if seconds > 0 => Ok(Duration::from_secs(seconds.into())),
+        _ => Err(format!("{text:?} is not a keepalive interval of 1 to 65535 seconds")),
+    }
+}

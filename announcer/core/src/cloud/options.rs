@@ -1,0 +1,72 @@
+//! Options of clouds that move addresses by an API: Equinix Metal, a file of requests, and the notify command.
+
+use std::path::PathBuf;
+use types::define_settings;
+use types::metal::config::parse_url;
+use types::settings::{parse_from_str, parse_go_bool, parse_text};
+
+define_settings! {
+    /// All options of this feature.
+    pub const SETTINGS = [
+        METAL: bool {
+            flag: "metal", variable: "vip_metal", keys: &["enableMetal"],
+            aliases: &["packet", "vip_packet", "enablePacket"],
+            kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
+            help: "Have the Equinix Metal API assign each VIP to its owner; with bgp, read the peers from it instead.",
+        }
+        METAL_URL: String {
+            flag: "metalURL", variable: "vip_metal_url",
+            since: "0.2.0", parser: parse_url,
+            help: "Base URL of the Equinix Metal API; required, here or in the file of provider-config.",
+        }
+        METAL_METADATA_URL: String {
+            flag: "metalMetadataURL", variable: "vip_metal_metadata_url",
+            since: "0.2.0", parser: parse_url,
+            help: "URL of the metadata with the ID of this device; without it, the device with the name of this node is used.",
+        }
+        METAL_KEY {
+            flag: "metalKey", variable: "PACKET_AUTH_TOKEN", keys: &["metalAPIKey", "packetAPIKey"],
+            aliases: &["packetKey"],
+            kind: Secret, since: "0.2.0",
+            help: "Key of the Equinix Metal API.",
+        }
+        METAL_PROJECT: String {
+            flag: "metalProject", variable: "vip_metalproject",
+            aliases: &["packetProject", "vip_packetproject"],
+            since: "0.2.0", parser: parse_text,
+            help: "Name of the Equinix Metal project; needs the key of a user.",
+        }
+        METAL_PROJECT_ID: String {
+            flag: "metalProjectID", variable: "vip_metalprojectid",
+            aliases: &["packetProjectID", "vip_packetprojectid"],
+            since: "0.2.0", parser: parse_text,
+            help: "ID of the Equinix Metal project; takes precedence over its name.",
+        }
+        PROVIDER_CONFIG: PathBuf {
+            flag: "provider-config", variable: "provider_config", keys: &["providerConfig"],
+            since: "0.2.0", parser: parse_from_str,
+            help: "JSON file with apiKey, projectID and base-url of Equinix Metal.",
+        }
+        CLOUD_API_FILE: PathBuf {
+            flag: "cloudAPIFile", variable: "vip_cloud_api_file",
+            since: "0.2.0", parser: parse_from_str,
+            help: "File with the requests that have a cloud assign a VIP to its owner.",
+        }
+        PROVIDER_ID: String {
+            flag: "providerID", variable: "vip_provider_id",
+            default_description: "spec.providerID of the Node", since: "0.2.0", parser: parse_text,
+            help: "ID of this server in the cloud, for the requests of vip_cloud_api_file.",
+        }
+        NOTIFY_COMMAND: PathBuf {
+            flag: "notifyCommand", variable: "vip_notify_command",
+            since: "0.2.0", parser: parse_command,
+            help: "Program to run when this host gets or loses a VIP, with the arguments of keepalived's notify scripts.",
+        }
+    ];
+}
+
+/// Parses the path of the notify command. A relative one would depend on the working directory and on `PATH`.
+fn parse_command(text: &str) -> Result<PathBuf, String> {
+    let path = Some(PathBuf::from(text)).filter(|path| path.is_absolute());
+    path.ok_or_else(|| format!("{text:?} is not an absolute path, such as /etc/kube-vip/notify.sh"))
+}

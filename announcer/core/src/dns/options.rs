@@ -1,0 +1,26 @@
+//! Options of DNS names.
+
+use crate::model::config::DnsMode;
+use types::define_settings;
+
+define_settings! {
+    /// All options of this feature.
+    pub const SETTINGS = [
+        DNS_MODE: DnsMode {
+            flag: "dnsMode", variable: "dns_mode", keys: &["dnsMode", "dnsDualStackMode"],
+            default: "first", parser: parse_dns_mode,
+            help: "Addresses to use from a DNS name: first, ipv4, ipv6, dual.",
+        }
+    ];
+}
+
+/// Parses which addresses of a DNS name count, in any case.
+pub fn parse_dns_mode(text: &str) -> Result<DnsMode, String> {
+    match text.to_lowercase().as_str() {
+        "first" => Ok(DnsMode::First),
+        "ipv4" => Ok(DnsMode::Ipv4),
+        "ipv6" => Ok(DnsMode::Ipv6),
+        "dual" => Ok(DnsMode::Dual),
+        _ => Err(format!("{text:?} is not one of first, ipv4, ipv6 and dual")),
+    }
+}

@@ -1,0 +1,15 @@
+//! Options of forwarding between nodes.
+
+use types::define_settings;
+use types::settings::parse_go_bool;
+
+define_settings! {
+    /// All options of this feature.
+    pub const SETTINGS = [
+        KEEP_CONNECTIONS: bool {
+            flag: "keepConnections", variable: "vip_keep_connections",
+            kind: Bool, default: "true", since: "0.2.0", parser: parse_go_bool,
+            help: "When the VIP of a Service moves to another node on purpose, forward established TCP connections to the former one.",
+        }
+    ];
+}

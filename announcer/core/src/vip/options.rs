@@ -1,0 +1,75 @@
+//! Options of VIPs on interfaces, and of their announcement by ARP and NDP.
+
+use crate::model::interface::InterfaceName;
+use types::define_settings;
+use types::settings::{parse_as, parse_from_str, parse_go_bool};
+
+define_settings! {
+    /// All options of this feature.
+    pub const SETTINGS = [
+        ARP: bool {
+            flag: "arp", variable: "vip_arp", keys: &["enableARP"], aliases: &["gratuitousARP"],
+            kind: Bool, default_description: "true unless BGP or routing table mode is on",
+            parser: parse_go_bool,
+            help: "Announce VIPs by ARP and NDP.",
+        }
+        VIP_SUBNET: PrefixLengths {
+            flag: "vipSubnet", variable: "vip_subnet", aliases: &["cidr", "vip_cidr", "vipCidr"],
+            default_description: "32 and 128", parser: parse_prefix_lengths,
+            help: "No effect: a VIP is always a /32 or /128, on an interface and for BGP.",
+        }
+        INTERFACE: InterfaceName {
+            flag: "interface", variable: "vip_interface",
+            default_description: "that of the default route", parser: parse_from_str,
+            help: "Interface for VIPs.",
+        }
+        SERVICES_INTERFACE: InterfaceName {
+            flag: "serviceInterface", variable: "vip_servicesinterface",
+            keys: &["servicesInterface"],
+            default_description: "vip_interface", parser: parse_from_str,
+            help: "Interface for Service VIPs; auto: the one whose subnet contains the VIP, else vip_interface.",
+        }
+        ALLOW_INTERFACE_NOT_UP: bool {
+            flag: "allowInterfaceNotUp", variable: "vip_allow_interface_not_up",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "No effect: kube-vip always waits for an interface that is missing or down.",
+        }
+        ARP_RATE: u32 {
+            variable: "vip_arpRate", keys: &["arpBroadcastRate"],
+            default: "3000",
+            parser: |text| parse_as(text, "a number of whole milliseconds, such as 3000"),
+            help: "Interval of gratuitous ARP and NDP announcements after the first burst, in milliseconds; at least 500.",
+        }
+        LO_GLOBAL_SCOPE: bool {
+            flag: "loInterfaceGlobalScope", variable: "vip_interfaceloglobal",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Configure VIPs on the interface lo with global scope instead of host scope.",
+        }
+    ];
+}
+
+/// Prefix lengths of VIPs (`vip_subnet`). Installers write that of the nodes' subnet, which kube-vip never used for
+/// more than the address on the interface.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PrefixLengths {
+    /// 32 and 128.
+    Host,
+    /// Any others, or the placeholders `auto` and 0, which kube-vip replaces.
+    Subnet,
+}
+
+/// Parses a prefix length for each family, or a single one.
+fn parse_prefix_lengths(text: &str) -> Result<PrefixLengths, String> {
+    let mut lengths = PrefixLengths::Host;
+    for part in text.split(',') {
+        match part.trim().trim_start_matches('/') {
+            "32" | "128" => {}
+            "auto" => lengths = PrefixLengths::Subnet,
+            length if length.parse::<u8>().is_ok_and(|length| length <= 128) => {
+                lengths = PrefixLengths::Subnet;
+            }
+            _ => return Err(format!("{part:?} is not a prefix length, such as 32 or 128")),
+        }
+    }
+    Ok(lengths)
+}

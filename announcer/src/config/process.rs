@@ -1,0 +1,91 @@
+//! Options of the process as a whole: its node, log, HTTP servers and access to the API server.
+
+use crate::config::ADMIN_CONF;
+use shared::kube_client::ServerAddress;
+use shared::log::LogLevel;
+use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use types::kubernetes::is_dns_subdomain;
+use types::define_settings;
+use types::settings::{parse_as, parse_text};
+
+define_settings! {
+    /// Options of the process.
+    pub(crate) const SETTINGS = [
+        NODE_NAME: String {
+            flag: "nodeName", variable: "vip_nodename", keys: &["nodeName", "leaseNodeName"],
+            default_description: "the host name", parser: parse_text,
+            help: "Name of this Node, used as holder of the Lease. If no Node is called like the host, the one with an address of this host is used.",
+        }
+        HTTP_ADDRESS: SocketAddr {
+            flag: "prometheusHTTPServer", variable: "prometheus_server",
+            default: ":2112", parser: parse_http_address,
+            help: "Address of the HTTP server for metrics, status and probes; an empty flag turns it off.",
+        }
+        HEALTH_CHECK_PORT: Option<SocketAddr> {
+            flag: "healthCheckPort", variable: "health_check_port",
+            default: "0", parser: parse_probes_port,
+            help: "Additional port for probes, with /healthz for the manifests of kube-vip: 1024 or more; 0 for none.",
+        }
+        LOG_LEVEL: LogLevel {
+            flag: "log", variable: "vip_loglevel", keys: &["logging"],
+            default: "0", parser: parse_log_level,
+            help: "Log level: -4 debug, 0 info, 4 warn, 8 error.",
+        }
+        KUBECONFIG: String {
+            flag: "k8sConfigPath", variable: "k8s_config_file", keys: &["k8sConfigFile"],
+            aliases: &["kubeConfig"],
+            default: ADMIN_CONF, parser: parse_text,
+            help: "Kubeconfig; if the file exists, it takes precedence over the pod's ServiceAccount.",
+        }
+        KUBERNETES_ADDRESS: ServerAddress {
+            variable: "kubernetes_addr", keys: &["kubernetesAddr"],
+            default_description: "from the kubeconfig",
+            parser: |text| parse_as(text, "a URL, such as https://192.0.2.1:6443"),
+            help: "URL of the API server.",
+        }
+        CONFIG_FILE: String {
+            flag: "config-file", variable: "config_file", keys: &["configFile"],
+            parser: parse_text,
+            help: "Configuration file, .yaml, .yml or .json; flags and variables take precedence.",
+        }
+    ];
+}
+
+fn parse_log_level(text: &str) -> Result<LogLevel, String> {
+    parse_as(text, "a log level: -4 debug, 0 info, 4 warn, 8 error").map(LogLevel::from_kube_vip)
+}
+
+const fn all_interfaces(port: u16) -> SocketAddr {
+    SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
+}
+
+/// Parses an address as Go's `net.Listen` does: without a host it means all interfaces, and a host may be a name.
+pub(super) fn parse_http_address(text: &str) -> Result<SocketAddr, String> {
+    let port = |port: &str| port.parse::<u16>().map_err(|_| format!("{port:?} is not a port"));
+    match text.rsplit_once(':') {
+        Some(("", number)) => port(number).map(all_interfaces),
+        Some((host, number)) if is_host_name(host) => {
+            let resolved = (host, port(number)?).to_socket_addrs();
+            let resolved = resolved.map_err(|error| format!("cannot resolve {host}: {error}"))?;
+            // Go prefers IPv4, too.
+            let address = resolved.min_by_key(SocketAddr::is_ipv6);
+            address.ok_or_else(|| format!("{host} has no address"))
+        }
+        _ => parse_as(text, "an address and port, such as :2112"),
+    }
+}
+
+/// Returns whether `text` is a DNS name and no address, not even a mistyped one.
+fn is_host_name(text: &str) -> bool {
+    let top_level = text.rsplit('.').next().unwrap_or_default();
+    is_dns_subdomain(text) && !top_level.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Parses the port for probes, with the limits of kube-vip; 0 is none.
+fn parse_probes_port(text: &str) -> Result<Option<SocketAddr>, String> {
+    match text.parse() {
+        Ok(0) => Ok(None),
+        Ok(port @ 1024..) => Ok(Some(all_interfaces(port))),
+        _ => Err(format!("{text:?} is not a port from 1024 to 65535, or 0 for none")),
+    }
+}
