@@ -5,22 +5,21 @@
 //!   kubeadm-config --> Endpoint --> DNS lookup if it is a name ----+
 //! ```
 
-use ipam::state::{Event, Reserver};
+use ipam::free_addresses::Reserver;
+use ipam::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
-use shared::convert::reserved_addresses;
-use shared::convert::reserved_addresses::ControlPlaneEndpoint;
-use shared::resolver::Resolve;
-use shared::resolver::SystemResolver;
+use shared::clock;
+use shared::convert;
+use shared::convert::reserved_addresses::{self, ControlPlaneEndpoint};
+use shared::resolver::{self, Resolve, SystemResolver};
 use shared::watch::{WatchUpdate, watch_objects};
-use shared::{clock, convert, resolver};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};

@@ -4,7 +4,7 @@ use crate::config::ADMIN_CONF;
 use shared::kube_client::ServerAddress;
 use shared::log::LogLevel;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
-use types::kubernetes::is_dns_subdomain;
+use types::address::is_dns_subdomain;
 use types::define_settings;
 use types::settings::{parse_as, parse_text};
 

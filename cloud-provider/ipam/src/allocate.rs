@@ -1,11 +1,11 @@
 //! Chooses addresses for a Service from a pool, and parses the addresses that a Service requests.
 
 use crate::free_addresses::{FreeAddresses, PoolState};
+use crate::port_ranges::PortRanges;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::IpamState;
-use rangemap::RangeInclusiveSet;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::wait_queues::Shortage;
 use types::address::{
     AddressRequest, AddressSource, Family, Vip, parse_address_list, parse_address_sources,
 };
@@ -250,34 +250,6 @@ fn join_families(families: &[Family], between: &str) -> String {
 
 // Sharing of one address by several Services, if the ConfigMap allows it and their ports do not collide.
 
-/// For each port, the ranges of IPv4 addresses on which it is in use. A search skips a whole range at once.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct PortRanges {
-    ranges: BTreeMap<ServicePort, RangeInclusiveSet<u128>>,
-}
-
-impl PortRanges {
-    fn insert(&mut self, port: ServicePort, number: u128) {
-        self.ranges.entry(port).or_default().insert(number..=number);
-    }
-
-    fn remove(&mut self, port: ServicePort, number: u128) {
-        let Some(ranges) = self.ranges.get_mut(&port) else { return };
-        ranges.remove(number..=number);
-        if ranges.is_empty() {
-            self.ranges.remove(&port);
-        }
-    }
-
-    /// Returns the first and last address of the range around `number` on which one of `ports` is in use.
-    fn used_range(&self, number: u128, ports: &[ServicePort]) -> Option<(u128, u128)> {
-        let ranges = ports.iter().filter_map(|port| self.ranges.get(port)?.get(&number));
-        ranges
-            .map(|range| (*range.start(), *range.end()))
-            .reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
-    }
-}
-
 impl IpamState {
     /// Returns whether `service` may share an address with others. With `externalTrafficPolicy: Local` the Services
     /// could need different nodes, and a Service without ports uses the whole address.
@@ -403,67 +375,4 @@ struct SharedAddressSearch<'a> {
 
 fn can_share(service: &Service) -> bool {
     service.traffic_policy == TrafficPolicy::Cluster && !service.ports.is_empty()
-}
-
-// Queues of Services that wait for a free address, so that one free address does not cause all of them to be
-// reconciled.
-//
-// ```text
-//   an address becomes free           --> the first Service of each queue is reconciled
-//   it gets an address                --> the next one in its queue is reconciled
-//   it is refused for the same reason --> so would be all behind it, and nothing more is done
-// ```
-
-/// The missing resource that a Service waits for.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Shortage {
-    /// The ConfigMap key of the pool.
-    pool: String,
-    /// The address families without a free address.
-    families: Vec<Family>,
-    /// The ports that are not free on any address; empty for a Service that does not share addresses.
-    ports: Vec<ServicePort>,
-}
-
-/// One queue per shortage, ordered by Service key.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct WaitQueues {
-    queues: BTreeMap<Shortage, BTreeSet<ServiceKey>>,
-    shortages: BTreeMap<ServiceKey, Shortage>,
-}
-
-impl WaitQueues {
-    /// Moves `key` to the queue of `shortage`, or removes it from all queues. Returns the first Service of the queue
-    /// that it left.
-    pub(crate) fn set_shortage(
-        &mut self,
-        key: &ServiceKey,
-        shortage: Option<Shortage>,
-    ) -> Option<ServiceKey> {
-        if self.shortages.get(key) == shortage.as_ref() {
-            return None;
-        }
-        let next =
-            self.shortages.remove(key).and_then(|previous| self.remove_from_queue(key, &previous));
-        if let Some(shortage) = shortage {
-            self.queues.entry(shortage.clone()).or_default().insert(key.clone());
-            self.shortages.insert(key.clone(), shortage);
-        }
-        next
-    }
-
-    fn remove_from_queue(&mut self, key: &ServiceKey, previous: &Shortage) -> Option<ServiceKey> {
-        let queue = self.queues.get_mut(previous)?;
-        queue.remove(key);
-        let next = queue.first().cloned();
-        if next.is_none() {
-            self.queues.remove(previous);
-        }
-        next
-    }
-
-    /// Returns the first Service of every queue.
-    pub(crate) fn next_in_line(&self) -> impl Iterator<Item = &ServiceKey> {
-        self.queues.values().filter_map(BTreeSet::first)
-    }
 }

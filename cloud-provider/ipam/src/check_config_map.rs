@@ -7,11 +7,10 @@ use std::fmt;
 use types::address::Family;
 use types::kubernetes::ServiceKey;
 use types::pools::{
-    ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, GLOBAL_SCOPE, INTERFACE_PREFIX, PoolEntry, Pools,
-    SEARCH_ORDER_KEY, SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, shadowed_by,
+    ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, Feature, GLOBAL_SCOPE, INTERFACE_PREFIX, PoolEntry,
+    Pools, SEARCH_ORDER_KEY, SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, shadowed_by,
 };
 use types::settings::parse_go_bool;
-use types::tenants::Feature;
 
 /// An error or a warning about the ConfigMap.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! Conflicts: decides which Service is refused when two request the same address, protocol and port.
 
+use crate::free_addresses::Reserver;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::sorted_vec_set::SortedVecSet;
-use crate::state::{IpamState, Reserver, ServiceRecord, annotated_vips};
+use crate::state::{IpamState, ServiceRecord, annotated_vips};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use types::address::Vip;

@@ -2,9 +2,10 @@
 //! next free one is found without a search.
 
 use crate::sorted_vec_set::SortedVecSet;
-use crate::state::Reserver;
 use rangemap::RangeInclusiveSet;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use types::address::{Family, Vip};
 use types::kubernetes::ServiceKey;
 use types::pools::{
@@ -390,6 +391,30 @@ fn remove_holder<T: Ord>(all: &mut BTreeMap<Vip, SortedVecSet<T>>, vip: Vip, one
         all.remove(&vip);
     }
     is_empty
+}
+
+/// The owner of reserved addresses, which are not assigned to Services.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Reserver {
+    /// The node with this name, from its status.
+    Node(String),
+    /// The API servers, from the EndpointSlice of `default/kubernetes` with this name.
+    ApiServers(String),
+    /// `controlPlaneEndpoint` in the ConfigMap `kube-system/kubeadm-config`.
+    ControlPlaneEndpoint,
+    /// The VIP of the control plane, from the annotation of its Lease.
+    ControlPlaneVip,
+}
+
+impl fmt::Display for Reserver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node(name) => write!(f, "node {name}"),
+            Self::ApiServers(_) => f.write_str("an API server"),
+            Self::ControlPlaneEndpoint => f.write_str("the control plane (controlPlaneEndpoint)"),
+            Self::ControlPlaneVip => f.write_str("the control plane (its VIP)"),
+        }
+    }
 }
 
 #[cfg(test)]

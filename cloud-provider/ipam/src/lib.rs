@@ -14,16 +14,20 @@
 pub mod allocate;
 pub mod check_config_map;
 pub mod cloud;
+mod cloud_needs;
 pub mod conflict;
 pub mod fencing;
 pub mod free_addresses;
+pub mod plan;
 pub mod pools_report;
+mod port_ranges;
 pub mod reconcile;
 pub mod refusal;
 pub mod service_write;
 mod sorted_vec_set;
 pub mod state;
 mod tenants;
+mod wait_queues;
 
 #[cfg(test)]
 mod tests;

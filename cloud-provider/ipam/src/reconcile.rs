@@ -2,12 +2,13 @@
 
 use crate::allocate::{AddressField, Requester, allocate, parse_requested_addresses};
 use crate::fencing::has_no_late_writes;
+use crate::free_addresses::Reserver;
+use crate::plan::Plan;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
 use crate::service_write::{Edit, FieldSync, ServiceWrite, is_marked};
 use crate::sorted_vec_set::SortedVecSet;
-use crate::state::{IpamState, Reserver, ServiceRecord, annotated_vips, requested_vips};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
+use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip, format_address_list};
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
 use types::pools::{Pool, Pools};
@@ -348,24 +349,6 @@ fn misses_family(service: &Service, addresses: &[AddressRequest]) -> bool {
 }
 
 // The plan: all pending writes, refusals and warnings.
-
-/// Pending writes, refusals and warnings by Service. A Service that needs nothing is in none of the maps.
-///
-/// A write stays in the plan, unchanged, until the watch shows a new version of the Service. It can be repeated
-/// safely, and a lost one is not forgotten.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Plan {
-    /// The write that each Service needs.
-    #[serde(with = "types::serde_map_as_pairs")]
-    pub writes: BTreeMap<ServiceKey, ServiceWrite>,
-    /// Why a Service gets no address.
-    #[serde(with = "types::serde_map_as_pairs")]
-    pub refusals: BTreeMap<ServiceKey, Refusal>,
-    /// Warning for each Service that keeps an address outside its pool.
-    #[serde(with = "types::serde_map_as_pairs")]
-    #[serde(rename = "kept")]
-    pub outside_pool: BTreeMap<ServiceKey, String>,
-}
 
 impl IpamState {
     /// Sets or removes the refusal of a Service, and updates the number of refusals by reason.

@@ -1,6 +1,6 @@
 //! Refusals: why a Service gets no address, and what the user can do about it. They are not program errors.
 
-use crate::allocate::Shortage;
+use crate::wait_queues::Shortage;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -1,16 +1,15 @@
 //! The state of address management: the known Services, pools and addresses in use, and the current plan.
 
-use crate::allocate::{PortRanges, WaitQueues};
-use crate::cloud::CloudNeeds;
-use crate::free_addresses::{AddressUsage, PoolState};
-use crate::reconcile::Plan;
+use crate::cloud_needs::CloudNeeds;
+use crate::free_addresses::{AddressUsage, PoolState, Reserver};
+use crate::plan::Plan;
+use crate::port_ranges::PortRanges;
 use crate::refusal::RefusalReason;
 use crate::service_write::{PendingEdit, is_marked};
 use crate::sorted_vec_set::SortedVecSet;
-use crate::tenants::Isolation;
+use crate::wait_queues::WaitQueues;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use types::address::{AddressRequest, Vip};
 use types::kubernetes::{ObjectKey, Service, ServiceKey, ServicePort, ServiceType};
 use types::pools::{ParsePoolsError, Pools};
@@ -250,7 +249,7 @@ impl IpamState {
         self.to_reconcile.extend(next);
         self.set_held(key, BTreeSet::new());
         if let (Some(record), Some(cloud)) = (self.records.remove(key), &mut self.cloud) {
-            cloud.remove_service(&record);
+            cloud.remove_service(key, record.was_managed);
         }
     }
 
@@ -412,30 +411,6 @@ pub enum Event {
     ReservedAddressesSynced,
 }
 
-/// The owner of reserved addresses, which are not assigned to Services.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Reserver {
-    /// The node with this name, from its status.
-    Node(String),
-    /// The API servers, from the EndpointSlice of `default/kubernetes` with this name.
-    ApiServers(String),
-    /// `controlPlaneEndpoint` in the ConfigMap `kube-system/kubeadm-config`.
-    ControlPlaneEndpoint,
-    /// The VIP of the control plane, from the annotation of its Lease.
-    ControlPlaneVip,
-}
-
-impl fmt::Display for Reserver {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(name) => write!(f, "node {name}"),
-            Self::ApiServers(_) => f.write_str("an API server"),
-            Self::ControlPlaneEndpoint => f.write_str("the control plane (controlPlaneEndpoint)"),
-            Self::ControlPlaneVip => f.write_str("the control plane (its VIP)"),
-        }
-    }
-}
-
 // The state of a cluster at one moment, for the commands `pools` and `check`.
 
 /// Everything in a cluster that address assignment depends on, as far as it could be read.
@@ -469,4 +444,14 @@ impl Snapshot {
         state.apply(Event::ReservedAddressesSynced);
         state
     }
+}
+
+/// Whether tenants are isolated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Isolation {
+    #[default]
+    Off,
+    /// There is no ConfigMap, so there are no pools to keep Services in.
+    WithoutPools,
+    WithPools,
 }

@@ -2,20 +2,10 @@
 //! none with another namespace.
 
 use crate::refusal::{Refusal, RefusalReason};
-use crate::state::IpamState;
+use crate::state::{IpamState, Isolation};
 use types::address::Vip;
 use types::kubernetes::Service;
 use types::tenants::check_address;
-
-/// Whether tenants are isolated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Isolation {
-    #[default]
-    Off,
-    /// There is no ConfigMap, so there are no pools to keep Services in.
-    WithoutPools,
-    WithPools,
-}
 
 impl IpamState {
     /// Isolates tenants if `is_on`.

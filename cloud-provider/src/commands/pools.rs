@@ -6,8 +6,9 @@ use crate::reserved_addresses::{
     API_SERVERS_SELECTOR, CONTROL_PLANE_LEASE_SELECTOR, KUBEADM_CONFIG_SELECTOR, Source,
     api_server_addresses, control_plane_addresses, endpoint_addresses, node_addresses,
 };
+use ipam::free_addresses::Reserver;
 use ipam::pools_report::{HeldAddress, PoolCount, Report, WaitingService};
-use ipam::state::{Event, Reserver, Snapshot};
+use ipam::state::{Event, Snapshot};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::api::ListParams;
 use kube::{Api, Client, Resource};

@@ -1,6 +1,5 @@
 //! VIPs, address requests of Services, and hardware addresses.
 
-use crate::kubernetes::is_dns_subdomain;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -366,6 +365,24 @@ impl fmt::Debug for MacAddress {
     }
 }
 
+/// Whether `text` is an RFC 1123 label, the format of namespace names and of the parts between the dots of most
+/// other names.
+#[must_use]
+pub fn is_dns_label(text: &str) -> bool {
+    let is_allowed =
+        |octet: u8| octet.is_ascii_lowercase() || octet.is_ascii_digit() || octet == b'-';
+    (1..=63).contains(&text.len())
+        && text.bytes().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-')
+}
+
+/// Whether `text` is an RFC 1123 subdomain, the format of most object names: labels separated by dots.
+#[must_use]
+pub fn is_dns_subdomain(text: &str) -> bool {
+    text.len() <= 253 && text.split('.').all(is_dns_label)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -407,6 +424,29 @@ mod tests {
             "x",
         ] {
             assert!(text.parse::<AddressRequest>().is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_label_is_what_the_api_server_takes_for_one() {
+        let long = "x".repeat(63);
+        for text in ["red", "b-c", "0", "d1", &long] {
+            assert!(is_dns_label(text), "{text}");
+        }
+        let long = "x".repeat(64);
+        for text in ["", ".", "a.b", "-a", "a-", "A", "a_b", "a b", "\u{e4}", &long] {
+            assert!(!is_dns_label(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_subdomain_is_labels_with_dots_between() {
+        let (longest, longer) = ([&["x"; 126][..], &["y"]].concat().join("."), "x.".repeat(127));
+        for text in ["red", "a.b-c.0", &longest] {
+            assert!(is_dns_subdomain(text), "{text}");
+        }
+        for text in ["", ".", "a.", ".a", "a..b", "A.b", "a/b", &longer, &(longest.clone() + "z")] {
+            assert!(!is_dns_subdomain(text), "{text}");
         }
     }
 }

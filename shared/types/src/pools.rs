@@ -10,12 +10,13 @@
 
 use crate::address::{Family, Vip};
 use crate::settings::parse_go_bool;
-use crate::tenants::Feature;
 use ipnet::IpNet;
 use rangemap::RangeInclusiveSet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
+use std::str::FromStr;
 
 /// Key prefixes of pools, in order of precedence.
 const KEY_PREFIXES: [&str; 2] = ["cidr", "range"];
@@ -555,6 +556,51 @@ impl PoolOptions {
 
     fn scoped<'a, T>(&self, by_scope: &'a BTreeMap<String, T>, namespace: &str) -> Option<&'a T> {
         by_scope.get(namespace).or_else(|| by_scope.get(GLOBAL_SCOPE))
+    }
+}
+
+/// A feature that reaches beyond the namespace of a Service, so that the administrator has to allow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Feature {
+    /// An address from a DHCP server.
+    Dhcp,
+    /// A hardware address of its own choice for a DHCP lease.
+    MacAddress,
+    /// An interface of its own choice.
+    Interface,
+    /// Ports that the router forwards.
+    PortMapping,
+}
+
+impl Feature {
+    /// All features.
+    pub const ALL: [Self; 4] = [Self::Dhcp, Self::MacAddress, Self::Interface, Self::PortMapping];
+
+    /// Returns its name in the ConfigMap.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Dhcp => "dhcp",
+            Self::MacAddress => "mac-address",
+            Self::Interface => "interface",
+            Self::PortMapping => "port-mapping",
+        }
+    }
+}
+
+impl fmt::Display for Feature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl FromStr for Feature {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::ALL.into_iter().find(|feature| feature.name() == text).ok_or_else(|| {
+            format!("{text:?} is not one of {}", Self::ALL.map(Self::name).join(", "))
+        })
     }
 }
 

@@ -141,8 +141,8 @@ impl<T, D> Deref for TypedSetting<T, D> {
 /// Defines a constant for each setting and the list of them, or a single constant without a list.
 ///
 /// ```
-/// # use types::settings::parse_from_str;
-/// types::define_settings! {
+/// # use crate::settings::parse_from_str;
+/// crate::define_settings! {
 ///     /// Options of the server.
 ///     const SETTINGS = [
 ///         PORT: u16 {

@@ -3,7 +3,7 @@
 use super::expected::{collide, has_its_own, is_held, is_marked, is_served, named, shown};
 use super::user_actions::blank;
 use super::{FAULT_PERIOD, Run, Violation};
-use ipam::reconcile::Plan;
+use ipam::plan::Plan;
 use ipam::refusal::RefusalReason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! The API server as far as Services and the ConfigMap of pools are concerned: compare-and-swap, and the history that
 //! watches read.
 
+use ipam::free_addresses::Reserver;
 use ipam::service_write::{Edit, ServiceWrite};
-use ipam::state::Reserver;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::kubernetes::{ResourceVersion, Service, ServiceKey};

@@ -14,12 +14,13 @@ use crate::model::tenants::TenantRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use types::address::{
-    AddressRequest, AddressSource, Family, InvalidVipError, MacAddress, Vip, parse_address_list,
+    AddressRequest, AddressSource, Family, InvalidVipError, MacAddress, Vip, is_dns_subdomain,
+    parse_address_list,
 };
 use types::annotations::{DHCP_LEASE, HOSTNAME, HWADDR, MACVLAN_NAME, REQUESTED_IP, RP_FILTER};
 use types::dhcp::{DhcpAnnotations, derived_mac};
 use types::hash::hash64;
-use types::kubernetes::{Service, ServiceKey, is_dns_subdomain};
+use types::kubernetes::{Service, ServiceKey};
 
 /// Limit of leases of Services; each is an interface on every node.
 pub const MAX_LEASES: usize = 1_000;

@@ -3,7 +3,7 @@
 use crate::model::options::parse_namespace;
 use std::collections::BTreeMap;
 use std::time::Duration;
-use types::kubernetes::{is_dns_label, is_dns_subdomain};
+use types::address::{is_dns_label, is_dns_subdomain};
 use types::define_settings;
 use types::kubernetes::ObjectKey;
 use types::settings::{parse_as, parse_go_bool};

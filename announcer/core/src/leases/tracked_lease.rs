@@ -6,8 +6,8 @@ use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::recorded_owners::NEVER_EXPIRES;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use types::address::{AddressRequest, Vip, format_address_list};
-use types::kubernetes::{ObjectKey, is_dns_subdomain};
+use types::address::{AddressRequest, Vip, format_address_list, is_dns_subdomain};
+use types::kubernetes::ObjectKey;
 use types::leader_election::{HolderUpdate, LeaseRecord, LeaseSettings, with_jitter};
 use types::state_machine::Time;
 

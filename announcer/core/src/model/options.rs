@@ -1,7 +1,7 @@
 //! Parsers of values that the options of several features take.
 
 use std::path::{Component, Path, PathBuf};
-use types::kubernetes::is_dns_label;
+use types::address::is_dns_label;
 
 /// Parses a port other than 0.
 pub fn parse_port(text: &str) -> Result<u16, String> {

@@ -13,9 +13,9 @@ use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::address::Vip;
+use types::address::{Vip, is_dns_label};
 use types::kubernetes::{
-    NodeHealth, NodeName, ObjectKey, Role, Service, ServiceKey, TrafficPolicy, is_dns_label,
+    NodeHealth, NodeName, ObjectKey, Role, Service, ServiceKey, TrafficPolicy,
 };
 
 /// VIP groups that this node is a candidate for.

@@ -9,7 +9,7 @@
 
 use crate::cloud::audit::{Unused, find_unused};
 use crate::cloud::listing::{Listing, address_of, service_tag, tags};
-use crate::cloud::{Answer, Need};
+use crate::cloud_needs::{Answer, Need};
 use crate::state::IpamState;
 use serde_json::Value;
 use std::collections::BTreeMap;

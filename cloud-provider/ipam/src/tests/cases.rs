@@ -1,6 +1,7 @@
 //! The allocation cases in `tests/golden/allocation`: existing Services, a new one, and the addresses that it gets.
 
-use crate::state::{Event, IpamState, Reserver};
+use crate::free_addresses::Reserver;
+use crate::state::{Event, IpamState};
 use crate::tests::cluster::{FakeApiServer, apply_write, mark_all_listed, service};
 use serde_json::Value;
 use types::annotations::{CLEANUP_FINALIZER, LOADBALANCER_IPS, SERVICE_INTERFACE};

@@ -1,7 +1,8 @@
 //! Ownership of addresses: a Service keeps its address whatever changes in other Services or fields.
 
+use crate::free_addresses::Reserver;
 use crate::refusal::RefusalReason;
-use crate::state::{Event, IpamState, Reserver};
+use crate::state::{Event, IpamState};
 use crate::tests::cluster::{
     IpamFixture, annotated, mark_all_listed, pools_seen, port, reason, service,
 };

@@ -1,7 +1,7 @@
 //! A stand-in for the API server: it keeps Services, versions them, and refuses a write for any version but the
 //! current.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::service_write::{Edit, ServiceWrite};
 use crate::state::{Event, IpamState};
 use std::collections::BTreeMap;

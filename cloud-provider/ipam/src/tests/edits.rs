@@ -1,6 +1,6 @@
 //! Changes by the user of Services that have addresses, and of pools in use.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, annotated, pools_seen, reason, service};

@@ -1,6 +1,6 @@
 //! Addresses become free when a Service is deleted or not managed any more, and not before.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::service_write::Edit;
 use crate::tests::cluster::{IpamFixture, annotated, reason, service};

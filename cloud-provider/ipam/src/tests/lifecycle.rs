@@ -1,6 +1,6 @@
 //! From a new Service to an empty plan.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::service_write::Edit;
 use crate::state::{Event, IpamState};

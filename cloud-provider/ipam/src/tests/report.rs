@@ -1,5 +1,6 @@
+use crate::free_addresses::Reserver;
 use crate::pools_report::{AddressCount, HeldAddress, PoolUsage, Report};
-use crate::state::{Event, Reserver, Snapshot};
+use crate::state::{Event, Snapshot};
 use crate::tests::cluster::{annotated, pools_seen, service};
 use types::address::Vip;
 use types::kubernetes::{Ingress, Service};

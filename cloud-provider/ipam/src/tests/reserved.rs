@@ -1,8 +1,9 @@
 //! Addresses of nodes and of the control plane.
 
-use crate::reconcile::Plan;
+use crate::free_addresses::Reserver;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
-use crate::state::{Event, Reserver};
+use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, annotated, reason, service};
 
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];

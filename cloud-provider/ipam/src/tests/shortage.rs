@@ -1,6 +1,6 @@
 //! Missing, invalid and full pools, and what resolves the refusals.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::state::Event;
 use crate::tests::cluster::{IpamFixture, mark_all_listed, pools_seen, reason, service};

@@ -1,6 +1,6 @@
 //! Addresses that Services request.
 
-use crate::reconcile::Plan;
+use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::service_write::Edit;
 use crate::state::{Event, IpamState};

@@ -2,7 +2,8 @@
 
 use super::{data, expected, rules_and_messages};
 use crate::check_config_map::{Rule, validate};
-use crate::state::{Event, Reserver, Snapshot};
+use crate::free_addresses::Reserver;
+use crate::state::{Event, Snapshot};
 use crate::tests::cluster::{annotated, pools_seen, service};
 use types::kubernetes::{FamilyPolicy, Service};
 

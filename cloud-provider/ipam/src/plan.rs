@@ -1,0 +1,25 @@
+//! The result of address management: what to write, and what to refuse.
+
+use crate::refusal::Refusal;
+use crate::service_write::ServiceWrite;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use types::kubernetes::ServiceKey;
+
+/// Pending writes, refusals and warnings by Service. A Service that needs nothing is in none of the maps.
+///
+/// A write stays in the plan, unchanged, until the watch shows a new version of the Service. It can be repeated
+/// safely, and a lost one is not forgotten.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Plan {
+    /// The write that each Service needs.
+    #[serde(with = "types::serde_map_as_pairs")]
+    pub writes: BTreeMap<ServiceKey, ServiceWrite>,
+    /// Why a Service gets no address.
+    #[serde(with = "types::serde_map_as_pairs")]
+    pub refusals: BTreeMap<ServiceKey, Refusal>,
+    /// Warning for each Service that keeps an address outside its pool.
+    #[serde(with = "types::serde_map_as_pairs")]
+    #[serde(rename = "kept")]
+    pub outside_pool: BTreeMap<ServiceKey, String>,
+}
