@@ -1,4 +1,4 @@
 pub(crate) mod args;
-mod elsewhere;
-mod opened;
-mod pages;
+mod http_servers;
+mod installers;
+mod loaded_files;

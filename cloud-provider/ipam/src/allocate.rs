@@ -261,7 +261,7 @@ impl IpamState {
         allowed && can_share(service)
     }
 
-    /// Returns the first address of `pool`, in `order`, that other Services hold and `asker` can share.
+    /// Returns the first address of `pool`, in `order`, that other Services hold and `requester` can share.
     fn find_shared(
         &self,
         requester: Requester<'_>,
@@ -308,7 +308,7 @@ impl IpamState {
         None
     }
 
-    /// Returns whether `asker` can share `vip` with all its holders, and `pool` contains it.
+    /// Returns whether `requester` can share `vip` with all its holders, and `pool` contains it.
     fn can_join_holders(&self, requester: Requester<'_>, pool: &Pool, vip: Vip) -> bool {
         let service = requester.service;
         let can_join = |holder: &ServiceKey| {

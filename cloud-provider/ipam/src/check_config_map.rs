@@ -568,7 +568,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_inserted_deleted_replaced_and_swapped_letters() {
+    fn edit_distance_counts_each_kind_of_typo() {
         for (one, other, expected) in [
             ("", "", 0),
             ("cidr", "cidr", 0),
@@ -586,7 +586,7 @@ mod tests {
     }
 
     #[test]
-    fn returns_the_most_similar_word_if_it_is_similar_enough() {
+    fn suggestion_is_the_closest_word_within_a_limit() {
         assert_eq!(most_similar("cird", ["cidr", "range"]), Some("cidr"));
         assert_eq!(most_similar("ranges", ["cidr", "range"]), Some("range"));
         assert_eq!(most_similar("pool", ["cidr", "range"]), None);

@@ -13,7 +13,7 @@ mod audit;
 mod listing;
 pub mod reservations;
 
-use crate::cloud_needs::{Answer, CloudNeeds, Need, requests_nothing};
+use crate::cloud_needs::{Answer, CloudNeeds, Need, Release, requests_nothing};
 use crate::reconcile::ServiceDecision;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::service_write::{Edit, ServiceWrite, has_finalizer};
@@ -98,11 +98,11 @@ impl IpamState {
             .pools
             .as_ref()
             .and_then(|pools| pools.for_namespace(&record.service.key.namespace)?.as_ref().ok());
-        let need = Need::Release {
+        let need = Need::Release(Release {
             is_named: write.annotation == Edit::Remove,
             has_pool_address: pool
                 .is_some_and(|pool| record.held.iter().any(|vip| pool.contains(*vip))),
-        };
+        });
         let answer = cloud.answer(&record.service.key, &need);
         let is_held_back = answer != Some(&Answer::Released) && write.finalizers.take().is_some();
         if is_held_back {

@@ -12,12 +12,16 @@ pub(crate) enum Need {
     /// An address, at this location if the Service names one.
     Address(Option<Location>),
     /// Its reservations have to be given back, if it has any.
-    Release {
-        /// A planned write removes the address from the Service; until then it is in use.
-        is_named: bool,
-        /// Its addresses are from a pool, so its deletion does not have to wait for an API that is down.
-        has_pool_address: bool,
-    },
+    Release(Release),
+}
+
+/// The circumstances in which a Service gives its reservations back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Release {
+    /// A planned write removes the address from the Service; until then it is in use.
+    pub(crate) is_named: bool,
+    /// Its addresses are from a pool, so its deletion does not have to wait for an API that is down.
+    pub(crate) has_pool_address: bool,
 }
 
 /// The state of a [`Need`] in the cloud.
@@ -71,7 +75,8 @@ impl CloudNeeds {
         self.set(key, None);
         self.set(
             key,
-            is_pending.then_some(Need::Release { is_named: false, has_pool_address: false }),
+            is_pending
+                .then_some(Need::Release(Release { is_named: false, has_pool_address: false })),
         );
     }
 

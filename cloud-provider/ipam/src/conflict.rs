@@ -25,7 +25,7 @@ enum ClaimStrength {
 }
 
 impl IpamState {
-    /// Returns the refusal if another Service has a stronger claim to one of `addresses` on a port of `asker`, or if
+    /// Returns the refusal if another Service has a stronger claim to one of `addresses` on a port of `requester`, or if
     /// the address is reserved.
     pub(crate) fn conflict(&self, requester: &ServiceRecord, addresses: &[Vip]) -> Option<Refusal> {
         addresses.iter().find_map(|vip| {
@@ -149,7 +149,7 @@ pub(crate) enum PortOverlap {
 }
 
 impl ServiceRecord {
-    /// Returns whether the Service owns `vip` on the port or ports in `shared`.
+    /// Returns whether the Service owns `vip` on the port or ports in `overlap`.
     fn owns(&self, vip: Vip, overlap: PortOverlap) -> bool {
         let new_ports = match overlap {
             PortOverlap::Port(port) => self.new_ports.contains(&port),

@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_read_digits_or_a_power_of_two() {
+    fn count_is_shown_as_digits_or_a_power_of_two() {
         for (number, text) in [
             (0, "0"),
             (1 << 32, "4294967296"),
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_read_a_number_as_long_as_it_is_exact() {
+    fn count_is_a_json_number_while_exact() {
         for (number, json) in [
             (14, "14"),
             (1 << 53, "9007199254740992"),

@@ -138,7 +138,7 @@ impl IpamState {
         })
     }
 
-    /// Returns the key of the pool that `addresses` were taken from, or `None` if all of them are in `asked`.
+    /// Returns the key of the pool that `addresses` were taken from, or `None` if all of them are in `requested`.
     fn source_pool(
         &self,
         service: &Service,
@@ -209,7 +209,7 @@ impl IpamState {
         self.allocate_missing(record, specified, allow_missing)
     }
 
-    /// Adds addresses from the pool for the families that are missing in `fixed`. With `may_lack` it returns `fixed`
+    /// Adds addresses from the pool for the families that are missing in `fixed`. With `allow_missing` it returns `fixed`
     /// if the pool has none.
     fn allocate_missing(
         &self,
@@ -348,7 +348,7 @@ fn misses_family(service: &Service, addresses: &[AddressRequest]) -> bool {
     }
 }
 
-// The plan: all pending writes, refusals and warnings.
+// Refusals in the plan.
 
 impl IpamState {
     /// Sets or removes the refusal of a Service, and updates the number of refusals by reason.

@@ -2,17 +2,17 @@
 
 mod cases;
 mod check;
-mod claims;
 mod cloud;
 mod cluster;
 mod edits;
-mod leaving;
 mod lifecycle;
 mod messages;
 mod naive;
+mod ownership;
 mod random;
+mod release;
 mod report;
+mod requested;
 mod reserved;
 mod sharing;
 mod shortage;
-mod statics;

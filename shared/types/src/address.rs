@@ -388,7 +388,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_a_list_with_blanks_and_writes_it_without() {
+    fn address_list_is_parsed_with_blanks_and_printed_without() {
         let list = parse_address_list(" 10.0.0.1, 2001:db8::1,10.0.0.1,, ::").unwrap();
         assert_eq!(format_address_list(&list), "10.0.0.1,2001:db8::1,::");
         assert_eq!(list.last(), Some(&AddressRequest::Dhcp(Family::V6)));
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_no_node_can_answer_for() {
+    fn unusable_address_is_no_vip() {
         for text in [
             "127.0.0.1",
             "::1",
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_is_what_the_api_server_takes_for_one() {
+    fn dns_label_follows_the_api_server() {
         let long = "x".repeat(63);
         for text in ["red", "b-c", "0", "d1", &long] {
             assert!(is_dns_label(text), "{text}");

@@ -107,7 +107,7 @@ pub fn is_pool_key(key: &str) -> bool {
         .is_some_and(|(kind, scope)| KEY_PREFIXES.contains(&kind) && !scope.is_empty())
 }
 
-/// Returns the key that takes precedence over `key` for the same namespaces, if that key `is_there`. Then `key` is
+/// Returns the key that takes precedence over `key` for the same namespaces, if that key `exists`. Then `key` is
 /// unused.
 pub fn shadowed_by(key: &str, exists: impl FnOnce(&str) -> bool) -> Option<String> {
     let [before, own] = KEY_PREFIXES;
@@ -245,7 +245,7 @@ impl AddressSet {
         self.ranges.is_empty() && self.individual.is_empty()
     }
 
-    /// Returns whether `vip` is in the set and assignable.
+    /// Returns whether `address` is in the set and assignable.
     pub fn contains(&self, address: Vip) -> bool {
         let as_number = number_from_address(address.ip());
         address.family() == self.family
@@ -289,7 +289,7 @@ pub fn is_assigned_only_individually(family: Family, as_number: u128) -> bool {
     family == Family::V4 && matches!(as_number & 0xff, 0 | 0xff)
 }
 
-/// Returns how many addresses of `span` end in .0 or .255, without enumerating them.
+/// Returns how many addresses of `range` end in .0 or .255, without enumerating them.
 fn count_skipped(family: Family, range: &RangeInclusive<u128>) -> u128 {
     if family == Family::V6 {
         return 0;

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_with_the_conditions_of_others() {
+    fn conditions_survive_a_round_trip_beside_foreign_ones() {
         let shared = ["192.0.2.1", "2001:db8::1"].map(|text| text.parse().unwrap()).into();
         let conditions = StatusConditions {
             shared,

@@ -34,7 +34,7 @@ fn warns(daemon_config: &DaemonConfig, text: &str) -> bool {
 }
 
 #[test]
-fn a_cloud_has_one_owner_and_no_arp_whatever_the_options_say() {
+fn cloud_always_has_one_owner_and_no_arp() {
     for (cloud, file) in [
         ("--metal --provider-config=/sa.json", METAL_FILE),
         ("--cloudAPIFile=/etc/api.yaml", HETZNER),
@@ -52,7 +52,7 @@ fn a_cloud_has_one_owner_and_no_arp_whatever_the_options_say() {
 }
 
 #[test]
-fn the_flags_of_packet_work_and_take_precedence_over_the_file() {
+fn packet_flags_override_the_file() {
     let from_file = read("--services --metal --provider-config=/sa.json", METAL_FILE).unwrap();
     assert_eq!(metal_of(&from_file).key, Secrets::MetalFile("/sa.json".into()));
     assert_eq!(metal_of(&from_file).project, Project::Id("from-file".to_owned()));
@@ -68,14 +68,14 @@ fn the_flags_of_packet_work_and_take_precedence_over_the_file() {
 }
 
 #[test]
-fn with_bgp_the_peers_come_from_metal_and_no_address_is_assigned() {
+fn metal_with_bgp_gives_peers_and_assigns_no_address() {
     let read = read("--services --bgp --metal --provider-config=/sa.json", METAL_FILE).unwrap();
     assert_eq!((read.config.cloud, read.config.ownership_mode), (false, OwnershipMode::AllNodes));
     assert!(metal_of(&read).bgp && read.config.bgp.unwrap().peers == PeerSource::MetalApi);
 }
 
 #[test]
-fn metal_without_a_url_sends_nothing_and_does_not_end_the_program() {
+fn metal_without_url_is_unused_but_no_error() {
     let alone = read("--services --metal --metalKey=s3cret --metalProjectID=p", "").unwrap();
     assert_eq!(
         (&alone.cloud.api, alone.config.unsupported_mode),
@@ -92,7 +92,7 @@ fn metal_without_a_url_sends_nothing_and_does_not_end_the_program() {
 }
 
 #[test]
-fn a_notify_command_works_beside_arp_and_replaces_it_if_that_is_off() {
+fn notify_command_runs_beside_arp_or_replaces_it() {
     let modes = |more: &str| {
         read(&format!("--services --notifyCommand=/bin/x{more}"), "")
             .map(|parsed| (parsed.config.arp, parsed.config.cloud))
@@ -106,7 +106,7 @@ fn a_notify_command_works_beside_arp_and_replaces_it_if_that_is_off() {
 }
 
 #[test]
-fn files_that_are_needed_at_a_failover_are_checked_at_the_start() {
+fn files_for_failover_are_checked_at_start() {
     let errors = read("--services --cloudAPIFile=/nowhere/api.yaml --notifyCommand=/", HETZNER)
         .unwrap()
         .cloud
@@ -119,7 +119,7 @@ fn files_that_are_needed_at_a_failover_are_checked_at_the_start() {
 }
 
 #[test]
-fn manifests_mount_the_files_of_a_cloud_and_never_print_its_key() {
+fn manifests_mount_cloud_files_and_hide_the_key() {
     let manifest = |arguments: &str| {
         generate(
             "manifest",

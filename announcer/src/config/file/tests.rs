@@ -140,7 +140,7 @@ fn an_address_has_an_old_and_a_new_name() {
 }
 
 #[test]
-fn what_copying_has_left_in_a_file_is_named() {
+fn copy_artifacts_in_a_file_are_reported() {
     for (text, cause) in [
         ("port: 1\nvip:\u{a0}192.0.2.1\narp: true\n", "line 2 has a no-break space"),
         ("```yaml\nport: 1\n```\n", "line 1 is a Markdown code fence"),

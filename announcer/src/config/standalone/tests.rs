@@ -47,7 +47,7 @@ fn assert_mentions(messages: &[String], parts: &[&str]) {
 }
 
 #[test]
-fn a_file_of_the_first_format_gives_peers_vip_and_load_balancers() {
+fn first_format_gives_peers_vip_and_load_balancers() {
     let parsed = parse(CAMEL_CASE);
     let standalone = parsed.mode.standalone().unwrap();
     let peers: Vec<_> = standalone.peers().map(ToString::to_string).collect();
@@ -67,7 +67,7 @@ fn a_file_of_the_first_format_gives_peers_vip_and_load_balancers() {
 }
 
 #[test]
-fn letter_case_line_endings_and_a_byte_order_mark_change_nothing() {
+fn case_line_endings_and_bom_change_nothing() {
     let expected = parse(CAMEL_CASE);
     let keys = ["localPeer", "remotePeers", "loadBalancers", "bindToVip", "address", "backends"];
     let spell = |change: fn(&str) -> String| {
@@ -82,7 +82,7 @@ fn letter_case_line_endings_and_a_byte_order_mark_change_nothing() {
 }
 
 #[test]
-fn variables_say_the_same_as_a_file() {
+fn variables_are_equivalent_to_a_file() {
     let variables = [
         ("vip_localpeer", "b:192.0.2.12:10000"),
         ("vip_peers", "a:192.0.2.11:10000, c:[2001:db8::13]:10001"),
@@ -127,7 +127,7 @@ loadBalancers:
 }
 
 #[test]
-fn what_was_always_ignored_is_a_warning_that_names_the_key() {
+fn ignored_keys_are_named_in_warnings() {
     let parsed =
         parse(&format!("{SINGLE}  type: http\n  backendPort: 1\n  colour: red\nsize: 3\n"));
     assert_eq!(parsed.load_balancers[0].frontend.protocol, Protocol::Tcp);
@@ -154,7 +154,7 @@ fn every_key_of_a_load_balancer_is_applied() {
 }
 
 #[test]
-fn the_own_entry_among_remote_peers_is_left_out_and_two_peers_are_warned() {
+fn own_entry_is_no_remote_peer_and_two_peers_warn() {
     let text = "vip: 192.0.2.40\nlocalPeer: {id: a, address: h1}\nremotePeers: [{id: a, address: h1}, {id: b, address: h2}]";
     let parsed = parse(text);
     assert_eq!(parsed.mode.standalone().unwrap().raft().unwrap().remote.len(), 1);
@@ -162,7 +162,7 @@ fn the_own_entry_among_remote_peers_is_left_out_and_two_peers_are_warned() {
 }
 
 #[test]
-fn zero_means_not_set_but_where_it_turns_something_off() {
+fn zero_means_unset_unless_it_turns_something_off() {
     let parsed = parse(&format!(
         "{SINGLE}port: 0\nleaseDuration: 0\nprometheusHTTPServer: ''\nkeepConnections: false\n"
     ));
@@ -199,7 +199,7 @@ fn start_takes_the_file_by_c_or_config() {
 }
 
 #[test]
-fn a_local_peer_in_a_manifest_for_a_cluster_means_nothing_to_the_manager() {
+fn local_peer_in_a_cluster_manifest_is_ignored() {
     let local_peer = ("vip_localpeer", "n1:192.0.2.11:10000");
     let services = [local_peer, ("svc_enable", "true"), ("vip_arp", "true")];
     assert!(read(&[], &services).unwrap().mode.standalone().is_none());

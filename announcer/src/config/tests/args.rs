@@ -1,6 +1,6 @@
 mod bgp;
-mod each;
-mod table;
+mod every_option;
+mod routing_table;
 
 use crate::config::*;
 use announcer_core::model::config::{ControlPlaneAddress, DnsMode, OwnershipMode};
@@ -53,7 +53,7 @@ fn one_lease_elects_for_services_or_the_control_plane() {
 }
 
 #[test]
-fn kube_vips_own_manifest_starts_it() {
+fn manifest_of_kube_vip_is_accepted() {
     let environment = [
         ("vip_arp", "true"),
         ("port", "6443"),
@@ -110,7 +110,7 @@ fn without_hellos_vips_are_released_with_the_lease() {
 }
 
 #[test]
-fn the_classes_that_are_ours_are_those_of_kube_vip() {
+fn served_classes_match_kube_vip() {
     let class = |environment: &[(&str, &str)]| {
         let class = read(&["--services"], environment).unwrap().config.class;
         (class.name, class.accept_unset)
@@ -128,7 +128,7 @@ fn the_classes_that_are_ours_are_those_of_kube_vip() {
 }
 
 #[test]
-fn services_may_be_spread_and_their_interface_found_by_address() {
+fn per_service_election_and_auto_interface_can_be_set() {
     let environment =
         [("svc_election", "true"), ("vip_servicesinterface", "auto"), ("vip_interface", "eth1")];
     let config = read(&["--services"], &environment).unwrap().config;
@@ -151,7 +151,7 @@ fn an_invalid_interface_is_reported_once() {
 }
 
 #[test]
-fn a_short_arp_interval_falls_back_to_the_default_with_a_warning() {
+fn short_arp_interval_warns_and_uses_the_default() {
     let daemon_config = read(&["--services"], &[("vip_arpRate", "100")]).unwrap();
     assert_eq!(daemon_config.arp_interval.0, Duration::from_secs(3));
     let message = "vip_arpRate=100 is below the minimum of 500 ms, using 3000 ms";
@@ -212,7 +212,7 @@ fn kube_vips_static_pod_announces_the_control_plane() {
 }
 
 #[test]
-fn everything_about_the_control_plane_can_be_set() {
+fn control_plane_options_are_applied() {
     let environment = [
         ("cp_enable", "true"),
         ("svc_enable", "true"),
@@ -241,7 +241,7 @@ fn everything_about_the_control_plane_can_be_set() {
 }
 
 #[test]
-fn a_control_plane_needs_an_address_and_an_address_needs_something_to_announce_it() {
+fn control_plane_and_address_need_each_other() {
     let error = read(&["--controlplane"], &[]).unwrap_err();
     assert!(error.to_string().contains("an address is required"), "{error}");
     let error = read(&["--controlplane=false"], STATIC_POD).unwrap_err();

@@ -103,7 +103,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn the_tag_of_a_service_is_that_of_equinixs_controller() {
+    fn service_tag_matches_the_controller_of_equinix() {
         // printf default/web | openssl dgst -sha256 -binary | base64
         assert_eq!(
             service_tag(&ServiceKey::new("default", "web")),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_single_addresses_with_all_three_tags_belong_to_the_cluster() {
+    fn own_reservations_are_single_and_have_all_tags() {
         let item = |id: &str, cidr: u8, tags: &[&str]| json!({"id": id, "address": "192.0.2.8", "cidr": cidr, "tags": tags});
         let body = json!({"ip_addresses": [
             item("ours", 32, &[USAGE_TAGS[0], "service=a", "cluster=c1"]),
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_that_may_lack_reservations_is_an_error() {
+    fn incomplete_listing_is_an_error() {
         let page = |id: &str, total: u64, next: Option<&str>| json!({"ip_addresses": [{"id": id}], "meta": {"total": total, "next": {"href": next}}});
         let after_first = |second: &Value| {
             let mut listing = Listing::default();

@@ -9,7 +9,7 @@
 
 use crate::cloud::audit::{Unused, find_unused};
 use crate::cloud::listing::{Listing, address_of, service_tag, tags};
-use crate::cloud_needs::{Answer, Need};
+use crate::cloud_needs::{Answer, Need, Release};
 use crate::state::IpamState;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -107,8 +107,10 @@ struct Attempts {
 #[derive(Debug, Clone)]
 struct Job {
     tag: String,
-    /// The open need, and since when it is known.
-    need: Option<(Need, Time)>,
+    /// The open need.
+    need: Option<Need>,
+    /// Since when it is known.
+    need_since: Time,
     attempts: Attempts,
     /// Time until which a reservation may appear that was requested before.
     late_reserve_until: Time,
@@ -280,6 +282,7 @@ impl Reservations {
             self.jobs.entry(key.clone()).or_insert_with(|| Job {
                 tag: service_tag(key),
                 need: None,
+                need_since: now,
                 attempts: Attempts::default(),
                 late_reserve_until: if cloud.inherited.contains(key) {
                     self.inherited_until
@@ -295,8 +298,9 @@ impl Reservations {
             self.open.as_ref().is_some_and(|(purpose, _)| !matches!(purpose, Purpose::List));
         self.jobs.retain(|key, job| {
             let need = cloud.open_need(key);
-            if need != job.need.as_ref().map(|(need, _)| need) {
-                job.need = need.map(|need| (need.clone(), now));
+            if need != job.need.as_ref() {
+                job.need = need.cloned();
+                job.need_since = now;
                 job.attempts = Attempts { ended_at: job.attempts.ended_at, ..Attempts::default() };
             }
             job.need.is_some()
@@ -317,12 +321,10 @@ impl Reservations {
             _ if is_open => Ok(Step::Wait),
             // The Service needs nothing any more. List once more, so that the audit finds a reservation that was created late.
             None => return Step::List(job.late_reserve_until.max(job.attempts.ended_at)),
-            Some((Need::Address(location), since)) => {
-                self.step_of_address(now, key, job, (location.as_ref(), *since), ipam)
+            Some(Need::Address(location)) => {
+                self.step_of_address(now, key, job, location.as_ref(), ipam)
             }
-            Some((Need::Release { is_named, has_pool_address }, since)) => {
-                self.step_of_release(now, key, job, (*is_named, *has_pool_address, *since), ipam)
-            }
+            Some(Need::Release(release)) => self.step_of_release(now, key, job, *release, ipam),
         };
         let problem = step
             .as_ref()
@@ -362,10 +364,10 @@ impl Reservations {
         now: Time,
         key: &ServiceKey,
         job: &Job,
-        (location, since): (Option<&Location>, Time),
+        location: Option<&Location>,
         ipam: &IpamState,
     ) -> Result<Step, String> {
-        let Some(listing) = self.listing_since(since.max(job.attempts.ended_at)) else {
+        let Some(listing) = self.listing_since(job.need_since.max(job.attempts.ended_at)) else {
             return Ok(Step::List(now));
         };
         // Skip reservations whose address a user has given to another Service.
@@ -403,7 +405,7 @@ impl Reservations {
                 "{address} was reserved, but the API does not list it with its tags; delete it, and create the Service again"
             ));
         }
-        if let Some(step) = self.wait_before_write(now, &job.attempts, since) {
+        if let Some(step) = self.wait_before_write(now, &job.attempts, job.need_since) {
             return Ok(step);
         }
         let ReservationConfig { api, project, metadata_url, .. } = &self.config;
@@ -431,10 +433,10 @@ impl Reservations {
         now: Time,
         key: &ServiceKey,
         job: &Job,
-        (is_named, has_pool_address, since): (bool, bool, Time),
+        release: Release,
         ipam: &IpamState,
     ) -> Result<Step, String> {
-        if self.listing.is_none() && has_pool_address && self.problem.is_some() {
+        if self.listing.is_none() && release.has_pool_address && self.problem.is_some() {
             return Ok(Step::Answer(Answer::Released));
         }
         let Some(listing) = self.listing_since(job.attempts.ended_at) else {
@@ -452,16 +454,16 @@ impl Reservations {
             };
             listing.of_service(&job.tag).iter().chain(held).find(is_free)
         } else {
-            let except = is_named.then_some(key);
+            let except = release.is_named.then_some(key);
             let is_free = |reservation: &&Reservation| {
                 address_of(reservation).is_none_or(|vip| !ipam.is_used(vip, except))
             };
             listing.of_service(&job.tag).iter().find(is_free)
         };
         match to_release {
-            Some(_) if is_named => Ok(Step::Wait),
+            Some(_) if release.is_named => Ok(Step::Wait),
             Some(reservation) => {
-                self.step_to_release(now, Some(key), reservation, &job.attempts, since)
+                self.step_to_release(now, Some(key), reservation, &job.attempts, job.need_since)
             }
             None if listing.started_at < job.late_reserve_until => {
                 Ok(Step::List(job.late_reserve_until.min(listing.started_at + POLL_INTERVAL)))

@@ -17,7 +17,7 @@ fn take_all(free_addresses: &mut FreeAddresses, order: SearchOrder) -> Vec<Strin
 }
 
 #[test]
-fn gives_every_address_once_in_both_orders() {
+fn every_address_is_given_once_in_both_orders() {
     let value = "10.0.0.253-10.0.1.1,10.0.1.255,10.0.3.0/31,10.0.2.255-10.0.3.0";
     let upwards = ["10.0.0.253", "10.0.0.254", "10.0.1.1", "10.0.1.255", "10.0.3.1"];
     assert_eq!(take_all(&mut free_addresses(value), SearchOrder::Ascending), upwards);
@@ -27,7 +27,7 @@ fn gives_every_address_once_in_both_orders() {
 }
 
 #[test]
-fn what_is_put_back_is_given_again() {
+fn freed_address_is_given_again() {
     let mut free_addresses = free_addresses("10.0.0.254-10.0.1.2,10.0.0.255");
     let everything = take_all(&mut free_addresses, SearchOrder::Ascending);
     for address in &everything {
@@ -37,7 +37,7 @@ fn what_is_put_back_is_given_again() {
 }
 
 #[test]
-fn counts_only_what_the_pool_can_give() {
+fn pool_state_counts_only_assignable_addresses() {
     let mut free_addresses = free_addresses("10.0.0.0/30,2001:db8::/64");
     for address in ["10.0.0.1", "10.0.0.0", "10.0.0.9"] {
         free_addresses.mark_used(address.parse().unwrap());
@@ -72,7 +72,7 @@ fn ipv4(number: u32) -> Vip {
 
 proptest! {
     #[test]
-    fn agrees_with_plain_enumeration(
+    fn free_list_agrees_with_enumeration(
         elements in proptest::collection::vec((address_near_boundary(), 0_u32..40), 1..8),
         used in proptest::collection::vec((address_near_boundary(), any::<bool>()), 0..200),
     ) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 proptest! {
     #[test]
-    fn holds_what_a_tree_holds(first in proptest::collection::vec(0..9_u8, 0..9), steps in proptest::collection::vec((0..9_u8, 0..3_u8), 0..30)) {
+    fn set_agrees_with_a_btree_set(first in proptest::collection::vec(0..9_u8, 0..9), steps in proptest::collection::vec((0..9_u8, 0..3_u8), 0..30)) {
         let mut small: SortedVecSet<u8> = first.iter().copied().collect();
         let mut tree: BTreeSet<u8> = first.into_iter().collect();
         for (value, step) in steps {

@@ -11,7 +11,7 @@ const CASES: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/golden/allocation/cases.json"));
 
 #[test]
-fn gives_every_case_what_it_is_to_get() {
+fn every_case_gets_the_expected_result() {
     let cases: Vec<Value> = serde_json::from_str(CASES).unwrap();
     let mut wrong = Vec::new();
     for case in &cases {

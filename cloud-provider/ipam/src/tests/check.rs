@@ -41,7 +41,7 @@ fn a_valid_configmap_has_no_findings() {
 }
 
 #[test]
-fn every_invalid_entry_is_reported_with_what_to_do() {
+fn invalid_entries_are_reported_with_a_remedy() {
     let found = findings_without_cluster(&[
         ("cidr-shop", "192.0.2.0/33,192.0.2.9-192.0.2.1,192.0.2.5,lb.example"),
         ("range-lab", " , "),
@@ -152,7 +152,7 @@ fn an_unknown_key_without_a_suggestion_lists_the_valid_keys() {
 }
 
 #[test]
-fn a_key_without_a_namespace_or_with_an_invalid_one_is_reported() {
+fn key_without_a_valid_namespace_is_reported() {
     for (key, value, part) in [
         ("cidr-", "x", "write cidr-global"),
         ("interface-", "eth0", "write interface-global"),
@@ -181,7 +181,7 @@ fn a_range_beside_a_cidr_of_the_same_namespace_is_never_used() {
 }
 
 #[test]
-fn a_pool_that_is_never_used_does_not_overlap_with_others_too() {
+fn shadowed_pool_is_not_reported_as_overlapping() {
     let pools = [("cidr-global", "192.0.2.0/24"), ("range-global", "192.0.2.9")];
     let rules: Vec<_> =
         findings_without_cluster(&pools).into_iter().map(|(rule, _)| rule).collect();
@@ -195,7 +195,7 @@ fn a_configmap_without_any_pool_is_a_warning() {
 }
 
 #[test]
-fn pools_that_have_addresses_in_common_are_named_once() {
+fn overlapping_pools_are_reported_once() {
     let pools = [
         ("cidr-global", "192.0.2.0/24"),
         ("cidr-lab", "192.0.2.64/26"),
@@ -211,7 +211,7 @@ fn pools_that_have_addresses_in_common_are_named_once() {
 }
 
 #[test]
-fn errors_come_before_warnings_and_every_rule_has_its_place() {
+fn findings_are_sorted_by_severity_and_rule() {
     let found =
         findings_without_cluster(&[("aaa", ""), ("cidr-shop", "x"), ("range-shop", "192.0.2.1")]);
     let severities: Vec<_> = found.iter().map(|(rule, _)| rule.severity()).collect();
@@ -221,7 +221,7 @@ fn errors_come_before_warnings_and_every_rule_has_its_place() {
 
 proptest! {
     #[test]
-    fn what_is_called_faulty_is_what_the_provider_cannot_use(
+    fn errors_match_the_pools_that_the_provider_rejects(
         pools in proptest::collection::btree_map(
             "(cidr|range)-[ab]",
             "(10\\.0\\.0\\.[0-9]{1,3}(/[0-9]{1,2}|-10\\.0\\.0\\.[0-9]{1,2})?|::|[,a ]){0,3}",
@@ -236,7 +236,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_that_stands_in_a_configmap_makes_it_panic(
+    fn check_never_panics(
         pools in proptest::collection::btree_map("(cidr-|range-|allow-share-|interface-|search-order|[a-z_.-]{0,9})[a-z.-]{0,4}", "[0-9a-f:./, -]{0,40}", 0..6)
     ) {
         let _ = validate(&pools, Some(Snapshot { events: vec![Event::ServiceUpdated(service("a", "b"))], ..Snapshot::default() }));

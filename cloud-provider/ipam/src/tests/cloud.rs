@@ -157,7 +157,7 @@ fn a_shared_address_is_given_back_with_the_last_service() {
 }
 
 #[test]
-fn a_shared_address_is_given_back_when_its_services_are_deleted_together() {
+fn shared_address_is_released_after_joint_deletion() {
     let mut cloud = Cloud::new(Api::Works, false);
     let [web, tls] = share_address(&mut cloud);
     cloud.fixture.edit(&web, |service| service.deleting = true);
@@ -166,7 +166,7 @@ fn a_shared_address_is_given_back_when_its_services_are_deleted_together() {
 }
 
 #[test]
-fn a_second_reservation_of_a_service_is_given_back_without_being_told_to() {
+fn duplicate_reservation_is_always_released() {
     let mut cloud = Cloud::new(Api::Works, false);
     cloud.create(service("shop", "web"));
     let mut second = cloud.blocks[0].clone();
@@ -177,7 +177,7 @@ fn a_second_reservation_of_a_service_is_given_back_without_being_told_to() {
 }
 
 #[test]
-fn an_address_that_its_service_has_left_is_reported_each_hour() {
+fn unused_reservation_is_reported_hourly() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
     let own = Some("198.51.100.1".to_owned());
@@ -197,7 +197,7 @@ fn an_address_that_its_service_has_left_is_reported_each_hour() {
 }
 
 #[test]
-fn a_replaced_service_that_gets_another_address_has_its_reservation_reported_at_once() {
+fn unused_reservation_of_replaced_service_is_reported_at_once() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
     cloud.fixture.edit(&web, |stored| {
@@ -223,7 +223,7 @@ fn an_api_that_drops_tags_costs_one_address_in_a_term() {
 }
 
 #[test]
-fn while_the_api_is_down_pools_work_and_other_services_keep_their_finalizer() {
+fn api_outage_spares_pools_and_keeps_other_finalizers() {
     let mut cloud = Cloud::new(Api::IsDown, false);
     let (pooled, web) =
         (cloud.create(service("pooled", "web")), cloud.create(service("shop", "web")));
@@ -237,7 +237,7 @@ fn while_the_api_is_down_pools_work_and_other_services_keep_their_finalizer() {
 }
 
 #[test]
-fn nothing_is_reserved_for_ipv6_or_for_the_control_plane_service_of_a_cloud() {
+fn ipv6_and_cloud_control_plane_get_no_reservation() {
     let mut cloud = Cloud::new(Api::Works, false);
     let ipv6 = cloud.create(Service { families: vec![Family::V6], ..service("shop", "web") });
     assert_eq!(reason(&cloud.fixture.plan(), &ipv6), Some(RefusalReason::FamilyUnavailable));

@@ -10,7 +10,7 @@ use types::kubernetes::{FamilyPolicy, Service};
 const POOL: &[(&str, &str)] = &[("cidr-global", "10.0.0.8/29,2001:db8::8/125")];
 
 #[test]
-fn an_edited_annotation_moves_the_service_and_frees_its_old_address() {
+fn edited_annotation_moves_service_and_frees_old_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -23,7 +23,7 @@ fn an_edited_annotation_moves_the_service_and_frees_its_old_address() {
 }
 
 #[test]
-fn an_edited_spec_moves_the_service_and_frees_its_old_address() {
+fn edited_spec_moves_service_and_frees_old_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -50,7 +50,7 @@ fn an_edited_spec_moves_one_address_of_a_list_only() {
 }
 
 #[test]
-fn an_edit_of_the_spec_that_cannot_be_had_is_refused_until_it_can() {
+fn spec_edit_is_refused_until_the_address_is_free() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let holder = fixture.store(annotated("shop", "holder", "10.0.0.12"));
     let key = fixture.store(service("shop", "web"));
@@ -67,7 +67,7 @@ fn an_edit_of_the_spec_that_cannot_be_had_is_refused_until_it_can() {
 }
 
 #[test]
-fn two_fields_that_never_said_the_same_stay_as_they_are() {
+fn fields_that_always_differed_stay_unchanged() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let spec = Some("192.0.2.8".to_owned());
     let key = fixture
@@ -98,7 +98,7 @@ fn a_service_that_becomes_dual_stack_is_given_the_other_family() {
 }
 
 #[test]
-fn a_pool_that_shrinks_takes_nothing_away_and_says_so() {
+fn shrunk_pool_keeps_addresses_and_warns() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let keys = ["a", "b"].map(|name| fixture.store(service("shop", name)));
     fixture.settle();
@@ -120,7 +120,7 @@ fn a_pool_that_shrinks_takes_nothing_away_and_says_so() {
 }
 
 #[test]
-fn a_value_that_cannot_be_read_takes_nothing_away() {
+fn invalid_pool_value_keeps_addresses() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -130,7 +130,7 @@ fn a_value_that_cannot_be_read_takes_nothing_away() {
 }
 
 #[test]
-fn the_interface_of_the_namespace_is_named_where_the_user_names_none() {
+fn namespace_interface_is_the_default() {
     let pools = [POOL[0], ("interface-global", "eth1"), ("interface-lab", "")];
     let mut fixture = IpamFixture::with_pools(&pools);
     let keys = [

@@ -11,7 +11,7 @@ use types::kubernetes::{Ingress, Service, ServiceKey};
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];
 
 #[test]
-fn writes_addresses_label_and_finalizer_in_one_request() {
+fn addresses_label_and_finalizer_are_one_write() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key =
         fixture.store(Service { finalizers: vec!["other".to_owned()], ..service("shop", "web") });
@@ -26,7 +26,7 @@ fn writes_addresses_label_and_finalizer_in_one_request() {
 }
 
 #[test]
-fn plans_nothing_before_the_services_are_listed() {
+fn plan_is_empty_until_services_are_listed() {
     let mut fixture = IpamFixture::default();
     fixture.ipam.apply(pools_seen(POOL));
     fixture.store(service("shop", "a"));
@@ -39,7 +39,7 @@ fn plans_nothing_before_the_services_are_listed() {
 }
 
 #[test]
-fn keeps_a_decision_until_the_watch_shows_another_version() {
+fn decision_stays_until_a_new_version_is_seen() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let first = fixture.store(service("shop", "b"));
     let decided = fixture.plan();
@@ -55,7 +55,7 @@ fn keeps_a_decision_until_the_watch_shows_another_version() {
 }
 
 #[test]
-fn a_decision_stands_though_the_pool_moved_and_the_same_version_came_again() {
+fn decision_survives_pool_change_and_repeated_version() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     let decided = fixture.plan();
@@ -66,7 +66,7 @@ fn a_decision_stands_though_the_pool_moved_and_the_same_version_came_again() {
 }
 
 #[test]
-fn decides_the_same_again_when_its_write_met_another_version() {
+fn decision_is_repeated_after_a_write_conflict() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let slow = fixture.store(service("shop", "z"));
     let before = fixture.plan();
@@ -79,7 +79,7 @@ fn decides_the_same_again_when_its_write_met_another_version() {
 }
 
 #[test]
-fn unreadable_holders_block_nobody_and_are_told_so() {
+fn invalid_addresses_are_refused_and_block_nothing() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let bad = fixture.store(annotated("shop", "bad", "10.0.0.256,10.0.0.1"));
     let good = fixture.store(service("shop", "good"));
@@ -89,7 +89,7 @@ fn unreadable_holders_block_nobody_and_are_told_so() {
 }
 
 #[test]
-fn counts_an_address_that_only_the_status_shows() {
+fn address_only_in_the_status_is_in_use() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let leased = Ingress { ip: "10.0.0.1".parse().unwrap(), is_vip: true, ports: Vec::new() };
     fixture.store(Service { ingress: vec![leased], ..annotated("shop", "dhcp", "0.0.0.0") });
@@ -99,7 +99,7 @@ fn counts_an_address_that_only_the_status_shows() {
 }
 
 #[test]
-fn judges_one_service_when_one_of_ten_thousand_changes() {
+fn one_change_among_ten_thousand_reconciles_one_service() {
     let mut fixture = IpamFixture::with_pools(&[("cidr-global", "10.0.0.0/8")]);
     let keys: Vec<_> = (0..10_000)
         .map(|number| fixture.store(service("shop", &format!("s{number:05}"))))
@@ -119,7 +119,7 @@ fn judges_one_service_when_one_of_ten_thousand_changes() {
 }
 
 #[test]
-fn who_waits_for_the_pools_to_be_known_is_judged_once_and_again_when_they_are() {
+fn waiting_service_is_reconciled_again_when_pools_arrive() {
     let mut fixture = IpamFixture::default();
     mark_all_listed(&mut fixture.ipam);
     for name in ["a", "b", "c"] {
@@ -152,7 +152,7 @@ fn a_write_says_which_pool_it_takes_from() {
 }
 
 #[test]
-fn events_and_plans_can_be_written_down_and_read_again() {
+fn events_and_plans_survive_serialization() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     fixture.store(service("shop", "a"));
     let late = fixture.store(service("shop", "b"));
@@ -167,7 +167,7 @@ fn events_and_plans_can_be_written_down_and_read_again() {
 }
 
 #[test]
-fn a_new_process_finds_nothing_to_do_where_all_is_right() {
+fn restart_in_a_settled_cluster_plans_nothing() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(service("shop", "a"));
     fixture.store(annotated("shop", "b", "192.0.2.1, 192.0.2.2"));

@@ -5,7 +5,7 @@ use crate::tests::cluster::{IpamFixture, annotated, service};
 use types::address::Family;
 use types::kubernetes::{FamilyPolicy, ObjectKey, Service};
 
-/// Returns the refusal of `asking` after `holders` have been assigned addresses.
+/// Returns the refusal of `requester` after `holders` have been assigned addresses.
 fn refusal(pools: &[(&str, &str)], holders: &[Service], requester: Service) -> String {
     let mut fixture = IpamFixture::with_pools(pools);
     for holder in holders {
@@ -25,7 +25,7 @@ fn dual(policy: FamilyPolicy) -> Service {
 }
 
 #[test]
-fn names_the_keys_that_would_make_a_pool() {
+fn refusal_names_the_missing_pool_keys() {
     assert_eq!(
         refusal(&[("cidr-lab", "10.0.0.0/24")], &[], service("shop", "web")),
         "NoPool: there is no address pool for namespace shop: add cidr-shop, range-shop, cidr-global or range-global to the ConfigMap with the address pools"
@@ -33,7 +33,7 @@ fn names_the_keys_that_would_make_a_pool() {
 }
 
 #[test]
-fn names_the_config_map_that_is_read() {
+fn refusal_names_the_config_map() {
     let config_map = Some(ObjectKey::new("kube-system", "kube-vip-cloud-provider"));
     let mut ipam = IpamState::new(None).with_config_map(config_map);
     let waiting = service("shop", "web");
@@ -51,7 +51,7 @@ fn names_the_config_map_that_is_read() {
 }
 
 #[test]
-fn names_the_pool_that_is_full_and_its_size() {
+fn refusal_names_the_full_pool_and_its_size() {
     let pools = [("range-global", "10.0.0.254-10.0.1.1,2001:db8::1")];
     let holders = [dual(FamilyPolicy::RequireDualStack), service("shop", "other")];
     assert_eq!(
@@ -67,7 +67,7 @@ fn names_the_pool_that_is_full_and_its_size() {
 }
 
 #[test]
-fn says_why_a_pool_of_network_addresses_gives_none() {
+fn refusal_explains_a_pool_of_network_addresses() {
     assert_eq!(
         refusal(&[("range-global", "10.0.0.255-10.0.1.0")], &[], service("shop", "web")),
         "Exhausted: range-global has no usable address, since addresses ending in .0 or .255 are assigned only if listed individually: add other addresses"
@@ -75,7 +75,7 @@ fn says_why_a_pool_of_network_addresses_gives_none() {
 }
 
 #[test]
-fn names_the_element_that_spoils_a_pool() {
+fn refusal_names_the_invalid_pool_entry() {
     assert_eq!(
         refusal(&[("cidr-global", "10.0.0.0/24, 10.1.0.0/33")], &[], service("shop", "web")),
         "PoolSyntax: cidr-global: invalid entry \"10.1.0.0/33\": \"33\" is not a prefix length from 0 to 32"
@@ -87,7 +87,7 @@ fn names_the_element_that_spoils_a_pool() {
 }
 
 #[test]
-fn names_the_family_that_is_missing() {
+fn refusal_names_the_missing_family() {
     let pools = [("cidr-global", "10.0.0.0/24")];
     assert_eq!(
         refusal(&pools, &[], dual(FamilyPolicy::RequireDualStack)),
@@ -100,7 +100,7 @@ fn names_the_family_that_is_missing() {
 }
 
 #[test]
-fn names_what_is_wrong_with_the_addresses_asked_for() {
+fn refusal_explains_invalid_requested_addresses() {
     assert_eq!(
         refusal(&[], &[], annotated("shop", "web", "lb.example,10.0.0.256")),
         "StaticInvalid: invalid annotation kube-vip.io/loadbalancerIPs \"lb.example,10.0.0.256\": \"10.0.0.256\" is not an IP address; write addresses separated by commas, or remove it"
@@ -113,7 +113,7 @@ fn names_what_is_wrong_with_the_addresses_asked_for() {
 }
 
 #[test]
-fn names_the_service_that_is_in_the_way() {
+fn refusal_names_the_conflicting_service() {
     assert_eq!(
         refusal(&[], &[annotated("lab", "dns", "10.0.0.1")], annotated("shop", "web", "10.0.0.1")),
         "StaticConflict: 10.0.0.1 port 80/TCP is used by Service lab/dns: use another address or port, or remove it from that Service"

@@ -95,7 +95,7 @@ struct NaiveAllocator {
 }
 
 impl NaiveAllocator {
-    /// Returns the addresses for `asker`, or `None` if it is refused.
+    /// Returns the addresses for `requester`, or `None` if it is refused.
     fn allocate(&self, pool_config: &PoolConfig, requester: &Service) -> Option<Vec<IpAddr>> {
         let lab = &*requester.key.namespace == "lab";
         let elements = &pool_config.elements[usize::from(lab)];
@@ -160,7 +160,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
 
     #[test]
-    fn agrees_with_trying_every_address_in_turn(
+    fn allocation_agrees_with_a_linear_search(
         pool_config in pool_config(),
         steps in proptest::collection::vec(step(), 1..60),
     ) {

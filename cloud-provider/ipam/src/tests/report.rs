@@ -28,7 +28,7 @@ fn vip(text: &str) -> Vip {
 }
 
 #[test]
-fn counts_each_pool_and_family_and_what_nodes_have_of_it() {
+fn usage_is_counted_by_pool_and_family_with_nodes() {
     let pools =
         pools_seen(&[("cidr-global", "192.0.2.16/29,2001:db8::/64"), ("cidr-lab", "0.0.0.0/32")]);
     let node = reserved(Reserver::Node("n1".to_owned()), &["192.0.2.17", "2001:db8::17"]);
@@ -45,7 +45,7 @@ fn counts_each_pool_and_family_and_what_nodes_have_of_it() {
 }
 
 #[test]
-fn a_pool_that_nobody_is_served_from_says_which_one_stands_before_it() {
+fn shadowed_pool_names_the_pool_that_hides_it() {
     let pools = [("cidr-global", ","), ("range-global", "192.0.2.1"), ("range-shop", "192.0.2.2")];
     let found = report(vec![], vec![pools_seen(&pools)]);
     let hidden =
@@ -66,7 +66,7 @@ fn a_pool_that_cannot_be_used_says_why() {
 }
 
 #[test]
-fn names_everyone_who_has_an_address_and_every_pool_that_it_is_in() {
+fn address_is_listed_with_all_holders_and_pools() {
     let pools =
         pools_seen(&[("cidr-global", "192.0.2.0/24"), ("cidr-shop", "192.0.2.1-192.0.2.9")]);
     let services = vec![
@@ -100,7 +100,7 @@ fn names_everyone_who_has_an_address_and_every_pool_that_it_is_in() {
 }
 
 #[test]
-fn a_service_without_a_pool_that_is_announced_holds_what_its_status_shows() {
+fn announced_service_without_pool_holds_its_status() {
     let ingress = Ingress { ip: "192.0.2.7".parse().unwrap(), is_vip: true, ports: vec![] };
     let foreign = Service {
         load_balancer_class: Some("other".to_owned()),
@@ -113,7 +113,7 @@ fn a_service_without_a_pool_that_is_announced_holds_what_its_status_shows() {
 }
 
 #[test]
-fn a_service_that_is_refused_says_why_and_one_that_need_not_wait_says_so() {
+fn waiting_services_are_listed_with_their_reason() {
     let services =
         vec![service("shop", "first"), service("shop", "second"), service("lab", "none")];
     let found = report(services, vec![pools_seen(&[("cidr-shop", "192.0.2.1")])]);
@@ -132,7 +132,7 @@ fn a_service_that_is_refused_says_why_and_one_that_need_not_wait_says_so() {
 }
 
 #[test]
-fn without_a_word_about_the_pools_nobody_is_said_to_be_refused() {
+fn unknown_pools_report_no_refusals() {
     let found = report(vec![service("shop", "web")], vec![]);
     assert_eq!((found.pools, found.waiting), (vec![], vec![]));
 }

@@ -14,7 +14,7 @@ fn node(addresses: &[&str]) -> Event {
 }
 
 #[test]
-fn nobody_is_given_the_address_of_a_node() {
+fn node_address_is_never_assigned() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.ipam.apply(node(&["10.0.0.1", "10.0.0.9"]));
     let first = fixture.store(service("shop", "a"));
@@ -31,7 +31,7 @@ fn nobody_is_given_the_address_of_a_node() {
 }
 
 #[test]
-fn whoever_asks_for_the_address_of_a_node_is_told_whose_it_is() {
+fn request_for_a_node_address_is_refused_with_its_owner() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.ipam.apply(node(&["192.0.2.1"]));
     let key = fixture.store(annotated("shop", "web", "192.0.2.1"));
@@ -44,7 +44,7 @@ fn whoever_asks_for_the_address_of_a_node_is_told_whose_it_is() {
 }
 
 #[test]
-fn a_service_keeps_the_address_that_a_new_node_has_too_and_is_told() {
+fn service_keeps_the_address_of_a_new_node_with_a_warning() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -57,7 +57,7 @@ fn a_service_keeps_the_address_that_a_new_node_has_too_and_is_told() {
 }
 
 #[test]
-fn a_decision_that_is_not_written_yet_gives_way_to_a_node() {
+fn unwritten_decision_yields_to_a_node() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.plan();
@@ -67,7 +67,7 @@ fn a_decision_that_is_not_written_yet_gives_way_to_a_node() {
 }
 
 #[test]
-fn an_address_of_two_is_free_when_both_have_left_it() {
+fn address_reserved_twice_is_free_after_both_release_it() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     fixture.ipam.apply(node(&["10.0.0.1"]));
     let servers = |ips: &[&str]| {

@@ -13,7 +13,7 @@ fn on_port(name: &str, number: u16) -> Service {
 }
 
 #[test]
-fn ports_that_differ_share_the_lowest_address_and_the_same_port_takes_the_next() {
+fn different_ports_share_and_equal_ports_do_not() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let keys = [on_port("a", 80), on_port("b", 443), on_port("c", 80)]
         .map(|service| fixture.store(service));
@@ -26,7 +26,7 @@ fn ports_that_differ_share_the_lowest_address_and_the_same_port_takes_the_next()
 }
 
 #[test]
-fn downwards_the_highest_shared_address_comes_first() {
+fn descending_order_shares_the_highest_address_first() {
     let mut fixture = IpamFixture::with_pools(&[
         ("cidr-global", "10.0.0.1-10.0.0.3"),
         ("allow-share-global", "1"),
@@ -40,7 +40,7 @@ fn downwards_the_highest_shared_address_comes_first() {
 }
 
 #[test]
-fn an_address_that_is_named_singly_is_shared_in_its_place() {
+fn single_pool_address_is_shared_in_order() {
     let mut fixture = IpamFixture::with_pools(&[
         ("cidr-global", "10.0.0.255,10.0.1.1"),
         ("allow-share-global", "true"),
@@ -53,7 +53,7 @@ fn an_address_that_is_named_singly_is_shared_in_its_place() {
 }
 
 #[test]
-fn nobody_shares_with_a_policy_of_local_or_without_ports() {
+fn local_policy_or_no_ports_prevent_sharing() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let local = Service { traffic_policy: TrafficPolicy::Local, ..on_port("a", 80) };
     fixture.store(local.clone());
@@ -78,7 +78,7 @@ fn ipv6_addresses_are_never_shared() {
 }
 
 #[test]
-fn a_port_that_becomes_free_is_given_to_whoever_waits_for_it() {
+fn freed_port_goes_to_a_waiting_service() {
     let mut fixture =
         IpamFixture::with_pools(&[("cidr-global", "10.0.0.1"), ("allow-share-global", "true")]);
     fixture.store(on_port("a", 80));
@@ -94,7 +94,7 @@ fn a_port_that_becomes_free_is_given_to_whoever_waits_for_it() {
 }
 
 #[test]
-fn an_edited_port_makes_room_and_takes_it() {
+fn edited_port_frees_the_old_and_blocks_the_new_one() {
     let mut fixture =
         IpamFixture::with_pools(&[("cidr-global", "10.0.0.1"), ("allow-share-global", "true")]);
     let first = fixture.store(on_port("a", 80));
@@ -109,7 +109,7 @@ fn an_edited_port_makes_room_and_takes_it() {
 }
 
 #[test]
-fn sharing_that_is_forbidden_again_parts_nobody() {
+fn disabled_sharing_keeps_shared_addresses() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let keys = [on_port("a", 80), on_port("b", 443)].map(|service| fixture.store(service));
     fixture.settle();

@@ -10,7 +10,7 @@ use types::kubernetes::{FamilyPolicy, Service};
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];
 
 #[test]
-fn waits_in_silence_until_the_pools_are_known() {
+fn service_is_not_refused_before_pools_are_known() {
     let mut fixture = IpamFixture::default();
     mark_all_listed(&mut fixture.ipam);
     let key = fixture.store(service("shop", "web"));
@@ -20,7 +20,7 @@ fn waits_in_silence_until_the_pools_are_known() {
 }
 
 #[test]
-fn keeps_given_addresses_when_the_config_map_disappears() {
+fn deleted_config_map_keeps_assigned_addresses() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let given = fixture.store(service("shop", "given"));
     fixture.settle();
@@ -33,7 +33,7 @@ fn keeps_given_addresses_when_the_config_map_disappears() {
 }
 
 #[test]
-fn serves_those_who_wait_as_soon_as_the_pool_grows() {
+fn grown_pool_serves_waiting_services() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     fixture.store(service("shop", "a"));
     let late = fixture.store(service("shop", "b"));
@@ -58,7 +58,7 @@ fn one_good_pool_works_beside_two_malformed_ones() {
 }
 
 #[test]
-fn room_in_one_family_goes_to_those_who_need_no_more() {
+fn free_address_of_one_family_goes_to_single_stack() {
     let pools = [("cidr-global", "10.0.0.1,2001:db8::1")];
     let mut fixture = IpamFixture::with_pools(&pools);
     let only = |family, name| Service { families: vec![family], ..service("shop", name) };
@@ -86,7 +86,7 @@ fn room_in_one_family_goes_to_those_who_need_no_more() {
 }
 
 #[test]
-fn passes_room_on_when_the_first_in_the_queue_has_gone() {
+fn free_address_skips_a_deleted_head_of_the_queue() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     let holder = fixture.store(service("shop", "holder"));
     fixture.settle();

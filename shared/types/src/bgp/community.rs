@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn communities_survive_a_round_trip() {
         for text in ["65000:100", "0:0", "no-export", "graceful-shutdown"] {
             assert_eq!(text.parse::<Community>().unwrap().to_string(), text);
         }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused() {
+    fn invalid_communities_are_rejected() {
         for text in ["65536:1", "1", "1:2:3", "", "no_export"] {
             assert!(text.parse::<Community>().is_err(), "{text}");
         }

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named_and_the_rest_counts() {
+    fn invalid_annotation_is_reported_and_others_apply() {
         let requested =
             parse(&[(BGP_COMMUNITIES, "65000:100,no_export"), (BGP_MED, "10")]).unwrap();
         assert_eq!(requested.attributes, Attributes { med: Some(10), ..Attributes::default() });
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_says_nothing_has_no_wishes() {
+    fn service_without_annotations_has_no_attributes() {
         assert_eq!(parse(&[]), None);
         assert_eq!(parse(&[(BGP_MED, ""), ("kube-vip.io/ignore", "true")]), None);
     }

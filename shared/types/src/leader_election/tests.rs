@@ -38,14 +38,14 @@ fn leader() -> LeaseElection {
 }
 
 #[test]
-fn creates_the_lease_and_leads_from_the_sending_not_from_the_answer() {
+fn new_lease_counts_from_the_request_not_the_response() {
     let us = leader();
     assert_eq!(us.leading_until(), Some(at(3010)));
     assert!(us.leads(at(3009)) && !us.leads(at(3010)));
 }
 
 #[test]
-fn waits_for_expiry_by_its_own_clock_and_wakes_at_that_moment() {
+fn candidate_wakes_at_expiry_by_its_own_clock() {
     let mut us = election("n1");
     us.handle_timeout(at(0));
     assert_eq!(us.handle_input(at(10), held_by(Some("n2"), 7)), []);
@@ -70,7 +70,7 @@ fn waits_for_expiry_by_its_own_clock_and_wakes_at_that_moment() {
 }
 
 #[test]
-fn a_change_of_the_record_is_a_sign_of_life() {
+fn changed_record_restarts_the_expiry() {
     let mut us = election("n1");
     us.handle_timeout(at(0));
     us.handle_input(at(0), held_by(Some("n2"), 7));
@@ -81,7 +81,7 @@ fn a_change_of_the_record_is_a_sign_of_life() {
 }
 
 #[test]
-fn takes_a_released_lease_at_once() {
+fn released_lease_is_acquired_at_once() {
     let mut us = election("n1");
     us.handle_timeout(at(0));
     let taken = LeaseOutput::Replace {
@@ -93,7 +93,7 @@ fn takes_a_released_lease_at_once() {
 }
 
 #[test]
-fn steps_down_at_the_renew_deadline_while_no_answer_comes() {
+fn leader_without_response_steps_down_at_the_deadline() {
     let mut us = leader();
     let renewal = us.handle_timeout(at(1010));
     assert!(matches!(
@@ -113,7 +113,7 @@ fn a_paused_leader_steps_down_before_it_does_anything_else() {
 }
 
 #[test]
-fn an_answer_that_comes_after_the_deadline_does_not_make_a_leader() {
+fn response_after_the_deadline_makes_no_leader() {
     let mut us = election("n1");
     us.handle_timeout(at(0));
     us.handle_input(at(0), LeaseInput::NotFound);
@@ -122,7 +122,7 @@ fn an_answer_that_comes_after_the_deadline_does_not_make_a_leader() {
 }
 
 #[test]
-fn a_refused_write_is_followed_by_a_look() {
+fn refused_write_is_followed_by_a_read() {
     let mut us = leader();
     us.handle_timeout(at(1010));
     assert_eq!(us.handle_input(at(1020), LeaseInput::Conflict), [LeaseOutput::Read]);
@@ -143,7 +143,7 @@ fn a_lost_answer_to_an_accepted_renewal_costs_nothing() {
 }
 
 #[test]
-fn releases_on_leaving_so_that_nobody_waits() {
+fn leader_releases_the_lease_at_shutdown() {
     let mut us = leader();
     let released = LeaseOutput::Replace {
         version: version(1),
@@ -180,14 +180,14 @@ fn new_leader(record: LeaseInput, at_once: bool) -> LeaseElection {
 }
 
 #[test]
-fn knows_whether_the_one_before_let_go() {
+fn leader_knows_whether_its_predecessor_released() {
     assert!(leader().follows_clean_release());
     assert!(new_leader(held_by(None, 7), true).follows_clean_release());
     assert!(!new_leader(held_by(Some("n2"), 7), false).follows_clean_release());
 }
 
 #[test]
-fn one_that_could_not_renew_in_time_is_a_successor_of_itself() {
+fn leader_that_missed_a_renewal_succeeds_itself() {
     let mut us = leader();
     assert_eq!(us.handle_timeout(at(1010)).len(), 1);
     us.handle_input(at(3500), LeaseInput::Failed);
@@ -200,7 +200,7 @@ fn one_that_could_not_renew_in_time_is_a_successor_of_itself() {
 }
 
 #[test]
-fn one_whose_renewal_was_accepted_too_late_to_go_on_is_a_successor_of_itself() {
+fn leader_whose_renewal_came_late_succeeds_itself() {
     let mut us = leader();
     assert_eq!(us.handle_timeout(at(1010)).len(), 1);
     assert_eq!(us.handle_timeout(at(3010)), [LeaseOutput::StepDown]);

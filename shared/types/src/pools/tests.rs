@@ -17,14 +17,14 @@ fn size(value: &str, family: Family) -> u128 {
 }
 
 #[test]
-fn reads_every_shape_of_element_in_one_value() {
+fn pool_value_may_mix_all_kinds_of_entry() {
     let value = " 10.0.0.0/24, 10.0.1.10 - 10.0.1.12,,10.0.2.7 , 2001:db8::/126,2001:db8:1::1-2001:db8:1::2\n,";
     assert_eq!(size(value, Family::V4), 254 + 3 + 1);
     assert_eq!(size(value, Family::V6), 4 + 2);
 }
 
 #[test]
-fn counts_large_pools_without_walking_through_them() {
+fn large_pools_are_counted_without_iteration() {
     assert_eq!(size("10.0.0.0/8", Family::V4), (1 << 24) - 2 * (1 << 16));
     assert_eq!(size("2001:db8::/32", Family::V6), 1 << 96);
     assert_eq!(
@@ -34,7 +34,7 @@ fn counts_large_pools_without_walking_through_them() {
 }
 
 #[test]
-fn refuses_a_value_with_one_bad_element_and_names_it() {
+fn invalid_entry_rejects_the_value_and_is_named() {
     for element in [
         "10.0.0.256",
         "10.00.0.1",
@@ -74,7 +74,7 @@ fn refuses_a_value_with_one_bad_element_and_names_it() {
 }
 
 #[test]
-fn a_dhcp_marker_counts_where_it_is_all_there_is_of_its_family() {
+fn dhcp_marker_counts_only_alone_in_its_family() {
     for marker in ["0.0.0.0/32", "0.0.0.0", " 0.0.0.0/32 ,0.0.0.0"] {
         assert_eq!(*parse(marker).unwrap().supply(Family::V4), Supply::AskDhcp, "{marker}");
     }
@@ -84,7 +84,7 @@ fn a_dhcp_marker_counts_where_it_is_all_there_is_of_its_family() {
 }
 
 #[test]
-fn takes_the_first_key_that_is_there() {
+fn first_existing_key_is_used() {
     let keys = ["cidr-shop", "range-shop", "cidr-global", "range-global"];
     for (at, first) in keys.iter().enumerate() {
         let data =
@@ -95,7 +95,7 @@ fn takes_the_first_key_that_is_there() {
 }
 
 #[test]
-fn passes_over_keys_that_name_no_pool() {
+fn other_keys_are_no_pools() {
     let data = ["cidr-", "cidr", "Cidr-global", "search-order", "range_global"]
         .map(|key| (key.to_owned(), "x".to_owned()));
     let pools = Pools::parse(&BTreeMap::from(data));
@@ -103,7 +103,7 @@ fn passes_over_keys_that_name_no_pool() {
 }
 
 #[test]
-fn leaves_out_both_ends_of_each_ipv4_cidr_when_asked() {
+fn ends_of_ipv4_cidrs_are_skipped_if_configured() {
     let size = |value| match Pool::parse("cidr-global", value, true).unwrap().supply(Family::V4) {
         Supply::Addresses(set) => set.size(),
         other => panic!("{value}: {other:?}"),

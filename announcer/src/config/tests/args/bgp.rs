@@ -42,7 +42,7 @@ fn passwords(daemon_config: &DaemonConfig) -> Vec<Option<&str>> {
 }
 
 #[test]
-fn kube_vips_manifest_announces_everything_from_every_node() {
+fn bgp_manifest_of_kube_vip_announces_from_every_node() {
     let daemon_config = read(&[], DAEMONSET).unwrap();
     assert_eq!(
         (daemon_config.config.arp, daemon_config.config.ownership_mode),
@@ -56,7 +56,7 @@ fn kube_vips_manifest_announces_everything_from_every_node() {
 }
 
 #[test]
-fn one_node_announces_where_one_is_elected_and_with_arp_always() {
+fn election_or_arp_makes_one_node_announce() {
     let modes = |flags: &[&str]| {
         let flags = [&["--services", "--bgp", "--bgppeers=192.0.2.1:65000"], flags].concat();
         let config = read(&flags, &[]).unwrap().config;
@@ -69,7 +69,7 @@ fn one_node_announces_where_one_is_elected_and_with_arp_always() {
 }
 
 #[test]
-fn the_flags_of_its_documents_name_one_peer() {
+fn documented_flags_configure_one_peer() {
     let flags = "--services --bgp --bgpRouterID 192.0.2.9 --localAS 65000 --peerAS 65001 \
                  --peerAddress 192.0.2.1 --peerPass x --multiHop";
     let daemon_config = read(&flags.split_whitespace().collect::<Vec<_>>(), &[]).unwrap();
@@ -85,7 +85,7 @@ fn the_flags_of_its_documents_name_one_peer() {
 }
 
 #[test]
-fn the_default_password_is_for_the_single_peer_or_for_all_without_one() {
+fn default_password_is_for_the_single_peer_or_all() {
     let list = ("bgp_peers", "192.0.2.1:65000,192.0.2.2:65000:own");
     let on = ["--services", "--bgp"];
     let daemon_config = read(&on, &[list, ("bgp_peerpass", "x")]).unwrap();

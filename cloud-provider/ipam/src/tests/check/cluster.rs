@@ -26,7 +26,7 @@ fn service_with_address(name: &str, address: &str) -> Service {
 }
 
 #[test]
-fn a_namespace_that_is_not_there_is_a_warning() {
+fn missing_namespace_is_a_warning() {
     let namespaces = ["default", "shop"].map(str::to_owned);
     let snapshot = Snapshot { namespaces: Some(namespaces.into()), ..Snapshot::default() };
     let pools = [
@@ -46,7 +46,7 @@ fn a_namespace_that_is_not_there_is_a_warning() {
 }
 
 #[test]
-fn addresses_of_nodes_and_the_control_plane_in_a_pool_are_named() {
+fn reserved_addresses_in_a_pool_are_reported() {
     let reserved = |reserver, address: &str| {
         Event::ReservedAddressesChanged(reserver, [address.parse().unwrap()].into())
     };
@@ -68,7 +68,7 @@ fn addresses_of_nodes_and_the_control_plane_in_a_pool_are_named() {
 }
 
 #[test]
-fn a_pool_that_is_too_small_for_the_services_that_wait_is_an_error() {
+fn pool_too_small_for_waiting_services_is_an_error() {
     let services = ["a", "b", "c"].map(|name| service("shop", name));
     assert_eq!(
         findings_after_change(&services, &[], &[("range-shop", "192.0.2.1-192.0.2.2")]),
@@ -81,7 +81,7 @@ fn a_pool_that_is_too_small_for_the_services_that_wait_is_an_error() {
 }
 
 #[test]
-fn what_others_hold_already_counts_in_a_pool() {
+fn held_addresses_count_against_a_pool() {
     let services = [
         service_with_address("old", "192.0.2.1"),
         service_with_address("older", "192.0.2.2"),
@@ -113,7 +113,7 @@ fn services_that_no_pool_suits_are_a_warning() {
 }
 
 #[test]
-fn what_is_wrong_with_a_service_itself_is_not_the_configmaps_fault() {
+fn invalid_service_is_no_finding() {
     let services = [
         annotated("shop", "typo", "192.0.2.300"),
         service_with_address("one", "192.0.2.1"),
@@ -123,7 +123,7 @@ fn what_is_wrong_with_a_service_itself_is_not_the_configmaps_fault() {
 }
 
 #[test]
-fn addresses_that_stay_with_services_although_no_pool_would_name_them_are_a_warning() {
+fn addresses_left_outside_all_pools_are_a_warning() {
     let now = [("cidr-global", "192.0.2.0/24")];
     assert_eq!(
         findings_after_change(
@@ -150,7 +150,7 @@ fn addresses_that_stay_with_services_although_no_pool_would_name_them_are_a_warn
 }
 
 #[test]
-fn a_service_that_waits_for_the_present_pools_does_not_count_as_served_by_them() {
+fn waiting_service_does_not_count_as_served() {
     let waits = [service("shop", "a")];
     assert_eq!(
         findings_after_change(

@@ -16,7 +16,7 @@ fn one(text: &str) -> PeerSpec {
 }
 
 #[test]
-fn kube_vips_own_examples_are_read() {
+fn examples_of_kube_vip_are_parsed() {
     let peers = parse_peers("192.168.0.10:65000::false,192.168.0.11:65001::false:190").unwrap();
     let peer_fields: Vec<_> =
         peers.iter().map(|peer| (peer.name.to_string(), peer.options.port)).collect();

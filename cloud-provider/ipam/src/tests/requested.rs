@@ -25,7 +25,7 @@ fn dual(from: Service) -> Service {
 }
 
 #[test]
-fn honours_an_annotation_outside_every_pool_and_leaves_the_spec_alone() {
+fn annotation_outside_pools_is_used_and_spec_is_kept() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(annotated("shop", "web", "192.0.2.7"));
     let plan = fixture.plan();
@@ -39,7 +39,7 @@ fn honours_an_annotation_outside_every_pool_and_leaves_the_spec_alone() {
 }
 
 #[test]
-fn needs_no_pool_for_an_address_that_is_named() {
+fn requested_address_needs_no_pool() {
     let mut fixture = IpamFixture::default();
     mark_all_listed(&mut fixture.ipam);
     let key = fixture.store(Service {
@@ -51,7 +51,7 @@ fn needs_no_pool_for_an_address_that_is_named() {
 }
 
 #[test]
-fn puts_a_list_with_blanks_and_repetitions_in_its_plain_form_once() {
+fn address_list_is_normalized_once() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(annotated("shop", "web", "192.0.2.7, 192.0.2.8 ,192.0.2.7"));
     fixture.settle();
@@ -62,7 +62,7 @@ fn puts_a_list_with_blanks_and_repetitions_in_its_plain_form_once() {
 }
 
 #[test]
-fn passes_dhcp_markers_through() {
+fn dhcp_markers_are_passed_through() {
     let mut fixture =
         IpamFixture::with_pools(&[("cidr-global", "::/128"), ("range-lab", "0.0.0.0")]);
     let six = fixture.store(Service { families: vec![Family::V6], ..service("shop", "six") });
@@ -77,7 +77,7 @@ fn passes_dhcp_markers_through() {
 }
 
 #[test]
-fn gives_an_address_port_to_whoever_asked_first() {
+fn first_request_gets_the_address_and_port() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let first = fixture.store(annotated("shop", "z", "192.0.2.7"));
     fixture.plan();
@@ -93,7 +93,7 @@ fn gives_an_address_port_to_whoever_asked_first() {
 }
 
 #[test]
-fn gives_it_to_the_lower_key_when_both_ask_at_once() {
+fn lower_key_wins_simultaneous_requests() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.ipam = IpamState::default();
     fixture.store(annotated("shop", "b", "192.0.2.7"));
@@ -103,7 +103,7 @@ fn gives_it_to_the_lower_key_when_both_ask_at_once() {
 }
 
 #[test]
-fn serves_the_refused_as_soon_as_the_address_is_free() {
+fn refused_service_gets_the_address_once_it_is_free() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let first = fixture.store(annotated("shop", "first", "192.0.2.7"));
     fixture.settle();
@@ -136,7 +136,7 @@ fn an_edit_to_the_address_of_another_does_not_take_over() {
 }
 
 #[test]
-fn a_lease_that_is_announced_beats_a_wish_for_its_address() {
+fn announced_lease_beats_a_request_for_its_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let lease = Ingress { ip: "192.0.2.7".parse().unwrap(), is_vip: true, ports: Vec::new() };
     fixture.store(Service { ingress: vec![lease], ..annotated("shop", "z", "0.0.0.0") });
@@ -146,7 +146,7 @@ fn a_lease_that_is_announced_beats_a_wish_for_its_address() {
 }
 
 #[test]
-fn a_wish_that_was_refused_stands_in_nobodys_way() {
+fn refused_request_reserves_no_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(Service {
         families: vec![Family::V4],
@@ -166,7 +166,7 @@ fn a_service_without_ports_has_its_address_to_itself() {
 }
 
 #[test]
-fn a_service_on_its_way_out_keeps_its_address_to_the_end() {
+fn terminating_service_keeps_its_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let leaving = Service {
         deleting: true,
@@ -181,7 +181,7 @@ fn a_service_on_its_way_out_keeps_its_address_to_the_end() {
 }
 
 #[test]
-fn takes_no_address_again_that_another_answers_on_too() {
+fn address_that_another_service_uses_is_not_restored() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(annotated("shop", "a", "10.0.0.8"));
     fixture.store(Service { ports: vec![port(443)], ..annotated("shop", "b", "10.0.0.8") });
@@ -194,7 +194,7 @@ fn takes_no_address_again_that_another_answers_on_too() {
 }
 
 #[test]
-fn never_gives_an_address_that_somebody_asked_for_by_name() {
+fn requested_address_is_not_assigned_from_the_pool() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture
         .store(Service { load_balancer_ip: Some("10.0.0.8".to_owned()), ..service("shop", "z") });
@@ -204,7 +204,7 @@ fn never_gives_an_address_that_somebody_asked_for_by_name() {
 }
 
 #[test]
-fn restores_both_families_when_the_annotation_is_removed() {
+fn removed_annotation_is_restored_with_both_families() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(service("shop", "a"));
     let key = fixture.store(dual(service("shop", "b")));
@@ -226,7 +226,7 @@ fn restores_both_families_when_the_annotation_is_removed() {
 }
 
 #[test]
-fn restores_one_family_where_two_are_only_preferred() {
+fn preferred_dual_stack_restores_one_family() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(Service {
         family_policy: FamilyPolicy::PreferDualStack,
@@ -297,7 +297,7 @@ fn a_service_may_change_between_the_pool_and_a_dns_name() {
 }
 
 #[test]
-fn a_service_with_a_dns_name_needs_no_fence_and_waits_for_nothing() {
+fn dns_name_needs_no_fencing_and_does_not_wait() {
     let mut ipam = IpamState::after_unclean_handover(None);
     ipam.apply(Event::ServiceUpdated(annotated("shop", "web", "lb.example")));
     mark_all_listed(&mut ipam);

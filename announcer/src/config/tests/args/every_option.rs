@@ -53,7 +53,7 @@ fn by_key(setting: &Setting, key: &str, text: &str) -> ParseResult {
 }
 
 #[test]
-fn flag_variable_and_key_are_equivalent_and_have_an_effect() {
+fn flag_variable_and_key_have_the_same_effect() {
     for setting in SETTINGS.iter().filter(|setting| setting.name() != CONFIG_FILE_OPTION) {
         let value = example_value(setting);
         let daemon_config = by_variable(setting, value);

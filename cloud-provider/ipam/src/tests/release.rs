@@ -10,7 +10,7 @@ use types::kubernetes::{Service, ServiceType};
 const POOL: &[(&str, &str)] = &[("range-global", "10.0.0.1-10.0.0.2")];
 
 #[test]
-fn frees_the_address_of_a_deleted_service_only_when_it_is_gone() {
+fn deleted_service_holds_its_address_until_gone() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     let old = fixture.store(service("shop", "old"));
     fixture.settle();
@@ -33,7 +33,7 @@ fn frees_the_address_of_a_deleted_service_only_when_it_is_gone() {
 }
 
 #[test]
-fn gives_a_deleted_service_that_waits_neither_address_nor_refusal() {
+fn deleted_waiting_service_gets_no_address_or_refusal() {
     let mut fixture = IpamFixture::with_pools(&[]);
     let kept =
         Service { deleting: true, finalizers: vec!["other".to_owned()], ..service("shop", "web") };
@@ -42,7 +42,7 @@ fn gives_a_deleted_service_that_waits_neither_address_nor_refusal() {
 }
 
 #[test]
-fn gives_everything_back_when_the_type_changes() {
+fn type_change_releases_everything() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1")]);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -61,7 +61,7 @@ fn gives_everything_back_when_the_type_changes() {
 }
 
 #[test]
-fn has_its_address_still_when_the_type_changes_back_in_time() {
+fn type_changed_back_in_time_keeps_the_address() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "z"));
     fixture.settle();
@@ -75,14 +75,14 @@ fn has_its_address_still_when_the_type_changes_back_in_time() {
 }
 
 #[test]
-fn leaves_the_label_of_a_service_that_was_never_a_load_balancer() {
+fn service_that_was_no_load_balancer_keeps_its_label() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(Service { kind: ServiceType::Other, is_managed: true, ..service("shop", "web") });
     assert_eq!(fixture.plan(), Plan::default());
 }
 
 #[test]
-fn leaves_a_spec_address_of_the_users_own_when_the_type_changes() {
+fn type_change_keeps_the_users_spec_address() {
     let mut fixture = IpamFixture::with_pools(&[]);
     let key = fixture.store(Service {
         load_balancer_ip: Some("10.0.0.9".to_owned()),
@@ -96,7 +96,7 @@ fn leaves_a_spec_address_of_the_users_own_when_the_type_changes() {
 }
 
 #[test]
-fn gives_everything_back_when_a_class_that_is_not_ours_comes() {
+fn change_to_another_class_releases_everything() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();
@@ -111,7 +111,7 @@ fn gives_everything_back_when_a_class_that_is_not_ours_comes() {
 }
 
 #[test]
-fn leaves_services_of_another_class_alone_and_counts_their_addresses() {
+fn other_class_is_untouched_but_holds_its_addresses() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let foreign = Service {
         load_balancer_class: Some("example.com/other".to_owned()),
@@ -130,7 +130,7 @@ fn leaves_services_of_another_class_alone_and_counts_their_addresses() {
 }
 
 #[test]
-fn takes_a_service_of_the_same_name_and_another_uid_for_another() {
+fn new_uid_means_a_new_service() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     let planned = fixture.plan();

@@ -32,7 +32,7 @@ fn one_port_is_opened_once() {
 }
 
 #[test]
-fn a_server_may_be_named_as_in_go() {
+fn http_address_is_parsed_as_in_go() {
     let parse = |text| parse_http_address(text).map(|address| address.to_string());
     assert_eq!(parse(":2112").unwrap(), "[::]:2112");
     assert_eq!(parse("192.0.2.1:2112").unwrap(), "192.0.2.1:2112");

@@ -1,7 +1,7 @@
 use crate::config::tests::args::read;
 
 #[test]
-fn disabled_features_are_accepted_and_misspelt_variables_warn() {
+fn disabled_features_pass_and_misspelt_variables_warn() {
     let misspelt = [
         "vip_apr",
         "enable_node_labelling",
@@ -20,7 +20,7 @@ fn disabled_features_are_accepted_and_misspelt_variables_warn() {
 }
 
 #[test]
-fn manifests_of_the_official_helm_chart_and_of_installers_start() {
+fn helm_chart_and_installer_manifests_are_accepted() {
     let chart = [("vip_arp", "true"), ("lb_enable", "true"), ("lb_port", "6443")];
     let services = [("cp_enable", "false"), ("svc_enable", "true")];
     let read_with = |others: &[_]| read(&[], &[&chart[..], others].concat()).unwrap().warnings;
@@ -109,7 +109,7 @@ fn variables_of_installers_announce_the_control_plane() {
 }
 
 #[test]
-fn a_mode_that_is_not_supported_is_not_replaced_by_arp() {
+fn unsupported_mode_is_not_replaced_by_arp() {
     let wireguard = [("vip_wireguard", "true"), ("svc_enable", "true")];
     let alone = read(&[], &wireguard).unwrap();
     assert_eq!(

@@ -25,7 +25,7 @@ fn node() -> Reserver {
 }
 
 #[test]
-fn a_spec_that_says_the_same_in_other_words_takes_nothing_away() {
+fn equivalent_spec_keeps_the_address() {
     let mut fixture = IpamFixture::with_pools(POOLS);
     let families = vec![Family::V4, Family::V6];
     let family_policy = FamilyPolicy::RequireDualStack;
@@ -38,7 +38,7 @@ fn a_spec_that_says_the_same_in_other_words_takes_nothing_away() {
 }
 
 #[test]
-fn a_label_without_an_annotation_claims_nothing_from_one_who_has_the_address() {
+fn label_without_annotation_claims_no_used_address() {
     let spec = Some("10.0.0.1".to_owned());
     let mut fixture = IpamFixture::default();
     let asks = managed(Service { load_balancer_ip: spec, ..service("shop", "a") }, "1");
@@ -52,7 +52,7 @@ fn a_label_without_an_annotation_claims_nothing_from_one_who_has_the_address() {
 }
 
 #[test]
-fn of_two_who_are_looked_after_the_one_that_is_announced_has_the_address() {
+fn announced_service_wins_among_managed_ones() {
     let mut announced = managed(annotated("shop", "b", "10.0.0.1"), "2");
     announced.ingress = vec![types::kubernetes::Ingress {
         ip: "10.0.0.1".parse().unwrap(),
@@ -80,7 +80,7 @@ fn two_on_one_address() -> (IpamFixture, ServiceKey, ServiceKey) {
 }
 
 #[test]
-fn whoever_moves_to_a_port_that_is_taken_gives_way() {
+fn service_moving_to_a_used_port_is_refused() {
     let (mut fixture, a, b) = two_on_one_address();
     fixture.settle();
     fixture.edit(&a, |service| service.ports = vec![port(80)]);
@@ -90,7 +90,7 @@ fn whoever_moves_to_a_port_that_is_taken_gives_way() {
 }
 
 #[test]
-fn a_decision_that_was_not_written_is_no_claim_on_another_port() {
+fn unwritten_decision_claims_no_other_port() {
     let (mut fixture, a, b) = two_on_one_address();
     assert!(fixture.plan().writes.contains_key(&a));
     fixture.edit(&a, |service| service.ports = vec![port(80)]);
@@ -100,7 +100,7 @@ fn a_decision_that_was_not_written_is_no_claim_on_another_port() {
 }
 
 #[test]
-fn an_address_that_is_to_be_left_is_nobody_elses_before_it_is_left() {
+fn old_address_stays_held_until_it_is_removed() {
     let mut fixture = IpamFixture::with_pools(POOLS);
     let leaves = fixture.store(service("shop", "b"));
     fixture.settle();
@@ -117,7 +117,7 @@ fn an_address_that_is_to_be_left_is_nobody_elses_before_it_is_left() {
 }
 
 #[test]
-fn a_write_that_may_still_land_holds_its_address_even_if_a_node_has_it_meanwhile() {
+fn write_in_flight_holds_an_address_that_a_node_gets() {
     let mut fixture = IpamFixture::with_pools(&[("range-global", "10.0.0.1-10.0.0.1")]);
     let first = fixture.store(service("shop", "b"));
     let under_way = fixture.plan().writes[&first].clone();
