@@ -69,3 +69,90 @@ pub fn ownership_events(
         released.map(|id| ElectionEvent::Released { group_id: *id, reason: reason.clone() });
     taken_over.chain(released).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::hello::{GroupId, GroupName};
+    use crate::model::vip_groups::{EligibleNodes, VipGroup};
+    use std::sync::Arc;
+    use std::collections::{BTreeMap, BTreeSet};
+    use types::kubernetes::{NodeHealth, Role};
+
+    fn groups() -> VipGroups {
+        let vips = BTreeSet::from(["198.51.100.8".parse().unwrap()]);
+        let elsewhere = BTreeMap::from([(NodeName("n2".to_owned()), NodeHealth::HEALTHY)]);
+        let each =
+            [("everywhere", EligibleNodes::All), ("elsewhere", EligibleNodes::Only(elsewhere))];
+        let each = each.map(|(name, nodes)| {
+            let name = GroupName(name.to_owned());
+            let id = GroupId::from(&name);
+            (
+                id,
+                Arc::new(VipGroup {
+                    name,
+                    vips: vips.clone(),
+                    nodes,
+                    services: BTreeSet::new(),
+                    role: Role::Services,
+                    routed: false,
+                }),
+            )
+        });
+        each.into()
+    }
+
+    fn ownership(term: Option<LeadershipTerm>, leaving: bool) -> Ownership {
+        ownership_of_leader(&NodeName("n1".to_owned()), &groups(), term, leaving)
+    }
+
+    const TERM: LeadershipTerm = LeadershipTerm { number: 3, since: Time::START };
+
+    #[test]
+    fn leader_owns_all_eligible_groups() {
+        let leader = ownership(Some(TERM), false);
+        let owned: Vec<_> = leader.groups.values().collect();
+        assert_eq!(owned.len(), 1);
+        assert_eq!((owned[0].name.0.as_str(), owned[0].epoch), ("everywhere", Epoch(3)));
+        assert_eq!(owned[0].vips.len(), 1);
+        assert!(leader.settled);
+        assert_eq!(leader.shutdown, ShutdownProgress::Unfinished);
+    }
+
+    #[test]
+    fn each_change_is_one_event() {
+        let (leads, follows) = (ownership(Some(TERM), false), ownership(None, false));
+        let id = *leads.groups.keys().next().unwrap();
+        let taken_over = ElectionEvent::TakenOver {
+            group_id: id,
+            reason: TakeoverReason::LeaseExpired,
+            owner_silence: Duration::ZERO,
+        };
+        let released =
+            ElectionEvent::Released { group_id: id, reason: ReleaseReason::LeaseHeldElsewhere };
+        assert_eq!(
+            ownership_events(&follows, &leads, &ReleaseReason::LeaseHeldElsewhere),
+            std::slice::from_ref(&taken_over)
+        );
+        assert_eq!(
+            ownership_events(&leads, &follows, &ReleaseReason::LeaseHeldElsewhere),
+            [released]
+        );
+        assert_eq!(ownership_events(&leads, &leads, &ReleaseReason::LeaseHeldElsewhere), []);
+        let again = ownership(Some(LeadershipTerm { number: 4, ..TERM }), false);
+        assert_eq!(
+            ownership_events(&leads, &again, &ReleaseReason::LeaseHeldElsewhere),
+            [taken_over]
+        );
+    }
+
+    #[test]
+    fn follower_or_leaving_leader_owns_nothing() {
+        let nothing = Ownership { settled: true, ..Ownership::default() };
+        assert_eq!(ownership(None, false), nothing);
+        assert_eq!(
+            ownership(Some(TERM), true),
+            Ownership { shutdown: ShutdownProgress::Released, ..nothing }
+        );
+    }
+}
