@@ -25,7 +25,7 @@ pub async fn run(
     sources: ConfigSources,
 ) -> anyhow::Result<()> {
     let mut shutdown_rx = signals::shutdown_signal().context("cannot install signal handlers")?;
-    let mut daemon = Daemon::new(&config.config.node.0);
+    let mut daemon = Daemon::new(&config.planner.node.0);
     let latest_config_rx = reload::start(&config, sources, &mut daemon)?;
     let instance = config.hello.sender.instance.clone();
     let instance_lock = tokio::select! {

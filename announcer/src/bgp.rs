@@ -72,7 +72,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let (metrics, bfd_metrics) =
         (BgpMetrics::register(daemon.registry()), BfdMetrics::register(daemon.registry()));
     let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
-    let (config, node) = (context.config.config.bgp.as_ref(), &context.config.config.node);
+    let (config, node) = (context.config.planner.bgp.as_ref(), &context.config.planner.node);
     daemon.endpoints.pages.insert("/bgp", status_page(config.map(|_| status_requests_tx)));
     let Some(config) = config else { return Ok(()) };
     if let (PeerSource::Annotations(prefix), Some(cluster)) = (&config.peers, &context.cluster) {

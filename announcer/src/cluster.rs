@@ -21,7 +21,7 @@ pub(crate) async fn connect(
     daemon: &mut Daemon,
 ) -> anyhow::Result<Option<KubeConnection>> {
     let requests = ApiRequestMetrics::register(daemon.registry());
-    let mut connection = match (&config.mode, &config.config.control_plane) {
+    let mut connection = match (&config.mode, &config.planner.control_plane) {
         (Mode::Standalone(_), _) => return Ok(None),
         (Mode::Cluster, Some(_)) => {
             kube_client::connect_lazily(&config.kubeconfig_search, &requests)
@@ -38,7 +38,7 @@ pub(crate) async fn connect(
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let Some(connection) = &context.cluster else { return };
-    let (client, config) = (&connection.client, &context.config.config);
+    let (client, config) = (&connection.client, &context.config.planner);
     let cluster_id = ClusterIdTask::new(
         client.clone(),
         context.config.election.clone(),

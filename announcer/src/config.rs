@@ -75,7 +75,7 @@ const MIN_FENCE_HELLOS: u32 = 10;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DaemonConfig {
     /// Input of the planner.
-    pub config: Config,
+    pub planner: Config,
     /// Lease and timing of the leader election.
     pub election: ElectionConfig,
     /// Whether `vip_nodename` is set. Otherwise the host name stands for the name of the Node.
@@ -168,7 +168,7 @@ impl DaemonConfig {
     /// Returns what tells a node in a cloud whether another one owns an address.
     pub(crate) const fn owner_store(&self) -> OwnerStore {
         match &self.mode {
-            _ if !self.config.cloud || !self.config.hellos => OwnerStore::None,
+            _ if !self.planner.routed_by_cloud || !self.planner.hellos => OwnerStore::None,
             Mode::Cluster => OwnerStore::Leases,
             Mode::Standalone(standalone) => match standalone.remote_peers.len() {
                 0 => OwnerStore::None,
@@ -181,25 +181,25 @@ impl DaemonConfig {
     /// Returns whether connections are kept when their VIP moves. Nodes arrange that by hellos.
     #[must_use]
     pub const fn keeps_connections(&self) -> bool {
-        self.config.keep_connections && self.config.services && self.hello.interval.is_some()
+        self.planner.keep_connections && self.planner.services && self.hello.interval.is_some()
     }
 
     /// Returns how long the first routes wait for the rules that keep connections.
     pub(crate) fn first_route_delay(&self) -> Option<Duration> {
-        (self.keeps_connections() && !self.config.arp).then_some(JOIN_TIME)
+        (self.keeps_connections() && !self.planner.arp).then_some(JOIN_TIME)
     }
 
     /// Replaces the name of this node.
     pub fn set_node_name(&mut self, node: NodeName) {
         self.election.settings.identity.clone_from(&node.0);
         self.hello.sender.node = node.clone();
-        self.config.node = node;
+        self.planner.node = node;
     }
 
     /// Replaces the instance name, which also identifies the routes of this process unless their protocol is configured.
     pub fn set_instance(&mut self, instance: &str) {
         if let Some(routing_table) =
-            self.config.routing_table.as_mut().filter(|_| self.route_protocol.is_none())
+            self.planner.routing_table.as_mut().filter(|_| self.route_protocol.is_none())
         {
             routing_table.protocol = services::default_route_protocol(instance);
         }
@@ -210,8 +210,8 @@ impl DaemonConfig {
     /// addresses are for. Two processes with the same one would announce the same addresses.
     #[must_use]
     pub fn scope_hash(&self) -> u64 {
-        let Config { class, services_lease, services_interface, control_plane, .. } = &self.config;
-        let services = self.config.services.then(|| {
+        let Config { class, services_lease, services_interface, control_plane, .. } = &self.planner;
+        let services = self.planner.services.then(|| {
             let interface = services_interface.as_ref().map(ToString::to_string);
             let namespace = &self.services_namespace;
             (&class.name, class.accept_unset, services_lease.to_string(), interface, namespace)
@@ -440,10 +440,10 @@ fn build_config(
     let load_balancers =
         balancer::config(options, control_plane.as_ref().filter(|_| standalone.is_none()));
     DaemonConfig {
-        config: Config {
+        planner: Config {
             arp: modes.arp,
             unsupported_mode: modes.unsupported,
-            cloud: modes.cloud,
+            routed_by_cloud: modes.cloud,
             bgp: modes.bgp,
             routing_table: modes.routing_table.then_some(routing_table),
             services,

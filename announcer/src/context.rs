@@ -110,7 +110,7 @@ impl Context {
                 let (recorder, writer) = EventRecorder::new(
                     cluster.client.clone(),
                     "kube-vip",
-                    &config.config.node.0,
+                    &config.planner.node.0,
                     metrics,
                 );
                 daemon.spawn("Event writer", writer);
@@ -122,7 +122,7 @@ impl Context {
         let (election_events_tx, election_events_rx) = mpsc::channel(ELECTION_EVENT_QUEUE);
         let (report_requests_tx, report_requests_rx) = mpsc::channel(REPORT_REQUEST_QUEUE);
         let max_age =
-            if config.config.hellos { config.fence_timeout() / 2 } else { config.fence_timeout() };
+            if config.planner.hellos { config.fence_timeout() / 2 } else { config.fence_timeout() };
         let context = Self {
             clock,
             // The standard library seeds each of these from the random number generator of the system.

@@ -74,7 +74,7 @@ pub(crate) struct Controller {
 
 impl Controller {
     pub(crate) fn new(context: &Context, queues: Queues, daemon: &mut Daemon) -> Self {
-        let (clock, config) = (context.clock, &context.config.config);
+        let (clock, config) = (context.clock, &context.config.planner);
         let heartbeat = Heartbeat::new(clock, STALL_TIMEOUT);
         daemon.endpoints.heartbeats.push(("controller loop", heartbeat.clone()));
         // Ownership is settled by the election, and every write carries the resourceVersion that it was decided on.

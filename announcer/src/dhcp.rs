@@ -37,7 +37,7 @@ pub(crate) const TASK: &str = "dhcp";
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
     let (instance, attempts) =
-        (context.config.hello.sender.instance.clone(), context.config.config.dhcp.attempts);
+        (context.config.hello.sender.instance.clone(), context.config.planner.dhcp.attempts);
     let (network_rx, conflicts_rx) = (context.network.subscribe(), context.conflicts.subscribe());
     let plan_rx = daemon.on_plan(|plan, _| Arc::clone(&plan.dhcp));
     let stop_rx = daemon.stop_signal(TASK);

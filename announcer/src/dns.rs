@@ -21,7 +21,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Starts the lookups of a process in a cluster.
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let Mode::Cluster = context.config.mode else { return };
-    let (config, clock) = (&context.config.config, context.clock);
+    let (config, clock) = (&context.config.planner, context.clock);
     let events_tx = || context.events_tx.clone();
     if let Some(control_plane) = &config.control_plane {
         let addresses = control_plane.addresses.clone();

@@ -143,7 +143,7 @@ pub(crate) fn start(
         port: config.hello.port,
         key: context.files.hello_key.clone().map(Arc::new),
         fence_timeout: config.fence_timeout(),
-        spread: config.config.ownership_mode == OwnershipMode::PerService,
+        spread: config.planner.ownership_mode == OwnershipMode::PerService,
         policy: config.election_policy(),
     };
     let thread_config = HelloThreadConfig {

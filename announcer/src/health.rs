@@ -29,7 +29,7 @@ type ProbeOutcome = (Input, String);
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let Some(cluster) = &context.cluster else { return };
     let (config, events_tx) = (&context.config, || context.events_tx.clone());
-    if config.config.control_plane.is_some() {
+    if config.planner.control_plane.is_some() {
         if let Some(server) = cluster.local.clone() {
             daemon.spawn(
                 "API server probe",
@@ -42,7 +42,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             daemon.spawn("health check", run_control_plane_check(check, client, events_tx()));
         }
     }
-    if config.config.services {
+    if config.planner.services {
         daemon.spawn(
             "kube-proxy probe",
             run_kube_proxy_probe(KUBE_PROXY_HEALTHZ, KUBE_PROXY_PROBE_INTERVAL, events_tx()),

@@ -78,7 +78,7 @@ pub(crate) const TASK: &str = "Leases";
 /// Starts the task that records owners in Leases, in a cluster with hellos.
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let metrics = LeaseMetrics::register(&mut daemon.endpoints.registry, &daemon.node_label);
-    let config = &context.config.config;
+    let config = &context.config.planner;
     let Some(cluster) = context.cluster.as_ref().filter(|_| config.hellos) else { return };
     let inputs = LeaseSyncInputs {
         interfaces_rx: context.interfaces.subscribe(),

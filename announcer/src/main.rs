@@ -130,7 +130,7 @@ async fn run(arguments: Vec<String>, env: Environment) -> ExitCode {
     shared::log::start(daemon_config.log_level, shared::log::LogRateLimit::Limited);
     daemon_config.warnings.iter().for_each(|warning| shared::log::warn_unlimited(warning));
     if daemon_config.hello_key.is_none()
-        && daemon_config.config.hellos
+        && daemon_config.planner.hellos
         && daemon_config.mode.standalone().is_none()
     {
         tracing::info!(

@@ -81,7 +81,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     };
     daemon.spawn(
         TASK,
-        RaftTask::new(context.config.config.node.clone(), context.clock, options, channels)?.run(),
+        RaftTask::new(context.config.planner.node.clone(), context.clock, options, channels)?.run(),
     );
     Ok(())
 }

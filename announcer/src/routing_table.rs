@@ -62,7 +62,7 @@ pub struct WantedRoutes {
 pub(crate) const TASK: &str = "routing table";
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
-    let Some(table) = context.config.config.routing_table else { return };
+    let Some(table) = context.config.planner.routing_table else { return };
     let wanted_rx = daemon.on_plan(|plan, state| {
         let with_index = |route: &InterfaceVip| {
             Some((route.vip, state.common.network.interface(&route.interface)?.index))

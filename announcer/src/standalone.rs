@@ -35,17 +35,17 @@ pub(crate) async fn follow_config(
 ) {
     let (mut vips, mut _resolver) = (None, None);
     // The name of the Lease is part of the name of the group, so a change would move the VIP.
-    let lease = config_rx.borrow().config.control_plane.as_ref().map(|config| config.lease.clone());
+    let lease = config_rx.borrow().planner.control_plane.as_ref().map(|config| config.lease.clone());
     loop {
         let config = Arc::clone(&config_rx.borrow_and_update());
         let Mode::Standalone(standalone) = &config.mode else { return };
-        let mut peers = BTreeMap::from([(config.config.node.clone(), Vec::new())]);
+        let mut peers = BTreeMap::from([(config.planner.node.clone(), Vec::new())]);
         peers.extend(standalone.remote_peers.iter().map(|peer| match peer.host {
             Host::Address(ip) => (peer.id.clone(), vec![ip]),
             Host::Name(_) => (peer.id.clone(), Vec::new()),
         }));
         let _ = events_tx.send(Event::Cluster(ClusterEvent::PeersConfigured(peers))).await;
-        let mut control_plane = config.config.control_plane.clone();
+        let mut control_plane = config.planner.control_plane.clone();
         if let (Some(control_plane), Some(lease)) = (&mut control_plane, &lease) {
             control_plane.lease.clone_from(lease);
         }
@@ -54,7 +54,7 @@ pub(crate) async fn follow_config(
             (vips, _resolver) = (latest, None);
             let _ = events_tx.send(Event::ControlPlaneConfigured(control_plane)).await;
             // Load balancers need the VIPs also where this process never owns them.
-            let (addresses, mode) = (standalone.addresses.clone(), config.config.dns_mode);
+            let (addresses, mode) = (standalone.addresses.clone(), config.planner.dns_mode);
             let resolver =
                 resolve_control_plane(addresses, mode, clock, SystemResolver, events_tx.clone());
             _resolver = Some(AbortOnDrop::spawn("names of VIPs", resolver));

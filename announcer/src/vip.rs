@@ -39,7 +39,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     let metrics = VipMetrics::register(daemon.registry(), links);
     let heartbeat = Heartbeat::new(context.clock, STALL_TIMEOUT);
     daemon.endpoints.heartbeats.push(("VIP thread", heartbeat.clone()));
-    let has_fences = config.config.hellos && config.config.arp;
+    let has_fences = config.planner.hellos && config.planner.arp;
     let previous =
         if has_fences { PreviousFences::read(instance) } else { PreviousFences::default() };
     let left_to_kernel = previous.left_to_kernel.clone();
@@ -56,9 +56,9 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     let announces = config.mode.standalone().is_none_or(|standalone| standalone.announces);
     let manager_config = VipManagerConfig {
         instance: instance.clone(),
-        arp: config.config.arp,
+        arp: config.planner.arp,
         loopback_is_global: config.lo_global_scope,
-        own_hello: config.config.hellos.then_some(own_hello),
+        own_hello: config.planner.hellos.then_some(own_hello),
         lease_duration: config.election.settings.duration,
         fence_timeout: config.fence_timeout(),
         previous,

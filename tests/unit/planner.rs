@@ -231,7 +231,7 @@ fn config(settings: &BTreeMap<String, Value>) -> Result<Config> {
     };
     let read = config::parse_config(&[], &around)?;
     ensure!(read.warnings.is_empty(), "{}", read.warnings.join("\n"));
-    Ok(read.config)
+    Ok(read.planner)
 }
 
 fn compare(key: &str, expected: &Value, found: &Value) -> Result<()> {

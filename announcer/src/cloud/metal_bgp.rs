@@ -25,7 +25,7 @@ pub(super) fn start(
     let client = CloudClient::new(metal.key.clone(), metrics.requests.clone())
         .map_err(anyhow::Error::msg)?;
     let machine = MetalBgp::new(
-        metal.node(&context.config.config.node),
+        metal.node(&context.config.planner.node),
         metal.local_as,
         metal.bgp_password.clone(),
     );

@@ -126,7 +126,7 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
         ),
         host::process_state(&daemon_config, running.is_some()),
     );
-    let plan = plan(planner.state(), &daemon_config.config);
+    let plan = plan(planner.state(), &daemon_config.planner);
     let key = files.hello_key.map(Arc::new);
     let (segments, missing_features) = tokio::join!(
         observe_segments(&daemon_config, &plan, &planner.state().common, key),
@@ -139,7 +139,7 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
         hellos: daemon_config.hello.interval.is_some(),
         sender: daemon_config.hello.sender,
         setting_warnings: daemon_config.warnings,
-        config: daemon_config.config,
+        config: daemon_config.planner,
         planner,
         unread_lists,
         missing_features,

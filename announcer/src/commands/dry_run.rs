@@ -93,7 +93,7 @@ impl OptionRow {
 /// Returns the effective value where it can differ from the configured or default text: it was detected on this host or
 /// derived from other options.
 fn effective_value(variable: &str, daemon_config: &DaemonConfig) -> Option<String> {
-    let (config, timings) = (&daemon_config.config, &daemon_config.election.settings);
+    let (config, timings) = (&daemon_config.planner, &daemon_config.election.settings);
     let interface = config.services_interface.as_ref().filter(|_| !config.interface_by_subnet);
     let standalone = daemon_config.mode.standalone();
     Some(match variable {

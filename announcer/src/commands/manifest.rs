@@ -350,7 +350,7 @@ fn render_manifest(
     let program = PodOptions {
         image: target.image,
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        object_names: ObjectNames::new(daemon_config.config.services),
+        object_names: ObjectNames::new(daemon_config.planner.services),
         command: "manager",
         arguments: extra_arguments(options),
         variables: pod_variables(accepted_options, options, defaults),
@@ -362,7 +362,7 @@ fn render_manifest(
         credentials: target.credentials,
         secret_variables: SecretOptions::from_options(accepted_options, options).variables(),
         secret_dirs: hello_key.into_iter().chain(password).chain(target.cloud_dir).collect(),
-        binds_low_port: daemon_config.config.bgp.as_ref().is_some_and(|bgp| bgp.listen)
+        binds_low_port: daemon_config.planner.bgp.as_ref().is_some_and(|bgp| bgp.listen)
             || daemon_config.load_balancers.iter().any(|balancer| balancer.frontend.port < 1024),
         has_load_balancer: !daemon_config.load_balancers.is_empty(),
     };
@@ -377,7 +377,7 @@ fn render_manifest(
 
 /// Returns the features of `daemon_config` that need rights.
 pub(super) fn rbac_options(daemon_config: &DaemonConfig) -> RbacOptions {
-    let config = &daemon_config.config;
+    let config = &daemon_config.planner;
     let services = Some(&config.services_lease).filter(|_| config.services);
     let control_plane = config.control_plane.as_ref().map(|control_plane| &control_plane.lease);
     let leases = services.into_iter().chain(control_plane).map(|lease| lease.namespace.to_string());

@@ -122,7 +122,7 @@ fn render_config(daemon_config: &DaemonConfig, is_single: bool) -> Option<String
         ControlPlaneAddress::Dns(name) => name.clone(),
     });
     let vip = scalar(&addresses.collect::<Vec<_>>().join(","));
-    let interface = scalar(&daemon_config.config.control_plane.as_ref()?.interface.as_ref()?.0);
+    let interface = scalar(&daemon_config.planner.control_plane.as_ref()?.interface.as_ref()?.0);
     let key = match &daemon_config.hello_key {
         Some(path) => format!("helloKeyFile: {}", scalar(&path.to_string_lossy())),
         None => "# helloKeyFile: /etc/kube-vip/key   # the same secret on all peers; without it they talk in the clear".to_owned(),

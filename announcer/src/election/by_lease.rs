@@ -31,7 +31,7 @@ pub(super) fn start(
     metrics: HelloMetrics,
 ) -> anyhow::Result<()> {
     let cluster = context.cluster.as_ref().context("hellos cannot be off outside a cluster")?;
-    let (config, lease) = (&context.config.config, &context.config.election);
+    let (config, lease) = (&context.config.planner, &context.config.election);
     // The owner of the control-plane address cannot renew once its own API server fails, and one whose API server works takes over.
     let local = cluster.local.as_ref().filter(|_| !config.services);
     let client = local.map_or_else(|| cluster.client.clone(), LocalApiServer::client);

@@ -22,10 +22,10 @@ const PAGE_SIZE: u32 = 100;
 /// Uses the name of the Node with an address of this host, if `vip_nodename` is not set and no Node is called like the
 /// host. Only Services need it.
 pub async fn correct_node_name(client: &Client, daemon_config: &mut DaemonConfig) {
-    if !daemon_config.config.services || daemon_config.has_node_name {
+    if !daemon_config.planner.services || daemon_config.has_node_name {
         return;
     }
-    let (host_name, addresses) = (daemon_config.config.node.clone(), host_addresses());
+    let (host_name, addresses) = (daemon_config.planner.node.clone(), host_addresses());
     let lookup = timeout(LOOKUP_TIMEOUT, find_by_address(client, &host_name, &addresses)).await;
     if let Ok(Ok(Some(name))) = lookup {
         tracing::info!(

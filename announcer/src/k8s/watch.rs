@@ -38,7 +38,7 @@ pub fn cluster_watches(
 ) -> Vec<(&'static str, BoxFuture<'static, ()>)> {
     let (namespace, servers) = (config.services_namespace.clone(), connection.servers.clone());
     let (client, events_tx) = (|| connection.client.clone(), || events_tx.clone());
-    if !config.config.services {
+    if !config.planner.services {
         let watch =
             |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
         return servers.map(|servers| ("API server watch", watch(servers))).into_iter().collect();
@@ -54,7 +54,7 @@ pub fn cluster_watches(
         ),
         ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
     ];
-    if let Some(key) = config.config.tenant_pools.clone() {
+    if let Some(key) = config.planner.tenant_pools.clone() {
         watches.push(("ConfigMap watch", watch_tenant_pools(client(), key, events_tx()).boxed()));
     }
     watches

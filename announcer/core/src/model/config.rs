@@ -24,7 +24,7 @@ pub struct Config {
     /// The only mode in which VIPs are to be announced, if it cannot be used: then none is.
     pub unsupported_mode: Option<UnusableMode>,
     /// The owner of a VIP configures it on an interface, and has a cloud route it there: by an API, or by a command.
-    pub cloud: bool,
+    pub routed_by_cloud: bool,
     /// Announces VIPs by BGP (`bgp_enable`).
     pub bgp: Option<BgpConfig>,
     /// Kernel routing table that gets a route for each VIP served by this node (`vip_routingtable`).
@@ -71,7 +71,7 @@ impl Config {
             node,
             arp: true,
             unsupported_mode: None,
-            cloud: false,
+            routed_by_cloud: false,
             bgp: None,
             routing_table: None,
             services: true,

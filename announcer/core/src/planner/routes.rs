@@ -62,7 +62,7 @@ impl RoutedVips {
 
 /// Returns `true` if this program configures Service VIPs that are not announced by ARP.
 fn attaches_vips(config: &Config) -> bool {
-    config.cloud || config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips && !config.arp)
+    config.routed_by_cloud || config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips && !config.arp)
 }
 
 /// Adds what the control-plane addresses need to `plan`. Returns those to advertise by BGP.
@@ -73,7 +73,7 @@ pub(super) fn add_control_plane(
     plan: &mut Plan,
 ) -> Vec<Vip> {
     let Some(control_plane) = &config.control_plane else { return Vec::new() };
-    let is_routed = config.bgp.is_some() || config.routing_table.is_some() || config.cloud;
+    let is_routed = config.bgp.is_some() || config.routing_table.is_some() || config.routed_by_cloud;
     if !is_routed || !control_plane::is_served_here(vip_groups, state, config) {
         return Vec::new();
     }

@@ -50,7 +50,7 @@ pub(super) fn status_updates(
             // An owner that has found a conflict leaves its name and no address.
             let service = eligible.service;
             let was_removed = service.ingress.is_empty() && service.options.vip_host.is_some();
-            let stands_in = owns_default_group && !config.cloud && !was_removed;
+            let stands_in = owns_default_group && !config.routed_by_cloud && !was_removed;
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
             let is_ownerless = reason.is_some_and(|reason| {

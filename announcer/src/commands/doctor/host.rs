@@ -94,7 +94,7 @@ pub(super) async fn missing_features(
     use KernelFeature::{
         Counters, Duplication, MacTranslation, PortFilter, Redirects, SetDeletion,
     };
-    let config = &daemon_config.config;
+    let config = &daemon_config.planner;
     let has_fence = config.arp && daemon_config.hello.interval.is_some();
     let has_balancer = !daemon_config.load_balancers.is_empty();
     let used = [

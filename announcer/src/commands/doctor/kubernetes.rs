@@ -71,7 +71,7 @@ pub(super) async fn read_cluster(
         watch::channel(Arc::default()).0,
         LinkMonitorMetrics::register(&mut Registry::default()),
     );
-    let (config, mode) = (&daemon_config.config, daemon_config.config.dns_mode);
+    let (config, mode) = (&daemon_config.planner, daemon_config.planner.dns_mode);
     let (names_tx, names_rx) = watch::channel(Vec::new());
     let service_names =
         dns::resolve_service_names(mode, names_rx, clock, SystemResolver, events_tx.clone());
@@ -134,7 +134,7 @@ pub(super) async fn read_cluster(
 fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
     let state = &planner.state().common;
     let has_control_plane =
-        daemon_config.config.control_plane.is_none() || state.control_plane.is_some();
+        daemon_config.planner.control_plane.is_none() || state.control_plane.is_some();
     state.is_synced() && has_control_plane && planner.are_names_looked_up()
 }
 
@@ -152,7 +152,7 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
     let needed = needed_permissions(daemon_config).into_iter();
     let answers = join_all(needed.map(|permission| is_denied(&reviews, permission))).await;
     let denied: Vec<Option<Permission>> = answers.into_iter().collect::<Result<_, String>>()?;
-    let node_addresses = node_addresses(client, &daemon_config.config.node).await;
+    let node_addresses = node_addresses(client, &daemon_config.planner.node).await;
     Ok(ApiFacts {
         error: None,
         denied: denied.into_iter().flatten().collect(),

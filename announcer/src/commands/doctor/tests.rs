@@ -129,7 +129,7 @@ fn doctor_accepts_daemon_options_and_its_own() {
     let ((config, _), output, strict) =
         parse(&["--services", "--strict", "-o", "json", "--interface=eth1"]).unwrap();
     assert_eq!((output, strict), (OutputFormat::Json, true));
-    assert_eq!(config.config.services_interface, Some(InterfaceName("eth1".to_owned())));
+    assert_eq!(config.planner.services_interface, Some(InterfaceName("eth1".to_owned())));
     let errors = parse(&["--services", "--nope", "--helloKeyFile=/nowhere/key"]).err().unwrap();
     assert_eq!(errors.0.len(), 2, "{errors}");
 }

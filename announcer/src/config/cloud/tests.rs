@@ -41,7 +41,7 @@ fn cloud_always_has_one_owner_and_no_arp() {
     ] {
         let read = read(&format!("--services --arp --leaderElection=false {cloud}"), file).unwrap();
         assert_eq!(
-            (read.config.arp, read.config.cloud, read.config.ownership_mode),
+            (read.planner.arp, read.planner.routed_by_cloud, read.planner.ownership_mode),
             (false, true, OwnershipMode::Single)
         );
         assert!(
@@ -70,20 +70,20 @@ fn packet_flags_override_the_file() {
 #[test]
 fn metal_with_bgp_gives_peers_and_assigns_no_address() {
     let read = read("--services --bgp --metal --provider-config=/sa.json", METAL_FILE).unwrap();
-    assert_eq!((read.config.cloud, read.config.ownership_mode), (false, OwnershipMode::AllNodes));
-    assert!(metal_of(&read).bgp && read.config.bgp.unwrap().peers == PeerSource::MetalApi);
+    assert_eq!((read.planner.routed_by_cloud, read.planner.ownership_mode), (false, OwnershipMode::AllNodes));
+    assert!(metal_of(&read).bgp && read.planner.bgp.unwrap().peers == PeerSource::MetalApi);
 }
 
 #[test]
 fn metal_without_url_is_unused_but_no_error() {
     let alone = read("--services --metal --metalKey=s3cret --metalProjectID=p", "").unwrap();
     assert_eq!(
-        (&alone.cloud.api, alone.config.unsupported_mode),
+        (&alone.cloud.api, alone.planner.unsupported_mode),
         (&None, Some(UnusableMode::MetalWithoutUrl))
     );
     assert!(warns(&alone, "no default URL"));
     let beside_arp = read("--services --arp --metal --provider-config=/sa.json", "{").unwrap();
-    assert!(beside_arp.config.arp && warns(&beside_arp, "has no effect: /sa.json: not valid JSON"));
+    assert!(beside_arp.planner.arp && warns(&beside_arp, "has no effect: /sa.json: not valid JSON"));
     let errors = read("--services --metal --metalURL=https://a.example", "").unwrap_err();
     assert!(
         errors.contains("an API key is required") && errors.contains("a project is required"),
@@ -95,7 +95,7 @@ fn metal_without_url_is_unused_but_no_error() {
 fn notify_command_runs_beside_arp_or_replaces_it() {
     let modes = |more: &str| {
         read(&format!("--services --notifyCommand=/bin/x{more}"), "")
-            .map(|parsed| (parsed.config.arp, parsed.config.cloud))
+            .map(|parsed| (parsed.planner.arp, parsed.planner.routed_by_cloud))
     };
     assert_eq!([modes(""), modes(" --arp=false")], [Ok((true, false)), Ok((false, true))]);
     assert!(

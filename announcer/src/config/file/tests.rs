@@ -30,13 +30,13 @@ cp_detect:
         "LeaseDuration": 15, "RenewDeadline": 10, "Namespace": "own"}"#;
     for (name, text) in [("f.yaml", yaml), ("f.yml", yaml), ("f.json", json)] {
         let daemon_config = with_file(name, text, &[]).unwrap();
-        let control_plane = daemon_config.config.control_plane.unwrap();
+        let control_plane = daemon_config.planner.control_plane.unwrap();
         assert_eq!((control_plane.addresses.len(), control_plane.port), (2, 7443), "{name}");
-        assert_eq!(daemon_config.config.dns_mode, DnsMode::Dual, "{name}");
+        assert_eq!(daemon_config.planner.dns_mode, DnsMode::Dual, "{name}");
         assert_eq!(control_plane.lease, ObjectKey::new("own", "plndr-cp-lock"), "{name}");
         assert_eq!(control_plane.lease_annotations["team"], "net", "{name}");
-        assert!(daemon_config.config.services, "{name}");
-        assert_eq!(daemon_config.config.node.0, "node-b", "{name}");
+        assert!(daemon_config.planner.services, "{name}");
+        assert_eq!(daemon_config.planner.node.0, "node-b", "{name}");
         assert_eq!(daemon_config.arp_interval.0, Duration::from_secs(1), "{name}");
         assert_eq!(daemon_config.http_address.map(|address| address.port()), Some(9000), "{name}");
         assert_eq!(daemon_config.election.settings.duration, Duration::from_secs(15), "{name}");
@@ -46,7 +46,7 @@ cp_detect:
 
 #[test]
 fn flags_override_variables_and_both_override_the_file() {
-    let port = |daemon_config: DaemonConfig| daemon_config.config.control_plane.unwrap().port;
+    let port = |daemon_config: DaemonConfig| daemon_config.planner.control_plane.unwrap().port;
     let yaml = "address: 192.0.2.1\nport: 7001\n";
     assert_eq!(port(with_file("f.yaml", yaml, &[]).unwrap()), 7001);
     assert_eq!(port(with_file("f.yaml", yaml, &["--port=7003"]).unwrap()), 7003);
@@ -133,7 +133,7 @@ fn an_address_has_an_old_and_a_new_name() {
     let daemon_config = with_file("f.yaml", text, &[]).unwrap();
     let vip = Vip::new("192.0.2.2".parse().unwrap()).unwrap();
     assert_eq!(
-        daemon_config.config.control_plane.unwrap().addresses,
+        daemon_config.planner.control_plane.unwrap().addresses,
         [ControlPlaneAddress::Vip(vip)]
     );
     assert_eq!(daemon_config.warnings, ["vip in f.yaml is deprecated, use address"]);

@@ -53,8 +53,8 @@ fn first_format_gives_peers_vip_and_load_balancers() {
     let peers: Vec<_> = standalone.peers().map(ToString::to_string).collect();
     assert_eq!(peers, ["b:192.0.2.12:10000", "a:192.0.2.11:10000", "c:[2001:db8::13]:10001"]);
     assert!(standalone.start_as_leader && standalone.announces);
-    assert_eq!(parsed.config.node.0, "b");
-    assert_eq!(parsed.config.control_plane.unwrap().addresses, standalone.addresses);
+    assert_eq!(parsed.planner.node.0, "b");
+    assert_eq!(parsed.planner.control_plane.unwrap().addresses, standalone.addresses);
     let [balancer] = parsed.load_balancers.as_slice() else { panic!() };
     assert_eq!((balancer.name.as_str(), balancer.frontend.port), ("API servers", 8443));
     assert!(balancer.bind_to_vip && balancer.idle_timeout.is_none());
@@ -166,7 +166,7 @@ fn zero_means_unset_unless_it_turns_something_off() {
     let parsed = parse(&format!(
         "{SINGLE}port: 0\nleaseDuration: 0\nprometheusHTTPServer: ''\nkeepConnections: false\n"
     ));
-    assert_eq!((parsed.http_address, parsed.config.keep_connections), (None, false));
+    assert_eq!((parsed.http_address, parsed.planner.keep_connections), (None, false));
 }
 
 #[test]

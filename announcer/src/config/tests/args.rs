@@ -70,10 +70,10 @@ fn manifest_of_kube_vip_is_accepted() {
         ("prometheus_server", ":2112"),
     ];
     let daemon_config = read(&[], &environment).unwrap();
-    assert_eq!(daemon_config.config.node, NodeName("node-a".to_owned()));
+    assert_eq!(daemon_config.planner.node, NodeName("node-a".to_owned()));
     assert_eq!(daemon_config.election.settings.duration, Duration::from_secs(15));
     assert_eq!(daemon_config.election.lease, ObjectKey::new("kube-system", "plndr-svcs-lock"));
-    assert_eq!((daemon_config.config.services, daemon_config.config.control_plane), (true, None));
+    assert_eq!((daemon_config.planner.services, daemon_config.planner.control_plane), (true, None));
     assert_eq!(daemon_config.warnings, [""; 0]);
 }
 
@@ -112,7 +112,7 @@ fn without_hellos_vips_are_released_with_the_lease() {
 #[test]
 fn served_classes_match_kube_vip() {
     let class = |environment: &[(&str, &str)]| {
-        let class = read(&["--services"], environment).unwrap().config.class;
+        let class = read(&["--services"], environment).unwrap().planner.class;
         (class.name, class.accept_unset)
     };
     let named = |name: &str, unnamed| (name.to_owned(), unnamed);
@@ -131,12 +131,12 @@ fn served_classes_match_kube_vip() {
 fn per_service_election_and_auto_interface_can_be_set() {
     let environment =
         [("svc_election", "true"), ("vip_servicesinterface", "auto"), ("vip_interface", "eth1")];
-    let config = read(&["--services"], &environment).unwrap().config;
+    let config = read(&["--services"], &environment).unwrap().planner;
     assert_eq!(config.ownership_mode, OwnershipMode::PerService);
     assert!(config.interface_by_subnet);
     assert_eq!(config.services_interface.unwrap().0, "eth1");
     let environment = [("vip_servicesinterface", "eth2"), ("vip_interface", "eth1")];
-    let config = read(&["--services"], &environment).unwrap().config;
+    let config = read(&["--services"], &environment).unwrap().planner;
     assert_eq!((config.ownership_mode, config.interface_by_subnet), (OwnershipMode::Single, false));
     assert_eq!(config.services_interface.unwrap().0, "eth2");
 }
@@ -199,14 +199,14 @@ const STATIC_POD: &[(&str, &str)] = &[
 fn kube_vips_static_pod_announces_the_control_plane() {
     let daemon_config = read(&[], STATIC_POD).unwrap();
     assert_eq!(
-        (daemon_config.config.services, daemon_config.hello.sender.instance.as_str()),
+        (daemon_config.planner.services, daemon_config.hello.sender.instance.as_str()),
         (false, "cp")
     );
-    let control_plane = daemon_config.config.control_plane.unwrap();
+    let control_plane = daemon_config.planner.control_plane.unwrap();
     let vip = Vip::new("192.0.2.75".parse().unwrap()).unwrap();
     assert_eq!(control_plane.addresses, [ControlPlaneAddress::Vip(vip)]);
     assert_eq!(control_plane.interface, Some(InterfaceName("ens160".to_owned())));
-    assert_eq!((control_plane.port, daemon_config.config.dns_mode), (6443, DnsMode::First));
+    assert_eq!((control_plane.port, daemon_config.planner.dns_mode), (6443, DnsMode::First));
     assert_eq!(control_plane.lease, ObjectKey::new("kube-system", "plndr-cp-lock"));
     assert_eq!(daemon_config.warnings, ["vip_address is deprecated, use address"]);
 }
@@ -225,13 +225,13 @@ fn control_plane_options_are_applied() {
         ("vip_subnet", "32"),
     ];
     let daemon_config = read(&[], &environment).unwrap();
-    let control_plane = daemon_config.config.control_plane.unwrap();
+    let control_plane = daemon_config.planner.control_plane.unwrap();
     assert_eq!(control_plane.addresses, [ControlPlaneAddress::Dns("api.example.com".to_owned())]);
-    assert_eq!((control_plane.port, daemon_config.config.dns_mode), (7443, DnsMode::Dual));
+    assert_eq!((control_plane.port, daemon_config.planner.dns_mode), (7443, DnsMode::Dual));
     assert_eq!(control_plane.lease, ObjectKey::new("ns", "lock"));
     assert_eq!(control_plane.lease_annotations["a"], "b");
     assert_eq!(
-        (daemon_config.config.services, daemon_config.hello.sender.instance.as_str()),
+        (daemon_config.planner.services, daemon_config.hello.sender.instance.as_str()),
         (true, "svc")
     );
     let reach = daemon_config.kubeconfig_search.server;
@@ -247,7 +247,7 @@ fn control_plane_and_address_need_each_other() {
     let error = read(&["--controlplane=false"], STATIC_POD).unwrap_err();
     assert!(error.to_string().contains("nothing to do"), "{error}");
     let daemon_config = read(&["--services", "--address", "192.0.2.1"], &[]).unwrap();
-    assert_eq!(daemon_config.config.control_plane, None);
+    assert_eq!(daemon_config.planner.control_plane, None);
     assert_eq!(daemon_config.warnings, ["address has no effect because cp_enable is not true"]);
 }
 

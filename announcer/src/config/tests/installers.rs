@@ -102,7 +102,7 @@ fn variables_of_installers_announce_the_control_plane() {
         let variables = [variables, &[("address", "192.0.2.60")]].concat();
         let daemon_config =
             read(&[], &variables).unwrap_or_else(|errors| panic!("{installer}: {errors}"));
-        assert!(daemon_config.config.control_plane.is_some(), "{installer}");
+        assert!(daemon_config.planner.control_plane.is_some(), "{installer}");
         let unknown = daemon_config.warnings.iter().find(|warning| warning.contains("unknown"));
         assert_eq!(unknown, None, "{installer}");
     }
@@ -113,7 +113,7 @@ fn unsupported_mode_is_not_replaced_by_arp() {
     let wireguard = [("vip_wireguard", "true"), ("svc_enable", "true")];
     let alone = read(&[], &wireguard).unwrap();
     assert_eq!(
-        (alone.config.arp, alone.config.unsupported_mode),
+        (alone.planner.arp, alone.planner.unsupported_mode),
         (false, Some(announcer_core::model::config::UnusableMode::Unsupported("WireGuard")))
     );
     assert!(
@@ -122,7 +122,7 @@ fn unsupported_mode_is_not_replaced_by_arp() {
         alone.warnings
     );
     let beside_arp = read(&["--arp"], &wireguard).unwrap();
-    assert_eq!((beside_arp.config.arp, beside_arp.config.unsupported_mode), (true, None));
+    assert_eq!((beside_arp.planner.arp, beside_arp.planner.unsupported_mode), (true, None));
     let control_plane = ["--controlplane", "--address=192.0.2.1", "--wireguard"];
-    assert_eq!(read(&control_plane, &[]).unwrap().config.control_plane, None);
+    assert_eq!(read(&control_plane, &[]).unwrap().planner.control_plane, None);
 }

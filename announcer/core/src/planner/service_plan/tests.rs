@@ -25,7 +25,7 @@ fn configs() -> [Config; 6] {
         ownership_mode: OwnershipMode::PerService,
         ..all_nodes.clone()
     };
-    let in_cloud = Config { arp: false, cloud: true, ..config() };
+    let in_cloud = Config { arp: false, routed_by_cloud: true, ..config() };
     [with_rules, alone, by_subnet, all_nodes, elected_routes, in_cloud]
 }
 

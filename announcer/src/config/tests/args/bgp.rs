@@ -24,7 +24,7 @@ const DAEMONSET: &[(&str, &str)] = &[
 ];
 
 fn bgp(daemon_config: &DaemonConfig) -> &BgpConfig {
-    daemon_config.config.bgp.as_ref().unwrap()
+    daemon_config.planner.bgp.as_ref().unwrap()
 }
 
 fn peers(daemon_config: &DaemonConfig) -> &[PeerSpec] {
@@ -45,10 +45,10 @@ fn passwords(daemon_config: &DaemonConfig) -> Vec<Option<&str>> {
 fn bgp_manifest_of_kube_vip_announces_from_every_node() {
     let daemon_config = read(&[], DAEMONSET).unwrap();
     assert_eq!(
-        (daemon_config.config.arp, daemon_config.config.ownership_mode),
+        (daemon_config.planner.arp, daemon_config.planner.ownership_mode),
         (false, OwnershipMode::AllNodes)
     );
-    assert!(!daemon_config.config.control_plane.as_ref().unwrap().leader_election);
+    assert!(!daemon_config.planner.control_plane.as_ref().unwrap().leader_election);
     let router_id = RouterId("192.168.0.2".parse().unwrap());
     assert_eq!(bgp(&daemon_config).router_id, RouterIdSource::Configured(router_id));
     assert_eq!(passwords(&daemon_config), [None, None]);
@@ -59,7 +59,7 @@ fn bgp_manifest_of_kube_vip_announces_from_every_node() {
 fn election_or_arp_makes_one_node_announce() {
     let modes = |flags: &[&str]| {
         let flags = [&["--services", "--bgp", "--bgppeers=192.0.2.1:65000"], flags].concat();
-        let config = read(&flags, &[]).unwrap().config;
+        let config = read(&flags, &[]).unwrap().planner;
         (config.arp, config.ownership_mode)
     };
     assert_eq!(modes(&[]), (false, OwnershipMode::AllNodes));

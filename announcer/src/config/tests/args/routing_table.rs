@@ -16,14 +16,14 @@ fn kube_vips_manifest_keeps_routes_from_every_node() {
         ("svc_enable", "true"),
         ("address", "192.168.0.40"),
     ];
-    let config = read(&[], &environment).unwrap().config;
+    let config = read(&[], &environment).unwrap().planner;
     assert_eq!(
         (config.arp, config.routing_table, config.ownership_mode),
         (false, Some(TABLE), OwnershipMode::AllNodes)
     );
     let flags =
         ["--table", "--services", "--tableID=1000", "--tableType=6", "--routingProtocol=99"];
-    let config = read(&flags, &[("vip_cleanroutingtable", "false")]).unwrap().config;
+    let config = read(&flags, &[("vip_cleanroutingtable", "false")]).unwrap().planner;
     let table =
         RoutingTable { id: 1000, protocol: 99, route_type: RouteType::BLACKHOLE, clean_up: false };
     assert_eq!((config.arp, config.routing_table), (false, Some(table)));
@@ -33,10 +33,10 @@ fn kube_vips_manifest_keeps_routes_from_every_node() {
 fn instances_have_their_own_unused_route_protocols() {
     let of = |instance: &str| {
         let flags = ["--table", "--services", &format!("--instanceName={instance}")];
-        read(&flags, &[]).unwrap().config.routing_table.unwrap().protocol
+        read(&flags, &[]).unwrap().planner.routing_table.unwrap().protocol
     };
     let alone = read(&["--table", "--controlplane", "--address=192.0.2.40"], &[]).unwrap();
-    assert_eq!((of("svc"), alone.config.routing_table.unwrap().protocol), (248, 249));
+    assert_eq!((of("svc"), alone.planner.routing_table.unwrap().protocol), (248, 249));
     for name in ["blue", "green", "a", "b", "c"] {
         assert!((200..248).contains(&of(name)), "{name}: {}", of(name));
     }
