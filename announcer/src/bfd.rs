@@ -9,8 +9,8 @@
 
 pub mod socket;
 
-use crate::renamed_metrics::register_renamed;
 use crate::bfd::socket::{ReceivedPacket, RxSockets, TxSocket};
+use crate::renamed_metrics::register_renamed;
 use crate::timer::OneShotTimer;
 use announcer_core::bfd::packet::{BfdPacket, Discriminator, MULTIHOP_PORT, SINGLE_HOP_PORT, TTL};
 use announcer_core::bfd::session::{BfdFsm, BfdInput, BfdOutput, PathState};
@@ -411,7 +411,10 @@ impl BfdMetrics {
             "BFD packets dropped: malformed, TTL too low, or no matching session",
             metrics.packets_dropped.clone(),
         );
-        register_renamed(registry, "bfd_late_wakeups", "bfd_late_turns",
+        register_renamed(
+            registry,
+            "bfd_late_wakeups",
+            "bfd_late_turns",
             "Wake-ups of the BFD thread that were more than 10 ms late, for lack of CPU time",
             metrics.late_wakeups.clone(),
         );

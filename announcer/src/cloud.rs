@@ -78,7 +78,8 @@ pub(crate) const TASK: &str = "cloud";
 /// Starts the tasks that use the API of a cloud or run the notify command, as far as they are configured.
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
     let metrics = CloudMetrics::register(daemon.registry());
-    let (config, node, clock) = (&context.config.cloud, &context.config.planner.node, context.clock);
+    let (config, node, clock) =
+        (&context.config.cloud, &context.config.planner.node, context.clock);
     let (provider_id_tx, provider_id_rx) = watch::channel(config.provider_id.clone());
     if let Some(cluster) = context.cluster.as_ref().filter(|_| config.needs_node_provider_id()) {
         daemon.spawn(

@@ -23,10 +23,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use types::address::MacAddress;
 use types::state_machine::StateMachine;
-use tokio::sync::broadcast::error::RecvError;
 
 /// Shortest time between two passes over all leases, so that a burst of frames costs one.
 const MIN_PASS_INTERVAL: Duration = Duration::from_millis(20);

@@ -183,7 +183,8 @@ impl Reloader {
 
 /// Returns why the running process cannot change from `old` to `new`.
 fn rejection_reason(old: &DaemonConfig, new: &DaemonConfig) -> Option<String> {
-    let interface = |config: &DaemonConfig| config.planner.control_plane.as_ref()?.interface.clone();
+    let interface =
+        |config: &DaemonConfig| config.planner.control_plane.as_ref()?.interface.clone();
     if old.mode.standalone().is_some() != new.mode.standalone().is_some() {
         Some("a change between a cluster and peers needs a restart".to_owned())
     } else if old.planner.node != new.planner.node {

@@ -35,7 +35,8 @@ pub(crate) async fn follow_config(
 ) {
     let (mut vips, mut _resolver) = (None, None);
     // The name of the Lease is part of the name of the group, so a change would move the VIP.
-    let lease = config_rx.borrow().planner.control_plane.as_ref().map(|config| config.lease.clone());
+    let lease =
+        config_rx.borrow().planner.control_plane.as_ref().map(|config| config.lease.clone());
     loop {
         let config = Arc::clone(&config_rx.borrow_and_update());
         let Mode::Standalone(standalone) = &config.mode else { return };

@@ -13,9 +13,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use tests::api_server::Bare;
 use tests::audit::{AuditEntry, entries};
-use tests::local::{root, cloud_provider};
 use tests::cluster::service::{NewService, TestService, allocated, reported};
 use tests::cluster::{LATER, SYSTEM, merge, wait};
+use tests::local::{cloud_provider, root};
 
 /// One Service that was there before.
 struct Left {

@@ -11,8 +11,8 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use tests::api_server::Bare;
 use tests::cluster::pools::POOLS;
-use tests::local::root;
 use tests::cluster::{LATER, SYSTEM, wait};
+use tests::local::root;
 
 /// An API server where the policy is in force.
 struct Guarded {

@@ -3,8 +3,8 @@
 use anyhow::{Context, Result};
 use tests::api_server::Bare;
 use tests::cluster::SYSTEM;
-use tests::local::{root, binary};
 use tests::documents::commands;
+use tests::local::{binary, root};
 use tests::process::output;
 use tokio::process::Command;
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
-use tests::local::{root, ScratchFile, program};
+use tests::local::{ScratchFile, program, root};
 use tests::process::{Ended, run};
 use tests::scratch::ScratchFolder;
 use tokio::time::timeout;

@@ -145,7 +145,11 @@ fn recorded_annotations_round_trip() -> Result<()> {
         ensure!(recorded.values().all(|texts| texts.len() > 1), "{name}: {recorded:?}");
         for text in &recorded[DHCP_LEASE] {
             let (_uid, lease) = text.split_once(' ').context("no UID")?;
-            assert_eq!(DhcpLeaseRecord::parse(text).context("not read")?.to_string(), lease, "{name}");
+            assert_eq!(
+                DhcpLeaseRecord::parse(text).context("not read")?.to_string(),
+                lease,
+                "{name}"
+            );
         }
         for text in &recorded[PORT_MAPPINGS] {
             let annotations = BTreeMap::from([(PORT_MAPPINGS.to_owned(), text.clone())]);

@@ -15,8 +15,8 @@ pub mod ordering;
 mod ports;
 mod programs;
 
-use crate::local::{root, ScratchFile, kubeconfig};
 use crate::cluster::{LATER, client_of, wait};
+use crate::local::{ScratchFile, kubeconfig, root};
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
 use anyhow::{Context, Result, bail};

@@ -1,7 +1,7 @@
 //! Three control planes behind a VIP, each with a member of etcd: the bed that BED_CONTROL_PLANES=3 asks for.
 
-pub mod failover;
 pub mod api_servers;
+pub mod failover;
 pub mod load_balancers;
 pub mod static_pods;
 pub mod writer;

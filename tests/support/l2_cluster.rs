@@ -17,8 +17,8 @@ pub mod objects;
 mod web;
 
 use crate::api_server::Bare;
-use crate::local::{root, ANNOUNCER_SETTINGS, binary};
 use crate::lan::netns_lan::MadeLan;
+use crate::local::{ANNOUNCER_SETTINGS, binary, root};
 use crate::process::{Running, output};
 use crate::scratch::ScratchFolder;
 use anyhow::{Context, Result};

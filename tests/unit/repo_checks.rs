@@ -92,7 +92,8 @@ fn uses_of_modules(folder: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> 
             product.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         let used = uses.entry(module.clone()).or_default();
         for rest in product.split("crate::").skip(1) {
-            let group = rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).map(|parts| parts.0);
+            let group =
+                rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).map(|parts| parts.0);
             let names = group.map_or(vec![rest], |group| group.split(',').map(str::trim).collect());
             let name = |item: &str| {
                 item.split(|c: char| !c.is_alphanumeric() && c != '_')

@@ -274,8 +274,9 @@ impl Status {
                 report.members.iter().map(|member| member_status(member, now, name))
             })
             .collect();
-        members
-            .sort_by(|a, b| (&a.interface, &a.node, &a.instance).cmp(&(&b.interface, &b.node, &b.instance)));
+        members.sort_by(|a, b| {
+            (&a.interface, &a.node, &a.instance).cmp(&(&b.interface, &b.node, &b.instance))
+        });
         let kept =
             reports.iter().flat_map(|(name, report)| kept_connections(this_process, name, report));
         let failures = reports.iter().filter_map(|(name, report)| {
@@ -286,7 +287,7 @@ impl Status {
             node: this_process.node.0.clone(),
             instance: this_process.instance.clone(),
             interfaces: interfaces.collect(),
-            groups: groups,
+            groups,
             members,
             services: context.services.services,
             routed: context.services.routed,

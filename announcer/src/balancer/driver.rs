@@ -11,7 +11,9 @@ use crate::balancer::relay::MAX_PIPES;
 use crate::balancer::status::PublishedBalancer;
 use crate::balancer::worker::{Command, Workers};
 use crate::balancer::{BalancerInputs, BalancerSettings};
-use announcer_core::balancer::listeners::{Binding, ListenerPlan, ListenerEnvironment, plan_listeners};
+use announcer_core::balancer::listeners::{
+    Binding, ListenerEnvironment, ListenerPlan, plan_listeners,
+};
 use announcer_core::balancer::redirect::Redirect;
 use announcer_core::balancer::{BackendState, Frontend, LoadBalancerConfig, Protocol, firewall};
 use anyhow::Context;

@@ -100,15 +100,24 @@ impl BgpMetrics {
             "Times that a session with a peer was established",
             established,
         );
-        register_renamed(registry, "bgp_prefixes_advertised", "bgp_prefixes_told",
+        register_renamed(
+            registry,
+            "bgp_prefixes_advertised",
+            "bgp_prefixes_told",
             "Prefixes advertised to a peer",
             advertised_prefixes,
         );
-        register_renamed(registry, "bgp_prefixes_unadvertisable", "bgp_prefixes_untold",
+        register_renamed(
+            registry,
+            "bgp_prefixes_unadvertisable",
+            "bgp_prefixes_untold",
             "Prefixes that cannot be advertised to a peer",
             unadvertised_prefixes,
         );
-        register_renamed(registry, "bgp_prefixes_received", "bgp_prefixes_heard",
+        register_renamed(
+            registry,
+            "bgp_prefixes_received",
+            "bgp_prefixes_heard",
             "Prefixes received from a peer; they are not used",
             received_prefixes,
         );

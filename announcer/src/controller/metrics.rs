@@ -30,7 +30,10 @@ impl ControllerMetrics {
             "VIPs configured on an interface of this node and announced",
             metrics.announced_vips.clone(),
         );
-        register_renamed(registry, "owned_groups", "owned_claims",
+        register_renamed(
+            registry,
+            "owned_groups",
+            "owned_claims",
             "VIP groups that this node owns",
             metrics.owned_groups.clone(),
         );

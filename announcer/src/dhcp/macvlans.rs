@@ -7,7 +7,7 @@
 //! Our interfaces are in a link group of their own. No other interface is changed or deleted.
 
 use crate::net::addresses::rtnetlink_io_error;
-use announcer_core::dhcp::leases::{Leases, DhcpLease};
+use announcer_core::dhcp::leases::{DhcpLease, Leases};
 use announcer_core::dhcp::mac_translation::MacTranslations;
 use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
 use announcer_core::dhcp::services::default_macvlan;

@@ -77,11 +77,18 @@ impl HelloMetrics {
     }
 
     fn register_moves(&self, registry: &mut Registry) {
-        register_renamed(registry, "groups_taken_over", "claims_taken",
+        register_renamed(
+            registry,
+            "groups_taken_over",
+            "claims_taken",
             "VIP groups taken over, by cause",
             self.taken_over.clone(),
         );
-        registry.register("groups_released", "VIP groups released, by cause", self.released.clone());
+        registry.register(
+            "groups_released",
+            "VIP groups released, by cause",
+            self.released.clone(),
+        );
         let former = self.released_by_former_cause.clone();
         registry.register("claims_lost", deprecation("groups_released"), former);
         let help = deprecation("takeover_seconds");
@@ -116,7 +123,10 @@ impl HelloMetrics {
             "Hellos dropped because they are malformed or not signed with our key",
             self.invalid_hellos.clone(),
         );
-        register_renamed(registry, "segment_probes", "segment_questions",
+        register_renamed(
+            registry,
+            "segment_probes",
+            "segment_questions",
             "ARP probes and neighbour solicitations sent to find out who answers for an address",
             self.probes.clone(),
         );
@@ -130,7 +140,10 @@ impl HelloMetrics {
             "Hellos and probes that could not be sent",
             self.send_errors.clone(),
         );
-        register_renamed(registry, "segment_late_wakeups", "segment_late_turns",
+        register_renamed(
+            registry,
+            "segment_late_wakeups",
+            "segment_late_turns",
             "Timers of the hello thread that expired more than 10 milliseconds late, for lack of CPU",
             self.late_timers.clone(),
         );

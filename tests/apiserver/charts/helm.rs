@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use tests::api_server::Bare;
 use tests::cluster::SYSTEM;
-use tests::local::{root, ScratchFile};
+use tests::local::{ScratchFile, root};
 use tests::process::{Ended, output, run};
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;

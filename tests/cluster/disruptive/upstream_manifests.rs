@@ -3,9 +3,9 @@
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER, MANIFESTS};
-use tests::local::{root, ScratchFile};
 use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, SYSTEM, apply_object};
+use tests::local::{ScratchFile, root};
 use tests::process::{kubectl, output, put_back};
 use tests::segment::curl;
 use tests::segment::reachability::Reach;

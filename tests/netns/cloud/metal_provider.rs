@@ -12,8 +12,8 @@ use std::time::Duration;
 use tests::api_server::Bare;
 use tests::cloud_api::CloudServer;
 use tests::cluster::SOON;
-use tests::local::{root, ScratchFile, cloud_provider_command};
 use tests::cluster::service::{NewService, TestService};
+use tests::local::{ScratchFile, cloud_provider_command, root};
 use tests::process::Running;
 use types::annotations::{CLEANUP_FINALIZER, METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL};
 

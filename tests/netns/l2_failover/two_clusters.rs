@@ -6,11 +6,11 @@ use kube::api::DeleteParams;
 use kube::{Api, ResourceExt};
 use std::collections::BTreeSet;
 use tests::api_server::Bare;
-use tests::local::{root, ScratchFile};
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::ApiUplink;
+use tests::local::{ScratchFile, root};
 use tests::segment::answering;
 
 /// The same Service as in the first cluster, at another address.

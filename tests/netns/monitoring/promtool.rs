@@ -5,7 +5,7 @@ use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use tests::local::{root, ScratchFile};
+use tests::local::{ScratchFile, root};
 use tests::process::output;
 use tokio::process::Command;
 

@@ -28,7 +28,9 @@ async fn vip_has_short_lifetime_until_fenced() -> Result<()> {
     watch.another(&first, &mark, SOON).await?;
     let second = watch.steady(Duration::from_secs(1)).await?;
     peers
-        .status(&second, "no fence", |status| status.interfaces.iter().all(|interface| interface.unfenced))
+        .status(&second, "no fence", |status| {
+            status.interfaces.iter().all(|interface| interface.unfenced)
+        })
         .await?;
     let mark = watch.mark();
     // Twice its lifetime.
@@ -37,7 +39,9 @@ async fn vip_has_short_lifetime_until_fenced() -> Result<()> {
 
     std::fs::remove_file(&stall)?;
     peers
-        .status(&second, "the fence", |status| status.interfaces.iter().all(|interface| !interface.unfenced))
+        .status(&second, "the fence", |status| {
+            status.interfaces.iter().all(|interface| !interface.unfenced)
+        })
         .await?;
     wait::answer("a long lifetime", SOON, || async {
         (lifetime(&peers, &second).await? > 30).then_some(()).context("it is short")

@@ -47,7 +47,9 @@ async fn a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(
     let (mut peers, mut watch) = peers_without(kernel).await?;
     let first = watch.owner().await?;
     peers
-        .status(&first, "a fence", |status| status.interfaces.iter().all(|interface| !interface.unfenced))
+        .status(&first, "a fence", |status| {
+            status.interfaces.iter().all(|interface| !interface.unfenced)
+        })
         .await?;
     let mark = watch.mark();
     peers.kill(&first).await?;

@@ -3,12 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use std::time::Duration;
 use tests::api_server::Bare;
-use tests::local::{root, cloud_provider};
 use tests::cluster::service::NewService;
 use tests::e2e_hosts::ipv4;
 use tests::failover::client_probes::Watch;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::objects::NAMESPACE;
+use tests::local::{cloud_provider, root};
 use tests::process::{output, run};
 
 #[tokio::test]

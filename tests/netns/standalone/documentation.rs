@@ -1,8 +1,8 @@
 //! docs/guides/standalone.md, with another folder for /etc/kube-vip.
 
 use anyhow::{Context, Result, ensure};
-use tests::local::{root, binary};
 use tests::documents::commands;
+use tests::local::{binary, root};
 use tests::process::run;
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;

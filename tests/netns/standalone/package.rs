@@ -1,8 +1,8 @@
 //! The Debian package, installed by dpkg into an empty folder.
 
 use anyhow::{Context, Result, ensure};
-use tests::local::{root, binary};
 use tests::failover::client_probes::Watch;
+use tests::local::{binary, root};
 use tests::peers::{Peers, VIP};
 use tests::process::{Running, output};
 use tokio::process::Command;

@@ -2,15 +2,14 @@
 
 use super::{ANNOUNCER_LEASE, Cluster, LATER, SYSTEM, apply, wait};
 use crate::e2e_hosts::NODES;
+use crate::local::root;
 use crate::process::{kubectl, output, put_back};
 use anyhow::{Context, Result, bail};
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, DeleteParams, ListParams};
 use serde_json::json;
-use std::path::{Path, PathBuf};
 use tokio::sync::{Mutex, OnceCell};
-use crate::local::root;
 
 /// The DaemonSet of the announcer of Services.
 pub const ANNOUNCER: &str = "kube-vip-ds";
@@ -20,7 +19,6 @@ pub const CLOUD_PROVIDER: &str = "kube-vip-cloud-provider";
 pub const MANIFESTS: [&str; 2] = ["cloud-provider.yaml", "announcer.yaml"];
 /// Label that no node has: a DaemonSet that asks for it has no pods.
 const NOWHERE: &str = "kube-vip.test/nowhere";
-
 
 /// Applies both manifests, once in the life of this process, and waits until every pod is ready and one announcer leads.
 ///

@@ -1,13 +1,13 @@
 //! API servers behind a VIP: the owner's breaks, or all of them are away.
 
-use super::Verdict;
-use super::cable::REST;
-use super::client_probes::{Mark, Watch};
-use super::vip_owner::VipOwner;
 use crate::cluster::LATER;
 use crate::control_planes::api_servers::Breakage;
 use crate::control_planes::{ControlPlanes, PORT};
 use crate::e2e_hosts::VIPS;
+use crate::failover::Verdict;
+use crate::failover::cable::REST;
+use crate::failover::client_probes::{Mark, Watch};
+use crate::failover::vip_owner::VipOwner;
 use crate::segment::reachability::Reach;
 use crate::stats::now;
 use anyhow::{Context, Result};

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use std::time::Duration;
 
 /// Nothing may move for so long before the next scenario.
-pub(super) const REST: Duration = Duration::from_secs(2);
+pub(crate) const REST: Duration = Duration::from_secs(2);
 
 /// How a cable comes off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

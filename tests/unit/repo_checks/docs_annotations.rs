@@ -15,7 +15,9 @@ fn annotations_are_all_documented() -> Result<()> {
     let annotations: Vec<_> = values.filter(|value| value.contains("kube-vip.io/")).collect();
     ensure!(annotations.len() > 15, "{annotations:?}: the check cannot read the code");
     let page = read(&root().join("docs/reference/annotations.md"))?;
-    let missing = annotations.into_iter().filter(|annotation| !INTERNAL.contains(annotation) && !page.contains(annotation));
+    let missing = annotations
+        .into_iter()
+        .filter(|annotation| !INTERNAL.contains(annotation) && !page.contains(annotation));
     assert_eq!(missing.map(str::to_owned).collect::<Vec<_>>(), super::NONE);
     Ok(())
 }

@@ -3,8 +3,8 @@
 use super::{files, read, shown};
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
-use tests::local::root;
 use tests::documents::{Command, commands};
+use tests::local::root;
 
 /// Folders with the pages for users. `README.md` is one, too.
 const FOLDERS: [&str; 3] = ["docs/getting-started", "docs/guides", "docs/reference"];
@@ -38,7 +38,9 @@ fn pages() -> Result<Vec<String>> {
 
 /// Returns the function `name` of a Rust or shell file, up to the first line that closes a block at its own depth.
 fn body_of<'a>(name: &str, text: &'a str) -> Option<&'a str> {
-    let start = text.find(&format!("fn {name}(")).or_else(|| Some(text.find(&format!("\n{name}() {{"))? + 1))?;
+    let start = text
+        .find(&format!("fn {name}("))
+        .or_else(|| Some(text.find(&format!("\n{name}() {{"))? + 1))?;
     let (before, rest) = text.split_at(start);
     let line = before.rsplit('\n').next()?;
     let indent = line.strip_suffix(line.trim_start())?;
@@ -49,7 +51,10 @@ fn body_of<'a>(name: &str, text: &'a str) -> Option<&'a str> {
 fn verb_of(command: &str) -> &str {
     let words: Vec<&str> = command.split(' ').collect();
     let is_plain = |word: &str| word.bytes().all(|byte| byte.is_ascii_lowercase());
-    let subcommand = words.iter().zip(words.iter().skip(1)).find(|(before, word)| !before.starts_with('-') && is_plain(word));
+    let subcommand = words
+        .iter()
+        .zip(words.iter().skip(1))
+        .find(|(before, word)| !before.starts_with('-') && is_plain(word));
     let first = command.trim_start_matches("export ").split([' ', '=']).next().unwrap_or(command);
     subcommand.map_or(first, |(_, word)| word)
 }
@@ -70,7 +75,8 @@ fn fault(page: &str, command: &Command, place: &str) -> Result<Option<String>> {
         Some((file, name)) => {
             let text = read(&root().join(file))?;
             let types_the_page = text.contains(page.rsplit('/').next().unwrap_or(page));
-            body_of(name, &text).is_some_and(|body| types_the_page || body.contains(verb_of(&command.text)))
+            body_of(name, &text)
+                .is_some_and(|body| types_the_page || body.contains(verb_of(&command.text)))
         }
         None => false,
     };

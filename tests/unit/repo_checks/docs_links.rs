@@ -25,7 +25,9 @@ fn has_heading(page: &Path, wanted: &str) -> Result<bool> {
 /// The targets of the links in `text` that lead to other files or headings of this repository.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let targets = text.split("](").skip(1).filter_map(|rest| rest.split_once(')'));
-    targets.map(|(target, _)| target).filter(|target| !target.contains("://") && !target.contains(' '))
+    targets
+        .map(|(target, _)| target)
+        .filter(|target| !target.contains("://") && !target.contains(' '))
 }
 
 /// The pages that `text` names by their path from the top of the repository.

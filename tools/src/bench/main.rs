@@ -29,8 +29,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Instant;
 use tests::cluster::Cluster;
-use tests::local::root;
 use tests::control_planes::ControlPlanes;
+use tests::local::root;
 use tests::stats::written;
 
 #[tokio::main]

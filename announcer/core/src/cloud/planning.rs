@@ -45,7 +45,8 @@ impl CloudState {
         eligible: &EligibleService<'_>,
         config: &Config,
     ) -> Contribution {
-        let is_needed = config.routed_by_cloud && config.bgp.is_none() && config.routing_table.is_none();
+        let is_needed =
+            config.routed_by_cloud && config.bgp.is_none() && config.routing_table.is_none();
         let is_assigned =
             |vip: &Vip| self.assignments.get(vip).is_some_and(|assignment| assignment.is_assigned);
         // Once a node has announced the Service, a problem may be one of the API alone, while the address works.

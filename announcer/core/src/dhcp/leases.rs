@@ -504,8 +504,7 @@ impl Leases {
             releases && !lease.clients.is_empty()
         });
         for (mac, wanted) in &plan.leases {
-            let lease =
-                self.by_mac.entry(*mac).or_insert_with(|| DhcpLease::new(wanted.clone()));
+            let lease = self.by_mac.entry(*mac).or_insert_with(|| DhcpLease::new(wanted.clone()));
             lease.update(now, wanted, self.clock);
             // Anybody who may edit a Service can write a record.
             if lease.clients.is_empty() {

@@ -440,7 +440,8 @@ fn parse_client(
     let addresses: BTreeMap<_, _> =
         reported.map(|vip| (vip.family(), Box::new(RecordedAddress::ended(*vip)))).collect();
     if spec.record.is_none() && !addresses.is_empty() {
-        spec.record = Some(Arc::new(DhcpLeaseRecord { addresses, ..DhcpLeaseRecord::empty(&spec) }));
+        spec.record =
+            Some(Arc::new(DhcpLeaseRecord { addresses, ..DhcpLeaseRecord::empty(&spec) }));
     }
     spec.service_uids = vec![uid.to_owned()];
     Ok(spec)

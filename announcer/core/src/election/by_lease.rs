@@ -75,8 +75,8 @@ mod tests {
     use super::*;
     use crate::model::hello::{GroupId, GroupName};
     use crate::model::vip_groups::{EligibleNodes, VipGroup};
-    use std::sync::Arc;
     use std::collections::{BTreeMap, BTreeSet};
+    use std::sync::Arc;
     use types::kubernetes::{NodeHealth, Role};
 
     fn groups() -> VipGroups {

@@ -73,7 +73,8 @@ pub(super) fn add_control_plane(
     plan: &mut Plan,
 ) -> Vec<Vip> {
     let Some(control_plane) = &config.control_plane else { return Vec::new() };
-    let is_routed = config.bgp.is_some() || config.routing_table.is_some() || config.routed_by_cloud;
+    let is_routed =
+        config.bgp.is_some() || config.routing_table.is_some() || config.routed_by_cloud;
     if !is_routed || !control_plane::is_served_here(vip_groups, state, config) {
         return Vec::new();
     }

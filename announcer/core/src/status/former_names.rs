@@ -34,7 +34,14 @@ fn from_former_words<T: HealthText>(text: T) -> T {
 
 macro_rules! renamed_field {
     ($module:ident, $name:literal, $former:literal) => {
-        renamed_field!($module, $name, $former, Sized, std::convert::identity, std::convert::identity);
+        renamed_field!(
+            $module,
+            $name,
+            $former,
+            Sized,
+            std::convert::identity,
+            std::convert::identity
+        );
     };
     ($module:ident, $name:literal, $former:literal, $bound:path, $to_former:path, $from_former:path) => {
         pub(super) mod $module {

@@ -70,7 +70,10 @@ fn packet_flags_override_the_file() {
 #[test]
 fn metal_with_bgp_gives_peers_and_assigns_no_address() {
     let read = read("--services --bgp --metal --provider-config=/sa.json", METAL_FILE).unwrap();
-    assert_eq!((read.planner.routed_by_cloud, read.planner.ownership_mode), (false, OwnershipMode::AllNodes));
+    assert_eq!(
+        (read.planner.routed_by_cloud, read.planner.ownership_mode),
+        (false, OwnershipMode::AllNodes)
+    );
     assert!(metal_of(&read).bgp && read.planner.bgp.unwrap().peers == PeerSource::MetalApi);
 }
 
@@ -83,7 +86,9 @@ fn metal_without_url_is_unused_but_no_error() {
     );
     assert!(warns(&alone, "no default URL"));
     let beside_arp = read("--services --arp --metal --provider-config=/sa.json", "{").unwrap();
-    assert!(beside_arp.planner.arp && warns(&beside_arp, "has no effect: /sa.json: not valid JSON"));
+    assert!(
+        beside_arp.planner.arp && warns(&beside_arp, "has no effect: /sa.json: not valid JSON")
+    );
     let errors = read("--services --metal --metalURL=https://a.example", "").unwrap_err();
     assert!(
         errors.contains("an API key is required") && errors.contains("a project is required"),

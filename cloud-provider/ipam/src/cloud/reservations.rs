@@ -568,16 +568,9 @@ impl Reservations {
                     (job.late_reserve_until, job.has_requested) = (now + LATE_REQUEST_TIME, true);
                     let known =
                         self.listing.iter().flat_map(|listing| listing.of_service(&job.tag));
-                    let confirmed = reservation.as_ref().map(|reservation| {
-                        address_of(reservation)
-                            .map_or_else(|| reservation.id.clone(), |vip| vip.to_string())
-                    });
-                    let confirmed = confirmed.map(|address| {
-                        if address.is_empty() { "an address".to_owned() } else { address }
-                    });
                     job.pending = Some(PendingReserve {
                         known_ids: known.map(|reservation| reservation.id.clone()).collect(),
-                        confirmed,
+                        confirmed: reservation.as_ref().map(describe),
                     });
                 }
                 self.reports.extend(
@@ -635,4 +628,13 @@ impl Reservations {
 /// Returns the address of a reservation that is neither waiting for approval nor denied.
 fn usable_address(reservation: &Reservation) -> Option<Vip> {
     address_of(reservation).filter(|_| !["pending", "denied"].contains(&reservation.state.as_str()))
+}
+
+/// Returns the address of `reservation` for messages, or its ID while it has none.
+fn describe(reservation: &Reservation) -> String {
+    match address_of(reservation) {
+        Some(vip) => vip.to_string(),
+        None if reservation.id.is_empty() => "an address".to_owned(),
+        None => reservation.id.clone(),
+    }
 }

@@ -6,8 +6,8 @@ use anyhow::Result;
 use std::time::Duration;
 use tests::control_planes::ControlPlanes;
 use tests::control_planes::api_servers::BREAKAGES;
-use tests::control_planes::static_pods::StaticPods;
 use tests::control_planes::failover::{all_away, break_owners};
+use tests::control_planes::static_pods::StaticPods;
 use tests::stats::written;
 
 /// How often each breaks.

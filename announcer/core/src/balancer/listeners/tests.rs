@@ -63,7 +63,8 @@ fn port_of_local_backend_is_never_bound() {
 fn unresolved_backend_name_keeps_listener() {
     let config = balancer(80, &[("unknown", 80)]);
     let listening = ListenerEnvironment { bound: [config.frontend].into(), ..surroundings() };
-    for surroundings in [listening, ListenerEnvironment { vips: BTreeSet::new(), ..surroundings() }] {
+    for surroundings in [listening, ListenerEnvironment { vips: BTreeSet::new(), ..surroundings() }]
+    {
         assert_eq!(plan(config.clone(), &surroundings).bindings, [Binding::AllAddresses].into());
     }
 }

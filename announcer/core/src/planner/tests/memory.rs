@@ -66,14 +66,21 @@ fn vip_host_is_written_once_per_epoch_and_address_if_wrong() {
         update.map(|update| (update.ingress.is_some(), update.vip_host.map(|host| host.epoch.0)))
     };
     assert_eq!(update(&mut planner, owned(&web, 7).into()), Some((true, Some(7))));
-    assert_eq!(update(&mut planner, vec![unrelated()]), Some((true, Some(7))), "until it is written");
+    assert_eq!(
+        update(&mut planner, vec![unrelated()]),
+        Some((true, Some(7))),
+        "until it is written"
+    );
     let written = Event::Cluster(ClusterEvent::VipHostWritten(web.key.clone(), Epoch(7)));
     planner.handle_input(Time::START, written.clone());
     assert_eq!(planner.handle_timeout(Time::at(Duration::from_secs(1))), [], "it leads to no plan");
     assert_eq!(update(&mut planner, vec![unrelated()]), Some((true, None)));
     assert_eq!(update(&mut planner, owned(&web, 8).into()), Some((true, Some(8))));
     let again = [Event::Cluster(ClusterEvent::ServiceDeleted(web.key.clone())), written];
-    assert_eq!(update(&mut planner, again.into_iter().chain(owned(&web, 7)).collect()), Some((true, Some(7))));
+    assert_eq!(
+        update(&mut planner, again.into_iter().chain(owned(&web, 7)).collect()),
+        Some((true, Some(7)))
+    );
 }
 
 #[test]
