@@ -13,7 +13,7 @@ use shared::http_admin::StatusHandler;
 use shared::tasks::{ThreadEnd, named, send_if_changed};
 use std::collections::{BTreeMap, HashMap};
 use tokio::sync::watch;
-use tokio::task::{Id, JoinSet};
+use tokio::task::{AbortHandle, Id, JoinSet};
 
 type PlanSink = Box<dyn FnMut(&mut Plan, &PlannerState)>;
 /// Adds what a feature knows to the status.
@@ -44,7 +44,7 @@ pub struct Daemon {
     /// Name of this node in metrics: as configured, also where the cluster calls it otherwise.
     pub(crate) node_label: String,
     tasks: JoinSet<anyhow::Result<()>>,
-    names: HashMap<Id, &'static str>,
+    running: HashMap<Id, (&'static str, AbortHandle)>,
     /// Of tasks that have ended while another one was stopped.
     results: BTreeMap<&'static str, anyhow::Result<()>>,
     stop_signals: BTreeMap<&'static str, watch::Sender<bool>>,
@@ -85,7 +85,8 @@ impl Daemon {
         name: &'static str,
         task: impl Future<Output = anyhow::Result<()>> + Send + 'static,
     ) {
-        self.names.insert(self.tasks.spawn(named(name, task)).id(), name);
+        let handle = self.tasks.spawn(named(name, task));
+        self.running.insert(handle.id(), (name, handle));
     }
 
     /// Supervises a thread like a task.
@@ -152,11 +153,17 @@ impl Daemon {
     /// Asks the task `name` to end, if it runs, and waits for that.
     pub(crate) async fn stop(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.stop_signals.entry(name).or_default().send_replace(true);
-        while self.names.values().any(|running| *running == name) {
+        while self.running.values().any(|(running, _)| *running == name) {
             let (ended, result) = self.next_end().await;
             self.results.insert(ended, result);
         }
         self.results.remove(name).unwrap_or(Ok(()))
+    }
+
+    /// Ends the task `name` wherever it is, if it runs.
+    pub(crate) fn abort(&self, name: &str) {
+        let named = self.running.values().filter(|(running, _)| *running == name);
+        named.for_each(|(_, handle)| handle.abort());
     }
 
     async fn next_end(&mut self) -> (&'static str, anyhow::Result<()>) {
@@ -165,7 +172,7 @@ impl Daemon {
             Some(Err(panic)) => (panic.id(), Err(panic.into())),
             None => std::future::pending().await,
         };
-        (self.names.remove(&id).unwrap_or_default(), result)
+        (self.running.remove(&id).map(|(name, _)| name).unwrap_or_default(), result)
     }
 }
 
@@ -173,6 +180,18 @@ impl Daemon {
 mod tests {
     use super::*;
     use shared::signals::wait_for_shutdown;
+
+    #[tokio::test]
+    async fn aborted_task_is_dropped_and_others_go_on() {
+        let mut daemon = Daemon::default();
+        let (stuck_tx, stuck_rx) = tokio::sync::oneshot::channel::<()>();
+        let (other_tx, other_rx) = watch::channel(());
+        daemon.spawn("stuck", std::future::pending().map(move |()| drop(stuck_tx)));
+        daemon.spawn("other", std::future::pending().map(move |()| drop(other_rx)));
+        daemon.abort("stuck");
+        assert!(stuck_rx.await.is_err());
+        assert!(!other_tx.is_closed());
+    }
     use shared::tasks::spawn_thread;
 
     #[tokio::test]

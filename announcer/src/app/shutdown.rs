@@ -12,10 +12,14 @@ use tokio::time::timeout;
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the release of the Leases.
 const LEASE_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Tasks that record the owners.
+const RECORD_TASKS: [&str; 3] = [leases::TASK, raft::TASK, election::by_lease::TASK];
 
 /// Gives up all VIPs, and waits for the notify command. The Leases do not wait for that, so that a successor starts at once.
 pub(super) async fn run(context: &Context, controller: &mut Controller, daemon: &mut Daemon) {
     release_vips(context, controller, daemon).await;
+    // Leases that were not released are not renewed either.
+    RECORD_TASKS.into_iter().for_each(|task| daemon.abort(task));
     if timeout(STEP_TIMEOUT, daemon.stop(cloud::TASK)).await.is_err() {
         tracing::warn!("notify command has not ended in time for the shutdown, killing it");
     }
@@ -47,6 +51,7 @@ async fn release_vips(context: &Context, controller: &mut Controller, daemon: &m
         Err(_) => tracing::warn!("removing routes timed out, some are left in the routing table"),
     }
     if timeout(STEP_TIMEOUT, daemon.stop(bgp::TASK)).await.is_err() {
+        daemon.abort(bgp::TASK);
         tracing::warn!(
             "closing BGP sessions timed out, routers drop the routes after the hold time"
         );
@@ -70,7 +75,7 @@ async fn release_vips(context: &Context, controller: &mut Controller, daemon: &m
         return;
     }
     controller.heartbeat.beat();
-    for task in [leases::TASK, raft::TASK, election::by_lease::TASK] {
+    for task in RECORD_TASKS {
         if timeout(LEASE_RELEASE_TIMEOUT, daemon.stop(task)).await.is_err() {
             tracing::warn!(
                 "releasing the Leases timed out, nodes that rely on them take over when they expire"

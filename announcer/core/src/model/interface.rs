@@ -83,13 +83,6 @@ pub struct HostAddress {
 }
 
 impl HostAddress {
-    /// Returns whether both are the same address on the same interface, ignoring the owner.
-    #[must_use]
-    pub fn is_same_address(&self, other: &Self) -> bool {
-        (&self.interface, self.ip, self.prefix_len)
-            == (&other.interface, other.ip, other.prefix_len)
-    }
-
     /// Returns whether it looks like the address of a Service: ours, that of another instance, or kube-proxy's copy of one.
     #[must_use]
     pub fn may_be_vip(&self) -> bool {
