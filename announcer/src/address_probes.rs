@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
-    let wanted_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.probes));
+    let wanted_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.probes));
     daemon.spawn("address probes", run(wanted_rx, context.events_tx.clone()));
 }
 

@@ -55,7 +55,7 @@ pub(crate) fn start(
         status_parts,
     };
     let own_addresses =
-        own_addresses(context.network.subscribe(), context.control_plane.subscribe());
+        own_address_filter(context.network.subscribe(), context.control_plane.subscribe());
     let handlers =
         http_handlers(heartbeats, context.not_ready.subscribe(), collector, pages, own_addresses);
     daemon.spawn(
@@ -73,7 +73,9 @@ pub(crate) fn start(
 }
 
 /// Checks the times since the last progress of threads and loops.
-fn check_ages(ages: impl IntoIterator<Item = (&'static str, Duration)>) -> Result<(), String> {
+fn check_heartbeat_ages(
+    ages: impl IntoIterator<Item = (&'static str, Duration)>,
+) -> Result<(), String> {
     let stuck = ages.into_iter().filter(|(_, age)| *age >= STALL_TIMEOUT);
     let stuck: Vec<_> =
         stuck.map(|(name, age)| format!("{name} stuck for {} s", age.as_secs())).collect();
@@ -97,12 +99,14 @@ fn http_handlers(
     });
     let status: StatusHandler = Arc::new(move || {
         let collector = Arc::clone(&collector);
-        Box::pin(async move { collector.status().await })
+        Box::pin(async move { collector.cached_status_json().await })
     });
     pages.insert("/status", status);
     Handlers {
         live: Arc::new(move || {
-            check_ages(heartbeats.iter().map(|(name, heartbeat)| (*name, heartbeat.age())))
+            check_heartbeat_ages(
+                heartbeats.iter().map(|(name, heartbeat)| (*name, heartbeat.age())),
+            )
         }),
         ready: Arc::new(ready),
         status_handlers: pages,
@@ -113,7 +117,7 @@ fn http_handlers(
 
 /// Returns the filter for the addresses on which status and metrics answer: those of this host and of the control plane. Clients
 /// of a Service reach every port that this host listens on.
-fn own_addresses(
+fn own_address_filter(
     network_rx: watch::Receiver<Arc<HostNetwork>>,
     control_plane_rx: watch::Receiver<Option<BTreeSet<IpAddr>>>,
 ) -> AddressFilter {
@@ -164,7 +168,7 @@ impl StatusCollector {
     ///
     /// # Errors
     /// The status cannot be serialized.
-    async fn status(&self) -> Result<String, String> {
+    async fn cached_status_json(&self) -> Result<String, String> {
         // Concurrent requests wait here and get the same answer.
         let mut cache = self.cache.lock().await;
         if let Some((at, answer)) = cache.as_ref()
@@ -179,8 +183,10 @@ impl StatusCollector {
     }
 
     async fn collect(&self) -> Status {
-        let (reports, services) =
-            tokio::join!(query(&self.hello_requests_tx, ElectionRequest::Reports), self.services());
+        let (reports, services) = tokio::join!(
+            query(&self.hello_requests_tx, ElectionRequest::Reports),
+            self.request_service_report()
+        );
         let mut notes = Vec::new();
         let reports = reports.unwrap_or_else(|| {
             let reason = if self.hello_requests_tx.is_closed() {
@@ -208,7 +214,7 @@ impl StatusCollector {
         status
     }
 
-    async fn services(&self) -> Option<ServiceReport> {
+    async fn request_service_report(&self) -> Option<ServiceReport> {
         query(&self.service_requests_tx, std::convert::identity).await
     }
 
@@ -227,7 +233,7 @@ impl StatusCollector {
         // Most nodes own nothing and miss nothing; the controller loop of those is not asked.
         let is_concerned = unowned.values().any(|groups| !groups.is_empty())
             || ownership.values().any(|owned| !owned.groups.is_empty());
-        let services = if is_concerned { self.services().await } else { None };
+        let services = if is_concerned { self.request_service_report().await } else { None };
         self.address_metrics.set(AddressOwnership::new(
             &interfaces,
             &ownership,

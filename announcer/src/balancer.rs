@@ -73,7 +73,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         return Ok(());
     }
     let settings_rx =
-        daemon.follow("balancer settings", context.latest_config_rx.clone(), |config| {
+        daemon.watch_derived("balancer settings", context.latest_config_rx.clone(), |config| {
             let peers = config.mode.standalone().into_iter().flat_map(StandaloneConfig::peers);
             BalancerSettings {
                 load_balancers: config.load_balancers.clone(),
@@ -90,7 +90,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     };
     let (published_tx, published_rx) = watch::channel(Vec::new());
     if let Mode::Standalone(_) = context.config.mode {
-        let health_rx = daemon.follow("balancer health", published_rx.clone(), |all| health(all));
+        let health_rx =
+            daemon.watch_derived("balancer health", published_rx.clone(), |all| health(all));
         daemon.spawn(
             "VIP health",
             context.report_changes(health_rx, |health| {
@@ -98,7 +99,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
             }),
         );
     }
-    daemon.on_status(move |status| {
+    daemon.add_status_part(move |status| {
         status.load_balancers =
             published_rx.borrow().iter().map(PublishedBalancer::status).collect()
     });

@@ -187,7 +187,7 @@ impl BfdThread {
                     }
                 }
             }
-            self.process();
+            self.process_packets_and_timeouts();
         }
     }
 
@@ -237,7 +237,7 @@ impl BfdThread {
     }
 
     /// Handles all received packets before the timeouts, so that no waiting packet counts as lost.
-    fn process(&mut self) {
+    fn process_packets_and_timeouts(&mut self) {
         let Self { clock, metrics, rx_sockets, sessions } = self;
         rx_sockets.sync_sockets(sessions.iter().map(|session| session.addresses().remote));
         rx_sockets.receive_all(|received| demultiplex(sessions, received, metrics));

@@ -91,7 +91,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
     daemon
         .spawn("BGP events", run_event_reporter(node.clone(), context.recorder.clone(), events_rx));
-    let advertisements_rx = daemon.on_plan(|plan, _| {
+    let advertisements_rx = daemon.watch_plan_part(|plan, _| {
         let peers = plan.peers.drain(..).map(|peer| (peer.name.clone(), Arc::new(peer))).collect();
         let routes = Arc::new(std::mem::take(&mut plan.routes));
         Arc::new(Advertisements { peers, routes, is_complete: plan.withdraw_stale_routes })
@@ -199,7 +199,7 @@ impl Speaker {
                 reason: ShutdownReason::Deconfigured,
                 drain: Duration::ZERO,
             });
-            self.background.spawn(peer.stopped());
+            self.background.spawn(peer.wait_until_stopped());
         }
         for (name, config) in &advertisements.peers {
             let desired = desired_session(config, advertisements);
@@ -226,7 +226,7 @@ impl Speaker {
 
     /// Collects the status of all peers and sends it to `reply_tx`.
     fn collect_status(&mut self, reply_tx: oneshot::Sender<BgpStatus>) {
-        let status_requests: Vec<_> = self.peers.values().map(PeerHandle::status).collect();
+        let status_requests: Vec<_> = self.peers.values().map(PeerHandle::request_status).collect();
         self.background.spawn(async move {
             let peers = futures::future::join_all(status_requests).await;
             // The requester may have given up.
@@ -238,7 +238,7 @@ impl Speaker {
     async fn shut_down(mut self, stop: ShutdownRequest) {
         for (_, peer) in std::mem::take(&mut self.peers) {
             peer.stop(stop.clone());
-            self.background.spawn(peer.stopped());
+            self.background.spawn(peer.wait_until_stopped());
         }
         while self.background.join_next().await.is_some() {}
     }

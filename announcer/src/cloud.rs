@@ -122,7 +122,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         provider_id_rx,
         events_tx: context.events_tx.clone(),
     };
-    daemon.on_status(move |status| status.notes.extend(notes_rx.borrow().iter().cloned()));
+    daemon.add_status_part(move |status| status.notes.extend(notes_rx.borrow().iter().cloned()));
     let stop_rx = daemon.stop_signal(TASK);
     daemon.spawn(TASK, driver.run(channels, stop_rx));
     Ok(())
@@ -161,7 +161,7 @@ impl Driver {
             ];
             let next_timeout =
                 timeouts.into_iter().flatten().min().map(|time| self.clock.instant(time));
-            is_unsent |= self.report();
+            is_unsent |= self.report_assignment_changes();
             tokio::select! {
                 // An address that this node has lost must not be used for one more request.
                 biased;
@@ -244,7 +244,7 @@ impl Driver {
     }
 
     /// Updates the log, the metrics and the notes. Returns whether anything has changed.
-    fn report(&mut self) -> bool {
+    fn report_assignment_changes(&mut self) -> bool {
         let assignments = self.assignments();
         let api_problem =
             self.api.as_ref().and_then(|(mover, _)| mover.problem()).map(str::to_owned);

@@ -63,6 +63,6 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             Event::Cluster(ClusterEvent::HeardNodesChanged(heard.nodes.clone()))
         }),
     );
-    let labels_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.label_changes));
+    let labels_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.label_changes));
     daemon.spawn("Node labels", run_node_labeler(client.clone(), config.node.clone(), labels_rx));
 }

@@ -345,7 +345,7 @@ fn may_take_secret(argument: &str, all_options: &[Setting]) -> bool {
 }
 
 /// Parses the comma-separated items of `setting`, whose flag may be repeated. Each invalid one is an error.
-fn list_items<T>(
+fn parse_list_items<T>(
     options: &mut ParsedSettings,
     setting: &Setting,
     parse: fn(&str) -> Result<T, String>,
@@ -709,7 +709,7 @@ impl ParsedConfig {
     /// Loads all files and adds errors to those of the configuration.
     pub fn load_files(&mut self) -> LoadedFiles {
         let Self { options, file_paths, .. } = self;
-        let read = |path: &PathBuf| options.parse_value(&HELLO_KEY_FILE, |_| hello_key(path));
+        let read = |path: &PathBuf| options.parse_value(&HELLO_KEY_FILE, |_| read_hello_key(path));
         let hello_key = file_paths.hello_key.as_ref().and_then(read);
         let build_client = |check: &ControlPlaneHealthCheck| {
             let ca_file = check.ca_file.as_deref();
@@ -728,9 +728,10 @@ impl ParsedConfig {
     }
 }
 
-fn hello_key(path: &Path) -> Result<HelloKey, String> {
+fn read_hello_key(path: &Path) -> Result<HelloKey, String> {
     let file = path.display();
-    let bytes = read_bytes(path).map_err(|error| election::unreadable_secret(path, &error))?;
+    let bytes =
+        read_bytes(path).map_err(|error| election::unreadable_secret_message(path, &error))?;
     HelloKey::new(bytes.trim_ascii()).map_err(|error| format!("{file}: {error}"))
 }
 

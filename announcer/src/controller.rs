@@ -145,7 +145,7 @@ impl Controller {
                     shutdown_at = Some(self.clock.instant(self.clock.now() + self.shutdown_delay()));
                 }
                 () = sleep_until(shutdown_at) => return Ok(()),
-                error = daemon.failure() => return Err(error),
+                error = daemon.wait_for_failure() => return Err(error),
             }
             self.apply_due_plan(daemon);
             self.warning_reporter.report_due(self.clock.now());
@@ -216,7 +216,7 @@ impl Controller {
             send_if_changed(&self.not_ready_tx, not_ready_reason(&state.common, &plan));
             let interfaces = interface_inputs(&plan, state);
             // The election gets its part last: port rules have to be in place before a VIP is owned.
-            daemon.apply(&mut plan, state);
+            daemon.send_plan_to_sinks(&mut plan, state);
             send_if_changed(&self.interfaces_tx, Arc::new(interfaces));
             if let Some(vips) = &state.common.control_plane {
                 send_if_changed(
@@ -224,11 +224,11 @@ impl Controller {
                     Some(vips.iter().map(|vip| vip.ip()).collect()),
                 );
             }
-            self.report(plan);
+            self.report_plan(plan);
         }
     }
 
-    fn report(&mut self, plan: Plan) {
+    fn report_plan(&mut self, plan: Plan) {
         let patches: BTreeMap<_, _> = plan
             .status_updates
             .into_iter()
@@ -261,7 +261,7 @@ impl Controller {
             WriteResult::Written => {
                 self.metrics.statuses.inc();
                 tracing::debug!(%service, change = %patch, "updated Service status");
-                self.ownership_reporter.status_updated(&service);
+                self.ownership_reporter.log_status_update(&service);
                 if let Some(VipHost { epoch, .. }) = patch.0.vip_host {
                     self.handle_event(Event::Cluster(ClusterEvent::VipHostWritten(service, epoch)));
                 }
@@ -280,7 +280,7 @@ impl Controller {
                 self.warning_reporter.report_rejection(service, uid.unwrap_or_default(), &error);
             }
             WriteResult::Failed(error) => {
-                self.ownership_reporter.status_update_failed(&service, error.to_string());
+                self.ownership_reporter.log_status_update_failure(&service, error.to_string());
             }
         }
     }

@@ -10,7 +10,7 @@ use futures::FutureExt;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 use shared::http_admin::StatusHandler;
-use shared::tasks::{ThreadEnd, named, send_if_changed};
+use shared::tasks::{ThreadEnd, send_if_changed, with_task_span};
 use std::collections::{BTreeMap, HashMap};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinSet};
@@ -85,7 +85,7 @@ impl Daemon {
         name: &'static str,
         task: impl Future<Output = anyhow::Result<()>> + Send + 'static,
     ) {
-        let handle = self.tasks.spawn(named(name, task));
+        let handle = self.tasks.spawn(with_task_span(name, task));
         self.running.insert(handle.id(), (name, handle));
     }
 
@@ -100,7 +100,7 @@ impl Daemon {
     }
 
     /// Starts a task that keeps `select` of the values of `source_rx` in the returned channel.
-    pub(crate) fn follow<S: Send + Sync + 'static, T: PartialEq + Send + Sync + 'static>(
+    pub(crate) fn watch_derived<S: Send + Sync + 'static, T: PartialEq + Send + Sync + 'static>(
         &mut self,
         name: &'static str,
         mut source_rx: watch::Receiver<S>,
@@ -118,33 +118,33 @@ impl Daemon {
     }
 
     /// Returns a channel with the part that `select` takes from each plan; it wakes only for changes.
-    pub(crate) fn on_plan<T: Default + PartialEq + 'static>(
+    pub(crate) fn watch_plan_part<T: Default + PartialEq + 'static>(
         &mut self,
         select: impl Fn(&mut Plan, &PlannerState) -> T + 'static,
     ) -> watch::Receiver<T> {
         let (part_tx, part_rx) = watch::channel(T::default());
-        self.with_each_plan(move |plan, state| send_if_changed(&part_tx, select(plan, state)));
+        self.add_plan_sink(move |plan, state| send_if_changed(&part_tx, select(plan, state)));
         part_rx
     }
 
     /// Calls `sink` with each plan.
-    pub(crate) fn with_each_plan(&mut self, sink: impl FnMut(&mut Plan, &PlannerState) + 'static) {
+    pub(crate) fn add_plan_sink(&mut self, sink: impl FnMut(&mut Plan, &PlannerState) + 'static) {
         self.plan_sinks.push(Box::new(sink));
     }
 
     /// Lets `part` complete each status.
-    pub(crate) fn on_status(&mut self, part: impl Fn(&mut Status) + Send + Sync + 'static) {
+    pub(crate) fn add_status_part(&mut self, part: impl Fn(&mut Status) + Send + Sync + 'static) {
         self.endpoints.status_parts.push(Box::new(part));
     }
 
     /// Gives each feature its part of `plan`, in the order of their registrations.
-    pub(crate) fn apply(&mut self, plan: &mut Plan, state: &PlannerState) {
+    pub(crate) fn send_plan_to_sinks(&mut self, plan: &mut Plan, state: &PlannerState) {
         self.plan_sinks.iter_mut().for_each(|sink| sink(plan, state));
     }
 
     /// Waits until any task ends, and returns why.
-    pub(crate) async fn failure(&mut self) -> anyhow::Error {
-        match self.next_end().await {
+    pub(crate) async fn wait_for_failure(&mut self) -> anyhow::Error {
+        match self.join_next_task().await {
             (name, Ok(())) => anyhow::anyhow!("task {name:?} stopped"),
             (name, Err(error)) => error.context(format!("task {name:?} failed")),
         }
@@ -154,7 +154,7 @@ impl Daemon {
     pub(crate) async fn stop(&mut self, name: &'static str) -> anyhow::Result<()> {
         self.stop_signals.entry(name).or_default().send_replace(true);
         while self.running.values().any(|(running, _)| *running == name) {
-            let (ended, result) = self.next_end().await;
+            let (ended, result) = self.join_next_task().await;
             self.results.insert(ended, result);
         }
         self.results.remove(name).unwrap_or(Ok(()))
@@ -166,7 +166,7 @@ impl Daemon {
         named.for_each(|(_, handle)| handle.abort());
     }
 
-    async fn next_end(&mut self) -> (&'static str, anyhow::Result<()>) {
+    async fn join_next_task(&mut self) -> (&'static str, anyhow::Result<()>) {
         let (id, result) = match self.tasks.join_next_with_id().await {
             Some(Ok(ended)) => ended,
             Some(Err(panic)) => (panic.id(), Err(panic.into())),
@@ -199,12 +199,15 @@ mod tests {
         let mut daemon = Daemon::default();
         daemon.spawn("healthy", std::future::pending());
         daemon.spawn("watch", async {});
-        assert_eq!(daemon.failure().await.to_string(), r#"task "watch" stopped"#);
+        assert_eq!(daemon.wait_for_failure().await.to_string(), r#"task "watch" stopped"#);
         daemon.supervise(
             "vips",
             spawn_thread("vips", || async { anyhow::bail!("no socket") }).unwrap(),
         );
-        assert_eq!(format!("{:#}", daemon.failure().await), r#"task "vips" failed: no socket"#);
+        assert_eq!(
+            format!("{:#}", daemon.wait_for_failure().await),
+            r#"task "vips" failed: no socket"#
+        );
     }
 
     #[tokio::test]
@@ -223,10 +226,10 @@ mod tests {
     #[test]
     fn part_of_the_plan_wakes_its_receiver_only_for_changes() {
         let (mut daemon, state) = (Daemon::default(), PlannerState::default());
-        let names_rx = daemon.on_plan(|plan, _| std::mem::take(&mut plan.dns_names));
-        daemon.apply(&mut Plan { incomplete: true, ..Plan::default() }, &state);
+        let names_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.dns_names));
+        daemon.send_plan_to_sinks(&mut Plan { incomplete: true, ..Plan::default() }, &state);
         assert!(!names_rx.has_changed().unwrap());
-        daemon.apply(
+        daemon.send_plan_to_sinks(
             &mut Plan { dns_names: vec!["a.example".to_owned()], ..Plan::default() },
             &state,
         );

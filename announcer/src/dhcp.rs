@@ -39,7 +39,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let (instance, attempts) =
         (context.config.hello.sender.instance.clone(), context.config.planner.dhcp.attempts);
     let (network_rx, conflicts_rx) = (context.network.subscribe(), context.conflicts.subscribe());
-    let plan_rx = daemon.on_plan(|plan, _| Arc::clone(&plan.dhcp));
+    let plan_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.dhcp));
     let stop_rx = daemon.stop_signal(TASK);
     let (statuses_tx, statuses_rx) = watch::channel(LeaseStatuses::new());
     daemon.spawn(
@@ -100,7 +100,7 @@ impl Driver {
                     Err(RecvError::Closed) => break,
                     found => inputs.extend(found.map(|(ip, mac)| Input::ConflictFound(ip, mac))),
                 },
-                () = self.sockets.readable() => {}
+                () = self.sockets.wait_until_readable() => {}
                 () = sleep_until(timeout) => {}
             }
             let next_pass = tokio::time::sleep(MIN_PASS_INTERVAL);
@@ -140,7 +140,8 @@ impl Driver {
                     tracing::debug!(%mac, ?frame, "sending for DHCP lease");
                     if let Some(lease) = self.leases.all().get(&mac)
                         && let Some(frame) = frame.encode(&lease.wanted().spec, lease.source_mac())
-                        && let Some(index) = self.macvlans.sending_interface(lease.wanted()).await
+                        && let Some(index) =
+                            self.macvlans.ensure_sending_interface(lease.wanted()).await
                     {
                         self.sockets.send(index, &frame);
                     }

@@ -380,7 +380,7 @@ impl HelloThread {
                 send_event(outputs, InterfaceEvent { interface: name.clone(), event });
             }
         }
-        self.publish();
+        self.publish_ownership();
         self.publish_heard_members();
     }
 
@@ -395,7 +395,7 @@ impl HelloThread {
         }
     }
 
-    fn publish(&mut self) {
+    fn publish_ownership(&mut self) {
         let revisions = || {
             self.interfaces
                 .iter()

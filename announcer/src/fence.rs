@@ -69,9 +69,9 @@ impl Fence {
     ) -> Result<Self, InstallFenceError> {
         let (first, more) = split_addresses(addresses);
         let Opening { hello, timeout, begins_open } = opening;
-        let mut batch = table::install(&name, &layout, hello, *timeout, first, lifetime);
+        let mut batch = table::install_batch(&name, &layout, hello, *timeout, first, lifetime);
         if *begins_open {
-            batch = batch.and(table::hold_open(&name, *timeout));
+            batch = batch.and(table::hold_open_batch(&name, *timeout));
         }
         Self::create(name, layout, batch, more, lifetime)
     }
@@ -108,7 +108,9 @@ impl Fence {
     ) -> Result<(), ChangeFenceError> {
         for chunk in addresses.chunks(MAX_ADDRESSES) {
             let batch = table::add_addresses(self.table.name(), &self.layout, chunk, lifetime);
-            self.table.change(&batch).map_err(|error| self.error("add addresses to", error))?;
+            self.table
+                .change(&batch)
+                .map_err(|error| self.to_change_error("add addresses to", error))?;
         }
         Ok(())
     }
@@ -122,7 +124,7 @@ impl Fence {
             let batch = table::remove_addresses(self.table.name(), &self.layout, chunk);
             self.table
                 .change(&batch)
-                .map_err(|error| self.error("remove addresses from", error))?;
+                .map_err(|error| self.to_change_error("remove addresses from", error))?;
         }
         Ok(())
     }
@@ -149,10 +151,10 @@ impl Fence {
     /// [`ChangeFenceError::Refused`]; it may still be installed.
     pub fn uninstall(self) -> Result<(), ChangeFenceError> {
         let senders = table::remove_sender_tables(self.table.name(), &self.layout);
-        self.table.remove(senders).map_err(|error| self.error("remove", error))
+        self.table.remove(senders).map_err(|error| self.to_change_error("remove", error))
     }
 
-    fn error(&self, what: &'static str, error: NetfilterError) -> ChangeFenceError {
+    fn to_change_error(&self, what: &'static str, error: NetfilterError) -> ChangeFenceError {
         let name = self.table.name().clone();
         match error {
             // The first request of a batch adds elements, which fails with ENOENT only if the table is missing.
@@ -255,7 +257,7 @@ impl PreviousFences {
             let is_open = table.has_elements(OPEN_SET)?;
             let mut vips = BTreeSet::new();
             for set in ADDRESS_SETS {
-                vips.extend(table.addresses(set)?.into_iter().flat_map(Vip::new));
+                vips.extend(table.read_set_addresses(set)?.into_iter().flat_map(Vip::new));
             }
             found.addresses.extend(vips.iter().map(|vip| (interface.clone(), vip.ip())));
             if is_open && !vips.is_empty() {

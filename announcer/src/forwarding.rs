@@ -152,7 +152,7 @@ impl ForwardingTables {
         let (rules_tx, rules_rx) = watch::channel(BTreeMap::new());
         let (tables_tx, tables_rx) = watch::channel(BTreeMap::new());
         let (connections_tx, connections_rx) = watch::channel(Arc::default());
-        let counter = connections::run_counter(
+        let counter = connections::run_connection_counter(
             rules_rx.clone(),
             connections_tx,
             clock,
@@ -252,7 +252,8 @@ impl InterfaceTables {
                 let mut kernel =
                     if newest.is_some_and(|table| table.kernel.name() == a.name()) { b } else { a };
                 let name = kernel.name().clone();
-                let batches = table::install(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
+                let batches =
+                    table::install_batches(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
                 // Another program may flush the ruleset between two batches, and an error ends all kept connections.
                 let installed =
                     kernel.install(batches.clone()).or_else(|_| kernel.install(batches));
@@ -280,7 +281,7 @@ impl InterfaceTables {
         let started_at = clock.now();
         let mut forwarded = 0_u64;
         for table in &mut self.tables {
-            let counters = table.kernel.counters().unwrap_or_default();
+            let counters = table.kernel.read_counters().unwrap_or_default();
             if counters.is_empty() {
                 tracing::debug!(table = %table.kernel.name(), "nftables table is gone, reinstalling it");
                 self.renew_at = Time::START;
@@ -317,10 +318,12 @@ impl Table {
     /// Adds the next hops and the former VIPs in this table to `rules`.
     fn read_rules(&self, rules: &mut ForwardingRules) -> Result<(), NetfilterError> {
         let vips = |addresses: Vec<IpAddr>| addresses.into_iter().flat_map(Vip::new);
-        rules.former.extend(vips(self.kernel.addresses(FORMER_SET)?).map(|vip| (vip, Time::START)));
-        for next_hop in self.kernel.addresses(NEXT_HOPS_SET)? {
+        rules.former.extend(
+            vips(self.kernel.read_set_addresses(FORMER_SET)?).map(|vip| (vip, Time::START)),
+        );
+        for next_hop in self.kernel.read_set_addresses(NEXT_HOPS_SET)? {
             let forwarded = rules.next_hops.entry(next_hop).or_default();
-            forwarded.extend(vips(self.kernel.addresses(&next_hop_name(next_hop))?));
+            forwarded.extend(vips(self.kernel.read_set_addresses(&next_hop_name(next_hop))?));
         }
         Ok(())
     }

@@ -68,7 +68,7 @@ impl InstanceLock {
 
     fn try_acquire(instance: &str, scope: u64) -> anyhow::Result<Option<Self>> {
         let held = held_locks(instance);
-        if find(&held, scope).is_some() {
+        if find_lock_for_scope(&held, scope).is_some() {
             return Ok(None);
         }
         let mut names = numbered_names(instance);
@@ -93,7 +93,7 @@ impl InstanceLock {
 /// connection would stay in the queue of the lock's socket, and taking the name for a moment would delay a process that
 /// starts.
 pub(crate) fn running_instance(instance: &str, scope: u64) -> Option<String> {
-    find(&held_locks(instance), scope).map(|lock| lock.name.clone())
+    find_lock_for_scope(&held_locks(instance), scope).map(|lock| lock.name.clone())
 }
 
 /// A lock that a process holds.
@@ -103,7 +103,7 @@ struct HeldLock {
     scope: Option<u64>,
 }
 
-fn find(held: &[HeldLock], scope: u64) -> Option<&HeldLock> {
+fn find_lock_for_scope(held: &[HeldLock], scope: u64) -> Option<&HeldLock> {
     let same = held.iter().find(|lock| lock.scope == Some(scope));
     same.or_else(|| held.iter().find(|lock| lock.scope.is_none()))
 }

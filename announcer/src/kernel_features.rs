@@ -22,18 +22,19 @@ pub(crate) fn has(feature: KernelFeature) -> bool {
     if let Some(answer) = known {
         return answer;
     }
-    let answer = match check_batch(&check(feature)).map_err(|error| error.raw_os_error()) {
-        Ok(()) => true,
-        Err(Some(
-            libc::ENOENT
-            | libc::EINVAL
-            | libc::EOPNOTSUPP
-            | libc::EAFNOSUPPORT
-            | libc::EPFNOSUPPORT
-            | libc::EPROTONOSUPPORT,
-        )) => false,
-        Err(_) => return true,
-    };
+    let answer =
+        match check_batch(&feature_test_batch(feature)).map_err(|error| error.raw_os_error()) {
+            Ok(()) => true,
+            Err(Some(
+                libc::ENOENT
+                | libc::EINVAL
+                | libc::EOPNOTSUPP
+                | libc::EAFNOSUPPORT
+                | libc::EPFNOSUPPORT
+                | libc::EPROTONOSUPPORT,
+            )) => false,
+            Err(_) => return true,
+        };
     let is_new = cached_answers().insert(feature, answer).is_none();
     if is_new && !answer {
         log_missing(feature);
@@ -67,7 +68,7 @@ fn log_missing(feature: KernelFeature) {
     }
 }
 
-fn check(feature: KernelFeature) -> Batch {
+fn feature_test_batch(feature: KernelFeature) -> Batch {
     match feature {
         KernelFeature::Fence => checks::set_updates(),
         KernelFeature::EgressHook | KernelFeature::MacTranslation => {

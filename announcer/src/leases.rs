@@ -9,7 +9,7 @@
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::k8s::cluster_id::{ClusterIdState, restore_note};
+use crate::k8s::cluster_id::{ClusterIdState, restore_cluster_id_annotation};
 use announcer_core::leases::view::{NodeGroups, is_watched};
 use announcer_core::leases::{
     Input, LeaseAnnotations, LeaseSnapshot, LeaseSync, LeaseWatchEvent, Output, WatchScope,
@@ -247,7 +247,7 @@ impl LeaseSyncTask {
     fn annotated(&self, key: &ObjectKey, lease: Lease, note: LeaseAnnotations) -> Lease {
         let mut lease = with_annotations(lease, note, &self.control_plane_annotations);
         if *key == self.lease {
-            restore_note(&mut lease, &self.cluster_id_rx.borrow());
+            restore_cluster_id_annotation(&mut lease, &self.cluster_id_rx.borrow());
         }
         lease
     }

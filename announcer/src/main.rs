@@ -64,13 +64,13 @@ async fn run_command() -> ExitCode {
         Some(Action::Announce) if name == "start" => {
             let (arguments, file_of_start) = standalone::start_arguments(rest);
             let env = Environment { is_start: true, file_of_start, ..read_environment(&arguments) };
-            run(arguments, env).await
+            run_daemon(arguments, env).await
         }
-        Some(Action::Announce) => run(rest.to_vec(), read_environment(rest)).await,
+        Some(Action::Announce) => run_daemon(rest.to_vec(), read_environment(rest)).await,
         Some(Action::PrintManifest) => {
-            print(manifest::generate(name, rest, &read_environment(rest)))
+            print_manifest(manifest::generate(name, rest, &read_environment(rest)))
         }
-        Some(Action::PrintSample) => print(sample::generate(rest, &read_environment(&[]))),
+        Some(Action::PrintSample) => print_manifest(sample::generate(rest, &read_environment(&[]))),
         Some(Action::PrintCompletion) => match completion::script(rest) {
             Ok(text) => print_stdout(&text),
             Err(error) => exit_with_usage_error(&error),
@@ -81,7 +81,7 @@ async fn run_command() -> ExitCode {
     }
 }
 
-fn print(generated: Result<GeneratedManifest, ConfigErrors>) -> ExitCode {
+fn print_manifest(generated: Result<GeneratedManifest, ConfigErrors>) -> ExitCode {
     match generated {
         Ok(printed) => {
             for warning in &printed.warnings {
@@ -113,7 +113,7 @@ fn read_daemon_environment(arguments: &[String], env: Environment) -> Environmen
     Environment { bgp_password: bgp::read_password_file(arguments, &env), cloud_files, ..env }
 }
 
-async fn run(arguments: Vec<String>, env: Environment) -> ExitCode {
+async fn run_daemon(arguments: Vec<String>, env: Environment) -> ExitCode {
     let env = read_daemon_environment(&arguments, env);
     let mut parsed_config = ParsedConfig::parse(&config::all_options(), &arguments, &env);
     let loaded_files = parsed_config.load_files();

@@ -96,7 +96,7 @@ impl PortFilter {
         name: TableName,
         rules: AllowedPorts,
     ) -> Result<Self, PortFilterError> {
-        let batches = port_filter::install(&name, &rules, lifetime);
+        let batches = port_filter::install_batches(&name, &rules, lifetime);
         let table = NftablesTable::create(TableFamily::Netdev, name.clone(), batches)
             .map_err(|error| PortFilterError::from_netfilter("install", name, error))?;
         Ok(Self { table, rules })

@@ -29,7 +29,7 @@ use types::state_machine::{StateMachine, Time};
 type LinkKey = (InterfaceName, Family);
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
-    let planned_rx = daemon.on_plan(|plan, _| Arc::clone(&plan.port_mappings));
+    let planned_rx = daemon.watch_plan_part(|plan, _| Arc::clone(&plan.port_mappings));
     daemon.spawn(
         "port mappings",
         run(context.clock, planned_rx, context.network.subscribe(), context.events_tx.clone()),
@@ -57,7 +57,7 @@ async fn run(
         if has_changed {
             let planned = Arc::clone(&planned_rx.borrow_and_update());
             let network = Arc::clone(&network_rx.borrow_and_update());
-            apply(&mut drivers, &planned, &network, clock.now());
+            sync_drivers(&mut drivers, &planned, &network, clock.now());
         }
         for driver in drivers.values_mut() {
             let outputs = driver.client.handle_timeout(clock.now());
@@ -116,7 +116,7 @@ async fn handle_next_reply(drivers: &mut BTreeMap<LinkKey, Driver>, clock: Clock
 }
 
 /// Gives each client its link and its mappings.
-fn apply(
+fn sync_drivers(
     drivers: &mut BTreeMap<LinkKey, Driver>,
     planned: &PlannedMappings,
     network: &HostNetwork,

@@ -67,11 +67,12 @@ pub(crate) const TASK: &str = "raft";
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
     let metrics = RaftMetrics::register(daemon.registry());
     let Mode::Standalone(_) = context.config.mode else { return Ok(()) };
-    let config_rx = daemon.follow("raft peers", context.latest_config_rx.clone(), |config| {
-        config.mode.standalone()?.raft()
-    });
+    let config_rx =
+        daemon.watch_derived("raft peers", context.latest_config_rx.clone(), |config| {
+            config.mode.standalone()?.raft()
+        });
     let (status_tx, status_rx) = watch::channel(None);
-    daemon.on_status(move |status| status.raft.clone_from(&status_rx.borrow()));
+    daemon.add_status_part(move |status| status.raft.clone_from(&status_rx.borrow()));
     let options =
         RaftOptions { config_rx, key: context.files.hello_key.clone(), status_tx, metrics };
     let channels = RecordChannels {
@@ -191,7 +192,7 @@ impl RaftTask {
                     break End::Shutdown;
                 }
                 Ok(()) = self.options.config_rx.changed() => break End::Restart,
-                () = member.needs_restart() => break End::Restart,
+                () = member.wait_until_restart_needed() => break End::Restart,
                 _ = server.join() => break End::Restart,
                 () = sleep_until(timeout) => self.sync.handle_timeout(self.clock.now()),
                 _ = status_ticks.tick() => {

@@ -81,7 +81,7 @@ pub(crate) fn start(
         let (note_tx, note_rx) = watch::channel(None);
         let task = Reloader { sources, config_tx, note_tx, metrics }.into_task();
         daemon.spawn("reload", task.context("cannot install signal handlers")?);
-        daemon.on_status(move |status| status.notes.extend(note_rx.borrow().clone()));
+        daemon.add_status_part(move |status| status.notes.extend(note_rx.borrow().clone()));
     }
     Ok(config_rx)
 }

@@ -11,11 +11,11 @@ pub(crate) fn register_renamed(
     metric: impl Metric + Clone,
 ) {
     registry.register(name, help, metric.clone());
-    registry.register(former_name, deprecation(name), metric);
+    registry.register(former_name, deprecation_help(name), metric);
 }
 
 /// Returns the help text of a metric that is now called `name`.
 #[must_use]
-pub(crate) fn deprecation(name: &str) -> String {
+pub(crate) fn deprecation_help(name: &str) -> String {
     format!("Deprecated: former name of {name}")
 }

@@ -63,7 +63,7 @@ pub(crate) const TASK: &str = "routing table";
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let Some(table) = context.config.planner.routing_table else { return };
-    let wanted_rx = daemon.on_plan(|plan, state| {
+    let wanted_rx = daemon.watch_plan_part(|plan, state| {
         let with_index = |route: &InterfaceVip| {
             Some((route.vip, state.common.network.interface(&route.interface)?.index))
         };
@@ -230,7 +230,7 @@ impl RouteSync {
                 // Removed first, because the kernel has one route per prefix, not one per interface.
                 let remaining = self.remove(unwanted.values().cloned().collect()).await;
                 if remaining.is_empty() {
-                    self.readd_detector.removed(unwanted.into_keys(), Instant::now());
+                    self.readd_detector.record_removed(unwanted.into_keys(), Instant::now());
                 }
                 current_errors.extend(remaining);
                 current_errors.extend(self.add(adds).await);
@@ -416,7 +416,7 @@ impl<R: Ord + Clone> ReaddDetector<R> {
     }
 
     /// Records routes that were removed at `now`.
-    fn removed(&mut self, routes: impl IntoIterator<Item = R>, now: Instant) {
+    fn record_removed(&mut self, routes: impl IntoIterator<Item = R>, now: Instant) {
         self.removed.retain(|_, at| now.duration_since(*at) < RESYNC_INTERVAL);
         self.removed.extend(routes.into_iter().map(|route| (route, now)));
     }
@@ -448,7 +448,7 @@ mod tests {
         let started = Instant::now();
         let after = |seconds| started + Duration::from_secs(seconds);
         let mut detector = ReaddDetector::new();
-        detector.removed(["a", "b"], after(0));
+        detector.record_removed(["a", "b"], after(0));
         assert!(
             detector.was_readded_by_other(&"a", after(1))
                 && detector.was_readded_by_other(&"a", after(59))

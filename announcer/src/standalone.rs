@@ -18,7 +18,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     if let Mode::Standalone(_) = context.config.mode {
         daemon.spawn(
             "peers and VIPs",
-            follow_config(
+            report_peers_and_vips(
                 context.latest_config_rx.clone(),
                 context.clock,
                 context.events_tx.clone(),
@@ -28,7 +28,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 }
 
 /// Runs until the controller ends.
-pub(crate) async fn follow_config(
+pub(crate) async fn report_peers_and_vips(
     mut config_rx: watch::Receiver<Arc<DaemonConfig>>,
     clock: Clock,
     events_tx: mpsc::Sender<Event>,

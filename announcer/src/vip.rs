@@ -69,8 +69,9 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     let inputs = VipManagerInputs {
         ownership_rx: context.ownership.subscribe(),
         port_rules_rx: daemon
-            .on_plan(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
-        routed_vips_rx: daemon.on_plan(|plan, _| Arc::new(std::mem::take(&mut plan.routed_vips))),
+            .watch_plan_part(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
+        routed_vips_rx: daemon
+            .watch_plan_part(|plan, _| Arc::new(std::mem::take(&mut plan.routed_vips))),
         forwarding: tables,
         shutdown_rx: daemon.stop_signal(TASK),
     };

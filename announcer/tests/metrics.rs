@@ -82,7 +82,7 @@ fn documentation_has_every_metric() {
     let _peer = PeerMetrics::new(&bgp, &peer());
     let frontend = Frontend { protocol: Protocol::Tcp, port: 8443 };
     balancer.set_accepting([(frontend, "API servers", true)]);
-    balancer.refused(frontend, Refusal::ALL[0]).inc();
+    balancer.refused_counter(frontend, Refusal::ALL[0]).inc();
     let _backend = balancer.backend(frontend, ([192, 0, 2, 11], 6443).into());
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
     let text = std::fs::read_to_string(path).unwrap();

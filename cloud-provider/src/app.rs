@@ -69,7 +69,7 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
         all_writes_confirmed =
             run_while_leader(&context, &config, leadership_rx.clone(), shutdown_rx.clone()).await;
         context.metrics.leader.set(0);
-        context.metrics.clear_pools();
+        context.metrics.clear_ipam_gauges();
         context.ready_tx.send_replace(false);
     }
     if !all_writes_confirmed {
@@ -95,10 +95,14 @@ fn start_election(
     match &config.lease {
         Some((key, settings)) => {
             let (original_lacks_rbac_tx, original_lacks_rbac_rx) = watch::channel(false);
-            let rights = original_provider::check_rights(client.clone(), original_lacks_rbac_tx);
+            let rights = original_provider::detect_missing_update_right(
+                client.clone(),
+                original_lacks_rbac_tx,
+            );
             let (election, leadership_rx) =
                 LeaderElection::new(client, key.clone(), settings.clone(), clock);
-            let election = election.deposing(original_provider::may_depose(original_lacks_rbac_rx));
+            let election = election
+                .with_may_depose(original_provider::depose_predicate(original_lacks_rbac_rx));
             let election = async move {
                 let _rights = AbortOnDrop::spawn("rights of the original", rights);
                 election.run(resign_rx).await;

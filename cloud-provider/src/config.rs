@@ -242,7 +242,7 @@ fn build_config(
     let port = parsed_settings.get(&SECURE_PORT);
     let address = parsed_settings.get(&BIND_ADDRESS);
     let verbosity = parsed_settings.get(&VERBOSITY);
-    let metal = metal::config(parsed_settings, environment);
+    let metal = metal::read_config(parsed_settings, environment);
     let tenant_isolation = parsed_settings.get(&TENANT_ISOLATION);
     if tenant_isolation && metal.is_some() {
         let error = "--tenant-isolation allows only addresses of pools, and those of --provider-config are in none: \

@@ -118,7 +118,7 @@ pub async fn run_while_leader(
                 let Some(event) = event else { return false };
                 term.handle_events(event, &mut events_rx);
             }
-            Some(()) = OptionFuture::from(term.metal.as_mut().map(MetalDriver::changed)) => term.plan(context.clock.now()),
+            Some(()) = OptionFuture::from(term.metal.as_mut().map(MetalDriver::process_next_event)) => term.plan_and_queue_patches(context.clock.now()),
         }
     }
     let responded = timeout(FINAL_RESPONSES_TIMEOUT, term.writes.finish()).await.unwrap_or(false);
@@ -180,18 +180,18 @@ impl<'a> Term<'a> {
             let Ok(event) = events_rx.try_recv() else { break };
             self.apply_event(event);
         }
-        tasks::send_if_changed(&self.context.ready_tx, self.ipam.ready());
-        self.plan(now);
+        tasks::send_if_changed(&self.context.ready_tx, self.ipam.is_synced());
+        self.plan_and_queue_patches(now);
     }
 
     /// Updates the plan and publishes the changes, which were caused by events received at `now`.
-    fn plan(&mut self, now: Time) {
+    fn plan_and_queue_patches(&mut self, now: Time) {
         self.ipam.plan();
         if let Some(metal) = &mut self.metal {
             metal.advance(&mut self.ipam, &self.context.metrics);
         }
         for key in self.ipam.take_replanned() {
-            self.publish_service(key, now);
+            self.sync_service_warning_and_patch(key, now);
         }
         self.queue_patches();
         self.context.metrics.update_pools(&self.ipam);
@@ -221,12 +221,12 @@ impl<'a> Term<'a> {
     }
 
     /// Publishes the plan of one Service: its Warning Event, the refusal metric and its patch.
-    fn publish_service(&mut self, key: ServiceKey, now: Time) {
-        let plan = self.ipam.planned();
+    fn sync_service_warning_and_patch(&mut self, key: ServiceKey, now: Time) {
+        let plan = self.ipam.current_plan();
         let warning = AllocationWarning::of_service(plan, &key);
         let event =
             warning.as_ref().map(|warning| warning.warning_event(&key, self.ipam.uid(&key)));
-        if self.service_events.set(&key, event)
+        if self.service_events.record_if_changed(&key, event)
             && let Some(AllocationWarning::Refused(refusal)) = warning
         {
             self.context.metrics.count_refusal(refusal.reason);
@@ -247,7 +247,7 @@ impl<'a> Term<'a> {
     /// Moves as many writes to the queue as can be sent soon. A plan may have ten thousand; they are not all copied
     /// at once.
     fn queue_patches(&mut self) {
-        let writes = &self.ipam.planned().writes;
+        let writes = &self.ipam.current_plan().writes;
         while self.writes.unsent() < MAX_UNSENT_PATCHES
             && let Some((key, changed_at)) = self.unqueued.pop_first()
         {
@@ -266,7 +266,7 @@ impl<'a> Term<'a> {
             WriteResult::Rejected(error) if change.is_fencing_update() => {
                 tracing::warn!(%service, %error, "API server rejected the fencing update, skipping this Service");
                 self.apply_event(Event::FencingRejected(service.clone()));
-                self.plan(self.context.clock.now());
+                self.plan_and_queue_patches(self.context.clock.now());
             }
             WriteResult::Written => {
                 metrics.count_write(self.context.clock.now().since(change.changed_at));
@@ -282,7 +282,7 @@ impl<'a> Term<'a> {
             WriteResult::Rejected(error) => {
                 metrics.write_errors.inc();
                 let event = change.rejection_event(service, error);
-                self.service_events.set(service, Some(event));
+                self.service_events.record_if_changed(service, Some(event));
             }
             WriteResult::Failed(error) => {
                 metrics.write_errors.inc();

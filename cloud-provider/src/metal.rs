@@ -60,14 +60,14 @@ impl MetalDriver {
     }
 
     /// Waits until [`Self::advance`] has something to do. Cancelling it loses nothing.
-    pub(crate) async fn changed(&mut self) {
+    pub(crate) async fn process_next_event(&mut self) {
         let next_timeout = self.reservations.next_timeout().map(|time| self.clock.instant(time));
         tokio::select! {
             Some(reply) = OptionFuture::from(self.open.as_mut()) => {
                 self.open = None;
                 self.reservations.handle_reply(self.clock.now(), &reply);
             }
-            Some(uid) = self.cluster_rx.recv() => self.reservations.set_cluster(uid),
+            Some(uid) = self.cluster_rx.recv() => self.reservations.set_cluster_uid(uid),
             () = sleep_until(next_timeout) => {}
         }
     }
@@ -86,13 +86,13 @@ impl MetalDriver {
             };
             self.open = Some(send.boxed());
         }
-        self.reservations.take_reports().into_iter().for_each(log);
-        let (all, unused) = self.reservations.counts();
+        self.reservations.take_reports().into_iter().for_each(log_report);
+        let (all, unused) = self.reservations.total_and_unused_counts();
         metrics.set_reservations(all, unused);
     }
 }
 
-fn log(report: Report) {
+fn log_report(report: Report) {
     let address = |reservation: &Reservation| {
         reservation.block.map(|block| tracing::field::display(block.addr()))
     };

@@ -55,7 +55,7 @@ struct ReasonLabel {
 }
 
 impl ReasonLabel {
-    fn of(reason: RefusalReason) -> Self {
+    fn from_reason(reason: RefusalReason) -> Self {
         Self { reason: reason.to_string() }
     }
 }
@@ -81,7 +81,7 @@ impl Metrics {
             pool_gauges: PoolCollector::default(),
         };
         for reason in RefusalReason::ALL {
-            drop(metrics.refusals.get_or_create(&ReasonLabel::of(reason)));
+            drop(metrics.refusals.get_or_create(&ReasonLabel::from_reason(reason)));
         }
         let build = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "Version of this program", build);
@@ -129,12 +129,12 @@ impl Metrics {
 
     /// Counts a Service that is newly refused an address, or for another reason than before.
     pub fn count_refusal(&self, reason: RefusalReason) {
-        self.refusals.get_or_create(&ReasonLabel::of(reason)).inc();
+        self.refusals.get_or_create(&ReasonLabel::from_reason(reason)).inc();
     }
 
     /// Updates the gauges of pools and waiting Services.
     pub fn update_pools(&self, ipam: &IpamState) {
-        self.pool_gauges.set(ipam.pools().collect(), ipam.waiting().clone());
+        self.pool_gauges.set(ipam.pool_states().collect(), ipam.refusal_counts().clone());
     }
 
     /// Sets the numbers of all reservations and of the unused ones.
@@ -144,7 +144,7 @@ impl Metrics {
     }
 
     /// Clears the gauges of pools, reservations and waiting Services: only the leader knows their values.
-    pub fn clear_pools(&self) {
+    pub fn clear_ipam_gauges(&self) {
         self.set_reservations(0, 0);
         self.pool_gauges.set(Vec::new(), std::collections::BTreeMap::new());
     }
@@ -205,7 +205,8 @@ impl Collector for PoolCollector {
         for reason in RefusalReason::ALL {
             let count = values.waiting.get(&reason).copied().unwrap_or_default();
             let count = i64::try_from(count).unwrap_or(i64::MAX);
-            ConstGauge::new(count).encode(gauge.encode_family(&ReasonLabel::of(reason))?)?;
+            ConstGauge::new(count)
+                .encode(gauge.encode_family(&ReasonLabel::from_reason(reason))?)?;
         }
         Ok(())
     }

@@ -18,7 +18,10 @@ use tokio::time::sleep;
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Sets `original_lacks_rbac_tx` if the ServiceAccount may not update Services, as the original provider does.
-pub(crate) async fn check_rights(client: Client, original_lacks_rbac_tx: watch::Sender<bool>) {
+pub(crate) async fn detect_missing_update_right(
+    client: Client,
+    original_lacks_rbac_tx: watch::Sender<bool>,
+) {
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client);
     let attributes = ResourceAttributes {
         resource: Some("services".to_owned()),
@@ -44,7 +47,7 @@ pub(crate) async fn check_rights(client: Client, original_lacks_rbac_tx: watch::
 
 /// Returns the function that says whether the Lease may be taken from its holder, for
 /// [`LeaderElection::deposing`](shared::leader_election::LeaderElection::deposing). Logs what is left to do.
-pub(crate) fn may_depose(
+pub(crate) fn depose_predicate(
     original_lacks_rbac_rx: watch::Receiver<bool>,
 ) -> impl Fn(&str) -> bool + Send + Sync {
     let logged = Once::new();
@@ -102,7 +105,7 @@ mod tests {
             assert_eq!(request.body["spec"]["resourceAttributes"]["verb"], "update");
             request.respond(201, &json!({"spec": {}, "status": {"allowed": may_update}}));
         };
-        tokio::join!(check_rights(client.clone(), original_lacks_rbac_tx), answer);
+        tokio::join!(detect_missing_update_right(client.clone(), original_lacks_rbac_tx), answer);
         let settings = LeaseSettings {
             identity: "ours".to_owned(),
             duration: Duration::from_secs(15),
@@ -112,7 +115,8 @@ mod tests {
         let key = ObjectKey::new("kube-system", "kube-vip-cloud-controller");
         let (election, _leadership_rx) = LeaderElection::new(client, key, settings, Clock::start());
         let (_shutdown_tx, shutdown_rx) = watch::channel(false);
-        let election = election.deposing(may_depose(original_lacks_rbac_rx)).run(shutdown_rx);
+        let election =
+            election.with_may_depose(depose_predicate(original_lacks_rbac_rx)).run(shutdown_rx);
         let _election = AbortOnDrop::spawn("election of the original", election);
         let spec = json!({"holderIdentity": ORIGINAL, "leaseDurationSeconds": 15});
         let lease = json!({"metadata": {"name": "x", "resourceVersion": "7"}, "spec": spec});

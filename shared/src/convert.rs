@@ -52,7 +52,7 @@ pub fn cluster_ips(object: &ServiceObject) -> Box<[IpAddr]> {
 /// Converts a Service. Invalid values are dropped, and so is what exceeds a limit.
 #[must_use]
 pub fn convert_service(mut object: ServiceObject) -> Service {
-    let exceeded_limit = limits::apply(&mut object);
+    let exceeded_limit = limits::enforce_limits(&mut object);
     let metadata = object.metadata;
     let spec = object.spec.unwrap_or_default();
     let status = object.status.unwrap_or_default();

@@ -164,7 +164,7 @@ impl EventRecorder {
         let severity = request.severity;
         request.message = printable(&request.message, MAX_MESSAGE_LEN).into_owned();
         let queued = QueuedEvent { request, time: Timestamp::now(), failures: 0 };
-        let result = self.shared.queue().push(queued, Instant::now());
+        let result = self.shared.lock_queue().push(queued, Instant::now());
         match result {
             Ok(()) => self.shared.enqueued.notify_one(),
             Err(full) => self.shared.count_and_log_drop(severity, &full),
@@ -174,12 +174,12 @@ impl EventRecorder {
     /// Returns whether few warnings are queued. Those who can wait for that leave the rest of the queue to others.
     #[must_use]
     pub fn has_room_for_warnings(&self) -> bool {
-        self.shared.queue().warnings.len() < EVENT_QUEUE_CAPACITY / 8
+        self.shared.lock_queue().warnings.len() < EVENT_QUEUE_CAPACITY / 8
     }
 }
 
 impl SharedEventQueue {
-    fn queue(&self) -> MutexGuard<'_, EventQueue> {
+    fn lock_queue(&self) -> MutexGuard<'_, EventQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -344,7 +344,7 @@ impl EventWriter {
         if self.in_flight.len() >= MAX_EVENT_REQUESTS {
             return None;
         }
-        let mut queue = self.shared.queue();
+        let mut queue = self.shared.lock_queue();
         if self.not_before <= now
             && let Some(queued) = queue.pop(now)
         {
@@ -372,7 +372,7 @@ impl EventWriter {
                     return self.shared.count_and_log_drop(severity, &error);
                 }
                 tracing::debug!(%error, "failed to write Event, retrying");
-                let requeued = self.shared.queue().requeue(queued, Instant::now() + delay);
+                let requeued = self.shared.lock_queue().requeue(queued, Instant::now() + delay);
                 requeued.unwrap_or_else(|full| self.shared.count_and_log_drop(severity, &full));
             }
         }
@@ -481,7 +481,7 @@ impl EventDeduplicator {
 
     /// Sets the current Event of the Service `key`; `None` when there is no problem any more. A new or changed
     /// one is logged and recorded. Returns whether it was new or changed.
-    pub fn set(&mut self, key: &ServiceKey, request: Option<EventRequest>) -> bool {
+    pub fn record_if_changed(&mut self, key: &ServiceKey, request: Option<EventRequest>) -> bool {
         let Some(request) = request else {
             self.reported.remove(key);
             return false;
@@ -506,7 +506,7 @@ impl EventDeduplicator {
     pub fn replace_all(&mut self, current: BTreeMap<ServiceKey, EventRequest>) {
         self.reported.retain(|key, _| current.contains_key(key));
         for (key, request) in current {
-            self.set(&key, Some(request));
+            self.record_if_changed(&key, Some(request));
         }
     }
 }

@@ -98,7 +98,7 @@ pub async fn connect(
     requests: &ApiRequestMetrics,
 ) -> Result<KubeConnection, ConnectError> {
     let credentials = Arc::new(CredentialStore::new(options.clone()));
-    let connection = connection(&credentials, requests);
+    let connection = build_connection(&credentials, requests);
     credentials.load_first().await?;
     Ok(connection)
 }
@@ -107,10 +107,13 @@ pub async fn connect(
 /// fail immediately with an error that names the files searched. `requests` counts all requests.
 #[must_use]
 pub fn connect_lazily(options: &KubeClientOptions, requests: &ApiRequestMetrics) -> KubeConnection {
-    connection(&Arc::new(CredentialStore::new(options.clone())), requests)
+    build_connection(&Arc::new(CredentialStore::new(options.clone())), requests)
 }
 
-fn connection(credentials: &Arc<CredentialStore>, requests: &ApiRequestMetrics) -> KubeConnection {
+fn build_connection(
+    credentials: &Arc<CredentialStore>,
+    requests: &ApiRequestMetrics,
+) -> KubeConnection {
     // rustls panics when two crates enable different providers; installing one twice is harmless.
     drop(rustls::crypto::ring::default_provider().install_default());
     let client = |service| {
@@ -130,11 +133,11 @@ fn connection(credentials: &Arc<CredentialStore>, requests: &ApiRequestMetrics) 
 /// Returns the error with its causes, such as "client error (Connect): connection refused".
 #[must_use]
 pub fn explain(error: &kube::Error) -> String {
-    explain_chain(error)
+    format_error_chain(error)
 }
 
 /// Joins an error and its causes, leaving out causes that the message already contains.
-fn explain_chain(error: &dyn std::error::Error) -> String {
+fn format_error_chain(error: &dyn std::error::Error) -> String {
     let mut message = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {

@@ -109,7 +109,10 @@ impl LeaderElection {
     /// Takes the Lease from a holder for which `may_depose` returns `true`, although it renews it. Its last writes may
     /// still arrive, as after an expired Lease.
     #[must_use]
-    pub fn deposing(self, may_depose: impl Fn(&str) -> bool + Send + Sync + 'static) -> Self {
+    pub fn with_may_depose(
+        self,
+        may_depose: impl Fn(&str) -> bool + Send + Sync + 'static,
+    ) -> Self {
         Self { may_depose: Box::new(may_depose), ..self }
     }
 

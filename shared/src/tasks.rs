@@ -16,7 +16,7 @@ pub struct AbortOnDrop<T> {
 impl<T: Send + 'static> AbortOnDrop<T> {
     /// Spawns `future`. With the log level debug, its lines have `name`.
     pub fn spawn(name: &'static str, future: impl Future<Output = T> + Send + 'static) -> Self {
-        Self { handle: tokio::spawn(named(name, future)) }
+        Self { handle: tokio::spawn(with_task_span(name, future)) }
     }
 
     /// Aborts the task and waits until it is dropped.
@@ -48,7 +48,7 @@ impl<T> Drop for AbortOnDrop<T> {
 }
 
 /// Puts `future` into the span of a task.
-pub fn named<T>(
+pub fn with_task_span<T>(
     name: &'static str,
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxFuture<'static, T> {

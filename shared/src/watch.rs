@@ -184,7 +184,7 @@ impl<S> WatchState<S> {
 }
 
 /// Response of the API server in `error`.
-fn response(error: &watcher::Error) -> Option<&Status> {
+fn api_error_status(error: &watcher::Error) -> Option<&Status> {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
     match error {
         InitialListFailed(kube::Error::Api(status))
@@ -198,7 +198,7 @@ fn response(error: &watcher::Error) -> Option<&Status> {
 /// Whether RBAC denies the watch.
 fn is_forbidden(error: &watcher::Error) -> bool {
     !matches!(error, watcher::Error::WatchError(_))
-        && response(error).is_some_and(|status| status.code == 403)
+        && api_error_status(error).is_some_and(|status| status.code == 403)
 }
 
 /// Consecutive failures, of which only the first is a warning.
@@ -214,7 +214,7 @@ impl WatchBackoff {
     fn delay_after(&mut self, kind: &str, error: &watcher::Error) -> Duration {
         let delay = match self.count {
             FAST_FORBIDDEN_RETRIES.. if is_forbidden(error) => FORBIDDEN_RETRY_DELAY,
-            _ => self.requests.delay_after(response(error)),
+            _ => self.requests.delay_after(api_error_status(error)),
         };
         match error {
             watcher::Error::WatchError(status) if status.code == 410 => {

@@ -360,7 +360,7 @@ impl World {
             free_unused: self.free_unused,
         };
         let mut reservations = Reservations::new(config, Time::at(self.now));
-        reservations.set_cluster(Ok("ours".to_owned()));
+        reservations.set_cluster_uid(Ok("ours".to_owned()));
         let mut ipam = IpamState::after_unclean_handover(None).with_cloud();
         let pools = Event::PoolsChanged(Some(
             [("cidr-pooled".to_owned(), "172.16.0.0/24".to_owned())].into(),
@@ -392,7 +392,7 @@ impl World {
         let changed = provider.ipam.take_replanned();
         let writes = changed
             .into_iter()
-            .filter_map(|key| Some((provider.ipam.planned().writes.get(&key)?.clone(), key)));
+            .filter_map(|key| Some((provider.ipam.current_plan().writes.get(&key)?.clone(), key)));
         for (write, key) in writes.collect::<Vec<_>>() {
             let longest = Duration::from_millis(if self.has_faults() && self.rng.one_in(10) {
                 8000

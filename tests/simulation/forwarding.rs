@@ -346,7 +346,7 @@ impl Run {
             answer_time: None,
             forwarding: None,
         };
-        process.complete_hello(Time::at(self.now), &mut hello, true);
+        process.add_advert_to_hello(Time::at(self.now), &mut hello, true);
         for to in self.nodes.keys().filter(|to| **to != ip) {
             if !self.rng.one_in(self.loss) {
                 self.hellos.plan(self.now + self.rng.time(STEP * 2), (*to, hello.clone()));

@@ -177,12 +177,12 @@ impl ClusterIdentity {
     }
 
     /// Returns whether the note `uid` was edited: other nodes use what this one knows, and none uses that.
-    fn is_edited(&self, uid: &str) -> bool {
+    fn is_unconfirmed_uid_change(&self, uid: &str) -> bool {
         let ours = self.uid.as_deref().filter(|ours| self.is_noted && *ours != uid);
         ours.is_some_and(|ours| self.is_heard(ours) && !self.is_heard(uid))
     }
 
-    fn identify(&mut self, uid: String, is_noted: bool) -> Vec<Output> {
+    fn set_uid(&mut self, uid: String, is_noted: bool) -> Vec<Output> {
         self.is_noted = is_noted;
         (self.failures, self.denials) = (0, None);
         if self.uid.as_ref() == Some(&uid) {
@@ -224,9 +224,9 @@ impl ClusterIdentity {
             None => (LeaseState::Missing, None),
         };
         let mut outputs = Vec::new();
-        let noted = noted.filter(|uid| is_uid(uid) && !self.is_edited(uid));
+        let noted = noted.filter(|uid| is_uid(uid) && !self.is_unconfirmed_uid_change(uid));
         if let Some(uid) = noted {
-            outputs = self.identify(uid, true);
+            outputs = self.set_uid(uid, true);
             if !self.has_unknown_candidates() {
                 self.wait_for_next_read(now);
                 return outputs;
@@ -242,7 +242,7 @@ impl ClusterIdentity {
     fn on_service(&mut self, now: Time, uid: String, lease: LeaseState) -> Vec<Output> {
         self.compared = self.heard.clone();
         if lease == LeaseState::Forbidden {
-            let outputs = self.identify(uid, false);
+            let outputs = self.set_uid(uid, false);
             self.wait_for_next_read(now);
             return outputs;
         }
@@ -269,7 +269,7 @@ impl ClusterIdentity {
                 vec![Output::ReadService]
             }
             Step::WriteNote(uid) if is_final || self.uid.is_some() => {
-                let outputs = self.identify(uid, false);
+                let outputs = self.set_uid(uid, false);
                 self.wait_for_next_read(now);
                 outputs
             }
@@ -292,7 +292,7 @@ impl ClusterIdentity {
                 self.on_service(now, uid, lease)
             }
             (Input::Noted, Step::WriteNote(uid)) => {
-                let outputs = self.identify(uid, true);
+                let outputs = self.set_uid(uid, true);
                 self.wait_for_next_read(now);
                 outputs
             }

@@ -176,7 +176,10 @@ impl DnsTracker {
     }
 
     /// Returns the addresses of an answer that can be used.
-    fn usable(&self, result: Result<Vec<IpAddr>, String>) -> Result<BTreeSet<Vip>, LookupError> {
+    fn usable_vips(
+        &self,
+        result: Result<Vec<IpAddr>, String>,
+    ) -> Result<BTreeSet<Vip>, LookupError> {
         let result = result.map_err(LookupError::NoAnswer)?;
         let address_slots = address_slots(self.mode);
         let is_relevant =
@@ -207,7 +210,7 @@ impl StateMachine for DnsTracker {
         now: Time,
         LookupResult { name, result }: LookupResult,
     ) -> Vec<Output> {
-        let usable = self.usable(result);
+        let usable = self.usable_vips(result);
         let (purpose, mode) = (self.purpose, self.mode);
         self.pending.remove(&name);
         let Some(state) = self.names.get_mut(&name) else { return Vec::new() };
@@ -218,7 +221,7 @@ impl StateMachine for DnsTracker {
                 state.use_addresses(in_use, Some(now + OLD_ADDRESS_TTL))
             }
             (Ok(answer), Purpose::Services) => state.use_addresses(answer, None),
-            (Err(error), _) => state.keep_current(error),
+            (Err(error), _) => state.record_lookup_error(error),
         };
         let event = change.map(|change| Output::Report(DnsEvent { purpose, name, change }));
         event.into_iter().collect()
@@ -290,7 +293,7 @@ impl DnsName {
     }
 
     /// Handles a failed lookup: the addresses in use stay.
-    fn keep_current(&mut self, error: LookupError) -> Option<DnsChange> {
+    fn record_lookup_error(&mut self, error: LookupError) -> Option<DnsChange> {
         if self.error.as_ref().is_some_and(|known| known.is_same_kind(&error)) {
             return None;
         }

@@ -248,7 +248,7 @@ pub fn announced_vips(plan: &Plan) -> BTreeMap<&InterfaceName, BTreeSet<Vip>> {
 const MAX_LISTED: usize = 5;
 
 /// Joins the first `items`, and says how many are left out.
-fn list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
+fn format_short_list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
     let mut items = items.into_iter();
     let first: Vec<_> = items.by_ref().take(MAX_LISTED).map(|item| item.to_string()).collect();
     match items.count() {

@@ -173,8 +173,8 @@ impl HelloElection {
     }
 
     /// Sends a hello at the next timeout, even if none is due.
-    pub fn send_hello(&mut self) {
-        self.hello_queue.send_now();
+    pub fn queue_hello(&mut self) {
+        self.hello_queue.mark_urgent();
         self.times.next_timeout = self.earliest_timer();
     }
 
@@ -221,7 +221,7 @@ impl HelloElection {
     }
 
     /// Detects that this process was delayed: silent members may have sent hellos meanwhile (E7).
-    fn detect_delay(&mut self, now: Time) {
+    fn start_grace_if_timer_late(&mut self, now: Time) {
         let delay = self.times.expected_timeout.map_or(Duration::ZERO, |at| now.since(at));
         if delay > self.options.interval {
             self.timers.set(Timer::Grace, now + self.options.interval);
@@ -243,7 +243,7 @@ impl HelloElection {
             ShutdownProgress::Unfinished
         };
         let healthier_nodes = self.healthier_nodes(now);
-        let draining = self.draining();
+        let draining = self.draining_groups();
         let vips_changed = std::mem::take(&mut self.flags.vips_changed);
         let Self { groups, desired, ownership, .. } = self;
         let published = (ownership.settled, ownership.incomplete, ownership.shutdown);
@@ -301,7 +301,7 @@ impl HelloElection {
             self.address_probes.next_probe_at(),
             self.unheard.next_round_at(),
             self.kernel_probes.values().filter_map(KernelProbe::next_probe_at).min(),
-            self.members.next_silence(now),
+            self.members.next_suspect_or_silent_at(now),
         ]);
         let next_hello = Some(self.hello_queue.next_hello_at(now)).filter(|_| self.can_send());
         let independent = [
@@ -345,7 +345,7 @@ impl StateMachine for HelloElection {
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
-        self.detect_delay(now);
+        self.start_grace_if_timer_late(now);
         self.check_isolation(now, &mut outputs);
         self.check_one_way_loss(now, &mut outputs);
         if !self.is_catching_up(now) {
@@ -355,7 +355,7 @@ impl StateMachine for HelloElection {
                 self.evaluate_groups(now);
             }
             self.run_handovers(now);
-            self.probe_new_addresses(now, &mut outputs);
+            self.poll_address_probes(now, &mut outputs);
             self.probe_unheard_nodes(now, &mut outputs);
             self.send_due_hellos(now, &mut outputs);
         }

@@ -75,7 +75,7 @@ pub fn wanted_fences(
                 Some(_) => FenceRole::Owner,
             },
             addresses: Arc::new(addresses.into_iter().collect()),
-            others: other_interfaces(interface, &of_node, network),
+            others: interfaces_sharing_subnet(interface, &of_node, network),
             ipv4: own.clone().find_map(|ip| if let IpAddr::V4(ip) = ip { Some(ip) } else { None }),
             ipv6: ipv6.min_by_key(|ip| !ip.is_unicast_link_local()),
         };
@@ -84,7 +84,7 @@ pub fn wanted_fences(
     fences.collect()
 }
 
-fn other_interfaces(
+fn interfaces_sharing_subnet(
     interface: &Interface,
     of_node: &[&HostAddress],
     network: &HostNetwork,

@@ -157,7 +157,7 @@ impl Forwarder {
         hello_interval: Duration,
         inherited: &ForwardingRules,
     ) -> Self {
-        let buckets = VipBuckets::of(inherited.next_hops.values().flatten());
+        let buckets = VipBuckets::from_vips(inherited.next_hops.values().flatten());
         Self {
             sender,
             hello_interval,
@@ -165,7 +165,7 @@ impl Forwarder {
             owned: None,
             peers: Peers::from_rules(now, inherited),
             former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
-            former_buckets: VipBuckets::of(inherited.former.keys()),
+            former_buckets: VipBuckets::from_vips(inherited.former.keys()),
             routed_here: BTreeSet::new(),
             serving: buckets,
             left: Default::default(),
@@ -199,14 +199,14 @@ impl Forwarder {
 
     /// Adds the field "forwarding" to a hello that is about to be sent. The hello that offers a group already asks for the
     /// packets of its connections, so that the successor has its rules before it has the addresses.
-    pub fn complete_hello(&mut self, now: Time, hello: &mut Hello, is_multicast: bool) {
+    pub fn add_advert_to_hello(&mut self, now: Time, hello: &mut Hello, is_multicast: bool) {
         let offers = hello
             .statements
             .iter()
             .filter(|statement| matches!(statement.state, ReportedState::HandingOver(_)));
         let offered: Vec<Vip> =
             self.plan.l2_vips(offers.map(|offer| &offer.group)).copied().collect();
-        self.add_former(now, &offered);
+        self.add_former_vips(now, &offered);
         let (former, serving) = self.wanted_buckets();
         if is_multicast {
             self.advertised = (former, serving);
@@ -261,7 +261,7 @@ impl Forwarder {
         self.timers.update_at = Some(self.timers.update_at.map_or(at, |known| known.min(at)));
     }
 
-    fn add_former(&mut self, now: Time, vips: &[Vip]) {
+    fn add_former_vips(&mut self, now: Time, vips: &[Vip]) {
         if vips.is_empty() || self.failure.is_some() {
             return;
         }
@@ -271,12 +271,12 @@ impl Forwarder {
                 self.former.insert(*vip, now);
             }
         }
-        self.former_buckets = self.former_buckets | VipBuckets::of(vips);
+        self.former_buckets = self.former_buckets | VipBuckets::from_vips(vips);
         self.schedule_update(now);
     }
 
     /// Forgets the VIPs that were given away and for which `has_ended` is true; it gets the time since then.
-    fn remove_former(&mut self, now: Time, has_ended: impl Fn(&Self, Vip, Duration) -> bool) {
+    fn remove_former_vips(&mut self, now: Time, has_ended: impl Fn(&Self, Vip, Duration) -> bool) {
         let mut former = std::mem::take(&mut self.former);
         let before = former.len();
         former.retain(|vip, since| !has_ended(self, *vip, now.since(*since)));
@@ -302,11 +302,11 @@ impl Forwarder {
         let owned: BTreeSet<Vip> =
             self.plan.l2_vips(self.owned.iter().flatten()).copied().collect();
         let forwarded = self.peers.all_buckets();
-        self.remove_former(now, |this, vip, age| {
+        self.remove_former_vips(now, |this, vip, age| {
             let is_back = owned.contains(&vip) || this.routed_here.contains(&vip);
             is_back && age >= HANDOVER_TIME * 2
                 || !forwarded.contains(vip) && age >= CONVERGENCE_TIME
-                || !this.plan.is_kept(vip)
+                || !this.plan.keeps_connections_of(vip)
                 || age >= MAX_FORMER_TIME
         });
     }
@@ -336,23 +336,24 @@ impl Forwarder {
         let routed_here =
             self.plan.routed_vips().filter(|(_, is_here)| **is_here).map(|(vip, _)| *vip).collect();
         let withdrawn: Vec<Vip> = self.routed_here.difference(&routed_here).copied().collect();
-        self.add_former(now, &withdrawn);
+        self.add_former_vips(now, &withdrawn);
         self.routed_here = routed_here;
 
         let before = self.former_buckets | self.serving;
-        self.former_buckets = VipBuckets::of(self.former.keys());
+        self.former_buckets = VipBuckets::from_vips(self.former.keys());
         let moved = self.peers.former_buckets();
         self.serving = VipBuckets::NONE;
         if self.failure.is_some() {
             return VipBuckets::NONE;
         }
         if self.plan.is_routed() {
-            self.serving = VipBuckets::of(&self.routed_here);
+            self.serving = VipBuckets::from_vips(&self.routed_here);
             // Routes are announced without a wait for rules, so these are there beforehand.
             return VipBuckets::ALL;
         }
         if !moved.is_empty() {
-            self.serving = moved & VipBuckets::of(self.plan.l2_vips(self.owned.iter().flatten()));
+            self.serving =
+                moved & VipBuckets::from_vips(self.plan.l2_vips(self.owned.iter().flatten()));
         }
         let member = self.former_buckets | self.serving;
         if before & member != before {
@@ -424,7 +425,7 @@ impl StateMachine for Forwarder {
                 self.table = table;
             }
             Input::ConnectionsCounted(connections) => {
-                self.remove_former(now, |_, vip, age| {
+                self.remove_former_vips(now, |_, vip, age| {
                     age >= CONVERGENCE_TIME && connections.get(&vip) == Some(&0)
                 });
                 self.connections = connections;

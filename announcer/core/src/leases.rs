@@ -147,7 +147,7 @@ impl LeaseSync {
         }
         self.pending_change = LeaseChange::Changed;
         if before == WatchScope::Nothing {
-            self.others.resume(now);
+            self.others.restart_node_expiry(now);
         } else if scope == WatchScope::Nothing {
             self.others.forget_legacy_holders();
         }
@@ -180,7 +180,7 @@ impl LeaseSync {
             self.legacy_search_until = Some(now + LEGACY_SEARCH_TIME);
         }
         if has_new_conflict {
-            self.leases.values_mut().for_each(TrackedLease::check_for_new_holder);
+            self.leases.values_mut().for_each(TrackedLease::mark_read_only_outdated);
         }
         self.heard = heard;
         self.update_heard_owners(now);
@@ -220,7 +220,7 @@ impl LeaseSync {
     pub fn is_finished(&self) -> bool {
         let is_done = |lease_state: &TrackedLease| {
             !lease_state.is_busy()
-                && lease_state.next(&self.config.settings, Goal::ReleaseNow).is_none()
+                && lease_state.next_request(&self.config.settings, Goal::ReleaseNow).is_none()
         };
         self.is_shutting_down && self.leases.values().all(is_done)
     }
@@ -265,13 +265,13 @@ impl LeaseSync {
                 .or_insert_with(|| TrackedLease::new(LeaseKind::Node));
             self.wanted.insert(self.own_lease.clone());
         }
-        self.prune();
+        self.remove_unwanted_leases();
         self.node_groups = Some(node_groups);
         self.update_heard_owners(now);
         self.pending_change = LeaseChange::Changed;
     }
 
-    fn prune(&mut self) {
+    fn remove_unwanted_leases(&mut self) {
         let us = self.config.settings.identity.as_str();
         let wanted = &self.wanted;
         let must_keep = |lease_state: &TrackedLease| {
@@ -280,7 +280,7 @@ impl LeaseSync {
         self.leases.retain(|lease, lease_state| wanted.contains(lease) || must_keep(lease_state));
     }
 
-    fn goal(&self, lease: &ObjectKey) -> Goal<'_> {
+    fn goal_for(&self, lease: &ObjectKey) -> Goal<'_> {
         if let Some(content) = self.contents.get(lease) {
             return Goal::Hold(content);
         }
@@ -321,9 +321,10 @@ impl LeaseSync {
     }
 
     /// Returns the next request of all Leases, and its time.
-    fn next(&self) -> Option<(Time, &ObjectKey, LeaseRequestKind)> {
+    fn next_request(&self) -> Option<(Time, &ObjectKey, LeaseRequestKind)> {
         let steps = self.leases.iter().filter_map(|(lease, lease_state)| {
-            let (at, step) = lease_state.next(&self.config.settings, self.goal(lease))?;
+            let (at, step) =
+                lease_state.next_request(&self.config.settings, self.goal_for(lease))?;
             let paced_at = match step {
                 LeaseRequestKind::Renew => at.max(self.next_renewal_at),
                 LeaseRequestKind::Check => at.max(self.next_check_at),
@@ -340,7 +341,7 @@ impl LeaseSync {
     fn send_due_requests(&mut self, now: Time) -> Vec<Output> {
         self.update_reliance_on_leases(now);
         let mut outputs = Vec::new();
-        while let Some((at, lease, step)) = self.next()
+        while let Some((at, lease, step)) = self.next_request()
             && at <= now
         {
             let lease = lease.clone();
@@ -351,7 +352,7 @@ impl LeaseSync {
                 lease.clone(),
                 settings,
                 step,
-                WantedRecord { goal: self.goal(&lease), duration: self.lease_duration(&lease) },
+                WantedRecord { goal: self.goal_for(&lease), duration: self.lease_duration(&lease) },
             ));
             match step {
                 LeaseRequestKind::Read => {}
@@ -377,7 +378,7 @@ impl LeaseSync {
     }
 
     fn update_owners_if_due(&mut self, now: Time) {
-        if self.recorded_owners.is_none() && !self.is_complete()
+        if self.recorded_owners.is_none() && !self.is_initial_read_done()
             || self.next_owners_update().is_none_or(|at| now < at)
         {
             return;
@@ -401,7 +402,7 @@ impl LeaseSync {
 
     /// Returns whether every relevant Lease has been read, as far as the RBAC role allows it. The Lease for Services is
     /// required.
-    fn is_complete(&self) -> bool {
+    fn is_initial_read_done(&self) -> bool {
         self.node_groups.is_some()
             && self.leases.get(&self.config.lease).is_some_and(TrackedLease::was_read)
             && self.leases.values().all(TrackedLease::was_tried)
@@ -418,7 +419,7 @@ impl LeaseSync {
         let change = answer(self, &mut lease_state);
         self.leases.insert(lease.clone(), lease_state);
         self.pending_change = self.pending_change.max(change);
-        self.prune();
+        self.remove_unwanted_leases();
     }
 }
 
@@ -476,7 +477,8 @@ impl StateMachine for LeaseSync {
     fn next_timeout(&self) -> Option<Time> {
         let next_owners_update =
             self.next_owners_update().filter(|_| self.recorded_owners.is_some());
-        let timeouts = [self.next().map(|(at, ..)| at), next_owners_update, self.next_scope_update];
+        let timeouts =
+            [self.next_request().map(|(at, ..)| at), next_owners_update, self.next_scope_update];
         timeouts.into_iter().flatten().min()
     }
 }

@@ -135,7 +135,7 @@ impl Planner {
 
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
     /// the address that it was taken from goes.
-    fn keep_router_id(&mut self, plan: &Plan) {
+    fn pin_router_id(&mut self, plan: &Plan) {
         if let (Some(bgp), Some(peer)) = (&mut self.config.bgp, plan.peers.first()) {
             bgp.router_id = RouterIdSource::Configured(peer.router_id);
         }
@@ -152,7 +152,7 @@ impl StateMachine for Planner {
             Event::Cluster(ClusterEvent::VipHostWritten(..)) => None,
             Event::Cluster(ClusterEvent::ServiceUpdated(service))
                 if self.config.update_status
-                    && self.state.common.cluster.shows_only_reports(service) =>
+                    && self.state.common.cluster.is_status_only_change(service) =>
             {
                 Some(REPORT_DELAY)
             }
@@ -166,7 +166,7 @@ impl StateMachine for Planner {
         if affected != Affected::Nothing {
             self.plan_due_at =
                 self.plan_due_at.into_iter().chain(delay.map(|delay| now + delay)).min();
-            self.service_plan.mark(affected);
+            self.service_plan.mark_affected(affected);
         }
         Vec::new()
     }
@@ -177,13 +177,13 @@ impl StateMachine for Planner {
         }
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
-        self.keep_router_id(&plan);
+        self.pin_router_id(&plan);
         self.state.common.ownership.forget_ended_conflicts(&plan.vip_groups);
         self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
         self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);
         plan.withdraw_stale_routes = self.stale_route_hold.may_withdraw_stale_routes(&plan, now);
-        let is_leased = |key: &_| self.state.features.has_lease(key);
+        let is_leased = |key: &_| self.state.features.has_dhcp_lease(key);
         self.rewrite_limiter.limit(&mut plan.status_updates, is_leased, now);
         self.status_limiter.limit(&mut plan.status_updates, now);
         self.kept_vips.add_to(
@@ -271,7 +271,12 @@ pub struct Plan {
 
 impl Plan {
     /// Adds the annotations and local warnings of `contribution`, whether `service` is announced or not.
-    fn add_reports(&mut self, service: &Service, contribution: Contribution, config: &Config) {
+    fn add_warnings_and_annotations(
+        &mut self,
+        service: &Service,
+        contribution: Contribution,
+        config: &Config,
+    ) {
         for warning in contribution.local_warnings {
             add_warning(Arc::make_mut(&mut self.warnings), service, warning);
         }
@@ -331,7 +336,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     if !state.network.is_synced() {
         return plan;
     }
-    features.plan_host(&mut plan, state, config);
+    features.plan_bgp_peers(&mut plan, state, config);
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
     }
@@ -357,7 +362,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
             plan.node_errors.insert(NodeError::TenantPoolsMissing(key.clone()));
         }
         service_plan.update(all, config);
-        vip_groups = service_plan.groups.planned(state, config);
+        vip_groups = service_plan.groups.to_planned_groups(state, config);
         plan.traffic_rules = Arc::clone(&service_plan.traffic_rules);
         plan.label_changes =
             node_labels::label_changes(&service_plan.labels, state, config, &mut plan.node_errors);
@@ -366,11 +371,11 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         plan.probes = service_plan.probes.clone();
         plan.warnings = Arc::clone(&service_plan.warnings);
     }
-    control_plane::add(&mut vip_groups, features, state, config);
+    control_plane::add_vip_group(&mut vip_groups, features, state, config);
     plan.label_changes.extend(node_labels::control_plane_label(&vip_groups, state, config));
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
-    features.plan(&mut plan, service_plan, &control_plane_routes, state, config);
-    features.plan_leases(&mut plan, service_plan, &vip_groups, state, config);
+    features.add_to_plan(&mut plan, service_plan, &control_plane_routes, state, config);
+    features.plan_dhcp_leases(&mut plan, service_plan, &vip_groups, state, config);
     plan.routes_incomplete = routes::routes_incomplete(state, config);
     if !state.shutting_down {
         plan.node_errors.extend(vip_groups.node_errors);

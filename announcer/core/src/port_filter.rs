@@ -73,7 +73,7 @@ const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, por
 /// Installs the port filter, and replaces an existing one of this name. The first batch contains the table and up to
 /// [`MAX_ELEMENTS_PER_BATCH`] elements; each further batch adds more addresses. With a `lifetime`, the filter ends after
 /// that time by itself. Batches are encoded one by one, because all together can take tens of megabytes.
-pub fn install(
+pub fn install_batches(
     name: &TableName,
     allowed_ports: &AllowedPorts,
     lifetime: Option<Duration>,

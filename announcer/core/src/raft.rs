@@ -139,7 +139,7 @@ impl RecordSync {
         Output::Write(RecordWrite { group, node: self.node.clone(), epoch, released })
     }
 
-    fn view(&mut self, now: Time, records: OwnerRecords) -> RecordedOwners {
+    fn update_recorded_owners(&mut self, now: Time, records: OwnerRecords) -> RecordedOwners {
         let before = std::mem::take(&mut self.seen);
         let mut view = RecordedOwners::new();
         for (index, RecordWrite { group, node, epoch, released }) in records.0 {
@@ -176,7 +176,9 @@ impl StateMachine for RecordSync {
                 outputs.extend(self.handle_timeout(now));
                 outputs
             }
-            Input::RecordsChanged(records) => vec![Output::Publish(self.view(now, records))],
+            Input::RecordsChanged(records) => {
+                vec![Output::Publish(self.update_recorded_owners(now, records))]
+            }
         }
     }
 

@@ -248,7 +248,7 @@ fn collector(
 }
 
 async fn status(collector: &StatusCollector) -> Status {
-    serde_json::from_str(&collector.status().await.unwrap()).unwrap()
+    serde_json::from_str(&collector.cached_status_json().await.unwrap()).unwrap()
 }
 
 #[tokio::test]
@@ -271,7 +271,7 @@ async fn status_is_cached_for_concurrent_requests() {
     let (hello_requests_tx, count_rx, _thread) = answer_requests(hello_thread);
     let (services, _, _loop) = answer_requests(controller_loop);
     let collector = collector(hello_requests_tx, services);
-    let answers = futures::future::join_all((0..50).map(|_| collector.status())).await;
+    let answers = futures::future::join_all((0..50).map(|_| collector.cached_status_json())).await;
     assert!(answers.iter().all(Result::is_ok));
     assert!(*count_rx.borrow() <= 2, "asked {} times", *count_rx.borrow());
 }
@@ -334,11 +334,11 @@ fn heartbeat(clock: Clock) -> Heartbeat {
 fn liveness_fails_if_one_thread_is_stuck() {
     let names = ["hello thread", "VIP thread", "controller loop"];
     let well = names.map(|name| (name, Duration::from_secs(9)));
-    assert_eq!(check_ages(well), Ok(()));
+    assert_eq!(check_heartbeat_ages(well), Ok(()));
     for (number, name) in names.iter().enumerate() {
         let mut ages = well;
         ages[number].1 = Duration::from_secs(11);
-        let why = check_ages(ages).unwrap_err();
+        let why = check_heartbeat_ages(ages).unwrap_err();
         assert!(why.contains(name) && why.contains("11 s") && !why.contains(';'), "{why}");
     }
 }

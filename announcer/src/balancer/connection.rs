@@ -3,7 +3,7 @@
 use crate::balancer::listener::{KEEPALIVE, local_address};
 use crate::balancer::pool::Assignment;
 use crate::balancer::relay::{Buffers, Endpoint, Progress, Relay};
-use crate::net::send_queue::unacknowledged;
+use crate::net::send_queue::unacknowledged_bytes;
 use announcer_core::balancer::ProxyProtocol;
 use announcer_core::balancer::proxy_protocol::{ProxiedAddresses, header_v1, header_v2};
 use nix::sys::epoll::EpollFlags;
@@ -79,7 +79,7 @@ pub(super) fn connect(assignment: &mut Assignment, now: Time) -> Option<Socket> 
             Ok(socket) => return Some(socket),
             Err(error) => tracing::debug!(backend = %assignment.backend, %error, "cannot connect"),
         }
-        if !assignment.retry(now) {
+        if !assignment.switch_to_next_backend(now) {
             return None;
         }
     }
@@ -214,20 +214,20 @@ impl Connection {
 
     fn reset_when_delivered(&mut self, receiver: Side) -> Next {
         let receiver = self.endpoint(receiver);
-        let is_done = receiver.has_failed() || unacknowledged(&receiver.socket) == 0;
+        let is_done = receiver.has_failed() || unacknowledged_bytes(&receiver.socket) == 0;
         if is_done { Next::Reset } else { Next::Wait }
     }
 
     /// Returns whether the kernel has delivered data since this was asked last. A slow reader causes an event only after hundreds
     /// of kilobytes.
     fn has_kernel_progressed(&mut self) -> bool {
-        let queued = unacknowledged(&self.client.socket)
-            .saturating_add(unacknowledged(&self.backend.socket));
+        let queued = unacknowledged_bytes(&self.client.socket)
+            .saturating_add(unacknowledged_bytes(&self.backend.socket));
         std::mem::replace(&mut self.queued, queued) != queued
     }
 
     /// Applies timeouts and drains.
-    pub(super) fn check(&mut self, now: Time) -> Next {
+    pub(super) fn check_timeouts(&mut self, now: Time) -> Next {
         match &mut self.phase {
             Phase::Connecting { .. } => return Next::Wait,
             Phase::Established { has_keepalive: has_keepalive @ false }

@@ -143,7 +143,7 @@ impl Driver {
                 Ok(()) = self.resolved_rx.changed() => {}
                 () = self.health_changed.notified() => {}
                 _ = retries.tick() => {}
-                _ = shutdown_rx.changed() => return self.execute(Command::ResetAll).await,
+                _ = shutdown_rx.changed() => return self.execute_on_workers(Command::ResetAll).await,
             }
             anyhow::ensure!(
                 !self.workers.as_ref().is_some_and(Workers::has_failed),
@@ -154,7 +154,7 @@ impl Driver {
         }
     }
 
-    async fn execute(&self, command: Command) -> anyhow::Result<()> {
+    async fn execute_on_workers(&self, command: Command) -> anyhow::Result<()> {
         match &self.workers {
             Some(workers) => workers.execute(command).await,
             None => Ok(()),
@@ -165,7 +165,11 @@ impl Driver {
         let lost: BTreeSet<_> =
             self.local_vips.difference(&self.local_addresses).copied().collect();
         self.local_vips.retain(|vip| !lost.contains(vip));
-        if lost.is_empty() { Ok(()) } else { self.execute(Command::ResetConnectionsTo(lost)).await }
+        if lost.is_empty() {
+            Ok(())
+        } else {
+            self.execute_on_workers(Command::ResetConnectionsTo(lost)).await
+        }
     }
 
     /// Takes the latest settings once all their names were looked up: which ports may be bound depends on the answers.
@@ -371,7 +375,7 @@ impl Driver {
         let served: Vec<_> = served.map(|bound| Arc::clone(&bound.listener)).collect();
         if !served.iter().map(|listener| &listener.id).eq(&self.served) {
             self.served = served.iter().map(|listener| listener.id).collect();
-            self.execute(Command::Listen(served)).await?;
+            self.execute_on_workers(Command::Listen(served)).await?;
         }
         for bound in
             self.balancers.values_mut().flat_map(|balancer| balancer.listeners.values_mut())
@@ -399,20 +403,21 @@ impl Driver {
     }
 
     fn check_firewall(&mut self, vips: &BTreeSet<IpAddr>, has_redirects: bool) {
-        let ports = self.balancers.values().flat_map(|balancer| balancer.ports(vips)).collect();
+        let ports =
+            self.balancers.values().flat_map(|balancer| balancer.vip_port_mappings(vips)).collect();
         let accepting = self.balancers.iter().filter(|(_, balancer)| {
-            balancer.is_accepting() && (has_redirects || !balancer.is_redirected())
+            balancer.can_serve() && (has_redirects || !balancer.is_redirected())
         });
         let served = accepting
             .flat_map(|(frontend, _)| {
                 self.local_vips.iter().map(|vip| (*frontend, Family::of(*vip)))
             })
             .collect();
-        let blocked = self.firewall.blocked(&ports, &served, self.clock.now());
+        let blocked = self.firewall.detect_blocked_frontends(&ports, &served, self.clock.now());
         for (frontend, balancer) in
             self.balancers.iter_mut().filter(|(frontend, _)| blocked.contains(frontend))
         {
-            balancer.problems.push(firewall::problem(*frontend));
+            balancer.problems.push(firewall::blocked_port_message(*frontend));
         }
     }
 
@@ -481,17 +486,21 @@ impl Balancer {
         self.plan.bindings.iter().any(|binding| matches!(binding, Binding::Redirected(_)))
     }
 
-    fn is_accepting(&self) -> bool {
+    fn can_serve(&self) -> bool {
         self.has_backend && self.listeners.values().any(|bound| bound.is_listening)
     }
 
     fn redirects(&self) -> Vec<Redirect> {
         let is_wanted = self.has_backend || !self.plan.falls_back_to_local_server;
-        if is_wanted && self.is_redirected() { self.ports(&BTreeSet::new()) } else { Vec::new() }
+        if is_wanted && self.is_redirected() {
+            self.vip_port_mappings(&BTreeSet::new())
+        } else {
+            Vec::new()
+        }
     }
 
     /// Returns its port on each VIP that it listens on, with the port of that socket.
-    fn ports(&self, vips: &BTreeSet<IpAddr>) -> Vec<Redirect> {
+    fn vip_port_mappings(&self, vips: &BTreeSet<IpAddr>) -> Vec<Redirect> {
         let Frontend { protocol, port } = self.pool.frontend;
         let ports = self.listeners.iter().flat_map(|(binding, bound)| {
             let vips = match binding {
@@ -512,7 +521,7 @@ impl Balancer {
             pool: Arc::clone(&self.pool),
             listeners: self.listeners.values().map(|bound| bound.listener.address).collect(),
             redirected: self.is_redirected(),
-            accepting: self.is_accepting(),
+            accepting: self.can_serve(),
             problems: self.problems.clone(),
         }
     }

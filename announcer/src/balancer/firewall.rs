@@ -30,29 +30,31 @@ impl FirewallCheck {
 
     /// Counts connections to `ports`. Returns those of `served` that are blocked: the load balancers that accept connections, with the
     /// families of the VIPs that this host has.
-    pub(super) fn blocked(
+    pub(super) fn detect_blocked_frontends(
         &mut self,
         ports: &BTreeSet<Redirect>,
         served: &BTreeSet<(Frontend, Family)>,
         now: Time,
     ) -> BTreeSet<Frontend> {
         self.detectors.retain(|key, _| served.contains(key));
-        let blocked = self.install(ports).and_then(|()| self.read(served, now));
+        let blocked =
+            self.install_counters(ports).and_then(|()| self.find_blocked_by_counters(served, now));
         blocked.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot count connections to load balancers");
             BTreeSet::new()
         })
     }
 
-    fn install(&mut self, ports: &BTreeSet<Redirect>) -> Result<(), NetfilterError> {
-        if self.tables.has(ports) || !kernel_features::has(KernelFeature::Counters) {
+    fn install_counters(&mut self, ports: &BTreeSet<Redirect>) -> Result<(), NetfilterError> {
+        if self.tables.is_installed_for(ports) || !kernel_features::has(KernelFeature::Counters) {
             return Ok(());
         }
         self.detectors.clear();
-        self.tables.install(ports, |name, family| connection_counters::install(name, family, ports))
+        self.tables
+            .install(ports, |name, family| connection_counters::install_batch(name, family, ports))
     }
 
-    fn read(
+    fn find_blocked_by_counters(
         &mut self,
         served: &BTreeSet<(Frontend, Family)>,
         now: Time,
@@ -70,7 +72,7 @@ impl FirewallCheck {
                 let counts = ConnectionCounts { arrived, passed };
                 let detector =
                     self.detectors.entry(*key).or_insert_with(|| DropDetector::new(counts));
-                blocked.extend(detector.is_blocked(now, counts).then_some(*frontend));
+                blocked.extend(detector.record_and_check_blocked(now, counts).then_some(*frontend));
             }
         }
         Ok(blocked)

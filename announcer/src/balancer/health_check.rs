@@ -111,7 +111,7 @@ impl Checker {
                     Err(io::ErrorKind::TimedOut.into())
                 }
             }
-            CheckKind::Http => self.request(stream, deadline).await,
+            CheckKind::Http => self.check_http_status(stream, deadline).await,
             CheckKind::Tls | CheckKind::Https => {
                 let name =
                     self.target.name.clone().and_then(|name| ServerName::try_from(name).ok());
@@ -119,7 +119,7 @@ impl Checker {
                 let connector = tls::unverified_connector()?;
                 let mut stream = timeout_at(deadline, connector.connect(name, stream)).await??;
                 if check.kind == CheckKind::Https {
-                    return self.request(stream, deadline).await;
+                    return self.check_http_status(stream, deadline).await;
                 }
                 let _ = timeout_at(deadline, stream.shutdown()).await;
                 Ok(())
@@ -127,7 +127,7 @@ impl Checker {
         }
     }
 
-    async fn request(
+    async fn check_http_status(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
         deadline: Instant,

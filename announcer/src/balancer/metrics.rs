@@ -82,7 +82,7 @@ impl BalancerMetrics {
 
     /// Returns the counter of connections to `frontend` that were refused for `reason`.
     #[must_use]
-    pub fn refused(&self, frontend: Frontend, reason: Refusal) -> Counter {
+    pub fn refused_counter(&self, frontend: Frontend, reason: Refusal) -> Counter {
         let labels = RefusalLabels { listener: frontend.to_string(), reason: reason.label() };
         self.refused.get_or_create(&labels).clone()
     }

@@ -54,7 +54,9 @@ impl SharedPool {
             frontend,
             state: Mutex::new(state),
             is_draining: AtomicBool::new(false),
-            refused: Refusal::ALL.map(|reason| (reason, metrics.refused(frontend, reason))).into(),
+            refused: Refusal::ALL
+                .map(|reason| (reason, metrics.refused_counter(frontend, reason)))
+                .into(),
             metrics,
         }
     }
@@ -67,7 +69,7 @@ impl SharedPool {
     pub(super) fn change<T>(&self, now: Time, change: impl FnOnce(&mut BackendPool) -> T) -> T {
         let PoolState { rules, backend_metrics, .. } = &mut *self.lock();
         let result = change(rules);
-        self.is_draining.store(rules.continue_drains(now), Ordering::Relaxed);
+        self.is_draining.store(rules.expire_drains(now), Ordering::Relaxed);
         let mut gone = std::mem::take(backend_metrics);
         for backend in rules.backend_statuses() {
             let new = || Arc::new(self.metrics.backend(self.frontend, backend.address));
@@ -88,7 +90,11 @@ impl SharedPool {
     }
 
     /// Gives a new connection of `client` a backend; `None` if it is refused.
-    pub(super) fn assign(self: &Arc<Self>, now: Time, client: SocketAddr) -> Option<Assignment> {
+    pub(super) fn assign_backend(
+        self: &Arc<Self>,
+        now: Time,
+        client: SocketAddr,
+    ) -> Option<Assignment> {
         let mut state = self.lock();
         let chosen = state.rules.admit(client.ip()).and_then(|()| {
             let chosen = state.choose(now, &[]);
@@ -100,7 +106,7 @@ impl SharedPool {
         let (backend, metrics) = match chosen {
             Ok(chosen) => chosen,
             Err(reason) => {
-                self.refuse(state, now, client, reason);
+                self.record_refusal(state, now, client, reason);
                 return None;
             }
         };
@@ -117,7 +123,7 @@ impl SharedPool {
         })
     }
 
-    fn refuse(
+    fn record_refusal(
         &self,
         mut state: MutexGuard<'_, PoolState>,
         now: Time,
@@ -145,7 +151,7 @@ impl PoolState {
         now: Time,
         tried: &[SocketAddr],
     ) -> Option<(SocketAddr, Arc<BackendMetrics>)> {
-        let backend = self.rules.choose(now, tried)?;
+        let backend = self.rules.acquire_backend(now, tried)?;
         let metrics = self.backend_metrics.get(&backend).cloned().unwrap_or_default();
         metrics.open.inc();
         metrics.opened.inc();
@@ -173,14 +179,14 @@ impl Assignment {
     }
 
     /// Changes to another backend after a failed attempt to connect. Returns `false` if there is none, or no retry is left.
-    pub(super) fn retry(&mut self, now: Time) -> bool {
+    pub(super) fn switch_to_next_backend(&mut self, now: Time) -> bool {
         self.record_failure(now);
         self.tried.push(self.backend);
         let mut state = self.pool.lock();
         let may_retry = self.tried.len() <= state.rules.config().retries.into();
         let Some((backend, metrics)) = may_retry.then(|| state.choose(now, &self.tried)).flatten()
         else {
-            self.pool.refuse(state, now, self.client, Refusal::NoBackend);
+            self.pool.record_refusal(state, now, self.client, Refusal::NoBackend);
             return false;
         };
         state.rules.release_backend(self.backend);

@@ -34,19 +34,20 @@ impl RedirectTables {
         wanted: &BTreeSet<Redirect>,
         local_vips: &BTreeSet<IpAddr>,
     ) -> io::Result<()> {
-        let is_installed = self.tables.has(wanted);
+        let is_installed = self.tables.is_installed_for(wanted);
         if !is_installed && !kernel_features::has(KernelFeature::Redirects) {
             return Err(io::ErrorKind::Unsupported.into());
         }
         let has_fib = !wanted.is_empty() && kernel_features::has(KernelFeature::RouteTypes);
         let vips = wanted.iter().map(|redirect| redirect.from.ip());
         let served: BTreeSet<_> = vips.filter(|vip| has_fib || local_vips.contains(vip)).collect();
-        let serve = |name: &TableName, family| redirect::set_served(name, family, &served);
+        let serve =
+            |name: &TableName, family| redirect::set_served_vips_batch(name, family, &served);
         if !is_installed {
-            let (before, ports) = (self.tables.ports().clone(), self.keepalive_ports(wanted)?);
+            let (before, ports) = (self.tables.ports().clone(), self.bind_keepalive_ports(wanted)?);
             let install = |name: &TableName, family| {
                 let keepalive_port = ports.get(&family).copied().unwrap_or_default();
-                redirect::install(name, family, wanted, Options { keepalive_port, has_fib })
+                redirect::install_batch(name, family, wanted, Options { keepalive_port, has_fib })
                     .and(serve(name, family))
             };
             self.tables.install(wanted, install)?;
@@ -67,7 +68,7 @@ impl RedirectTables {
     }
 
     /// Opens the missing sockets for the families of `redirects`, and returns the ports of all.
-    fn keepalive_ports(
+    fn bind_keepalive_ports(
         &mut self,
         redirects: &BTreeSet<Redirect>,
     ) -> io::Result<BTreeMap<Family, u16>> {

@@ -56,7 +56,7 @@ pub(crate) fn render(balancers: &[LoadBalancerStatus]) -> Vec<String> {
     vec![format_table(head, &rows), format_table(backend_head, &backends)]
 }
 
-fn port(balancer: &LoadBalancerStatus) -> String {
+fn format_port(balancer: &LoadBalancerStatus) -> String {
     format!("{}/{}", balancer.port, balancer.protocol)
 }
 
@@ -69,7 +69,7 @@ fn balancer_row(balancer: &LoadBalancerStatus) -> [String; 6] {
     };
     [
         balancer.name.clone(),
-        port(balancer),
+        format_port(balancer),
         listeners,
         if balancer.accepting { "accepting" } else { "not accepting" }.to_owned(),
         format!("{} of {}", balancer.connections, balancer.max_connections),
@@ -81,7 +81,7 @@ fn backend_row(balancer: &LoadBalancerStatus, backend: &BackendStatus) -> [Strin
     let notes = backend.draining.then_some("draining").into_iter().chain(backend.why.as_deref());
     [
         backend.address.to_string(),
-        port(balancer),
+        format_port(balancer),
         backend.state.to_string(),
         backend.weight.to_string(),
         backend.connections.to_string(),

@@ -31,7 +31,7 @@ impl Tables {
     }
 
     /// Returns whether the tables have `ports`, and no other program has removed or replaced them.
-    pub(super) fn has(&self, ports: &BTreeSet<Redirect>) -> bool {
+    pub(super) fn is_installed_for(&self, ports: &BTreeSet<Redirect>) -> bool {
         let mut conditions = self.by_family.values().flat_map(NftablesTable::check);
         *ports == self.ports && conditions.all(|condition| condition == TableCondition::Intact)
     }
@@ -64,7 +64,7 @@ impl Tables {
 
     /// Returns the counters of the table of `family`.
     pub(super) fn counters(&self, family: Family) -> Result<BTreeMap<String, u64>, NetfilterError> {
-        self.by_family.get(&family).map_or(Ok(BTreeMap::new()), NftablesTable::counters)
+        self.by_family.get(&family).map_or(Ok(BTreeMap::new()), NftablesTable::read_counters)
     }
 }
 

@@ -76,7 +76,7 @@ impl Flows {
         key: FlowKey,
         register: impl Fn(&Socket, usize) -> io::Result<()>,
     ) -> Option<usize> {
-        let assignment = listener.pool.assign(now, canonical(key.client))?;
+        let assignment = listener.pool.assign_backend(now, canonical(key.client))?;
         let entry = self.flows.vacant_entry();
         let index = entry.key();
         let domain = Domain::for_address(assignment.backend);
@@ -123,7 +123,7 @@ impl Flows {
     }
 
     /// Ends flows that are idle or drained, or whose backend is down.
-    pub(super) fn check(&mut self, now: Time) {
+    pub(super) fn close_ended_flows(&mut self, now: Time) {
         self.flows.retain(|_, Flow { key, listener, assignment, active_at, .. }| {
             let is_over = assignment.is_idle(now, *active_at)
                 || listener.strong_count() == 0

@@ -329,7 +329,7 @@ impl Worker {
             match listener.socket.accept4(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC) {
                 Ok((socket, client)) => {
                     if let Some(client) = client.as_socket().map(canonical) {
-                        self.open(now, &listener, client, socket);
+                        self.open_connection(now, &listener, client, socket);
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
@@ -348,8 +348,14 @@ impl Worker {
         }
     }
 
-    fn open(&mut self, now: Time, listener: &Listener, client: SocketAddr, socket: Socket) {
-        let assigned = listener.pool.assign(now, client);
+    fn open_connection(
+        &mut self,
+        now: Time,
+        listener: &Listener,
+        client: SocketAddr,
+        socket: Socket,
+    ) {
+        let assigned = listener.pool.assign_backend(now, client);
         let connecting =
             assigned.and_then(|mut assignment| Some((connect(&mut assignment, now)?, assignment)));
         let Some((backend, assignment)) = connecting else { return reset_on_close(&socket) };
@@ -400,16 +406,16 @@ impl Worker {
         match next {
             Next::Wait => {}
             Next::RunAgain => self.yielded.push(index),
-            Next::Retry if self.retry(now, index).is_some() => {}
+            Next::Retry if self.connect_to_next_backend(now, index).is_some() => {}
             Next::Retry | Next::Reset => self.close(index, true),
             Next::Close => self.close(index, false),
         }
     }
 
     /// Begins to connect to another backend; `None` if there is none.
-    fn retry(&mut self, now: Time, index: usize) -> Option<()> {
+    fn connect_to_next_backend(&mut self, now: Time, index: usize) -> Option<()> {
         let connection = self.connections.get_mut(index)?;
-        connection.assignment.retry(now).then_some(())?;
+        connection.assignment.switch_to_next_backend(now).then_some(())?;
         let socket = connect(&mut connection.assignment, now)?;
         connection
             .replace_backend(now, self.poller.add_endpoint(socket, index, Side::Backend).ok()?);
@@ -438,7 +444,7 @@ impl Worker {
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
             self.paused.drain(..).for_each(|listener| self.poller.add_listener(&listener));
-            self.flows.check(now);
+            self.flows.close_ended_flows(now);
             if self.connections.is_empty() {
                 self.connections.shrink_to_fit();
             }
@@ -447,7 +453,7 @@ impl Worker {
                 let next = self
                     .connections
                     .get_mut(index)
-                    .map_or(Next::Wait, |connection| connection.check(now));
+                    .map_or(Next::Wait, |connection| connection.check_timeouts(now));
                 self.apply_next_step(now, index, next);
             }
         }

@@ -118,7 +118,7 @@ async fn run_connection(
 ) {
     let (mut reader, mut writer) = stream.split();
     let result = tokio::select! {
-        error = read(&mut reader, &events) => Err(error),
+        error = read_until_error(&mut reader, &events) => Err(error),
         result = write(&mut writer, &mut commands_rx, &events) => result,
     };
     match result {
@@ -128,7 +128,7 @@ async fn run_connection(
 }
 
 /// Reads from the peer until an error, which is returned.
-async fn read(reader: &mut ReadHalf<'_>, events: &ConnectionEventSender) -> io::Error {
+async fn read_until_error(reader: &mut ReadHalf<'_>, events: &ConnectionEventSender) -> io::Error {
     let mut buffer = vec![0; READ_BUFFER_SIZE];
     loop {
         let bytes = match reader.read(&mut buffer).await {

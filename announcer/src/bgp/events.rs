@@ -44,7 +44,7 @@ fn log_event(config: &PeerConfig, event: &SessionEvent) {
         }
         SessionEvent::Closed(close_reason) => {
             let reason = CloseReasonText(config, close_reason);
-            if is_expected(close_reason) {
+            if is_expected_close(close_reason) {
                 tracing::info!(%peer, %reason, "BGP session closed");
             } else {
                 tracing::warn!(%peer, %reason, "BGP session lost, reconnecting");
@@ -73,7 +73,7 @@ fn log_event(config: &PeerConfig, event: &SessionEvent) {
 const fn event_severity_and_reason(event: &SessionEvent) -> (Severity, &'static str) {
     match event {
         SessionEvent::Established(_) => (Severity::Normal, "BGPSessionEstablished"),
-        SessionEvent::Closed(close_reason) if is_expected(close_reason) => {
+        SessionEvent::Closed(close_reason) if is_expected_close(close_reason) => {
             (Severity::Normal, "BGPSessionEnded")
         }
         SessionEvent::GracefulRestartDisabled => (Severity::Normal, "BGPSessionWithoutGrace"),
@@ -86,7 +86,7 @@ const fn event_severity_and_reason(event: &SessionEvent) -> (Severity, &'static 
 }
 
 /// Returns whether this node has closed the session on purpose.
-const fn is_expected(close_reason: &CloseReason) -> bool {
+const fn is_expected_close(close_reason: &CloseReason) -> bool {
     let CloseReason::NotificationSent(sent) = close_reason else { return false };
     matches!(
         sent.error_code,
@@ -142,7 +142,7 @@ impl fmt::Display for CloseReasonText<'_> {
             CloseReason::ConnectTimeout => f.write_str("connection timed out")?,
             CloseReason::PeerReconnected => f.write_str("the peer opened a new connection")?,
         }
-        match hint(config, close_reason) {
+        match close_reason_hint(config, close_reason) {
             "" => Ok(()),
             hint => write!(f, "; {hint}"),
         }
@@ -150,7 +150,7 @@ impl fmt::Display for CloseReasonText<'_> {
 }
 
 /// Returns a hint on the most common cause; empty where the error is clear by itself.
-fn hint(config: &PeerConfig, close_reason: &CloseReason) -> &'static str {
+fn close_reason_hint(config: &PeerConfig, close_reason: &CloseReason) -> &'static str {
     match close_reason {
         CloseReason::NotificationReceived(received)
             if received.error_code == ErrorCode::BAD_PEER_AS =>

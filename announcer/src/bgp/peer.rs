@@ -97,7 +97,7 @@ impl PeerHandle {
     }
 
     /// Requests the status; `None` after the timeout.
-    pub(super) fn status(&self) -> impl Future<Output = Option<PeerStatus>> + Send + use<> {
+    pub(super) fn request_status(&self) -> impl Future<Output = Option<PeerStatus>> + Send + use<> {
         let status_requests_tx = self.status_requests_tx.clone();
         let status = async move {
             let (reply_tx, reply_rx) = oneshot::channel();
@@ -118,7 +118,7 @@ impl PeerHandle {
     }
 
     /// Waits until the session is closed, after [`Self::stop`].
-    pub(super) async fn stopped(mut self) {
+    pub(super) async fn wait_until_stopped(mut self) {
         if self.task.join().await.is_err() {
             tracing::error!(peer = %self.desired_tx.borrow().config.name, "BGP peer task failed");
         }
@@ -179,7 +179,7 @@ impl PeerTask {
             };
         }
         self.queue_events(&config, events);
-        session.flush().await;
+        session.wait_for_closing_connections().await;
         self.context.predecessor = PreviousSpeaker::Reconfigured;
     }
 
@@ -296,7 +296,7 @@ impl SessionDriver {
             let local = local_addresses(&stream, &config)?;
             Ok((stream, local))
         };
-        self.open(ConnectionId::Incoming(self.incoming_count), connecting);
+        self.open_connection(ConnectionId::Incoming(self.incoming_count), connecting);
     }
 
     /// Returns whether the session has stopped.
@@ -305,7 +305,7 @@ impl SessionDriver {
     }
 
     /// Waits until all last messages are sent.
-    async fn flush(mut self) {
+    async fn wait_for_closing_connections(mut self) {
         // Events are not handled any more, and a connection that waits for the full queue would not send its last
         // message.
         self.connection_events_rx.close();
@@ -323,7 +323,7 @@ impl SessionDriver {
         }
     }
 
-    fn open(
+    fn open_connection(
         &mut self,
         connection: ConnectionId,
         connecting: impl Future<Output = io::Result<(TcpStream, LocalAddresses)>> + Send + 'static,
@@ -338,7 +338,7 @@ impl SessionDriver {
         for output in outputs {
             match output {
                 PeerOutput::Connect(connection) => {
-                    self.open(connection, connect(Arc::clone(&self.config)));
+                    self.open_connection(connection, connect(Arc::clone(&self.config)));
                 }
                 PeerOutput::Write { connection, octets } => {
                     if let Some(connection_handle) = self.connections.get(&connection) {
@@ -441,7 +441,7 @@ mod tests {
             reason: farewell,
             drain: Duration::ZERO,
         }));
-        session.flush().await;
+        session.wait_for_closing_connections().await;
         let mut received = Vec::new();
         router.read_to_end(&mut received).await.unwrap();
         let (mut framer, mut octets) = (MessageReader::default(), received.as_slice());

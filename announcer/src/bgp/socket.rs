@@ -20,7 +20,7 @@ pub(super) const MAX_TTL: u8 = 255;
 pub(super) async fn connect(config: &PeerConfig, remote: SocketAddr) -> io::Result<TcpStream> {
     let socket = Socket::new(Domain::for_address(remote), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
-    set_ttl_limits(&socket, config, remote.ip())?;
+    set_ttl_and_tos(&socket, config, remote.ip())?;
     if let Some(password) = &config.options.password {
         socket_options::set_tcp_md5(&socket, remote.ip(), Some(password))
             .map_err(error_context("TCP MD5 password"))?;
@@ -53,11 +53,11 @@ pub(super) fn configure_incoming(
     peer: IpAddr,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    set_ttl_limits(&SockRef::from(stream), config, peer)
+    set_ttl_and_tos(&SockRef::from(stream), config, peer)
 }
 
 /// Sets the TTL of sent packets, the minimum TTL of received ones, and the DSCP value.
-fn set_ttl_limits(socket: &Socket, config: &PeerConfig, peer: IpAddr) -> io::Result<()> {
+fn set_ttl_and_tos(socket: &Socket, config: &PeerConfig, peer: IpAddr) -> io::Result<()> {
     let ttl = match config.options.distance {
         // Within an AS the peer may be behind other routers (RFC 4271 section 5.1.3).
         PeerDistance::Direct if config.options.peer_as == Some(config.local_as) => MAX_TTL,

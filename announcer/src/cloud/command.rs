@@ -58,8 +58,8 @@ async fn execute(
         .process_group(0)
         .spawn();
     let mut child = child.map_err(|error| format!("cannot start it: {error}"))?;
-    child.stdout.take().map(|output| tokio::spawn(forward(output, Stream::Output)));
-    child.stderr.take().map(|output| tokio::spawn(forward(output, Stream::Error)));
+    child.stdout.take().map(|output| tokio::spawn(copy_lines_to_log(output, Stream::Output)));
+    child.stderr.take().map(|output| tokio::spawn(copy_lines_to_log(output, Stream::Error)));
     let mut group = KillOnDrop(child.id().and_then(|id| i32::try_from(id).ok()).map(Pid::from_raw));
     let status =
         timeout(limit, child.wait()).await.map_err(|_| format!("killed after {limit:?}"))?;
@@ -73,7 +73,7 @@ async fn execute(
 }
 
 /// Passes the lines of `output` on until its last writer has ended. A blocked log must not block the command.
-async fn forward(output: impl AsyncRead + Unpin, stream: Stream) {
+async fn copy_lines_to_log(output: impl AsyncRead + Unpin, stream: Stream) {
     let (mut reader, mut line) = (BufReader::new(output), Vec::new());
     while (&mut reader)
         .take(MAX_LINE_LEN)

@@ -3,7 +3,7 @@
 mod host;
 mod kubernetes;
 
-use crate::commands::doctor::kubernetes::{api_facts, read_cluster};
+use crate::commands::doctor::kubernetes::{read_cluster, request_api_facts};
 use crate::config::flags::{DOCTOR_FLAGS, STRICT};
 use crate::config::options::SETTINGS;
 use crate::config::{
@@ -66,7 +66,7 @@ pub async fn run(arguments: &[String], env: impl FnOnce() -> Environment) -> Exi
         Err(error) => return exit_with_usage_error(&error),
     };
     let (daemon_config, files) = options;
-    let facts = gather(daemon_config, files).await;
+    let facts = gather_facts(daemon_config, files).await;
     let findings = diagnose(&facts);
     let count = |level| findings.iter().filter(|finding| finding.level == level).count();
     let (failures, warnings) = (count(Level::Fails), count(Level::Warning));
@@ -107,7 +107,7 @@ fn parse(arguments: &[String], env: &Environment) -> Result<ParsedArgs, ConfigEr
 }
 
 /// Collects all facts. Every part has a timeout: four seconds for the cluster, three for each other.
-async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
+async fn gather_facts(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     let requests = ApiRequestMetrics::register(&mut Registry::default());
     let connect = || kube_client::connect_lazily(&daemon_config.kubeconfig_search, &requests);
     let connection = daemon_config.mode.standalone().is_none().then(connect);
@@ -122,9 +122,11 @@ async fn gather(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Facts {
     let ((planner, unread_lists), api, (process, status)) = tokio::join!(
         read_cluster(&daemon_config, connection.as_ref()),
         OptionFuture::from(
-            connection.as_ref().map(|connection| api_facts(&daemon_config, &connection.client))
+            connection
+                .as_ref()
+                .map(|connection| request_api_facts(&daemon_config, &connection.client))
         ),
-        host::process_state(&daemon_config, running.is_some()),
+        host::query_process_state(&daemon_config, running.is_some()),
     );
     let plan = plan(planner.state(), &daemon_config.planner);
     let key = files.hello_key.map(Arc::new);

@@ -80,7 +80,7 @@ pub fn generate(
         ("manifest", "pod") => (ManifestKind::Pod, false),
         ("manifest", "daemonset") => (ManifestKind::DaemonSet, false),
         ("manifest", "rbac") => (ManifestKind::Rbac, false),
-        _ => return Err(ConfigErrors(vec![unknown_kind(command, kind)])),
+        _ => return Err(ConfigErrors(vec![unknown_kind_message(command, kind)])),
     };
     let accepted_options = accepted_options();
     let mut first_pass = parse_sources(&accepted_options, flags, env);
@@ -157,7 +157,7 @@ pub fn accepted_options() -> Vec<Setting> {
     SETTINGS.iter().chain(MANIFEST_FLAGS).chain(other_options()).copied().collect()
 }
 
-fn unknown_kind(command: &str, name: &str) -> String {
+fn unknown_kind_message(command: &str, name: &str) -> String {
     let kinds = if command == "kubeadm" { "init or join" } else { "pod, daemonset or rbac" };
     match name {
         "" => format!("{command}: a kind is required: {kinds}"),

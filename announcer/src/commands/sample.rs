@@ -47,13 +47,13 @@ pub fn generate(
     env: &Environment,
 ) -> Result<GeneratedManifest, ConfigErrors> {
     match arguments.split_first() {
-        Some((kind, flags)) if kind == "config" => config(flags, env),
-        Some((kind, flags)) if kind == "manifest" => manifest(flags),
+        Some((kind, flags)) if kind == "config" => generate_config(flags, env),
+        Some((kind, flags)) if kind == "manifest" => generate_manifest(flags),
         _ => Err(ConfigErrors(vec!["sample: a kind is required: config or manifest".to_owned()])),
     }
 }
 
-fn manifest(flags: &[String]) -> Result<GeneratedManifest, ConfigErrors> {
+fn generate_manifest(flags: &[String]) -> Result<GeneratedManifest, ConfigErrors> {
     let mut options = ParsedSettings::parse(&[IMAGE.setting], flags, &[]);
     let image = options.get(&IMAGE);
     options.errors.extend(
@@ -68,7 +68,7 @@ fn manifest(flags: &[String]) -> Result<GeneratedManifest, ConfigErrors> {
     })
 }
 
-fn config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, ConfigErrors> {
+fn generate_config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, ConfigErrors> {
     let given = ParsedSettings::parse(&all_options(), flags, &env.variables);
     let is_single = given.clone().get(&SINGLE_NODE);
     let is_missing = |setting: &Setting| {
@@ -96,7 +96,7 @@ fn config(flags: &[String], env: &Environment) -> Result<GeneratedManifest, Conf
 }
 
 /// Returns `text` without quotes if YAML reads it as the same string.
-fn scalar(text: &str) -> String {
+fn yaml_scalar(text: &str) -> String {
     let is_plain = text
         .chars()
         .all(|character| character.is_ascii_alphanumeric() || " ./-_".contains(character))
@@ -110,8 +110,8 @@ fn render_config(daemon_config: &DaemonConfig, is_single: bool) -> Option<String
     let peer = |first: &str, Peer { id, host, port }: &Peer| {
         format!(
             "{first}id: {}\n  address: {}\n  port: {port}\n",
-            scalar(&id.0),
-            scalar(&host.to_string())
+            yaml_scalar(&id.0),
+            yaml_scalar(&host.to_string())
         )
     };
     let local = peer("  ", standalone.local_peer.as_ref()?);
@@ -121,10 +121,11 @@ fn render_config(daemon_config: &DaemonConfig, is_single: bool) -> Option<String
         ControlPlaneAddress::Vip(vip) => vip.to_string(),
         ControlPlaneAddress::Dns(name) => name.clone(),
     });
-    let vip = scalar(&addresses.collect::<Vec<_>>().join(","));
-    let interface = scalar(&daemon_config.planner.control_plane.as_ref()?.interface.as_ref()?.0);
+    let vip = yaml_scalar(&addresses.collect::<Vec<_>>().join(","));
+    let interface =
+        yaml_scalar(&daemon_config.planner.control_plane.as_ref()?.interface.as_ref()?.0);
     let key = match &daemon_config.hello_key {
-        Some(path) => format!("helloKeyFile: {}", scalar(&path.to_string_lossy())),
+        Some(path) => format!("helloKeyFile: {}", yaml_scalar(&path.to_string_lossy())),
         None => "# helloKeyFile: /etc/kube-vip/key   # the same secret on all peers; without it they talk in the clear".to_owned(),
     };
     let (arp, preferred) = (standalone.announces, standalone.start_as_leader);
@@ -144,7 +145,7 @@ fn render_balancer(config: &LoadBalancerConfig) -> String {
                 format!(
                     "  - port: {}\n    address: {}\n",
                     backend.port,
-                    scalar(&backend.host.to_string())
+                    yaml_scalar(&backend.host.to_string())
                 )
             })
             .collect(),
@@ -154,7 +155,7 @@ fn render_balancer(config: &LoadBalancerConfig) -> String {
         "- name: {}\n  type: {}\n  port: {}\n  bindToVip: {bind_to_vip}\n  \
          # healthCheck: {{type: https, path: /readyz}}   # for API servers\n  \
          # drainTime: 60s   # moves long connections when a backend goes or comes back\n  backends:\n{backends}",
-        scalar(name),
+        yaml_scalar(name),
         frontend.protocol,
         frontend.port
     )

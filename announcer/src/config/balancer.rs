@@ -2,7 +2,7 @@
 
 use crate::config::fields::{Fields, nested_value};
 use crate::config::standalone::is_set;
-use crate::config::{list_items, warn_without_effect};
+use crate::config::{parse_list_items, warn_without_effect};
 use announcer_core::balancer::options::{
     BalancerType, LB_BACKENDS, LB_BIND_TO_VIP, LB_CHECK_INTERVAL, LB_DRAIN_TIME, LB_ENABLE,
     LB_FORWARDING_METHOD, LB_NAME, LB_PORT, LB_TYPE, LOAD_BALANCERS, parse_algorithm,
@@ -124,7 +124,7 @@ fn overrides(options: &mut ParsedSettings) -> Overrides {
         port,
         bind_to_vip: options.configured(&LB_BIND_TO_VIP),
         backends: is_set(options, &LB_BACKENDS)
-            .then(|| list_items(options, &LB_BACKENDS, parse_backend)),
+            .then(|| parse_list_items(options, &LB_BACKENDS, parse_backend)),
         drain_time: options.configured(&LB_DRAIN_TIME),
     }
 }
@@ -170,20 +170,21 @@ fn new_balancer(
 fn read_balancer(fields: &mut Fields<'_>, overrides: Overrides) -> Option<LoadBalancerConfig> {
     let errors_before = fields.options.errors.len();
     let listed = fields
-        .nested("backends")
+        .take_nested("backends")
         .map(|(value, place)| place.read_list(fields.options, value, read_backend));
     let backends = overrides.backends.or(listed).unwrap_or_default();
     // Older versions printed such an entry where no load balancer was wanted.
     let is_unused = backends.is_empty() && fields.options.errors.len() == errors_before;
     let port = match overrides.port {
-        _ if is_unused => fields.get("port", |_| Ok(0)),
-        Some(port) => fields.get("port", parse_port).and(Some(port)).or(Some(port)),
+        _ if is_unused => fields.take_parsed("port", |_| Ok(0)),
+        Some(port) => fields.take_parsed("port", parse_port).and(Some(port)).or(Some(port)),
         None => fields.require("port", parse_port),
     };
     if backends.len() > MAX_BACKENDS {
-        fields.error("backends", &format!("there are more than {MAX_BACKENDS}"));
+        fields.add_error("backends", &format!("there are more than {MAX_BACKENDS}"));
     }
-    let (name, kind) = (fields.get("name", parse_name), fields.get("type", parse_type));
+    let (name, kind) =
+        (fields.take_parsed("name", parse_name), fields.take_parsed("type", parse_type));
     let kind = overrides.kind.or(kind);
     if kind == Some(BalancerType::Http) {
         fields.warn("type", HTTP_WARNING);
@@ -199,7 +200,7 @@ fn read_balancer(fields: &mut Fields<'_>, overrides: Overrides) -> Option<LoadBa
 }
 
 fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
-    fields.ignore("backendPort");
+    fields.warn_if_set("backendPort");
     fields.update(&mut config.bind_to_vip, "bindToVip", parse_go_bool);
     fields.update(&mut config.algorithm, "algorithm", parse_algorithm);
     fields.update(&mut config.connect_timeout, "connectTimeout", parse_duration);
@@ -211,26 +212,27 @@ fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
     fields.update(&mut config.drain_time, "drainTime", parse_optional_duration);
     fields.update(&mut config.proxy_protocol, "proxyProtocol", parse_proxy_protocol);
     fields.update(&mut config.max_connections, "maxConnections", parse_positive);
-    config.max_connections_per_client = fields.get("maxConnectionsPerClient", parse_positive);
+    config.max_connections_per_client =
+        fields.take_parsed("maxConnectionsPerClient", parse_positive);
     fields.update(&mut config.splice, "splice", parse_go_bool);
     let is_udp = config.frontend.protocol == Protocol::Udp;
-    if let Some((value, place)) = fields.nested("healthCheck") {
+    if let Some((value, place)) = fields.take_nested("healthCheck") {
         let check =
             place.read(fields.options, value, |check| Some(read_health_check(check, is_udp)));
         config.health_check = check.unwrap_or_else(|| config.health_check.clone());
     }
     if is_udp && config.proxy_protocol.is_some() {
-        fields.error("proxyProtocol", "only for the type tcp");
+        fields.add_error("proxyProtocol", "only for the type tcp");
     }
     if is_udp && config.idle_timeout.is_none() {
-        fields.error("idleTimeout", "it cannot be off for udp, where nothing else ends a flow");
+        fields.add_error("idleTimeout", "it cannot be off for udp, where nothing else ends a flow");
     }
 }
 
 fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
     let is_for_http = ["path", "expectStatus"].into_iter().find(|key| fields.has(key));
     if is_udp && !fields.has("type") {
-        fields.error("type", "a value is required for udp: checks use TCP");
+        fields.add_error("type", "a value is required for udp: checks use TCP");
     }
     let mut check = HealthCheck::new(CheckKind::Tcp);
     let errors_before = fields.options.errors.len();
@@ -239,9 +241,9 @@ fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
     if let Some(key) =
         is_for_http.filter(|_| !is_http && fields.options.errors.len() == errors_before)
     {
-        fields.error(key, "it needs the type http or https");
+        fields.add_error(key, "it needs the type http or https");
     }
-    check.port = fields.get("port", parse_port);
+    check.port = fields.take_parsed("port", parse_port);
     fields.update(&mut check.path, "path", parse_path);
     fields.update(&mut check.expect_status, "expectStatus", parse_statuses);
     fields.update(&mut check.interval, "interval", parse_duration);
@@ -255,14 +257,15 @@ fn read_health_check(fields: &mut Fields<'_>, is_udp: bool) -> HealthCheck {
 }
 
 fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
-    fields.ignore("parsedURL");
-    let weight =
-        fields.get("weight", |text| parse_as(text, "a weight from 0 to 65535")).unwrap_or(1);
+    fields.warn_if_set("parsedURL");
+    let weight = fields
+        .take_parsed("weight", |text| parse_as(text, "a weight from 0 to 65535"))
+        .unwrap_or(1);
     let url_key = ["url", "rawURL"].into_iter().find(|key| fields.has(key));
     let address = match url_key.filter(|_| !fields.has("address")) {
         Some(key) => {
-            let _ = (fields.get("address", |_| Ok(())), fields.ignore("port"));
-            fields.get(key, parse_url)
+            let _ = (fields.take_parsed("address", |_| Ok(())), fields.warn_if_set("port"));
+            fields.take_parsed(key, parse_url)
         }
         None => {
             let host = fields.require("address", parse_host);
@@ -270,7 +273,7 @@ fn read_backend(fields: &mut Fields<'_>) -> Option<BackendConfig> {
         }
     };
     for key in ["url", "rawURL"] {
-        if fields.get(key, |_| Ok(())).is_some() {
+        if fields.take_parsed(key, |_| Ok(())).is_some() {
             fields.warn(key, "it has no effect beside address and port");
         }
     }

@@ -1,7 +1,7 @@
 //! Builds the configuration of BGP from its options.
 
 use crate::config::Environment;
-use crate::config::election::unreadable_secret;
+use crate::config::election::unreadable_secret_message;
 use announcer_core::bgp::options::peer_list::{
     PeerFields, default_next_hops, normalize_key, parse_peers,
 };
@@ -48,7 +48,7 @@ pub(super) fn config(
         local_as: options.get(&LOCAL_AS),
         router_id: router_id(options),
         peers,
-        source: local_endpoint(options),
+        source: update_source(options),
         hold_time: options.get(&HOLD_TIME),
         keepalive: options.get(&KEEPALIVE_INTERVAL),
         listen: options.get(&BGP_LISTEN),
@@ -70,7 +70,7 @@ pub fn read_password_file(
         .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
     Some(
         text.map(|text| text.trim_end().to_owned())
-            .map_err(|error| unreadable_secret(path.as_ref(), &error)),
+            .map_err(|error| unreadable_secret_message(path.as_ref(), &error)),
     )
 }
 
@@ -144,7 +144,7 @@ fn router_id(options: &mut ParsedSettings) -> RouterIdSource {
     id.or(interface.map(RouterIdSource::Interface)).unwrap_or(RouterIdSource::Auto)
 }
 
-fn local_endpoint(options: &mut ParsedSettings) -> UpdateSource {
+fn update_source(options: &mut ParsedSettings) -> UpdateSource {
     let address = options.configured(&SOURCE_ADDRESS);
     let interface = options.text(&SOURCE_INTERFACE).map(str::to_owned);
     if address.is_some() && interface.is_some() {

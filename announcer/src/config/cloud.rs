@@ -161,8 +161,8 @@ pub(super) fn config(
         );
     }
     let (api, mode) = match file_path {
-        Some(path) => (api_file(options, &path, env), CloudMode::File),
-        None if is_metal => metal(options, env),
+        Some(path) => (parse_api_file(options, &path, env), CloudMode::File),
+        None if is_metal => metal_api_config(options, env),
         None => (None, CloudMode::Off),
     };
     if mode != CloudMode::File {
@@ -183,7 +183,11 @@ pub(super) fn config(
     (config, mode)
 }
 
-fn api_file(options: &mut ParsedSettings, path: &Path, env: &Environment) -> Option<ApiConfig> {
+fn parse_api_file(
+    options: &mut ParsedSettings,
+    path: &Path,
+    env: &Environment,
+) -> Option<ApiConfig> {
     let text = env.cloud_files.as_ref()?.api_file.clone()?;
     let text = text
         .map_err(|error| options.errors.push(format!("cloudAPIFile (vip_cloud_api_file): {error}")))
@@ -204,7 +208,10 @@ fn api_file(options: &mut ParsedSettings, path: &Path, env: &Environment) -> Opt
     }
 }
 
-fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>, CloudMode) {
+fn metal_api_config(
+    options: &mut ParsedSettings,
+    env: &Environment,
+) -> (Option<ApiConfig>, CloudMode) {
     let (url, metadata_url) =
         (options.configured(&METAL_URL), options.configured(&METAL_METADATA_URL));
     let path = options.configured(&PROVIDER_CONFIG);
@@ -232,7 +239,7 @@ fn metal(options: &mut ParsedSettings, env: &Environment) -> (Option<ApiConfig>,
         }
     };
     let key = options.text(&METAL_KEY).map(|key| Secrets::Value(key.to_owned().into()));
-    let key = key.or_else(|| Secrets::of_metal(&settings, path.as_deref()));
+    let key = key.or_else(|| Secrets::from_metal_settings(&settings, path.as_deref()));
     if key.is_none() {
         let message = "metal (vip_metal): an API key is required; set apiKey in the file of provider-config, or PACKET_AUTH_TOKEN";
         options.errors.push(message.to_owned());

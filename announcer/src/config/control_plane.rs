@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_an_ip_address_or_a_dns_name() {
+    fn address_is_an_ip_address_or_a_dns_name() {
         let vip = |text: &str| ControlPlaneAddress::Vip(Vip::new(text.parse().unwrap()).unwrap());
         let dns = |text: &str| ControlPlaneAddress::Dns(text.to_owned());
         assert_eq!(parse_vip_list("192.0.2.40"), Ok(vec![vip("192.0.2.40")]));

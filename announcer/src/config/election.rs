@@ -32,7 +32,7 @@ pub(super) fn hello_config(
 }
 
 /// Says that the secret file at `path` cannot be read. What may be the secret itself, such as a key in Base64, is not shown.
-pub(super) fn unreadable_secret(path: &Path, error: &std::io::Error) -> String {
+pub(super) fn unreadable_secret_message(path: &Path, error: &std::io::Error) -> String {
     let text = path.to_string_lossy();
     let is_base64 = text.len() >= 16
         && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "+/=".contains(letter));

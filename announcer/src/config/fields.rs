@@ -93,7 +93,7 @@ impl Fields<'_> {
         format!("{}{dot}{}{}", self.path, key.escape_debug(), self.file)
     }
 
-    pub(super) fn error(&mut self, key: &str, message: &str) {
+    pub(super) fn add_error(&mut self, key: &str, message: &str) {
         self.options.errors.push(format!("{}: {message}", self.name(key)));
     }
 
@@ -106,7 +106,7 @@ impl Fields<'_> {
         let has_key = |(name, _): &mut (String, Value)| name.eq_ignore_ascii_case(key);
         let mut found: Vec<_> = self.entries.extract_if(.., has_key).collect();
         if let [(first, _), (second, _), ..] = found.as_slice() {
-            self.error(first, &format!("same setting as {second:?}, keep one of them"));
+            self.add_error(first, &format!("same setting as {second:?}, keep one of them"));
         }
         found.pop()
     }
@@ -117,7 +117,7 @@ impl Fields<'_> {
     }
 
     /// Returns the value of `key`; `None` if it is not set, or invalid, which is an error.
-    pub(super) fn get<T>(
+    pub(super) fn take_parsed<T>(
         &mut self,
         key: &str,
         parse: impl FnOnce(&str) -> Result<T, String>,
@@ -128,7 +128,7 @@ impl Fields<'_> {
             Value::Array(_) | Value::Object(_) => Err("expected a string or a number".to_owned()),
             other => parse(&other.to_string()),
         };
-        parsed.inspect_err(|error| self.error(&key, error)).ok()
+        parsed.inspect_err(|error| self.add_error(&key, error)).ok()
     }
 
     /// The same, and a missing value is an error, too.
@@ -138,9 +138,9 @@ impl Fields<'_> {
         parse: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<T> {
         if !self.has(key) {
-            self.error(key, "a value is required");
+            self.add_error(key, "a value is required");
         }
-        self.get(key, parse)
+        self.take_parsed(key, parse)
     }
 
     /// Replaces `target` by the value of `key`, if that is set.
@@ -150,19 +150,19 @@ impl Fields<'_> {
         key: &str,
         parse: impl FnOnce(&str) -> Result<T, String>,
     ) {
-        if let Some(value) = self.get(key, parse) {
+        if let Some(value) = self.take_parsed(key, parse) {
             *target = value;
         }
     }
 
     /// Returns the nested value of `key` with its place.
-    pub(super) fn nested(&mut self, key: &str) -> Option<(Value, Place)> {
+    pub(super) fn take_nested(&mut self, key: &str) -> Option<(Value, Place)> {
         let (key, value) = self.take(key).filter(|(_, value)| is_set(value))?;
         Some((value, Place { path: format!("{}.{key}", self.path), file: self.file.clone() }))
     }
 
     /// Warns about `key`, which older versions accepted and ignored, unless it has the value that they printed for "not set".
-    pub(super) fn ignore(&mut self, key: &str) {
+    pub(super) fn warn_if_set(&mut self, key: &str) {
         if let Some((key, _)) = self.take(key).filter(|(_, value)| is_set(value) && *value != 0) {
             self.warn(&key, "it has no effect, and never had one");
         }

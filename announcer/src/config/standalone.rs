@@ -3,7 +3,7 @@
 use crate::config::control_plane::ADDRESS;
 use crate::config::fields::{Fields, nested_value};
 use crate::config::services::SERVICES;
-use crate::config::{Environment, list_items, warn_without_effect};
+use crate::config::{Environment, parse_list_items, warn_without_effect};
 use announcer_core::balancer::options::LOAD_BALANCERS;
 use announcer_core::election::options::{HELLO_INTERVAL, HELLO_KEY_FILE, LEADER_ELECTION};
 use announcer_core::model::config::ControlPlaneAddress;
@@ -156,14 +156,14 @@ fn local_peer(options: &mut ParsedSettings) -> Option<Peer> {
 fn remote_peers(options: &mut ParsedSettings) -> Vec<Peer> {
     match nested_value(options, &REMOTE_PEERS) {
         Some((value, place)) => place.read_list(options, value, read_peer),
-        None => list_items(options, &REMOTE_PEERS, parse_peer),
+        None => parse_list_items(options, &REMOTE_PEERS, parse_peer),
     }
 }
 
 fn read_local_peer(fields: &mut Fields<'_>) -> Option<Peer> {
     // Older versions printed a peer that is not set like this.
     if !fields.has("id") && !fields.has("address") {
-        let _ = ["id", "address", "port"].map(|key| fields.get(key, |_| Ok(())));
+        let _ = ["id", "address", "port"].map(|key| fields.take_parsed(key, |_| Ok(())));
         return None;
     }
     read_peer(fields)
@@ -171,7 +171,7 @@ fn read_local_peer(fields: &mut Fields<'_>) -> Option<Peer> {
 
 fn read_peer(fields: &mut Fields<'_>) -> Option<Peer> {
     let (id, host) = (fields.require("id", parse_id), fields.require("address", str::parse));
-    let port = fields.get("port", parse_port).unwrap_or(DEFAULT_PORT);
+    let port = fields.take_parsed("port", parse_port).unwrap_or(DEFAULT_PORT);
     Some(Peer { id: id?, host: host?, port })
 }
 

@@ -49,6 +49,6 @@ impl ControllerMetrics {
         let count = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
         self.owned_groups.set(count(owned_groups().count()));
         self.owned_vips.set(count(owned_groups().map(|group| group.vips.len()).sum()));
-        self.announced_vips.set(count(state.ownership.announced_vips()));
+        self.announced_vips.set(count(state.ownership.announced_vip_count()));
     }
 }

@@ -68,12 +68,16 @@ impl OwnershipReporter {
         match event {
             ElectionEvent::TakenOver { group_id, reason, owner_silence: after } => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::TakenOver(interface, reason.clone()), &group, *after);
+                self.add_group_to_log_batch(
+                    LogKind::TakenOver(interface, reason.clone()),
+                    &group,
+                    *after,
+                );
                 self.emit_events(&group, reason, state);
             }
             ElectionEvent::Released { group_id, reason } => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(
+                self.add_group_to_log_batch(
                     LogKind::Released(interface, reason.clone()),
                     &group,
                     Duration::ZERO,
@@ -81,16 +85,20 @@ impl OwnershipReporter {
             }
             ElectionEvent::NetworkSplit(group_id) => {
                 let Some(group) = group(group_id) else { return };
-                self.batch_group(LogKind::SplitSegment(interface), &group, Duration::ZERO);
+                self.add_group_to_log_batch(
+                    LogKind::SplitSegment(interface),
+                    &group,
+                    Duration::ZERO,
+                );
             }
             ElectionEvent::AddressConflict { ip, mac, .. } => {
                 self.report_conflict(interface, *ip, *mac, state)
             }
             ElectionEvent::DuplicateNodeName(mac) => {
-                self.batch_item(LogKind::NameConflict(interface, *mac), mac)
+                self.add_to_log_batch(LogKind::NameConflict(interface, *mac), mac)
             }
             ElectionEvent::HelloIntervalRaised(interval) => {
-                self.batch_item(
+                self.add_to_log_batch(
                     LogKind::HelloIntervalRaised(interface.clone(), *interval),
                     &interface,
                 );
@@ -100,13 +108,13 @@ impl OwnershipReporter {
     }
 
     /// The status of `service` was updated.
-    pub(crate) fn status_updated(&mut self, service: &ServiceKey) {
-        self.batch_item(LogKind::StatusUpdated, service);
+    pub(crate) fn log_status_update(&mut self, service: &ServiceKey) {
+        self.add_to_log_batch(LogKind::StatusUpdated, service);
     }
 
     /// The status of `service` could not be updated; this is retried.
-    pub(crate) fn status_update_failed(&mut self, service: &ServiceKey, error: String) {
-        self.batch_item(LogKind::StatusUpdateFailed(error), service);
+    pub(crate) fn log_status_update_failure(&mut self, service: &ServiceKey, error: String) {
+        self.add_to_log_batch(LogKind::StatusUpdateFailed(error), service);
     }
 
     /// Waits until the next batch is due, and logs it.
@@ -125,13 +133,13 @@ impl OwnershipReporter {
         }
     }
 
-    fn batch_group(&mut self, kind: LogKind, group: &VipGroup, after: Duration) {
+    fn add_group_to_log_batch(&mut self, kind: LogKind, group: &VipGroup, after: Duration) {
         let (name, addresses) = (group.name.to_string(), group.vips.len());
         self.log_batcher
             .handle_input(self.clock.now(), LogItem { kind, name, addresses, duration: after });
     }
 
-    fn batch_item(&mut self, kind: LogKind, name: &impl ToString) {
+    fn add_to_log_batch(&mut self, kind: LogKind, name: &impl ToString) {
         let item = LogItem { kind, name: name.to_string(), addresses: 0, duration: Duration::ZERO };
         self.log_batcher.handle_input(self.clock.now(), item);
     }
@@ -172,7 +180,7 @@ impl OwnershipReporter {
         let is_control_plane = control_plane.into_iter().any(|vip| vip.ip() == ip);
         let kind =
             if is_control_plane { LogKind::ControlPlaneConflict } else { LogKind::AddressConflict };
-        self.batch_item(kind(interface, mac), &ip);
+        self.add_to_log_batch(kind(interface, mac), &ip);
         let has_address =
             |service: &&Service| state.vips_of(service).iter().any(|vip| vip.ip() == ip);
         for service in state.common.cluster.services().filter(has_address) {

@@ -56,7 +56,7 @@ impl WarningReporter {
             reason: "StatusRejected".to_owned(),
             message: format!("the API server rejected the new status, trying again: {error}"),
         };
-        self.reported_rejections.set(&service, Some(event.clone()));
+        self.reported_rejections.record_if_changed(&service, Some(event.clone()));
         self.rejections.insert(service, event);
     }
 

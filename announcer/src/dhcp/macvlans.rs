@@ -51,7 +51,7 @@ struct LinkSpec {
 }
 
 impl LinkSpec {
-    fn of(wanted: &WantedLease) -> Option<Self> {
+    fn for_lease(wanted: &WantedLease) -> Option<Self> {
         let parent = wanted.parent.clone().ok().filter(|_| !wanted.spec.uses_node_mac)?;
         Some(Self { name: wanted.spec.macvlan.clone(), parent, rp_filter: wanted.spec.rp_filter })
     }
@@ -78,7 +78,9 @@ pub(super) struct Macvlans {
     _connection: AbortOnDrop<()>,
 }
 
-async fn request(response: impl Future<Output = Result<(), rtnetlink::Error>>) -> io::Result<()> {
+async fn await_netlink_response(
+    response: impl Future<Output = Result<(), rtnetlink::Error>>,
+) -> io::Result<()> {
     tokio::time::timeout(NETLINK_TIMEOUT, response).await?.map_err(rtnetlink_io_error)
 }
 
@@ -107,7 +109,9 @@ impl Macvlans {
     /// Deletes the whole link group, which takes about as long as one interface.
     pub(super) async fn delete_all(&self) {
         let group = LinkUnspec::new_with_index(0).link_group(self.group).build();
-        log_failed_deletion(request(self.handle.link().del_with_message(group).execute()).await);
+        log_failed_deletion(
+            await_netlink_response(self.handle.link().del_with_message(group).execute()).await,
+        );
     }
 
     pub(super) const fn next_timeout(&self) -> Option<Time> {
@@ -116,7 +120,7 @@ impl Macvlans {
 
     /// Returns the index of the interface that sends for a lease. It is set up first: somebody may have taken it down or deleted
     /// it, and a lease may be released by a node that does not hold it any more.
-    pub(super) async fn sending_interface(&mut self, wanted: &WantedLease) -> Option<u32> {
+    pub(super) async fn ensure_sending_interface(&mut self, wanted: &WantedLease) -> Option<u32> {
         if wanted.spec.uses_node_mac {
             return wanted.parent.as_ref().ok().map(|parent| parent.index);
         }
@@ -141,7 +145,7 @@ impl Macvlans {
         let now = clock.now();
         let has_time = || clock.now().since(now) < MAX_SYNC_TIME;
         let wanted_spec =
-            |mac| leases.all().get(mac).and_then(|lease| LinkSpec::of(lease.wanted()));
+            |mac| leases.all().get(mac).and_then(|lease| LinkSpec::for_lease(lease.wanted()));
         let unwanted =
             self.links.iter().filter(|(mac, (spec, _))| wanted_spec(*mac).as_ref() != Some(spec));
         for mac in
@@ -153,12 +157,12 @@ impl Macvlans {
         }
         let (mut results, mut timeouts) = (Vec::new(), Vec::new());
         for (mac, lease) in leases.all().iter().take_while(|_| has_time()) {
-            let Some(spec) = LinkSpec::of(lease.wanted()) else {
+            let Some(spec) = LinkSpec::for_lease(lease.wanted()) else {
                 results.extend(lease.wanted().parent.is_ok().then_some((*mac, Ok(()))));
                 continue;
             };
             let known = self.links.remove(mac).map(|(_, state)| state);
-            let state = self.next_state(lease, &spec, known.clone(), now).await;
+            let state = self.reconcile_link(lease, &spec, known.clone(), now).await;
             let state =
                 state.unwrap_or_else(|error| LinkState::Failed(error, now + RETRY_INTERVAL));
             // A change leads to another pass, which reports it and takes the next step.
@@ -178,7 +182,7 @@ impl Macvlans {
         results
     }
 
-    async fn next_state(
+    async fn reconcile_link(
         &self,
         lease: &DhcpLease,
         spec: &LinkSpec,
@@ -187,7 +191,9 @@ impl Macvlans {
     ) -> Result<LinkState, String> {
         let is_gone = |index| if_nametoindex(spec.name.as_str()) != Ok(index);
         match (state, lease.is_active()) {
-            (None, false) => Ok(self.find_other(lease.wanted())?.unwrap_or(LinkState::Absent)),
+            (None, false) => {
+                Ok(self.find_foreign_link(lease.wanted())?.unwrap_or(LinkState::Absent))
+            }
             (None | Some(LinkState::Absent), true) => self.create(lease.wanted(), spec).await,
             (Some(LinkState::Failed(_, retry_at)), true) if now >= retry_at => {
                 self.create(lease.wanted(), spec).await
@@ -219,7 +225,7 @@ impl Macvlans {
     }
 
     /// Looks for an interface of another program that has the hardware address of the lease.
-    fn find_other(&self, wanted: &WantedLease) -> Result<Option<LinkState>, String> {
+    fn find_foreign_link(&self, wanted: &WantedLease) -> Result<Option<LinkState>, String> {
         let (mac, network) = (wanted.spec.mac, self.network_rx.borrow());
         let same_mac = network.interfaces().find(|interface| interface.mac == Some(mac));
         // The link monitor may not know yet that we have deleted one.
@@ -240,15 +246,16 @@ impl Macvlans {
 
     /// Creates the interface, and sets it up.
     async fn create(&self, wanted: &WantedLease, spec: &LinkSpec) -> Result<LinkState, String> {
-        if let Some(foreign) = self.find_other(wanted)? {
+        if let Some(foreign) = self.find_foreign_link(wanted)? {
             return Ok(foreign);
         }
         let (name, mac) = (spec.name.as_str(), wanted.spec.mac);
         let link = LinkMacVlan::new(name, spec.parent.index, MacVlanMode::Source)
             .address(mac.octets().to_vec());
-        let created =
-            request(self.handle.link().add(link.link_group(self.group).down().build()).execute())
-                .await;
+        let created = await_netlink_response(
+            self.handle.link().add(link.link_group(self.group).down().build()).execute(),
+        )
+        .await;
         let index = created.and_then(|()| Ok(if_nametoindex(name)?)).map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => format!("interface {name} belongs to another program, use another {MACVLAN_NAME}"),
             _ => format!("cannot create the macvlan interface {name}: {error}; dhcp_node_mac or {DHCP_NODE_MAC} needs none"),
@@ -259,7 +266,9 @@ impl Macvlans {
         for option in [rp_filter_option(spec.rp_filter), no_link_local] {
             let link = LinkUnspec::new_with_index(index)
                 .append_extra_attribute(LinkAttribute::AfSpecUnspec(vec![option]));
-            if let Err(error) = request(self.handle.link().set(link.build()).execute()).await {
+            if let Err(error) =
+                await_netlink_response(self.handle.link().set(link.build()).execute()).await
+            {
                 tracing::debug!(interface = name, %error, "failed to set an option of the macvlan interface");
             }
         }
@@ -282,7 +291,9 @@ impl Macvlans {
     /// Sets an interface up. One that refuses is deleted.
     async fn set_up(&self, index: u32) -> Result<LinkState, String> {
         let link = LinkUnspec::new_with_index(index).up();
-        if let Err(error) = request(self.handle.link().set(link.build()).execute()).await {
+        if let Err(error) =
+            await_netlink_response(self.handle.link().set(link.build()).execute()).await
+        {
             self.delete(index).await;
             return Err(format!("cannot change the macvlan interface, creating it again: {error}"));
         }
@@ -290,7 +301,7 @@ impl Macvlans {
     }
 
     async fn delete(&self, index: u32) {
-        log_failed_deletion(request(self.handle.link().del(index).execute()).await);
+        log_failed_deletion(await_netlink_response(self.handle.link().del(index).execute()).await);
     }
 
     /// Returns the hardware addresses of the interfaces that are up, and the VIPs that belong to them.

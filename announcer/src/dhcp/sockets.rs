@@ -96,7 +96,7 @@ impl Sockets {
     }
 
     /// Waits until a frame is queued.
-    pub(super) async fn readable(&self) {
+    pub(super) async fn wait_until_readable(&self) {
         std::future::poll_fn(|context| {
             for listener in self.listeners.values() {
                 if let Poll::Ready(Ok(mut guard)) = listener.socket.poll_read_ready(context) {

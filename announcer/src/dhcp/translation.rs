@@ -80,7 +80,8 @@ impl TranslationTables {
     fn install(&mut self, parent: &str, translations: &MacTranslations) -> io::Result<()> {
         let name = self.instance.name(parent).map_err(io::Error::other)?;
         let has_egress_hook = kernel_features::has(KernelFeature::MacTranslation);
-        let batch = mac_translation::install(&name, translations, ENTRY_LIFETIME, has_egress_hook);
+        let batch =
+            mac_translation::install_batch(&name, translations, ENTRY_LIFETIME, has_egress_hook);
         if let Some(table) = self.tables.get_mut(parent) {
             return Ok(table.install([batch])?);
         }

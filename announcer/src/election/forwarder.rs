@@ -110,7 +110,7 @@ impl ForwarderDriver {
         let mut probes = Vec::new();
         for output in self.outputs.drain(..) {
             match output {
-                Output::SendHello => election.send_hello(),
+                Output::SendHello => election.queue_hello(),
                 Output::RequestHellos => election.request_hellos(now),
                 Output::SendProbe { ip, to } => probes.push(election::Output::SendProbe { ip, to }),
                 Output::Report(reason) => tracing::warn!(

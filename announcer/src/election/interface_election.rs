@@ -275,7 +275,7 @@ impl InterfaceElection {
             if let (Output::SendHello { hello, to }, Some(driver)) =
                 (&mut output, &mut self.forwarding)
             {
-                driver.forwarder.complete_hello(now, hello, to.is_none());
+                driver.forwarder.add_advert_to_hello(now, hello, to.is_none());
             }
             match output {
                 Output::Report(event) => events.push(event),
@@ -286,7 +286,7 @@ impl InterfaceElection {
     }
 
     fn send(&mut self, now: Time, output: &Output, codec: &HelloCodec, metrics: &HelloMetrics) {
-        let (Some(socket), Some(source)) = (&self.socket, self.source()) else { return };
+        let (Some(socket), Some(source)) = (&self.socket, self.frame_source()) else { return };
         let Some(frame) = codec.encode(output, source) else { return };
         let opened = match output {
             Output::SendHello { hello, .. } if hello.owned_count > 0 => {
@@ -308,7 +308,7 @@ impl InterfaceElection {
         }
     }
 
-    fn source(&self) -> Option<FrameSource> {
+    fn frame_source(&self) -> Option<FrameSource> {
         let mac: MacAddress = self.interface_input.state.mac?;
         Some(FrameSource { mac, ip: self.interface_input.ip.unwrap_or(Ipv4Addr::UNSPECIFIED) })
     }

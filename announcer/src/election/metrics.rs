@@ -1,6 +1,6 @@
 //! Metrics of the hello election.
 
-use crate::renamed_metrics::{deprecation, register_renamed};
+use crate::renamed_metrics::{deprecation_help, register_renamed};
 use announcer_core::election::{ElectionEvent, Input, Output, ReleaseReason};
 use announcer_core::model::vip_groups::TakeoverReason;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -90,8 +90,8 @@ impl HelloMetrics {
             self.released.clone(),
         );
         let former = self.released_by_former_cause.clone();
-        registry.register("claims_lost", deprecation("groups_released"), former);
-        let help = deprecation("takeover_seconds");
+        registry.register("claims_lost", deprecation_help("groups_released"), former);
+        let help = deprecation_help("takeover_seconds");
         registry.register_with_unit("taking", help, Unit::Seconds, self.takeover_time.clone());
         registry.register_with_unit(
             "takeover",

@@ -187,7 +187,7 @@ impl FenceManager {
 
     /// Installs fences again that somebody has removed or that could not be installed, and renews their entries. Has to be called
     /// once a second.
-    pub(crate) fn check(&mut self, wanted: &WantedFences) {
+    pub(crate) fn verify_and_repair(&mut self, wanted: &WantedFences) {
         self.installed.retain(|_, slot| {
             slot.as_ref().is_some_and(|installed| installed.fence.table.verify("fence"))
         });
@@ -299,7 +299,7 @@ impl InstalledFence {
         let addresses = Vec::from_iter(self.entries.addresses.iter().copied());
         let (first, more) = split_addresses(&addresses);
         let lifetime = Lifetime::FENCE_ENTRY_TIMEOUT;
-        let batch = table::leave_open(&name, &layout, RESTART_TIME, first, lifetime);
+        let batch = table::leave_open_batch(&name, &layout, RESTART_TIME, first, lifetime);
         Fence::create(name, layout, batch, more, lifetime).map(drop)
     }
 }

@@ -29,7 +29,7 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(10);
 type Connections = BTreeMap<Vip, HashSet<u64>>;
 
 /// Counts for as long as the rules name VIPs that were given away; ends with their sender.
-pub(super) async fn run_counter(
+pub(super) async fn run_connection_counter(
     mut rules_rx: watch::Receiver<RulesByInterface>,
     counts_tx: watch::Sender<Arc<BTreeMap<Vip, u32>>>,
     clock: Clock,

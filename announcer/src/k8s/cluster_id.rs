@@ -86,7 +86,7 @@ impl ClusterIdTask {
         Self { is_read_only: true, ..Self::new(client, election, heard_rx, state_tx) }
     }
 
-    pub(super) fn state(&self) -> watch::Receiver<ClusterIdState> {
+    pub(super) fn subscribe(&self) -> watch::Receiver<ClusterIdState> {
         self.state_tx.subscribe()
     }
 
@@ -102,10 +102,10 @@ impl ClusterIdTask {
                     Output::ReadLease => request = Some(self.read_lease()),
                     Output::ReadService => request = Some(read_service(self.client.clone())),
                     Output::WriteNote { uid, version } => {
-                        request = Some(self.write_note(uid, version));
+                        request = Some(self.write_cluster_id_to_lease(uid, version));
                     }
                     Output::Identified { uid, is_noted } => {
-                        self.report(&uid, is_noted);
+                        self.log_identified(&uid, is_noted);
                         // The receiver is dropped at shutdown, which ends the loop below.
                         let _ = events_tx
                             .send(Event::Cluster(ClusterEvent::ClusterIdentified(uid.clone())))
@@ -132,7 +132,7 @@ impl ClusterIdTask {
         }
     }
 
-    fn report(&self, uid: &str, is_noted: bool) {
+    fn log_identified(&self, uid: &str, is_noted: bool) {
         let lease = &self.election.lease;
         if !is_noted {
             tracing::warn!(
@@ -163,7 +163,7 @@ impl ClusterIdTask {
         Box::pin(async { Response::LeaseRead(Box::new(request.await)) })
     }
 
-    fn write_note(
+    fn write_cluster_id_to_lease(
         &self,
         uid: String,
         version: Option<ResourceVersion>,
@@ -177,18 +177,18 @@ impl ClusterIdTask {
                 let mut lease = self.lease.clone().unwrap_or_default();
                 lease.metadata.resource_version = Some(version.0);
                 lease.metadata.managed_fields = None;
-                set_note(&mut lease, uid);
+                set_cluster_id_annotation(&mut lease, uid);
                 self.lease_client.replace(key, lease)
             }
             None => {
                 let name = Some(key.name.to_string());
                 let metadata = ObjectMeta { name, ..ObjectMeta::default() };
                 let mut lease = Lease { metadata, spec: Some(LeaseSpec::default()) };
-                set_note(&mut lease, uid);
+                set_cluster_id_annotation(&mut lease, uid);
                 self.lease_client.create(key, lease)
             }
         };
-        Box::pin(async { Response::Other(write_result(request.await)) })
+        Box::pin(async { Response::Other(input_from_write_response(request.await)) })
     }
 
     fn store_response(&mut self, response: Response) -> Input {
@@ -198,18 +198,21 @@ impl ClusterIdTask {
         };
         match response {
             LeaseResponse::Read(lease) => {
-                let note = LeaseNote { version: lease_record(&lease).version, uid: note(&lease) };
+                let note = LeaseNote {
+                    version: lease_record(&lease).version,
+                    uid: cluster_id_annotation(&lease),
+                };
                 self.lease = Some(lease);
                 Input::LeaseRead(Some(note))
             }
             LeaseResponse::NotFound => Input::LeaseRead(None),
             LeaseResponse::Forbidden(_) if self.is_read_only => Input::LeaseRead(None),
-            other => write_result(other),
+            other => input_from_write_response(other),
         }
     }
 }
 
-fn write_result(response: LeaseResponse) -> Input {
+fn input_from_write_response(response: LeaseResponse) -> Input {
     match response {
         LeaseResponse::Written(_) => Input::Noted,
         LeaseResponse::Conflict | LeaseResponse::NotFound => Input::Conflict,
@@ -219,19 +222,19 @@ fn write_result(response: LeaseResponse) -> Input {
 }
 
 /// Returns the UID that is noted on the Lease for Services.
-fn note(lease: &Lease) -> Option<String> {
+fn cluster_id_annotation(lease: &Lease) -> Option<String> {
     lease.metadata.annotations.as_ref()?.get(CLUSTER).cloned()
 }
 
-fn set_note(lease: &mut Lease, uid: String) {
+fn set_cluster_id_annotation(lease: &mut Lease, uid: String) {
     lease.metadata.annotations.get_or_insert_default().insert(CLUSTER.to_owned(), uid);
 }
 
 /// Notes the identity of the cluster on the Lease for Services when its owner writes it: somebody may have deleted or
 /// edited the note.
-pub(crate) fn restore_note(lease: &mut Lease, state: &ClusterIdState) {
+pub(crate) fn restore_cluster_id_annotation(lease: &mut Lease, state: &ClusterIdState) {
     if let ClusterIdState::Identified(uid) = state {
-        set_note(lease, uid.clone());
+        set_cluster_id_annotation(lease, uid.clone());
     }
 }
 

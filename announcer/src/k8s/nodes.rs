@@ -70,10 +70,10 @@ pub async fn watch_nodes(
         selector = selector.fields(&format!("metadata.name={own}"));
     }
     let is_partial = selector.field_selector.is_some();
-    let has_worked = unwatched.read(is_partial, &events_tx).await;
+    let has_worked = unwatched.read_and_report(is_partial, &events_tx).await;
     tokio::select! {
         () = watch_selected(client, selector, events_tx.clone()) => {}
-        () = unwatched.follow(is_partial, has_worked, &events_tx) => {}
+        () = unwatched.reread_on_new_addresses(is_partial, has_worked, &events_tx) => {}
     }
 }
 
@@ -113,7 +113,7 @@ async fn watch_selected(client: Client, selector: watcher::Config, events_tx: mp
             WatchUpdate::Applied((node, addresses)) => {
                 let before = by_node.0.insert(node.name.0.clone(), addresses.clone());
                 (
-                    if_changed(node, &mut reported)
+                    record_if_changed(node, &mut reported)
                         .map(ClusterEvent::NodeUpdated)
                         .map(Event::Cluster),
                     before != Some(addresses),
@@ -171,7 +171,7 @@ pub(super) fn node_addresses(node: &NodeObject) -> NodeAddresses {
 }
 
 /// Returns `node` if it differs from what was reported last.
-fn if_changed(node: Node, reported: &mut BTreeMap<NodeName, Node>) -> Option<Node> {
+fn record_if_changed(node: Node, reported: &mut BTreeMap<NodeName, Node>) -> Option<Node> {
     let known = reported.insert(node.name.clone(), node.clone());
     (known.as_ref() != Some(&node)).then_some(node)
 }
@@ -201,7 +201,7 @@ mod tests {
             (NodeHealth::EXCLUDED, true),
             (NodeHealth::HEALTHY, true),
         ] {
-            let changed = if_changed(node("n1", health), &mut reported);
+            let changed = record_if_changed(node("n1", health), &mut reported);
             assert_eq!(changed, expected.then(|| node("n1", health)));
         }
     }

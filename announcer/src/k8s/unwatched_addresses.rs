@@ -55,7 +55,11 @@ impl UnwatchedAddresses {
     }
 
     /// Reads them once, with those of Nodes if `lists_nodes`. Returns whether that has worked.
-    pub(super) async fn read(&self, lists_nodes: bool, events_tx: &mpsc::Sender<Event>) -> bool {
+    pub(super) async fn read_and_report(
+        &self,
+        lists_nodes: bool,
+        events_tx: &mpsc::Sender<Event>,
+    ) -> bool {
         let lease = self.read_lease().await;
         let nodes = if lists_nodes { self.list_nodes().await.map(Some) } else { Ok(None) };
         let mut has_worked = true;
@@ -74,7 +78,7 @@ impl UnwatchedAddresses {
     }
 
     /// Reads them again whenever it matters, and until it works; never returns.
-    pub(super) async fn follow(
+    pub(super) async fn reread_on_new_addresses(
         mut self,
         lists_nodes: bool,
         mut has_worked: bool,
@@ -87,7 +91,7 @@ impl UnwatchedAddresses {
                     return std::future::pending().await;
                 }
             }
-            has_worked = self.read(lists_nodes, events_tx).await;
+            has_worked = self.read_and_report(lists_nodes, events_tx).await;
             sleep(if lists_nodes || !has_worked { NODE_LIST_INTERVAL } else { LEASE_INTERVAL })
                 .await;
         }

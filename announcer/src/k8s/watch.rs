@@ -78,7 +78,7 @@ async fn watch_services(
     cluster_id: ClusterIdTask,
     events_tx: mpsc::Sender<Event>,
 ) {
-    let state_rx = cluster_id.state();
+    let state_rx = cluster_id.subscribe();
     let load_balancer_services = async {
         cluster_id::wait_until_known(state_rx).await;
         watch_load_balancer_services(client, namespace, events_tx.clone()).await;

@@ -128,7 +128,11 @@ impl AddressClient {
     ///
     /// # Errors
     /// One [`ChangeAddressError`] for each address that was not added, in the order of `adds`; empty on success.
-    pub async fn add(&self, adds: &[InterfaceAddress], valid: Duration) -> Vec<ChangeAddressError> {
+    pub async fn add_all(
+        &self,
+        adds: &[InterfaceAddress],
+        valid: Duration,
+    ) -> Vec<ChangeAddressError> {
         self.add_or_renew(adds, valid, AddMode::Add).await
     }
 

@@ -38,19 +38,21 @@ pub(crate) fn flush_conntrack(addresses: &BTreeSet<IpAddr>) {
 /// # Errors
 /// The error of the kernel; some may have been deleted.
 pub fn flush_addresses(addresses: &BTreeSet<IpAddr>) -> io::Result<usize> {
-    flush(addresses, |entry| entry.addresses.iter().any(|ip| addresses.contains(ip)))
+    delete_matching_entries(addresses, |entry| {
+        entry.addresses.iter().any(|ip| addresses.contains(ip))
+    })
 }
 
 /// Deletes the entries of UDP flows to `destinations`. Each datagram renews its entry, so a changed rule would never apply to them.
 pub(crate) fn flush_udp_flows(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
-    flush(&destinations.iter().map(SocketAddr::ip).collect(), |entry| {
+    delete_matching_entries(&destinations.iter().map(SocketAddr::ip).collect(), |entry| {
         let [_, to, ..] = entry.addresses;
         entry.udp_port.is_some_and(|port| destinations.contains(&SocketAddr::new(to, port)))
     })
 }
 
 /// Deletes the stale entries in the families of `addresses`.
-fn flush(
+fn delete_matching_entries(
     addresses: &BTreeSet<IpAddr>,
     is_stale: impl Fn(&ConntrackEntry) -> bool,
 ) -> io::Result<usize> {

@@ -145,7 +145,7 @@ impl LinkMonitor {
     async fn list_and_follow(&mut self) -> Result<std::convert::Infallible, MonitorExit> {
         let mut subscription = NetlinkSubscription::subscribe()?;
         let mut dump_socket = DumpSocket::open_socket()?;
-        let state = dump_socket.interfaces_and_addresses().await?;
+        let state = dump_socket.dump_interfaces_and_addresses().await?;
         let new_events = self.kernel_state.replace(state);
         self.send_events(new_events).await?;
         self.send_default_routes(&mut dump_socket).await?;
@@ -197,7 +197,7 @@ impl LinkMonitor {
         &mut self,
         dump_socket: &mut DumpSocket,
     ) -> Result<(), MonitorExit> {
-        let defaults = dump_socket.default_routes().await?;
+        let defaults = dump_socket.dump_default_routes().await?;
         self.kernel_state.set_default_routes(defaults);
         let new_events = self.kernel_state.default_interface_event();
         self.send_events(new_events).await?;
@@ -290,10 +290,10 @@ impl KernelState {
     /// Applies a change that the kernel reported. Returns the events for it; none if it was known.
     fn apply(&mut self, kernel_event: NetlinkEvent) -> Vec<NetworkEvent> {
         match kernel_event {
-            NetlinkEvent::InterfaceUpdated(link) => self.interface_updated(link),
-            NetlinkEvent::InterfaceRemoved(index) => self.interface_removed(index),
-            NetlinkEvent::AddressUpdated(address) => self.address_updated(address),
-            NetlinkEvent::AddressRemoved(address) => self.address_removed(address),
+            NetlinkEvent::InterfaceUpdated(link) => self.handle_interface_updated(link),
+            NetlinkEvent::InterfaceRemoved(index) => self.handle_interface_removed(index),
+            NetlinkEvent::AddressUpdated(address) => self.handle_address_updated(address),
+            NetlinkEvent::AddressRemoved(address) => self.handle_address_removed(address),
             NetlinkEvent::DefaultRouteAdded(_)
             | NetlinkEvent::DefaultRouteRemoved
             | NetlinkEvent::Other => Vec::new(),
@@ -309,19 +309,19 @@ impl KernelState {
         };
         let gone: Vec<u32> = known.filter(renamed_or_gone).map(|link| link.index).collect();
         let mut events: Vec<NetworkEvent> =
-            gone.into_iter().flat_map(|index| self.interface_removed(index)).collect();
+            gone.into_iter().flat_map(|index| self.handle_interface_removed(index)).collect();
         let known = self.tables.addresses.iter();
         let stale = known.filter(|(key, _)| !listed.addresses.contains_key(key));
         let stale: Vec<_> = stale.map(|(_, address)| *address).collect();
-        events.extend(stale.into_iter().flat_map(|address| self.address_removed(address)));
+        events.extend(stale.into_iter().flat_map(|address| self.handle_address_removed(address)));
         // Ports first, because the carrier of a bridge depends on them.
         let (bridges, others): (Vec<_>, Vec<_>) =
             listed.links.into_values().partition(|link| link.kind == InterfaceKind::Bridge);
         for link in others.into_iter().chain(bridges) {
-            events.extend(self.interface_updated(link));
+            events.extend(self.handle_interface_updated(link));
         }
         for address in listed.addresses.into_values() {
-            events.extend(self.address_updated(address));
+            events.extend(self.handle_address_updated(address));
         }
         events
     }
@@ -334,8 +334,8 @@ impl KernelState {
     /// Returns an event if the gateways differ from those reported last.
     fn gateway_event(&mut self) -> Option<NetworkEvent> {
         let known = self.default_routes.gateways.iter();
-        let named =
-            known.filter_map(|(index, gateways)| Some((self.name(*index)?, gateways.clone())));
+        let named = known
+            .filter_map(|(index, gateways)| Some((self.interface_name(*index)?, gateways.clone())));
         let gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>> = named.collect();
         if self.reported_gateways == gateways {
             return None;
@@ -346,7 +346,7 @@ impl KernelState {
 
     /// Returns an event if the default interface differs from the one reported last.
     fn default_interface_event(&mut self) -> Option<NetworkEvent> {
-        let name = self.default_routes.link.and_then(|index| self.name(index));
+        let name = self.default_routes.link.and_then(|index| self.interface_name(index));
         if self.reported_default.as_ref() == Some(&name) {
             return None;
         }
@@ -373,7 +373,7 @@ impl KernelState {
         }
     }
 
-    fn interface_updated(&mut self, link: KernelInterface) -> Vec<NetworkEvent> {
+    fn handle_interface_updated(&mut self, link: KernelInterface) -> Vec<NetworkEvent> {
         let index = link.interface.index;
         let known = self.tables.links.get(&index);
         if known == Some(&link) {
@@ -394,7 +394,7 @@ impl KernelState {
         events
     }
 
-    fn interface_removed(&mut self, index: u32) -> Vec<NetworkEvent> {
+    fn handle_interface_removed(&mut self, index: u32) -> Vec<NetworkEvent> {
         let mut events = self.removal_events(index);
         let gone = self.tables.links.remove(&index);
         self.tables.addresses.retain(|(on, ..), _| *on != index);
@@ -442,17 +442,17 @@ impl KernelState {
         known.kind != InterfaceKind::Bridge || any || uplinks.next().is_none()
     }
 
-    fn name(&self, index: u32) -> Option<InterfaceName> {
+    fn interface_name(&self, index: u32) -> Option<InterfaceName> {
         self.tables.links.get(&index).map(|known| known.interface.name.clone())
     }
 
     /// Returns the events for an interface that was removed or renamed; none if it was not known.
     fn removal_events(&self, index: u32) -> Vec<NetworkEvent> {
-        let link = self.name(index).map(NetworkEvent::InterfaceRemoved);
+        let link = self.interface_name(index).map(NetworkEvent::InterfaceRemoved);
         self.addresses_on(index).into_iter().map(NetworkEvent::AddressRemoved).chain(link).collect()
     }
 
-    fn address_updated(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
+    fn handle_address_updated(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
         let before = self.tables.addresses.insert(address.key(), address);
         if before == Some(address) {
             return Vec::new();
@@ -469,7 +469,7 @@ impl KernelState {
         gone.into_iter().chain(current.map(NetworkEvent::AddressUpdated)).collect()
     }
 
-    fn address_removed(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
+    fn handle_address_removed(&mut self, address: KernelAddress) -> Vec<NetworkEvent> {
         let known = self.tables.addresses.remove(&address.key());
         let gone = known.and_then(|known| self.host_address(known));
         gone.map(NetworkEvent::AddressRemoved).into_iter().collect()
@@ -486,7 +486,7 @@ impl KernelState {
     fn host_address(&self, address: KernelAddress) -> Option<HostAddress> {
         let KernelAddress { index, ip, length, protocol, metric, temporary: passing, permanent } =
             address;
-        let link = self.name(index)?;
+        let link = self.interface_name(index)?;
         // The original kube-vip uses the same mark, and its addresses have no lifetime.
         let is_marked = protocol == Some(self.mark.0) || metric == Some(self.mark.metric());
         let owner = if is_marked && !permanent {
@@ -597,7 +597,7 @@ impl DumpSocket {
     }
 
     /// Lists all interfaces and addresses.
-    async fn interfaces_and_addresses(&mut self) -> Result<KernelTables, LinkMonitorError> {
+    async fn dump_interfaces_and_addresses(&mut self) -> Result<KernelTables, LinkMonitorError> {
         let mut tables = KernelTables::default();
         // ifinfomsg and ifaddrmsg of zeros select all interfaces, and all addresses of every family.
         for (kind, what, header) in [
@@ -614,7 +614,7 @@ impl DumpSocket {
 
     /// Lists the default routes. The default interface is that of IPv4 if there is one, else that of IPv6; of several
     /// routes the one with the lowest metric counts, and of those the first. Gateways are those of all default routes.
-    async fn default_routes(&mut self) -> Result<DefaultRoutes, LinkMonitorError> {
+    async fn dump_default_routes(&mut self) -> Result<DefaultRoutes, LinkMonitorError> {
         let mut defaults = DefaultRoutes::default();
         for (family, number) in [(Family::V4, libc::AF_INET), (Family::V6, libc::AF_INET6)] {
             // rtmsg for all routes of one family; the table is checked in the responses.

@@ -87,13 +87,14 @@ impl NftablesTable {
     /// Checks that the table, and those of its name that the same batch created in other families, are as they were installed.
     pub(crate) fn check(&self) -> Result<TableCondition, NetfilterError> {
         let table = self.name.table();
-        match if_present(self.query(Query::Table(table)))?.pop() {
+        match default_if_not_found(self.query(Query::Table(table)))?.pop() {
             None => return Ok(TableCondition::Gone),
             Some(ResponseBody::Table { handle, .. }) if handle == self.handle => {}
             Some(_) => return Ok(TableCondition::Replaced),
         }
         for ((family, chain), &rules) in &self.rule_counts {
-            let seen = if_present(query(&self.socket, *family, Query::Chain(table, chain)))?;
+            let seen =
+                default_if_not_found(query(&self.socket, *family, Query::Chain(table, chain)))?;
             if seen != [ResponseBody::Chain { rules }] {
                 return Ok(TableCondition::Damaged);
             }
@@ -118,7 +119,7 @@ impl NftablesTable {
     }
 
     /// Returns the number of packets of each counter; nothing if the table is gone.
-    pub(crate) fn counters(&self) -> Result<BTreeMap<String, u64>, NetfilterError> {
+    pub(crate) fn read_counters(&self) -> Result<BTreeMap<String, u64>, NetfilterError> {
         let objects = self.query(Query::Counters(self.name.table()))?;
         let counters = objects.into_iter().filter_map(|object| match object {
             ResponseBody::Counter { name, packets } => Some((name, packets)),
@@ -129,19 +130,19 @@ impl NftablesTable {
 
     /// Returns whether `set` has any element.
     pub(crate) fn has_elements(&self, set: &str) -> Result<bool, NetfilterError> {
-        Ok(!self.keys(set)?.is_empty())
+        Ok(!self.read_set_keys(set)?.is_empty())
     }
 
     /// Returns the elements of a set of addresses.
-    pub(crate) fn addresses(&self, set: &str) -> Result<Vec<IpAddr>, NetfilterError> {
+    pub(crate) fn read_set_addresses(&self, set: &str) -> Result<Vec<IpAddr>, NetfilterError> {
         let parse = |key: &[u8]| {
             let ipv4 = <[u8; 4]>::try_from(key).map(IpAddr::from);
             ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
         };
-        Ok(self.keys(set)?.iter().filter_map(|key| parse(key)).collect())
+        Ok(self.read_set_keys(set)?.iter().filter_map(|key| parse(key)).collect())
     }
 
-    fn keys(&self, set: &str) -> Result<Vec<Vec<u8>>, NetfilterError> {
+    fn read_set_keys(&self, set: &str) -> Result<Vec<Vec<u8>>, NetfilterError> {
         let parts = self.query(Query::Elements(self.name.table(), set))?;
         let keys = parts.into_iter().flat_map(|part| match part {
             ResponseBody::Elements { keys } => keys,
@@ -153,7 +154,7 @@ impl NftablesTable {
     /// Removes the table and applies `also`, unless the table is gone or another process has replaced it.
     pub(crate) fn remove(&self, also: Batch) -> Result<(), NetfilterError> {
         let delete = Batch::new(self.family, self.name.table()).delete_table_by_handle(self.handle);
-        if_present(self.change(&delete.and(also)))
+        default_if_not_found(self.change(&delete.and(also)))
     }
 
     /// Removes the table of this name, whoever has installed it.
@@ -280,7 +281,7 @@ fn find_tables(
 
 /// Asks whether the kernel would accept `batch`, and changes nothing.
 pub(crate) fn check_batch(batch: &Batch) -> io::Result<()> {
-    Ok(send_batch(&NetfilterSocket::open()?, batch, Batch::encode_check)?)
+    Ok(send_batch(&NetfilterSocket::open()?, batch, Batch::encode_without_commit)?)
 }
 
 fn send_batch(
@@ -356,7 +357,9 @@ fn rejected(place: u32, errno: i32) -> NetfilterError {
 }
 
 /// Takes it for an empty result if the object of a request does not exist.
-fn if_present<T: Default>(result: Result<T, NetfilterError>) -> Result<T, NetfilterError> {
+fn default_if_not_found<T: Default>(
+    result: Result<T, NetfilterError>,
+) -> Result<T, NetfilterError> {
     match result {
         Err(NetfilterError::Rejected { source, .. })
             if source.kind() == io::ErrorKind::NotFound =>

@@ -107,7 +107,7 @@ pub(crate) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
         libc::RTM_NEWLINK | libc::RTM_DELLINK => decode_interface(message),
         libc::RTM_NEWADDR => decode_address(message.body).map(NetlinkEvent::AddressUpdated),
         libc::RTM_DELADDR => decode_address(message.body).map(NetlinkEvent::AddressRemoved),
-        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => decode_route(message),
+        libc::RTM_NEWROUTE | libc::RTM_DELROUTE => decode_default_route(message),
         _ => Some(NetlinkEvent::Other),
     }
 }
@@ -128,7 +128,7 @@ fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     for (attribute_type, value) in AttributeIter::new(attributes).flatten() {
         match attribute_type {
             libc::IFLA_MASTER => master = u32_at_start(value),
-            libc::IFLA_LINKINFO => kind = kind_of(value),
+            libc::IFLA_LINKINFO => kind = decode_interface_kind(value),
             libc::IFLA_IFNAME => name = Some(decode_text(value)),
             libc::IFLA_ADDRESS => mac = <[u8; 6]>::try_from(value).ok().map(MacAddress::new),
             _ => {}
@@ -144,7 +144,7 @@ fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
 }
 
 /// Returns the kind of an interface from its `IFLA_LINKINFO`, which hardware does not have.
-fn kind_of(info: &[u8]) -> InterfaceKind {
+fn decode_interface_kind(info: &[u8]) -> InterfaceKind {
     for (attribute_type, value) in AttributeIter::new(info).flatten() {
         if attribute_type == libc::IFLA_INFO_KIND {
             return match decode_text(value).as_str() {
@@ -163,8 +163,8 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     let (mut local, mut other_end, mut protocol, mut metric) = (None, None, None, None);
     for (kind, value) in AttributeIter::new(attributes).flatten() {
         match kind {
-            libc::IFA_LOCAL => local = ip(value),
-            libc::IFA_ADDRESS => other_end = ip(value),
+            libc::IFA_LOCAL => local = decode_ip(value),
+            libc::IFA_ADDRESS => other_end = decode_ip(value),
             IFA_RT_PRIORITY => metric = u32_at_start(value),
             IFA_PROTO => protocol = value.first().copied(),
             _ => {}
@@ -190,7 +190,7 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
     })
 }
 
-fn decode_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
+fn decode_default_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     let (header, attributes) = message.body.split_first_chunk::<12>()?;
     let [family, destination_length, _, _, table, _, _, kind, ..] = *header;
     let family = match i32::from(family) {
@@ -208,7 +208,7 @@ fn decode_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     for (kind, value) in AttributeIter::new(attributes).flatten() {
         match kind {
             libc::RTA_OIF => default_route.index = u32_at_start(value),
-            libc::RTA_GATEWAY => default_route.gateway = ip(value),
+            libc::RTA_GATEWAY => default_route.gateway = decode_ip(value),
             libc::RTA_PRIORITY => default_route.metric = u32_at_start(value)?,
             // struct rtnexthop: length u16, flags u8, hops u8, index i32; only the first is used.
             libc::RTA_MULTIPATH => {
@@ -224,7 +224,7 @@ fn u32_at_start(octets: &[u8]) -> Option<u32> {
     octets.first_chunk().map(|number| u32::from_ne_bytes(*number))
 }
 
-fn ip(value: &[u8]) -> Option<IpAddr> {
+fn decode_ip(value: &[u8]) -> Option<IpAddr> {
     let ipv4 = || <[u8; 4]>::try_from(value).ok().map(IpAddr::from);
     <[u8; 16]>::try_from(value).ok().map(IpAddr::from).or_else(ipv4)
 }

@@ -24,8 +24,9 @@ impl StrictArpCheck {
         if self.is_logged || !has_ipvs(network) {
             return;
         }
-        if let Some(interface) =
-            interfaces.clone().find(|interface| sysctl(interface, "arp_ignore") == Some(0))
+        if let Some(interface) = interfaces
+            .clone()
+            .find(|interface| read_effective_sysctl(interface, "arp_ignore") == Some(0))
         {
             self.is_logged = true;
             tracing::warn!(
@@ -33,9 +34,9 @@ impl StrictArpCheck {
                 "kube-proxy runs in mode ipvs without strictARP, every node answers for every Service; set ipvs.strictARP: true \
                  in its configuration and restart it on all nodes"
             );
-        } else if let Some(interface) =
-            interfaces.find(|interface| matches!(sysctl(interface, "arp_announce"), Some(0 | 1)))
-        {
+        } else if let Some(interface) = interfaces.find(|interface| {
+            matches!(read_effective_sysctl(interface, "arp_announce"), Some(0 | 1))
+        }) {
             self.is_logged = true;
             tracing::warn!(
                 %interface,
@@ -52,11 +53,11 @@ fn has_ipvs(network: &HostNetwork) -> bool {
 
 /// Returns whether kube-proxy runs in mode ipvs, and `interface` answers ARP only for its own addresses.
 pub(crate) fn has_ipvs_with_strict_arp(interface: &InterfaceName, network: &HostNetwork) -> bool {
-    has_ipvs(network) && matches!(sysctl(interface, "arp_ignore"), Some(1 | 2))
+    has_ipvs(network) && matches!(read_effective_sysctl(interface, "arp_ignore"), Some(1 | 2))
 }
 
 /// Returns the value that applies to `interface`: the higher one of its own and that of `all`.
-fn sysctl(interface: &InterfaceName, parameter: &str) -> Option<u8> {
+fn read_effective_sysctl(interface: &InterfaceName, parameter: &str) -> Option<u8> {
     let read = |name: &str| {
         let path = format!("/proc/sys/net/ipv4/conf/{name}/{parameter}");
         fs::read_to_string(path).ok()?.trim().parse().ok()

@@ -59,18 +59,18 @@ impl Exchange {
     async fn perform_request(&self, request: &Request) -> Result<Reply> {
         Ok(match request {
             Request::Datagram { source, server, payload } => {
-                Reply::Data(self.datagram(*source, *server, payload).await?)
+                Reply::Data(self.exchange_datagram(*source, *server, payload).await?)
             }
-            Request::Search => Reply::Devices(self.search().await?),
+            Request::Search => Reply::Devices(self.search_ssdp_devices().await?),
             Request::Http { source, url, call } => {
-                Reply::Data(self.http(*source, url, call.as_ref()).await?)
+                Reply::Data(self.send_http_request(*source, url, call.as_ref()).await?)
             }
             Request::Neighbor(ip) => Reply::Data(self.neighbor_mac(*ip).await?),
         })
     }
 
     /// Opens a socket on the VIP `source`, else on the interface. The former fails on a node that does not have the VIP.
-    fn socket(&self, kind: Type, source: Option<IpAddr>) -> Result<Socket> {
+    fn open_socket(&self, kind: Type, source: Option<IpAddr>) -> Result<Socket> {
         let domain = if self.family == Family::V4 { Domain::IPV4 } else { Domain::IPV6 };
         let socket = Socket::new(domain, kind.nonblocking(), None)?;
         let Some(vip) = source else {
@@ -91,17 +91,22 @@ impl Exchange {
     }
 
     /// Adds the interface, which link-local addresses need.
-    const fn scoped(&self, mut address: SocketAddr) -> SocketAddr {
+    const fn with_scope_id(&self, mut address: SocketAddr) -> SocketAddr {
         if let SocketAddr::V6(address) = &mut address {
             address.set_scope_id(self.interface_index);
         }
         address
     }
 
-    async fn datagram(&self, source: IpAddr, server: IpAddr, payload: &[u8]) -> Result<Vec<u8>> {
-        let socket = UdpSocket::from_std(self.socket(Type::DGRAM, Some(source))?.into())?;
+    async fn exchange_datagram(
+        &self,
+        source: IpAddr,
+        server: IpAddr,
+        payload: &[u8],
+    ) -> Result<Vec<u8>> {
+        let socket = UdpSocket::from_std(self.open_socket(Type::DGRAM, Some(source))?.into())?;
         // A connected socket hears the router only, and its "port unreachable".
-        socket.connect(self.scoped((server, SERVER_PORT).into())).await?;
+        socket.connect(self.with_scope_id((server, SERVER_PORT).into())).await?;
         for limit in DATAGRAM_TIMEOUTS {
             socket.send(payload).await?;
             if let Ok(answer) = timeout(limit, receive_answer(&socket, payload)).await {
@@ -113,17 +118,26 @@ impl Exchange {
 
     /// Searches from the address of the node. Answers to a multicast belong to no known connection, and kube-proxy in IPVS
     /// mode rejects such packets to a VIP.
-    async fn search(&self) -> Result<Vec<ssdp::Device>> {
-        let socket = UdpSocket::from_std(self.socket(Type::DGRAM, None)?.into())?;
-        for message in ssdp::messages(self.family) {
-            socket.send_to(message.as_bytes(), self.scoped(ssdp::group(self.family))).await?;
+    async fn search_ssdp_devices(&self) -> Result<Vec<ssdp::Device>> {
+        let socket = UdpSocket::from_std(self.open_socket(Type::DGRAM, None)?.into())?;
+        for message in ssdp::search_requests(self.family) {
+            socket
+                .send_to(
+                    message.as_bytes(),
+                    self.with_scope_id(ssdp::multicast_address(self.family)),
+                )
+                .await?;
         }
         let mut search = ssdp::Search::default();
         let collect = async {
             let mut buffer = [0; MAX_DATAGRAM_LEN];
             loop {
                 let (length, sender) = socket.recv_from(&mut buffer).await?;
-                if search.add(sender.ip(), buffer.get(..length).unwrap_or_default(), &self.link) {
+                if search.add_response(
+                    sender.ip(),
+                    buffer.get(..length).unwrap_or_default(),
+                    &self.link,
+                ) {
                     return io::Result::Ok(());
                 }
             }
@@ -133,17 +147,18 @@ impl Exchange {
     }
 
     /// Returns the body whatever the status is: errors of SOAP come with 500.
-    async fn http(
+    async fn send_http_request(
         &self,
         source: Option<IpAddr>,
         url: &Url,
         call: Option<&Call>,
     ) -> Result<Vec<u8>> {
-        let socket = self.socket(Type::STREAM, source)?;
+        let socket = self.open_socket(Type::STREAM, source)?;
         // Closing with a reset leaves no TIME-WAIT state, which would block the few source ports.
         socket.set_linger(Some(Duration::ZERO))?;
-        let stream =
-            TcpSocket::from_std_stream(socket.into()).connect(self.scoped(url.server)).await?;
+        let stream = TcpSocket::from_std_stream(socket.into())
+            .connect(self.with_scope_id(url.server))
+            .await?;
         // Some routers know header names only with capitals.
         let (mut sender, connection) = http1::Builder::new()
             .title_case_headers(true)

@@ -86,7 +86,7 @@ impl Member {
         let may_vote_tx = watch::Sender::new(false);
         tasks.push(AbortOnDrop::spawn(
             "raft abstention",
-            end_abstention(raft.clone(), may_vote_tx.clone()),
+            enable_voting_after_wait(raft.clone(), may_vote_tx.clone()),
         ));
         let diverged = Notify::new();
         Ok(Self {
@@ -183,7 +183,7 @@ impl Member {
     }
 
     /// Waits until this member has to be replaced by one with an empty log.
-    pub(super) async fn needs_restart(&self) {
+    pub(super) async fn wait_until_restart_needed(&self) {
         let mut metrics_rx = self.raft.metrics();
         tokio::select! {
             () = self.diverged.notified() => {
@@ -201,7 +201,7 @@ impl Member {
     }
 }
 
-async fn end_abstention(raft: Raft<RaftTypes>, may_vote_tx: watch::Sender<bool>) {
+async fn enable_voting_after_wait(raft: Raft<RaftTypes>, may_vote_tx: watch::Sender<bool>) {
     let _ = tokio::time::timeout(
         ABSTENTION_TIME,
         may_vote_tx.subscribe().wait_for(|may_vote| *may_vote),

@@ -55,7 +55,10 @@ pub(super) async fn serve(member: Arc<Member>) {
         let ip = from.ip().to_canonical();
         connections.push_back((
             ip,
-            AbortOnDrop::spawn("raft connection", handle(Arc::clone(&member), stream, ip)),
+            AbortOnDrop::spawn(
+                "raft connection",
+                serve_connection(Arc::clone(&member), stream, ip),
+            ),
         ));
     }
 }
@@ -80,7 +83,7 @@ fn listen(local: &Peer) -> io::Result<TcpListener> {
     }
 }
 
-async fn handle(member: Arc<Member>, stream: TcpStream, from: IpAddr) {
+async fn serve_connection(member: Arc<Member>, stream: TcpStream, from: IpAddr) {
     let result: io::Result<()> = async {
         let mut stream = timeout(HANDSHAKE_TIMEOUT, accept(&member, stream)).await??;
         loop {

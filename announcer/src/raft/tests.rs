@@ -210,9 +210,9 @@ async fn member_restarts_if_leader_lacks_committed_entries() {
         matches!(response, Response::Append(AppendEntriesResponse::HigherVote(_))),
         "{response:?}"
     );
-    assert!(timeout(Duration::from_millis(10), member.needs_restart()).await.is_err());
+    assert!(timeout(Duration::from_millis(10), member.wait_until_restart_needed()).await.is_err());
     assert!(matches!(ask(&member, 2, append(2, 6, &[1])).await, Response::Later));
-    assert!(timeout(Duration::from_millis(10), member.needs_restart()).await.is_ok());
+    assert!(timeout(Duration::from_millis(10), member.wait_until_restart_needed()).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]

@@ -39,7 +39,7 @@ impl FamilyLabel {
     const V4: Self = Self { family: "ipv4" };
     const V6: Self = Self { family: "ipv6" };
 
-    const fn of(announced_vip: &AnnouncedVip) -> Self {
+    const fn for_vip(announced_vip: &AnnouncedVip) -> Self {
         match announced_vip.vip.family() {
             Family::V4 => Self::V4,
             Family::V6 => Self::V6,
@@ -81,7 +81,7 @@ impl AnnounceMetrics {
     /// Returns the number of frames sent for the address family of `announced_vip`.
     #[must_use]
     pub fn frames_sent(&self, announced_vip: &AnnouncedVip) -> u64 {
-        self.frames_sent.get_or_create(&FamilyLabel::of(announced_vip)).get()
+        self.frames_sent.get_or_create(&FamilyLabel::for_vip(announced_vip)).get()
     }
 
     /// Returns the number of announcements that `may_announce` suppressed.
@@ -93,7 +93,7 @@ impl AnnounceMetrics {
     /// Returns the number of frames for the address family of `announced_vip` that could not be sent.
     #[must_use]
     pub fn send_errors(&self, announced_vip: &AnnouncedVip) -> u64 {
-        self.send_errors.get_or_create(&FamilyLabel::of(announced_vip)).get()
+        self.send_errors.get_or_create(&FamilyLabel::for_vip(announced_vip)).get()
     }
 }
 
@@ -132,7 +132,9 @@ pub async fn run_announcer(
             () = clock::sleep_until(next_frame_due) => schedule.handle_timeout(clock.now()),
         };
         for Output::Send { announced_vip, frame_kind: announcement } in outputs {
-            let Some(frame) = frame(&announced_vip, announcement, &gateway_of) else { continue };
+            let Some(frame) = encode_announcement(&announced_vip, announcement, &gateway_of) else {
+                continue;
+            };
             if !may_announce() {
                 sender.metrics.suppressed.inc();
             } else if sender.send(&announced_vip, &frame) {
@@ -192,7 +194,7 @@ impl AnnounceSender {
 
     /// Sends a frame. Returns whether that succeeded.
     fn send(&mut self, announced_vip: &AnnouncedVip, frame: &[u8]) -> bool {
-        let label = FamilyLabel::of(announced_vip);
+        let label = FamilyLabel::for_vip(announced_vip);
         let sent = self.try_send(announced_vip, frame);
         match &sent {
             Ok(()) => {
@@ -245,7 +247,7 @@ impl AnnounceSender {
 
 /// Builds the frame of an announcement; IPv6 has only one kind. `None` for an ARP request to a gateway that is not
 /// known.
-fn frame(
+fn encode_announcement(
     announced_vip: &AnnouncedVip,
     announcement: FrameKind,
     gateway_of: impl Fn(&InterfaceName) -> Option<Ipv4Addr>,

@@ -391,7 +391,10 @@ impl VipManager {
     }
 
     /// Splits `addresses` into batches of one lifetime each, the shortest first.
-    fn batches(&self, addresses: Vec<InterfaceAddress>) -> Vec<(Lifetime, Vec<InterfaceAddress>)> {
+    fn batches_by_lifetime(
+        &self,
+        addresses: Vec<InterfaceAddress>,
+    ) -> Vec<(Lifetime, Vec<InterfaceAddress>)> {
         let (now, mut by_lifetime) = (Instant::now(), BTreeMap::<_, Vec<_>>::new());
         for address in addresses {
             by_lifetime.entry(self.lifetime(&address, now)).or_default().push(address);
@@ -456,7 +459,7 @@ impl VipManager {
         self.installed_state.update(&ownership);
         self.routed_vips.update(self.shutting_down);
         self.takeover_timer.update(&ownership);
-        let wanted = self.wanted(&ownership);
+        let wanted = self.wanted_vips(&ownership);
         let network = self.host.network();
         let index_of = |name: &_| network.interface(name).map(|interface| interface.index);
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
@@ -514,7 +517,7 @@ impl VipManager {
             || before.fences != fences
             || before.port_rules != port_rules
         {
-            self.note_leaving(&before.fences, &fences, revision);
+            self.record_addresses_leaving_fence(&before.fences, &fences, revision);
             let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
             let to_flush =
                 to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
@@ -523,7 +526,12 @@ impl VipManager {
         }
     }
 
-    fn note_leaving(&mut self, before: &WantedFences, after: &WantedFences, revision: u64) {
+    fn record_addresses_leaving_fence(
+        &mut self,
+        before: &WantedFences,
+        after: &WantedFences,
+        revision: u64,
+    ) {
         self.leaving_fence.retain(|_, since| *since > self.tables.revision);
         for (interface, old) in before {
             let new = after.get(interface).filter(|fence| fence.index == old.index);
@@ -546,7 +554,7 @@ impl VipManager {
 
     /// Addresses that should be installed: those that are owned or routed and, where the election has not settled yet,
     /// those that a previous process left behind.
-    fn wanted(&self, ownership: &OwnershipByInterface) -> BTreeSet<InterfaceVip> {
+    fn wanted_vips(&self, ownership: &OwnershipByInterface) -> BTreeSet<InterfaceVip> {
         let is_settled = |interface: &InterfaceName| {
             self.shutting_down || ownership.get(interface).is_some_and(|owned| owned.settled)
         };
@@ -609,9 +617,11 @@ impl VipManager {
         self.tables = self.tables_rx.borrow_and_update().clone();
         let now = Instant::now();
         let ready = self.waiting.iter().filter(|(_, waiting)| waiting.is_over(&self.tables, now));
-        for (lifetime, batch) in self.batches(ready.map(|(address, _)| address.clone()).collect()) {
+        for (lifetime, batch) in
+            self.batches_by_lifetime(ready.map(|(address, _)| address.clone()).collect())
+        {
             let now = self.config.election_heartbeat.now();
-            match timeout(NETLINK_TIMEOUT, self.addresses.add(&batch, lifetime.valid)).await {
+            match timeout(NETLINK_TIMEOUT, self.addresses.add_all(&batch, lifetime.valid)).await {
                 Ok(errors) if errors.is_empty() => {
                     for address in &batch {
                         self.waiting.remove(address);
@@ -679,11 +689,13 @@ impl VipManager {
         let our_addresses =
             self.installed_state.renewable(ownership, routed_vips, self.host.network());
         let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
-        let due = tracker.due(our_addresses, self.config.election_heartbeat.now(), |address| {
-            self.lifetime(address, now)
-        });
+        let due = tracker.select_due_renewals(
+            our_addresses,
+            self.config.election_heartbeat.now(),
+            |address| self.lifetime(address, now),
+        );
         self.lifetime_tracker = tracker;
-        for (lifetime, batch) in self.batches(due) {
+        for (lifetime, batch) in self.batches_by_lifetime(due) {
             // Checked for each batch: a late renewal would restore an address that has expired.
             if !self.config.election_heartbeat.is_fresh()
                 || self.ownership_rx.has_changed().unwrap_or(true)

@@ -234,7 +234,7 @@ impl LifetimeTracker {
 
     /// Returns those of `addresses` that are due, the oldest renewal first. Of those that can wait, at most a fifth of all
     /// are returned at a time, so that the kernel is not busy for long. Addresses that are not passed are forgotten.
-    pub(super) fn due(
+    pub(super) fn select_due_renewals(
         &mut self,
         addresses: Vec<InterfaceAddress>,
         now: Time,

@@ -113,7 +113,7 @@ impl TableManager {
                     self.sync(&wanted, &latest);
                     wanted = latest;
                 }
-                _ = tick.tick(), if wanted.revision > 0 => self.check(&wanted),
+                _ = tick.tick(), if wanted.revision > 0 => self.verify_and_repair(&wanted),
                 Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
             }
             if let Some(restarting) = &wanted.restarting {
@@ -159,8 +159,8 @@ impl TableManager {
         self.port_filters.sync(vips, port_rules);
     }
 
-    fn check(&mut self, wanted: &WantedTables) {
-        self.fences.check(&wanted.fences);
+    fn verify_and_repair(&mut self, wanted: &WantedTables) {
+        self.fences.verify_and_repair(&wanted.fences);
         if self.election_heartbeat.is_fresh() {
             self.fences.remove_unopened(&wanted.fences);
         }

@@ -41,10 +41,10 @@ pub(crate) fn allocate(
     let available: Vec<_> =
         wanted.iter().copied().filter(|family| *pool.supply(*family) != Supply::Nothing).collect();
     if policy == FamilyPolicy::RequireDualStack && available.len() < wanted.len() {
-        return Err(dual_stack_pool_missing(pool).into());
+        return Err(dual_stack_missing_refusal(pool).into());
     }
     if available.is_empty() {
-        return Err(family_unavailable(pool, &wanted).into());
+        return Err(family_unavailable_refusal(pool, &wanted).into());
     }
     let mut chosen = fixed.to_vec();
     let mut exhausted_families = Vec::new();
@@ -61,7 +61,7 @@ pub(crate) fn allocate(
     if is_sufficient {
         return Ok(chosen);
     }
-    let refusal = exhausted(pool, &exhausted_families, ipam.in_use.free_addresses());
+    let refusal = exhausted_refusal(pool, &exhausted_families, ipam.in_use.free_addresses());
     let shares = ipam.may_share_address(requester.service);
     let ports = if shares { requester.service.ports.clone() } else { Vec::new() };
     let shortage = Shortage { pool: pool.key.clone(), families: exhausted_families, ports };
@@ -95,7 +95,10 @@ fn pick_address(
         Supply::Nothing => return None,
         Supply::AskDhcp => return Some(AddressRequest::Dhcp(family)),
         Supply::Addresses(_) => previously_held(ipam, requester, pool, family)
-            .or_else(|| (family == Family::V4).then(|| ipam.find_shared(requester, pool, order))?)
+            .or_else(|| {
+                (family == Family::V4)
+                    .then(|| ipam.find_shareable_address(requester, pool, order))?
+            })
             .or_else(|| ipam.in_use.free_addresses().next_free(&pool.key, family, order)),
     };
     vip.map(AddressRequest::Vip)
@@ -196,7 +199,7 @@ fn usable_pool<'a>(
     }
 }
 
-fn family_unavailable(pool: &Pool, wanted: &[Family]) -> Refusal {
+fn family_unavailable_refusal(pool: &Pool, wanted: &[Family]) -> Refusal {
     let (key, wanted) = (&pool.key, join_families(wanted, " or "));
     let message = format!(
         "{key} has no {wanted} addresses: add some to it, or change spec.ipFamilies of the Service"
@@ -204,7 +207,7 @@ fn family_unavailable(pool: &Pool, wanted: &[Family]) -> Refusal {
     Refusal::new(RefusalReason::FamilyUnavailable, message)
 }
 
-fn dual_stack_pool_missing(pool: &Pool) -> Refusal {
+fn dual_stack_missing_refusal(pool: &Pool) -> Refusal {
     let key = &pool.key;
     let has = join_families(&pool.families().collect::<Vec<_>>(), " and ");
     let message = format!(
@@ -214,7 +217,7 @@ fn dual_stack_pool_missing(pool: &Pool) -> Refusal {
     Refusal::new(RefusalReason::DualStackPoolMissing, message)
 }
 
-fn exhausted(
+fn exhausted_refusal(
     pool: &Pool,
     exhausted_families: &[Family],
     free_addresses: &FreeAddresses,
@@ -262,7 +265,7 @@ impl IpamState {
     }
 
     /// Returns the first address of `pool`, in `order`, that other Services hold and `requester` can share.
-    fn find_shared(
+    fn find_shareable_address(
         &self,
         requester: Requester<'_>,
         pool: &Pool,
@@ -277,10 +280,12 @@ impl IpamState {
         if order == SearchOrder::Descending {
             ranges.reverse();
         }
-        ranges.into_iter().find_map(|(first, last)| self.find_shared_in_range(&search, first, last))
+        ranges
+            .into_iter()
+            .find_map(|(first, last)| self.find_shareable_in_range(&search, first, last))
     }
 
-    fn find_shared_in_range(
+    fn find_shareable_in_range(
         &self,
         search: &SharedAddressSearch<'_>,
         mut first: u128,
@@ -289,7 +294,7 @@ impl IpamState {
         while first <= last {
             let (from, to) =
                 (vip_from_number(Family::V4, first)?, vip_from_number(Family::V4, last)?);
-            let mut held = self.in_use.held(from, to);
+            let mut held = self.in_use.held_in_range(from, to);
             let candidate = match search.order {
                 SearchOrder::Ascending => held.next(),
                 SearchOrder::Descending => held.next_back(),
@@ -324,7 +329,7 @@ impl IpamState {
     }
 
     /// Starts or stops tracking ports, depending on whether the pools allow sharing.
-    pub(crate) fn set_port_tracking(&mut self) {
+    pub(crate) fn update_port_tracking(&mut self) {
         let wanted = self.pools.as_ref().is_some_and(|pools| pools.options.is_sharing_enabled());
         if wanted == self.ports.is_some() {
             return;

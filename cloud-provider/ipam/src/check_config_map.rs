@@ -79,7 +79,7 @@ fn check_cluster(data: &BTreeMap<String, String>, snapshot: Snapshot) -> Vec<Fin
 }
 
 fn unusable_pools(ipam: &IpamState) -> Vec<Finding> {
-    let empty = ipam.pools().filter(|state| state.size == 0);
+    let empty = ipam.pool_states().filter(|state| state.size == 0);
     let finding = |family| {
         format!(
             "has no usable {family} address, since addresses ending in .0 or .255 are assigned only if listed \
@@ -232,8 +232,8 @@ fn check_keys(
     let mut findings: Vec<_> = data
         .keys()
         .filter_map(|key| {
-            unknown_key(key)
-                .or_else(|| shadowed_key(key, data))
+            check_unknown_key(key)
+                .or_else(|| check_shadowed_key(key, data))
                 .or_else(|| check_namespace(key, namespaces?))
         })
         .collect();
@@ -244,7 +244,7 @@ fn check_keys(
     findings
 }
 
-fn unknown_key(key: &str) -> Option<Finding> {
+fn check_unknown_key(key: &str) -> Option<Finding> {
     let finding = |message: String| Some(Finding::for_key(key, Rule::KeyUnknown, message));
     if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key) {
         return None;
@@ -252,7 +252,7 @@ fn unknown_key(key: &str) -> Option<Finding> {
     if key == LEGACY_KEY {
         return finding("is obsolete and ignored: remove it".to_owned());
     }
-    match scope(key) {
+    match namespace_of_key(key) {
         Some("") => finding(format!(
             "has no namespace: write {key}{GLOBAL_SCOPE}, or add the name of a namespace after the '-'"
         )),
@@ -260,7 +260,7 @@ fn unknown_key(key: &str) -> Option<Finding> {
         Some(scope) => finding(format!(
             "is ignored, since {scope:?} is not a valid namespace name: use lowercase letters, digits and '-'"
         )),
-        None => finding(match suggestion(key) {
+        None => finding(match suggest_key(key) {
             Some(suggestion) => format!("unknown key, did you mean {suggestion}?"),
             None => format!(
                 "unknown key, valid keys are {}<namespace>, {SEARCH_ORDER_KEY} and {SKIP_ENDS_KEY}",
@@ -271,7 +271,7 @@ fn unknown_key(key: &str) -> Option<Finding> {
 }
 
 /// Returns the namespace in `key`; `None` if this kind of key has none.
-fn scope(key: &str) -> Option<&str> {
+fn namespace_of_key(key: &str) -> Option<&str> {
     NAMESPACED_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix))
 }
 
@@ -285,7 +285,7 @@ fn is_namespace(name: &str) -> bool {
 }
 
 /// Returns the valid key that is most similar to a misspelt one.
-fn suggestion(key: &str) -> Option<String> {
+fn suggest_key(key: &str) -> Option<String> {
     let plain = key.to_lowercase().replace(['_', '.'], "-");
     if let Some(found) = most_similar(&plain, [SEARCH_ORDER_KEY, SKIP_ENDS_KEY]) {
         return Some(found.to_owned());
@@ -300,7 +300,7 @@ fn suggestion(key: &str) -> Option<String> {
 }
 
 /// Returns a finding if another pool takes precedence over this one.
-fn shadowed_key(key: &str, data: &BTreeMap<String, String>) -> Option<Finding> {
+fn check_shadowed_key(key: &str, data: &BTreeMap<String, String>) -> Option<Finding> {
     let first = shadowed_by(key, |first| data.contains_key(first))?;
     let message = format!(
         "is unused, {first} takes precedence: move the addresses there, a value may contain both CIDRs and ranges"
@@ -309,8 +309,8 @@ fn shadowed_key(key: &str, data: &BTreeMap<String, String>) -> Option<Finding> {
 }
 
 fn check_namespace(key: &str, namespaces: &BTreeSet<String>) -> Option<Finding> {
-    let scope =
-        scope(key).filter(|scope| *scope != GLOBAL_SCOPE && !namespaces.contains(*scope))?;
+    let scope = namespace_of_key(key)
+        .filter(|scope| *scope != GLOBAL_SCOPE && !namespaces.contains(*scope))?;
     let known = namespaces.iter().map(String::as_str).chain([GLOBAL_SCOPE]);
     let message = match most_similar(scope, known) {
         Some(suggestion) => {

@@ -60,7 +60,7 @@ impl IpamState {
     ) -> (ServiceDecision, Option<Need>) {
         let service = &record.service;
         let refused = |refusal: Refusal| ServiceDecision::Refused(refusal.into());
-        if let Some(refusal) = needs_ipv6(service) {
+        if let Some(refusal) = refusal_if_ipv6_needed(service) {
             return (refused(refusal), None);
         }
         let mut write = ServiceWrite::adopt(service);
@@ -69,18 +69,18 @@ impl IpamState {
         }
         let need = Need::Address(service.options.location.as_deref().cloned());
         let decision = match cloud.answer(&service.key, &need) {
-            Some(Answer::Reserved(vip)) => match self.conflict(record, &[*vip]) {
+            Some(Answer::Reserved(vip)) => match self.conflict_refusal_for(record, &[*vip]) {
                 Some(conflict) => refused(conflict),
                 None => {
                     (write.annotation, write.load_balancer_ip) =
                         (Edit::Set(vip.to_string()), Edit::Set(vip.to_string()));
-                    write.interface = self.interface(service);
+                    write.interface = self.interface_annotation_edit(service);
                     write.pool = Some("Equinix Metal".to_owned());
                     ServiceDecision::Write(write, vec![AddressRequest::Vip(*vip)])
                 }
             },
             Some(Answer::Failed(reason)) => {
-                refused(cloud_error("cannot reserve an address", reason))
+                refused(cloud_failure_refusal("cannot reserve an address", reason))
             }
             Some(Answer::Released) | None => ServiceDecision::UpToDate(Vec::new()),
         };
@@ -111,7 +111,11 @@ impl IpamState {
         let decision = match answer {
             _ if write.is_needed() => ServiceDecision::Write(write, Vec::new()),
             Some(Answer::Failed(reason)) if is_held_back => ServiceDecision::Refused(
-                cloud_error("keeping the finalizer until the address is given back", reason).into(),
+                cloud_failure_refusal(
+                    "keeping the finalizer until the address is given back",
+                    reason,
+                )
+                .into(),
             ),
             _ => ServiceDecision::UpToDate(Vec::new()),
         };
@@ -169,7 +173,7 @@ impl IpamState {
 }
 
 /// Returns the refusal of a Service for which one IPv4 address is not enough.
-fn needs_ipv6(service: &Service) -> Option<Refusal> {
+fn refusal_if_ipv6_needed(service: &Service) -> Option<Refusal> {
     let reason = match service.family_policy {
         FamilyPolicy::RequireDualStack => RefusalReason::DualStackPoolMissing,
         _ if service.families == [Family::V6] => RefusalReason::FamilyUnavailable,
@@ -182,6 +186,6 @@ fn needs_ipv6(service: &Service) -> Option<Refusal> {
     Some(Refusal::new(reason, message))
 }
 
-fn cloud_error(what: &str, reason: &str) -> Refusal {
+fn cloud_failure_refusal(what: &str, reason: &str) -> Refusal {
     Refusal::new(RefusalReason::CloudRequestFailed, format!("Equinix Metal: {what}: {reason}"))
 }

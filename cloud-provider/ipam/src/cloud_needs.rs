@@ -60,7 +60,7 @@ impl CloudNeeds {
     }
 
     /// Takes note of a Service of the initial list.
-    pub(crate) fn add_listed(&mut self, service: &Service) {
+    pub(crate) fn record_if_inherited(&mut self, service: &Service) {
         if has_finalizer(service) && requests_nothing(service) {
             self.inherited.insert(service.key.clone());
         }

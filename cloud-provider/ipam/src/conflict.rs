@@ -27,7 +27,11 @@ enum ClaimStrength {
 impl IpamState {
     /// Returns the refusal if another Service has a stronger claim to one of `addresses` on a port of `requester`, or if
     /// the address is reserved.
-    pub(crate) fn conflict(&self, requester: &ServiceRecord, addresses: &[Vip]) -> Option<Refusal> {
+    pub(crate) fn conflict_refusal_for(
+        &self,
+        requester: &ServiceRecord,
+        addresses: &[Vip],
+    ) -> Option<Refusal> {
         addresses.iter().find_map(|vip| {
             if let Some(reserver) = self.in_use.reserver(*vip) {
                 return Some(reserved_refusal(*vip, reserver));
@@ -37,7 +41,7 @@ impl IpamState {
             rivals.find_map(|rival| {
                 let is_isolated = self.are_isolated(&requester.service, &rival.service);
                 let mut overlap =
-                    overlap(&requester.service, &rival.service, is_isolated).into_iter();
+                    port_overlaps(&requester.service, &rival.service, is_isolated).into_iter();
                 let conflicting =
                     overlap.find(|overlap| self.yields_to(requester, rival, *vip, *overlap))?;
                 Some(conflict_refusal(*vip, conflicting, &rival.service))
@@ -105,7 +109,7 @@ impl IpamState {
 }
 
 /// Returns the ports that both Services use.
-fn overlap(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortOverlap> {
+fn port_overlaps(one: &Service, other: &Service, is_isolated: bool) -> Vec<PortOverlap> {
     if is_isolated || one.ports.is_empty() || other.ports.is_empty() {
         return vec![PortOverlap::WholeAddress];
     }

@@ -69,7 +69,7 @@ struct PoolFreeList {
 
 impl FreeAddresses {
     /// Creates the lists of `pools`, with all addresses free.
-    fn of(pools: &Pools) -> Self {
+    fn from_pools(pools: &Pools) -> Self {
         let mut free_addresses = Self::default();
         for pool in pools.valid() {
             for family in [Family::V4, Family::V6] {
@@ -342,7 +342,7 @@ impl AddressUsage {
 
     /// Replaces the pools and calculates their free addresses.
     pub(crate) fn set_pools(&mut self, pools: &Pools) {
-        self.free_addresses = FreeAddresses::of(pools);
+        self.free_addresses = FreeAddresses::from_pools(pools);
         let unique: BTreeSet<_> = self.holders.keys().chain(self.reservers.keys()).collect();
         unique.into_iter().for_each(|vip| self.free_addresses.mark_used(*vip));
         self.reservers.keys().for_each(|vip| self.free_addresses.set_reserved(*vip, true));
@@ -359,7 +359,11 @@ impl AddressUsage {
     }
 
     /// Returns the addresses held by Services from `first` to `last`, both included, in order.
-    pub(crate) fn held(&self, first: Vip, last: Vip) -> impl DoubleEndedIterator<Item = Vip> {
+    pub(crate) fn held_in_range(
+        &self,
+        first: Vip,
+        last: Vip,
+    ) -> impl DoubleEndedIterator<Item = Vip> {
         let range = (first <= last).then(|| self.holders.range(first..=last));
         range.into_iter().flatten().map(|(vip, _)| *vip)
     }

@@ -113,13 +113,13 @@ pub struct WaitingService {
 impl Report {
     /// Creates the report of a snapshot. Addresses that are not assigned yet do not count as held.
     #[must_use]
-    pub fn of(snapshot: Snapshot) -> Self {
+    pub fn from_snapshot(snapshot: Snapshot) -> Self {
         let mut ipam = snapshot.into_state(None);
         Self {
             pools: ipam.pool_counts(),
             faults: ipam.pool_faults().map(pool_fault).collect(),
             addresses: ipam.held_addresses(),
-            waiting: ipam.waiting_services(),
+            waiting: ipam.plan_and_list_waiting(),
         }
     }
 }
@@ -150,7 +150,8 @@ impl IpamState {
             dhcp: counts.is_none(),
             counts,
         };
-        let counted = self.pools().map(|state| of(&state.key, state.family, Some((&state).into())));
+        let counted =
+            self.pool_states().map(|state| of(&state.key, state.family, Some((&state).into())));
         let uses_dhcp = pools.valid().flat_map(|pool| {
             let uses_dhcp = |family: &Family| *pool.supply(*family) == Supply::AskDhcp;
             [Family::V4, Family::V6]
@@ -196,30 +197,31 @@ impl IpamState {
         pools.map(|pool| pool.key.clone()).collect()
     }
 
-    fn waiting_services(&mut self) -> Vec<WaitingService> {
+    fn plan_and_list_waiting(&mut self) -> Vec<WaitingService> {
         let services_without_address: BTreeSet<_> =
             self.services_without_address().into_iter().collect();
         let plan = self.plan();
         let refused = plan.refusals.iter().map(|(key, refusal)| {
-            waiting(key, refusal.reason.to_string(), refusal.message.clone())
+            waiting_service(key, refusal.reason.to_string(), refusal.message.clone())
         });
         let assignments =
             plan.writes.iter().filter(|(key, _)| services_without_address.contains(*key));
-        let pending = assignments
-            .filter_map(|(key, write)| Some(waiting(key, "Pending".to_owned(), pending(write)?)));
+        let pending = assignments.filter_map(|(key, write)| {
+            Some(waiting_service(key, "Pending".to_owned(), pending_assignment_message(write)?))
+        });
         let mut all: Vec<_> = refused.chain(pending).collect();
         all.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
         all
     }
 }
 
-fn waiting(key: &ServiceKey, reason: String, message: String) -> WaitingService {
+fn waiting_service(key: &ServiceKey, reason: String, message: String) -> WaitingService {
     let (namespace, name) = key.clone().into();
     WaitingService { namespace, name, reason, message }
 }
 
 /// Returns the message for a pending write; `None` if it assigns no address.
-fn pending(write: &ServiceWrite) -> Option<String> {
+fn pending_assignment_message(write: &ServiceWrite) -> Option<String> {
     let Edit::Set(addresses) = &write.annotation else { return None };
     Some(format!(
         "will get {addresses}: if this takes more than a few seconds, check that kube-vip-cloud-provider is running"

@@ -5,7 +5,7 @@ use crate::fencing::has_no_late_writes;
 use crate::free_addresses::Reserver;
 use crate::plan::Plan;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
-use crate::service_write::{Edit, FieldSync, ServiceWrite, is_marked};
+use crate::service_write::{Edit, FieldSync, ServiceWrite, has_provider_marks};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
 use std::collections::BTreeSet;
@@ -33,12 +33,12 @@ impl IpamState {
     /// addresses in use must be known before any is assigned. After that it has only fencing updates, until no write
     /// of a previous leader can succeed any more.
     pub fn plan(&mut self) -> &Plan {
-        if !(self.ready() && self.pending_fences.is_empty()) {
+        if !(self.is_synced() && self.pending_fences.is_empty()) {
             return &self.plan;
         }
         while let Some(key) = self.to_reconcile.pop_first() {
             let Some(record) = self.records.get(&key) else { continue };
-            let (decision, need) = self.decide_with_cloud(record, self.reconcile_service(record));
+            let (decision, need) = self.decide_with_cloud(record, self.decide_for_service(record));
             if let Some(cloud) = &mut self.cloud {
                 cloud.set(&key, need);
             }
@@ -50,10 +50,10 @@ impl IpamState {
         &self.plan
     }
 
-    fn reconcile_service(&self, record: &ServiceRecord) -> ServiceDecision {
+    fn decide_for_service(&self, record: &ServiceRecord) -> ServiceDecision {
         let service = &record.service;
         if self.is_managed(service) && !service.deleting {
-            return self.assign_addresses(record).unwrap_or_else(ServiceDecision::Refused);
+            return self.decide_addresses(record).unwrap_or_else(ServiceDecision::Refused);
         }
         // A cloud controller puts the same finalizer on its control-plane Service; it is ours only together with our label.
         if service.options.is_cloud_control_plane && !(service.deleting && service.is_managed) {
@@ -61,8 +61,8 @@ impl IpamState {
         }
         let write = match (record.was_managed || self.should_clean_up(service), service.deleting) {
             (false, _) => None,
-            (true, true) => Some(ServiceWrite::release(service)),
-            (true, false) => self.clean_up(service),
+            (true, true) => Some(ServiceWrite::remove_finalizer(service)),
+            (true, false) => self.clean_up_write(service),
         };
         match write.filter(ServiceWrite::is_needed) {
             Some(write) => ServiceDecision::Write(write, Vec::new()),
@@ -83,7 +83,7 @@ impl IpamState {
 
     /// Decides the addresses of a managed Service: from its annotation, else from `spec.loadBalancerIP`, else from
     /// the pool.
-    fn assign_addresses(
+    fn decide_addresses(
         &self,
         record: &ServiceRecord,
     ) -> Result<ServiceDecision, RefusalWithShortage> {
@@ -95,7 +95,7 @@ impl IpamState {
             return Ok(ServiceDecision::PoolsUnknown);
         }
         if !service.dns_names().is_empty() {
-            return self.leave_alone(record);
+            return self.decide_for_dns_service(record);
         }
         let annotated = requests_of_annotation(record)?;
         if !annotated.is_empty() {
@@ -117,14 +117,17 @@ impl IpamState {
         write.pool = self.source_pool(service, &specified, &addresses);
         if let (true, Some(first)) = (specified.is_empty(), addresses.first()) {
             write.load_balancer_ip = Edit::Set(first.to_string());
-            write.interface = self.interface(service);
+            write.interface = self.interface_annotation_edit(service);
         }
         Ok(ServiceDecision::Write(write, addresses))
     }
 
     /// Decides for a Service with a DNS name in its annotation. The announcer resolves it, so the Service gets no address
     /// here, and nothing is written to it. Addresses beside the name are its own like any that a user has chosen.
-    fn leave_alone(&self, record: &ServiceRecord) -> Result<ServiceDecision, RefusalWithShortage> {
+    fn decide_for_dns_service(
+        &self,
+        record: &ServiceRecord,
+    ) -> Result<ServiceDecision, RefusalWithShortage> {
         let service = &record.service;
         let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
         let addresses = parse_requested_addresses(service, text, AddressField::Annotation)?;
@@ -151,7 +154,7 @@ impl IpamState {
     }
 
     /// Returns the edit that sets the interface configured for the namespace, unless the Service has one.
-    pub(crate) fn interface(&self, service: &Service) -> Edit<String> {
+    pub(crate) fn interface_annotation_edit(&self, service: &Service) -> Edit<String> {
         let named = service.interface.as_ref().is_some_and(|name| !name.is_empty());
         match self.pools.as_ref().and_then(|pools| pools.options.interface(&service.key.namespace))
         {
@@ -162,14 +165,14 @@ impl IpamState {
 
     /// Removes everything that this provider has set from a Service that it does not manage any more. The interface is
     /// removed only if it is the one configured for the namespace.
-    fn clean_up(&self, service: &Service) -> Option<ServiceWrite> {
+    fn clean_up_write(&self, service: &Service) -> Option<ServiceWrite> {
         let pools = self.pools.as_ref();
         let configured = pools.and_then(|pools| pools.options.interface(&service.key.namespace));
         let mut write = ServiceWrite::clean_up(service);
         if configured.is_some() && service.interface.as_deref() == configured {
             write.interface = Edit::Remove;
         }
-        is_marked(service).then_some(write)
+        has_provider_marks(service).then_some(write)
     }
 
     /// Adds an address if the Service was changed to have another address family. `None`: the pools are not known yet.
@@ -232,7 +235,7 @@ impl IpamState {
     ) -> Result<(), Refusal> {
         let vips: Vec<Vip> = requested_vips(addresses).collect();
         let not_allowed = vips.iter().find_map(|vip| self.tenant_refusal(&record.service, *vip));
-        not_allowed.or_else(|| self.conflict(record, &vips)).map_or(Ok(()), Err)
+        not_allowed.or_else(|| self.conflict_refusal_for(record, &vips)).map_or(Ok(()), Err)
     }
 
     /// Writes a decision to the plan, and marks its addresses as in use.
@@ -371,7 +374,7 @@ impl IpamState {
 
 impl IpamState {
     /// Finds the Services with an address that was in their pool `before` and is not in the current one.
-    pub(crate) fn find_outside_pool(&mut self, before: &Pools) {
+    pub(crate) fn update_outside_pool_addresses(&mut self, before: &Pools) {
         let Some(current) = &self.pools else { return };
         let mut changed = Vec::new();
         for (key, record) in &self.records {

@@ -92,7 +92,7 @@ impl ServiceWrite {
     }
 
     /// Removes the finalizer, so that `service` can be deleted.
-    pub(crate) fn release(service: &Service) -> Self {
+    pub(crate) fn remove_finalizer(service: &Service) -> Self {
         let mut write = Self::unchanged(service);
         if has_finalizer(service) {
             let others =
@@ -115,7 +115,7 @@ impl ServiceWrite {
             load_balancer_ip: Edit::remove_if(mirrors_annotation(service)),
             label: Edit::remove_if(service.is_managed),
             fence: Edit::remove_if(service.has_fence),
-            ..Self::release(service)
+            ..Self::remove_finalizer(service)
         }
     }
 
@@ -134,7 +134,7 @@ pub(crate) fn has_finalizer(service: &Service) -> bool {
 
 /// Returns whether a load balancer controller has managed `service`. The label alone does not prove it:
 /// `implementation` is a common key.
-pub(crate) fn is_marked(service: &Service) -> bool {
+pub(crate) fn has_provider_marks(service: &Service) -> bool {
     has_finalizer(service) || (service.is_managed && service.loadbalancer_ips.is_some())
 }
 
@@ -190,8 +190,8 @@ impl PendingEdit {
             sync: match (same_annotation, same_spec) {
                 (true, true) => pending.sync,
                 (false, false) => FieldSync::Neither,
-                (true, false) => sync_to_spec(before, after),
-                (false, true) => sync_to_annotation(before, after),
+                (true, false) => sync_after_spec_edit(before, after),
+                (false, true) => sync_after_annotation_edit(before, after),
             },
             gained_family: same_annotation && (pending.gained_family || gained),
             lost_family: same_annotation && (pending.lost_family || lost),
@@ -205,13 +205,16 @@ fn gains_family(service: &Service, families: &[Family]) -> bool {
         && service.families.iter().any(|family| !families.contains(family))
 }
 
-fn sync_to_spec(before: &Service, after: &Service) -> FieldSync {
-    let synced_address = synced_address(before).filter(|_| after.load_balancer_ip.is_some());
+fn sync_after_spec_edit(before: &Service, after: &Service) -> FieldSync {
+    let synced_address =
+        address_in_spec_and_annotation(before).filter(|_| after.load_balancer_ip.is_some());
     synced_address.map_or(FieldSync::Neither, FieldSync::UpdateAnnotation)
 }
 
-fn sync_to_annotation(before: &Service, after: &Service) -> FieldSync {
-    let Some(synced_address) = synced_address(before) else { return FieldSync::Neither };
+fn sync_after_annotation_edit(before: &Service, after: &Service) -> FieldSync {
+    let Some(synced_address) = address_in_spec_and_annotation(before) else {
+        return FieldSync::Neither;
+    };
     let named = annotation_requests(after);
     if named.is_empty() || named.contains(&synced_address) {
         FieldSync::Neither
@@ -221,7 +224,7 @@ fn sync_to_annotation(before: &Service, after: &Service) -> FieldSync {
 }
 
 /// Returns the address that both fields of a managed Service have.
-fn synced_address(service: &Service) -> Option<AddressRequest> {
+fn address_in_spec_and_annotation(service: &Service) -> Option<AddressRequest> {
     let spec = service.load_balancer_ip.as_deref()?.parse().ok()?;
     (service.is_managed && annotation_requests(service).contains(&spec)).then_some(spec)
 }

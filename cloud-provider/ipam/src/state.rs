@@ -5,7 +5,7 @@ use crate::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::plan::Plan;
 use crate::port_ranges::PortRanges;
 use crate::refusal::RefusalReason;
-use crate::service_write::{PendingEdit, is_marked};
+use crate::service_write::{PendingEdit, has_provider_marks};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::wait_queues::WaitQueues;
 use serde::{Deserialize, Serialize};
@@ -119,7 +119,7 @@ impl IpamState {
             }
             Event::ReservedAddressesSynced => self.reserved_synced = true,
             Event::PoolsChanged(data) => {
-                self.apply_tenant_pools(data.is_some());
+                self.set_tenant_pools_exist(data.is_some());
                 self.apply_pools(Pools::parse(&data.unwrap_or_default()));
             }
         }
@@ -133,13 +133,13 @@ impl IpamState {
 
     /// Returns whether all addresses that may be in use have been listed.
     #[must_use]
-    pub const fn ready(&self) -> bool {
+    pub const fn is_synced(&self) -> bool {
         self.services_synced && self.reserved_synced
     }
 
     /// Returns the plan as of the last [`IpamState::plan`].
     #[must_use]
-    pub const fn planned(&self) -> &Plan {
+    pub const fn current_plan(&self) -> &Plan {
         &self.plan
     }
 
@@ -149,7 +149,7 @@ impl IpamState {
     }
 
     /// Returns the usage of each valid pool, one entry per address family.
-    pub fn pools(&self) -> impl Iterator<Item = PoolState> {
+    pub fn pool_states(&self) -> impl Iterator<Item = PoolState> {
         self.in_use.free_addresses().states()
     }
 
@@ -161,7 +161,7 @@ impl IpamState {
 
     /// Returns the number of refused Services by reason. Reasons without any may be missing.
     #[must_use]
-    pub const fn waiting(&self) -> &BTreeMap<RefusalReason, usize> {
+    pub const fn refusal_counts(&self) -> &BTreeMap<RefusalReason, usize> {
         &self.refusal_counts
     }
 
@@ -187,12 +187,12 @@ impl IpamState {
             return;
         }
         if let Some(cloud) = self.cloud.as_mut().filter(|_| !self.services_synced) {
-            cloud.add_listed(&service);
+            cloud.record_if_inherited(&service);
         }
         let key = service.key.clone();
         let visible = visible_vips(&service);
         let was_fenced = self.end_fencing(&key);
-        self.record(service);
+        self.upsert_service_record(service);
         // Planned addresses stay held until the Service is reconciled again: the watch may lag behind a successful
         // write.
         let held_before =
@@ -212,7 +212,7 @@ impl IpamState {
     }
 
     /// Stores a new version of a Service.
-    fn record(&mut self, service: Service) {
+    fn upsert_service_record(&mut self, service: Service) {
         let is_managed = self.is_managed(&service);
         let key = service.key.clone();
         let Some(known) = self.records.get(&key) else {
@@ -259,11 +259,11 @@ impl IpamState {
         }
         self.in_use.set_pools(&pools);
         let before = self.pools.replace(pools);
-        self.set_port_tracking();
+        self.update_port_tracking();
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
         self.to_reconcile.append(&mut self.waiting_for_pools);
         if let Some(before) = before {
-            self.find_outside_pool(&before);
+            self.update_outside_pool_addresses(&before);
         }
     }
 
@@ -376,7 +376,7 @@ pub(crate) fn annotated_vips(service: &Service) -> BTreeSet<Vip> {
 ///
 /// A Service of another type has none, unless it still has the label or finalizer of this provider.
 fn visible_vips(service: &Service) -> BTreeSet<Vip> {
-    if service.kind == ServiceType::Other && !is_marked(service) {
+    if service.kind == ServiceType::Other && !has_provider_marks(service) {
         return BTreeSet::new();
     }
     let texts = [&service.loadbalancer_ips, &service.load_balancer_ip].into_iter().flatten();

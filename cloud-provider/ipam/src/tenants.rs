@@ -16,7 +16,7 @@ impl IpamState {
     }
 
     /// Takes note of a new version of the ConfigMap, which may allow or forbid any address.
-    pub(crate) fn apply_tenant_pools(&mut self, exists: bool) {
+    pub(crate) fn set_tenant_pools_exist(&mut self, exists: bool) {
         if self.isolation != Isolation::Off {
             self.isolation = if exists { Isolation::WithPools } else { Isolation::WithoutPools };
             self.to_reconcile.extend(self.records.keys().cloned());

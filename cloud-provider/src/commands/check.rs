@@ -143,26 +143,30 @@ fn read_file(name: &str) -> anyhow::Result<InputFile> {
 async fn check_files(files: &[InputFile], args: &CheckArgs) -> CheckResult {
     let config_map = find_config_map(files, &args.cluster_options.pools);
     if config_map.data.is_none() {
-        return CheckResult::of(config_map, None, Vec::new());
+        return CheckResult::from_config_map(config_map, None, Vec::new());
     }
     if args.offline {
-        return CheckResult::of(
+        return CheckResult::from_config_map(
             config_map,
             None,
             vec!["cluster not checked (--offline)".to_owned()],
         );
     }
     match read_cluster(&args.cluster_options, true).await {
-        Ok(cluster) => CheckResult::of(config_map, Some(cluster.snapshot), cluster.notes),
-        Err(error) => {
-            CheckResult::of(config_map, None, vec![format!("cluster not checked: {error}")])
+        Ok(cluster) => {
+            CheckResult::from_config_map(config_map, Some(cluster.snapshot), cluster.notes)
         }
+        Err(error) => CheckResult::from_config_map(
+            config_map,
+            None,
+            vec![format!("cluster not checked: {error}")],
+        ),
     }
 }
 
 impl CheckResult {
     /// Validates the ConfigMap, and with a `snapshot` also its effect on the cluster.
-    pub(super) fn of(
+    pub(super) fn from_config_map(
         config_map: ParsedConfigMap,
         snapshot: Option<Snapshot>,
         notes: Vec<String>,
@@ -308,7 +312,7 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
     let chosen = match &matching[..] {
         [] => {
             if readable {
-                findings.push(missing_config_map(key, &objects));
+                findings.push(missing_config_map_finding(key, &objects));
             }
             single(objects.iter().filter(|object| object.is_config_map()))
         }
@@ -330,7 +334,7 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
         );
         findings.push(Finding::for_config_map(Rule::NamespaceMissing, message));
     }
-    let data = data(object, &mut findings);
+    let data = read_config_map_data(object, &mut findings);
     ParsedConfigMap { file: object.file.to_owned(), data: Some(data), findings }
 }
 
@@ -355,7 +359,7 @@ where
 }
 
 /// Returns the finding for a missing ConfigMap. It lists the other ConfigMaps and the objects with the expected name.
-fn missing_config_map(key: &ObjectKey, objects: &[Object<'_>]) -> Finding {
+fn missing_config_map_finding(key: &ObjectKey, objects: &[Object<'_>]) -> Finding {
     let is_similar = |object: &&Object<'_>| {
         object.text("kind") == "ConfigMap" || object.metadata("name") == Some(&*key.name)
     };
@@ -373,7 +377,10 @@ fn missing_config_map(key: &ObjectKey, objects: &[Object<'_>]) -> Finding {
 
 /// Returns the `data` of an object. Adds a finding for everything that the API server would reject, and converts it
 /// to the probably intended string.
-fn data(object: &Object<'_>, findings: &mut Vec<Finding>) -> BTreeMap<String, String> {
+fn read_config_map_data(
+    object: &Object<'_>,
+    findings: &mut Vec<Finding>,
+) -> BTreeMap<String, String> {
     let rejected = |message: String| Finding::for_config_map(Rule::NotAllowed, message);
     if object
         .fields
@@ -395,7 +402,7 @@ fn data(object: &Object<'_>, findings: &mut Vec<Finding>) -> BTreeMap<String, St
     };
     let mut data = BTreeMap::new();
     for (key, value) in fields {
-        if !is_key(key) {
+        if !is_valid_config_map_key(key) {
             findings.push(rejected(format!(
                 "invalid key {key:?}: use at most {MAX_KEY_LEN} letters, digits, '-', '_' and '.'"
             )));
@@ -413,7 +420,7 @@ fn data(object: &Object<'_>, findings: &mut Vec<Finding>) -> BTreeMap<String, St
 }
 
 /// Returns whether the API server accepts `key`.
-fn is_key(key: &str) -> bool {
+fn is_valid_config_map_key(key: &str) -> bool {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     !key.is_empty()
         && key.len() <= MAX_KEY_LEN

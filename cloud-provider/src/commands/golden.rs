@@ -51,7 +51,7 @@ fn command_output(case: &Path) -> Vec<(&'static str, String)> {
         .map(read)
         .collect();
     if files.is_empty() {
-        let report = Report::of(snapshot.unwrap());
+        let report = Report::from_snapshot(snapshot.unwrap());
         return vec![
             ("pools.txt", pools::text_report(&report, false)),
             ("summary.txt", pools::text_report(&report, true)),
@@ -59,7 +59,7 @@ fn command_output(case: &Path) -> Vec<(&'static str, String)> {
         ];
     }
     let found = find_config_map(&files, &ObjectKey::new("kube-system", "kubevip"));
-    let result = CheckResult::of(found, snapshot, Vec::new());
+    let result = CheckResult::from_config_map(found, snapshot, Vec::new());
     vec![("check.txt", result.text()), ("check.json", result.json())]
 }
 

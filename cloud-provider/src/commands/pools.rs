@@ -76,7 +76,7 @@ async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode
         }
     };
     cluster.notes.iter().for_each(|note| print_stderr(note));
-    let report = Report::of(cluster.snapshot);
+    let report = Report::from_snapshot(cluster.snapshot);
     let printed = print_stdout(&match args.output {
         OutputFormat::Text => text_report(&report, args.summary),
         OutputFormat::Json => json_report(&report, &cluster.notes),
@@ -238,7 +238,7 @@ pub(super) async fn read_cluster(
     }
     let is_complete = service_events.is_ok() && pool_events.is_ok();
     let mut notes = Vec::new();
-    let mut events = or_note(
+    let mut events = unwrap_or_add_note(
         service_events,
         &"the Services",
         ", so the holders of addresses are unknown",
@@ -247,7 +247,7 @@ pub(super) async fn read_cluster(
     let (addresses, unread) = reserved_events;
     events.extend(addresses);
     let config_map = format!("the ConfigMap {}", cluster_options.pools);
-    events.extend(or_note(
+    events.extend(unwrap_or_add_note(
         pool_events,
         &config_map,
         ", so the address pools are unknown",
@@ -274,7 +274,7 @@ pub(super) async fn read_cluster(
 }
 
 /// Returns the list. If it could not be read, adds a message to `notes` and returns an empty one.
-fn or_note<T: Default>(
+fn unwrap_or_add_note<T: Default>(
     read: Result<T, ListError>,
     subject: &dyn Display,
     consequence: &str,
@@ -288,7 +288,7 @@ fn or_note<T: Default>(
 
 async fn list_services(client: Client) -> Result<Vec<Event>, ListError> {
     let api: Api<ServiceObject> = Api::all(client);
-    list(api, ListParams::default(), |object| {
+    list_all_pages(api, ListParams::default(), |object| {
         Some(Event::ServiceUpdated(convert::convert_service(object)))
     })
     .await
@@ -296,7 +296,7 @@ async fn list_services(client: Client) -> Result<Vec<Event>, ListError> {
 
 async fn list_namespaces(client: Client) -> Result<Vec<String>, ListError> {
     let api: Api<Namespace> = Api::all(client);
-    list(api, ListParams::default(), |object| object.metadata.name).await
+    list_all_pages(api, ListParams::default(), |object| object.metadata.name).await
 }
 
 /// Lists the ConfigMap by a field selector: the role of the provider allows `list`, but not `get`.
@@ -307,7 +307,8 @@ async fn list_pools(
     let api: Api<ConfigMap> = Api::namespaced(client, &cluster_options.pools.namespace);
     let selected =
         ListParams::default().fields(&format!("metadata.name={}", cluster_options.pools.name));
-    let found = list(api, selected, |object| Some(object.data.unwrap_or_default())).await?;
+    let found =
+        list_all_pages(api, selected, |object| Some(object.data.unwrap_or_default())).await?;
     Ok(vec![Event::PoolsChanged(found.into_iter().next())])
 }
 
@@ -316,13 +317,13 @@ async fn list_reserved_addresses(client: Client) -> (Vec<Event>, Vec<String>) {
     let system = "kube-system";
     let all = ListParams::default;
     let found = tokio::join!(
-        list(Api::all(client.clone()), all(), node_addresses),
-        list(
+        list_all_pages(Api::all(client.clone()), all(), node_addresses),
+        list_all_pages(
             Api::namespaced(client.clone(), "default"),
             all().labels(API_SERVERS_SELECTOR),
             api_server_addresses
         ),
-        list(
+        list_all_pages(
             Api::namespaced(client.clone(), system),
             all().fields(CONTROL_PLANE_LEASE_SELECTOR),
             control_plane_addresses
@@ -333,10 +334,15 @@ async fn list_reserved_addresses(client: Client) -> (Vec<Event>, Vec<String>) {
     let mut notes = Vec::new();
     let consequence = ", so its reserved addresses are unknown";
     let mut by_owner: Vec<(Reserver, BTreeSet<Vip>)> =
-        or_note(nodes, &Source::Nodes, consequence, &mut notes);
-    by_owner.extend(or_note(servers, &Source::ApiServers, consequence, &mut notes));
-    by_owner.extend(or_note(lease, &Source::ControlPlaneVip, consequence, &mut notes));
-    match or_note(endpoint_addresses, &Source::ControlPlaneEndpoint, consequence, &mut notes) {
+        unwrap_or_add_note(nodes, &Source::Nodes, consequence, &mut notes);
+    by_owner.extend(unwrap_or_add_note(servers, &Source::ApiServers, consequence, &mut notes));
+    by_owner.extend(unwrap_or_add_note(lease, &Source::ControlPlaneVip, consequence, &mut notes));
+    match unwrap_or_add_note(
+        endpoint_addresses,
+        &Source::ControlPlaneEndpoint,
+        consequence,
+        &mut notes,
+    ) {
         Some(Ok(addresses)) => by_owner.push((Reserver::ControlPlaneEndpoint, addresses)),
         Some(Err(message)) => notes.push(message),
         None => {}
@@ -353,9 +359,10 @@ async fn resolve_kubeadm_endpoint(
     api: Api<ConfigMap>,
 ) -> Result<Option<Result<BTreeSet<Vip>, String>>, ListError> {
     let selected = ListParams::default().fields(KUBEADM_CONFIG_SELECTOR);
-    let found =
-        list(api, selected, |object| Some(reserved_addresses::control_plane_endpoint(&object)))
-            .await?;
+    let found = list_all_pages(api, selected, |object| {
+        Some(reserved_addresses::control_plane_endpoint(&object))
+    })
+    .await?;
     match found.first() {
         Some(found_endpoint) => Ok(Some(endpoint_addresses(found_endpoint, &SystemResolver).await)),
         None => Ok(None),
@@ -364,7 +371,7 @@ async fn resolve_kubeadm_endpoint(
 
 /// Lists all objects that `params` select, page by page. `extract` is applied to each page before the next is requested,
 /// which limits the memory needed.
-async fn list<K, T>(
+async fn list_all_pages<K, T>(
     api: Api<K>,
     params: ListParams,
     extract: impl Fn(K) -> Option<T>,

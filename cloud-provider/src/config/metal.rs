@@ -17,7 +17,7 @@ pub struct MetalConfig {
 }
 
 /// Returns the settings; `None` without `--provider-config`, and after errors, which are recorded.
-pub(super) fn config(
+pub(super) fn read_config(
     options: &mut ParsedSettings,
     environment: &[(String, String)],
 ) -> Option<MetalConfig> {
@@ -36,7 +36,7 @@ pub(super) fn config(
         .and_then(parse)
         .map_err(|error| options.errors.push(format!("--provider-config: {error}")))
         .ok()?;
-    let key = Secrets::of_metal(&settings, Some(&path));
+    let key = Secrets::from_metal_settings(&settings, Some(&path));
     let required = [
         (key.is_none(), "apiKey (METAL_API_KEY) is required"),
         (settings.project_id.is_none(), "projectID (METAL_PROJECT_ID) is required"),

@@ -23,7 +23,7 @@ pub enum Secrets {
 impl Secrets {
     /// Returns the source of the key in `settings`, which were read from the file at `path` and from variables.
     #[must_use]
-    pub fn of_metal(settings: &MetalSettings, path: Option<&Path>) -> Option<Self> {
+    pub fn from_metal_settings(settings: &MetalSettings, path: Option<&Path>) -> Option<Self> {
         match path.filter(|_| settings.is_key_in_file) {
             Some(path) => Some(Self::MetalFile(path.to_owned())),
             None => settings.api_key.clone().map(Self::Value),

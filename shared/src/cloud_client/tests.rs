@@ -64,7 +64,7 @@ async fn key_quoted_by_api_is_redacted() {
         Server::start(vec![response(401, "", r#"{"error": "s3cret or s\u0033cret is invalid"}"#)])
             .await;
     let request = request(&server.url);
-    let message = request.read(&send(&request).await).unwrap_err().message;
+    let message = request.parse_reply(&send(&request).await).unwrap_err().message;
     assert!(message.contains("status 401: (hidden) or (hidden) is invalid"), "{message}");
     assert!(server.requests()[0].contains("authorization: Bearer s3cret\r\n"));
 }
@@ -79,7 +79,7 @@ async fn redirect_is_followed_only_within_origin() {
     ])
     .await;
     let request = request(&server.url);
-    let message = request.read(&send(&request).await).unwrap_err().message;
+    let message = request.parse_reply(&send(&request).await).unwrap_err().message;
     assert!(message.contains("redirect to another host"), "{message}");
     assert!(server.requests()[1].starts_with("POST /moved "));
     assert_eq!(other.requests().len(), 0);

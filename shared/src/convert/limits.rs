@@ -6,12 +6,12 @@ use types::address::{AddressSource, parse_address_sources};
 use types::annotations::LOADBALANCER_IPS;
 use types::limits::{
     MAX_ADDRESS_LIST_LEN, MAX_ADDRESS_PORTS, MAX_ADDRESSES, MAX_DNS_NAMES, MAX_FINALIZERS,
-    MAX_PORTS, check, max_annotation_len,
+    MAX_PORTS, check_limit, max_annotation_len,
 };
 
 /// Removes what exceeds a limit, and returns the message about the first such thing. All else stays, so that the Service
 /// has the same address and DHCP lease once it is corrected.
-pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
+pub(super) fn enforce_limits(object: &mut ServiceObject) -> Option<String> {
     let mut exceeded = None;
     let mut passes = |result: Result<(), String>| {
         result.map_err(|message| exceeded.get_or_insert(message)).is_ok()
@@ -19,14 +19,14 @@ pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
     let annotations = object.metadata.annotations.get_or_insert_default();
     annotations.retain(|name, value| {
         let limit = max_annotation_len(name).unwrap_or(usize::MAX);
-        passes(check(name, value.len(), "bytes", limit))
+        passes(check_limit(name, value.len(), "bytes", limit))
             && (name != LOADBALANCER_IPS || passes(check_addresses(name, value)))
     });
     let spec = object.spec.get_or_insert_default();
     spec.load_balancer_ip.take_if(|text| {
         let field = "spec.loadBalancerIP";
         !passes(
-            check(field, text.len(), "bytes", MAX_ADDRESS_LIST_LEN)
+            check_limit(field, text.len(), "bytes", MAX_ADDRESS_LIST_LEN)
                 .and(check_addresses(field, text)),
         )
     });
@@ -34,13 +34,13 @@ pub(super) fn apply(object: &mut ServiceObject) -> Option<String> {
     let addresses = list.map_or(1, |text| elements(text).count().max(1));
     if let Some(ports) = &mut spec.ports {
         let (count, unit) = (ports.len(), "ports on all its addresses together");
-        passes(check("the Service", count, "ports", MAX_PORTS));
-        passes(check("the Service", count * addresses, unit, MAX_ADDRESS_PORTS));
+        passes(check_limit("the Service", count, "ports", MAX_PORTS));
+        passes(check_limit("the Service", count * addresses, unit, MAX_ADDRESS_PORTS));
         ports.truncate(MAX_PORTS.min(MAX_ADDRESS_PORTS / addresses));
     }
     let finalizers = &mut object.metadata.finalizers;
     finalizers.take_if(|finalizers| {
-        !passes(check("the Service", finalizers.len(), "finalizers", MAX_FINALIZERS))
+        !passes(check_limit("the Service", finalizers.len(), "finalizers", MAX_FINALIZERS))
     });
     let status = object.status.as_mut().and_then(|status| status.load_balancer.as_mut());
     status.and_then(|balancer| balancer.ingress.as_mut()).into_iter().for_each(limit_status);
@@ -52,10 +52,10 @@ fn elements(list: &str) -> impl Iterator<Item = &str> {
 }
 
 fn check_addresses(field: &str, list: &str) -> Result<(), String> {
-    check(field, elements(list).count(), "addresses and names", MAX_ADDRESSES)?;
+    check_limit(field, elements(list).count(), "addresses and names", MAX_ADDRESSES)?;
     let sources = parse_address_sources(list).unwrap_or_default();
     let names = sources.iter().filter(|source| matches!(source, AddressSource::DnsName(_)));
-    check(field, names.count(), "DNS names", MAX_DNS_NAMES)
+    check_limit(field, names.count(), "DNS names", MAX_DNS_NAMES)
 }
 
 /// Cuts a status that no Service within the limits gets. A name stands for an address of each family, and a router adds one.

@@ -6,7 +6,7 @@
 //! that Service, and the certificate is verified all the same. A control-plane node uses them when its own API
 //! server is down.
 
-use crate::kube_client::explain_chain;
+use crate::kube_client::format_error_chain;
 use crate::kube_client::proxy::{Proxy, TcpConnector};
 use crate::tasks::send_if_changed;
 use futures::FutureExt;
@@ -100,7 +100,7 @@ pub(super) enum ServerOrder {
 impl ServerOrder {
     /// Describes the order for log messages.
     pub(super) fn describe(&self, config: &Config) -> String {
-        let configured_url = match Proxy::of(config) {
+        let configured_url = match Proxy::from_config(config) {
             Some(proxy) => format!("{} through {}", base_url(&config.cluster_url), proxy.url()),
             None => base_url(&config.cluster_url),
         };
@@ -124,7 +124,7 @@ pub(super) fn build_http_service(
     server_order: ServerOrder,
 ) -> Result<HttpService, kube::Error> {
     let configured_url = base_url(&config.cluster_url);
-    let proxy = Proxy::of(&config);
+    let proxy = Proxy::from_config(&config);
     let known_servers = |config: &Config, first, servers, health, time_limit| {
         let scheme = config.cluster_url.scheme().cloned().unwrap_or(Scheme::HTTPS);
         Ok::<_, kube::Error>(KnownServers {
@@ -364,7 +364,7 @@ where
                 Ok(connection) => {
                     return Ok(AbortableConnection::new(connection, abort_on));
                 }
-                Err(error) => failures.push(format!("{url}: {}", explain_chain(&*error))),
+                Err(error) => failures.push(format!("{url}: {}", format_error_chain(&*error))),
             }
         }
         Err(AllServersFailed(failures).into())
@@ -442,7 +442,7 @@ impl<T> AbortableConnection<T> {
         Self { connection, abort_on, aborted: false, silence }
     }
 
-    fn end_silence(&mut self) {
+    fn reset_silence_timer(&mut self) {
         self.silence.as_mut().reset(Instant::now() + SILENCE_TIMEOUT);
     }
 }
@@ -460,7 +460,7 @@ impl<T: Read + Unpin> Read for AbortableConnection<T> {
         }
         let read = Pin::new(&mut self.connection).poll_read(context, buffer);
         if read.is_ready() {
-            self.end_silence();
+            self.reset_silence_timer();
         } else if self.silence.poll_unpin(context).is_ready() {
             let reason = format!("no data from the API server for {SILENCE_TIMEOUT:?}");
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
@@ -475,7 +475,7 @@ impl<T: Write + Unpin> Write for AbortableConnection<T> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.end_silence();
+        self.reset_silence_timer();
         Pin::new(&mut self.connection).poll_write(context, bytes)
     }
 
@@ -496,7 +496,7 @@ impl<T: Write + Unpin> Write for AbortableConnection<T> {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.end_silence();
+        self.reset_silence_timer();
         Pin::new(&mut self.connection).poll_write_vectored(context, slices)
     }
 }

@@ -1,7 +1,7 @@
 //! Proxies between this program and the API server: `proxy-url` of the kubeconfig, or `HTTPS_PROXY`.
 
 use crate::kube_client::connector::base_url;
-use crate::kube_client::explain_chain;
+use crate::kube_client::format_error_chain;
 use hyper::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
@@ -28,7 +28,7 @@ pub(super) struct Proxy(Intercept);
 impl Proxy {
     /// Returns the proxy for the server in `config`, if there is one. One from the environment is not used for a server that
     /// `NO_PROXY` names, nor for this host.
-    pub(super) fn of(config: &Config) -> Option<Self> {
+    pub(super) fn from_config(config: &Config) -> Option<Self> {
         let url = config.proxy_url.as_ref()?;
         let is_url = |value: String| value.parse::<Uri>().is_ok_and(|value| value == *url);
         let from_env = HTTPS_PROXY.iter().filter_map(|name| env::var(name).ok()).any(is_url);
@@ -68,7 +68,7 @@ impl Proxy {
 
     fn name_in_error<E: Error>(&self) -> impl Fn(E) -> BoxError + Clone + use<E> {
         let url = self.url();
-        move |error| format!("through {url}: {}", explain_chain(&error)).into()
+        move |error| format!("through {url}: {}", format_error_chain(&error)).into()
     }
 }
 

@@ -52,12 +52,12 @@ struct Pending {
 }
 
 impl Queue {
-    fn pending(&self) -> MutexGuard<'_, Pending> {
+    fn lock_pending(&self) -> MutexGuard<'_, Pending> {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn push(&self, stream: Stream, text: String) {
-        let mut pending = self.pending();
+        let mut pending = self.lock_pending();
         if pending.len >= QUEUE_CAPACITY {
             return self.count_dropped(&text);
         }
@@ -72,11 +72,12 @@ impl Queue {
 
     /// Waits for text, and writes all that there is. Returns whether that has worked.
     fn write_next(&self, mut write: impl FnMut(Stream, &str) -> io::Result<()>) -> bool {
-        let waited = self.changed.wait_while(self.pending(), |pending| pending.texts.is_empty());
+        let waited =
+            self.changed.wait_while(self.lock_pending(), |pending| pending.texts.is_empty());
         let texts = std::mem::take(&mut waited.unwrap_or_else(PoisonError::into_inner).texts);
         let failed = texts.iter().filter(|(stream, text)| write(*stream, text).is_err());
         let failures = failed.map(|(_, text)| self.count_dropped(text)).count();
-        self.pending().len -= texts.iter().map(|(_, text)| text.len()).sum::<usize>();
+        self.lock_pending().len -= texts.iter().map(|(_, text)| text.len()).sum::<usize>();
         self.changed.notify_all();
         failures == 0
     }
@@ -101,10 +102,10 @@ pub(super) fn start() {
 
 /// Writes the lines of `text`, each made printable. Once the log is started, this never waits.
 pub fn write_lines(stream: Stream, text: &str) {
-    write(stream, text.split('\n').map(|line| clean(line) + "\n").collect());
+    write(stream, text.split('\n').map(|line| sanitize_line(line) + "\n").collect());
 }
 
-fn clean(line: &str) -> String {
+fn sanitize_line(line: &str) -> String {
     printable(&without_url_passwords(line), MAX_LINE_LEN).into_owned()
 }
 
@@ -119,7 +120,9 @@ fn write(stream: Stream, text: String) {
 /// Waits a moment until all lines are written. Call it before the process ends.
 pub fn flush() {
     drop(
-        QUEUE.changed.wait_timeout_while(QUEUE.pending(), FLUSH_TIMEOUT, |pending| pending.len > 0),
+        QUEUE
+            .changed
+            .wait_timeout_while(QUEUE.lock_pending(), FLUSH_TIMEOUT, |pending| pending.len > 0),
     );
 }
 
@@ -137,9 +140,11 @@ pub(super) struct EntryWriter {
 impl EntryWriter {
     fn line(&self, entry: &str) -> String {
         let entry = entry.strip_suffix('\n').unwrap_or(entry);
-        let line = clean(entry);
+        let line = sanitize_line(entry);
         match self.is_json && line != entry {
-            true => serde_json::from_str(entry).map_or(line, |value| clean_json(value).to_string()),
+            true => {
+                serde_json::from_str(entry).map_or(line, |value| sanitize_json(value).to_string())
+            }
             false => line,
         }
     }
@@ -156,11 +161,11 @@ impl Write for EntryWriter {
     }
 }
 
-fn clean_json(value: Value) -> Value {
+fn sanitize_json(value: Value) -> Value {
     match value {
-        Value::String(text) => clean(&text).into(),
+        Value::String(text) => sanitize_line(&text).into(),
         Value::Object(fields) => {
-            fields.into_iter().map(|(name, value)| (name, clean_json(value))).collect()
+            fields.into_iter().map(|(name, value)| (name, sanitize_json(value))).collect()
         }
         other => other,
     }
@@ -180,7 +185,7 @@ mod tests {
         queue.push(Stream::Error, "again\n".to_owned());
         let mut written = Vec::new();
         assert!(queue.write_next(|_, text| written.write_all(text.as_bytes())));
-        assert_eq!((written.as_slice(), queue.pending().len), (b"again\n".as_slice(), 0));
+        assert_eq!((written.as_slice(), queue.lock_pending().len), (b"again\n".as_slice(), 0));
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watcher<K>
                     Ok(None) | Err(_) => (None, Phase::Check),
                 }
             }
-            Phase::Check => self.check().await,
+            Phase::Check => self.check_resource_version().await,
         }
     }
 
@@ -134,7 +134,7 @@ impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watcher<K>
     }
 
     /// Asks for the current version. While no API server answers, etcd may be restored and pass the old version again.
-    async fn check(&self) -> Step<K> {
+    async fn check_resource_version(&self) -> Step<K> {
         let params = self.list_params().limit(1);
         match timeout(REQUEST_TIMEOUT, self.api.list_metadata(&params)).await {
             Ok(Ok(list)) => {

@@ -222,7 +222,7 @@ async fn overloaded_server_is_not_asked_before_retry_after() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_list_gets_longer_timeout_at_each_attempt() {
+async fn list_that_takes_25_seconds_succeeds_in_the_end() {
     let (client, mut server) = mock_client();
     let (events_tx, mut events_rx) = mpsc::channel(16);
     let api: Api<ConfigMap> = Api::all(client);

@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_may_have_dns_names_between_addresses() {
+    fn list_may_have_dns_names_between_addresses() {
         let list = parse_address_sources("Web.example.com., 10.0.0.1,web.example.com,k8s").unwrap();
         let name = |text: &str| AddressSource::DnsName(text.to_owned());
         let address = AddressSource::Request("10.0.0.1".parse().unwrap());
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subdomain_is_labels_with_dots_between() {
+    fn subdomain_is_labels_with_dots_between() {
         let (longest, longer) = ([&["x"; 126][..], &["y"]].concat().join("."), "x.".repeat(127));
         for text in ["red", "a.b-c.0", &longest] {
             assert!(is_dns_subdomain(text), "{text}");

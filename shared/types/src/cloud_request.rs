@@ -133,7 +133,7 @@ impl Request {
     ///
     /// # Errors
     /// There is no response, or its status is not accepted.
-    pub fn read(&self, reply: &Reply) -> Result<Value, Failure> {
+    pub fn parse_reply(&self, reply: &Reply) -> Result<Value, Failure> {
         let failure = |reason: &dyn fmt::Display, is_ambiguous, retry_after| Failure {
             message: format!("request \"{}\" failed: {reason}", self.name),
             is_ambiguous,
@@ -259,11 +259,11 @@ mod tests {
     fn failure(status: u16, body: &str, retry_after: Option<u64>) -> Failure {
         let retry_after = retry_after.map(Duration::from_secs);
         let reply = Reply::Response(Response { status, body: body.to_owned(), retry_after });
-        Request::new("look", Method::Get, String::new()).read(&reply).unwrap_err()
+        Request::new("look", Method::Get, String::new()).parse_reply(&reply).unwrap_err()
     }
 
     #[test]
-    fn the_text_of_every_kind_of_error_body_is_found() {
+    fn text_of_every_kind_of_error_body_is_found() {
         for (body, expected) in [
             (r#"{"error": "no space"}"#, ": no space"),
             (r#"{"errors": ["one", "two\nlines"]}"#, ": one; two lines"),
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_is_limited_and_counts_for_429_and_503_only() {
+    fn pause_is_limited_and_counts_for_429_and_503_only() {
         let pause =
             |status, asked| failure(status, "", asked).retry_after.map(|pause| pause.as_secs());
         assert_eq!([pause(429, Some(7)), pause(503, Some(7))], [Some(7), Some(7)]);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_has_a_scheme_and_a_literal_host() {
+    fn url_has_a_scheme_and_a_literal_host() {
         assert_eq!(check_url("https://api.example.com/v1"), Ok(true));
         assert_eq!(check_url("http://[2001:db8::1]:8080?x={page}"), Ok(false));
         for url in

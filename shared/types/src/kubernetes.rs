@@ -250,7 +250,7 @@ impl Service {
 
     /// Returns whether its status says that it has `vip`, and had it before any other Service.
     #[must_use]
-    pub fn had_first(&self, vip: Vip) -> bool {
+    pub fn is_first_holder_of(&self, vip: Vip) -> bool {
         self.has_in_status(vip) && !self.shared_addresses().contains(&vip)
     }
 

@@ -100,7 +100,7 @@ impl LeaseElection {
         }
     }
 
-    fn observe(&mut self, now: Time, record: LeaseRecord) {
+    fn store_record(&mut self, now: Time, record: LeaseRecord) {
         if self.record.as_ref().map(|previous| &previous.version) != Some(&record.version) {
             self.record_changed_at = now;
         }
@@ -122,7 +122,7 @@ impl LeaseElection {
     }
 
     /// Decides the next request after the Lease was read.
-    fn decide(&mut self, now: Time) -> Vec<LeaseOutput> {
+    fn acquire_renew_or_wait(&mut self, now: Time) -> Vec<LeaseOutput> {
         let Some(record) = &self.record else {
             return self.acquire(now, LeaseOutput::Create);
         };
@@ -178,7 +178,7 @@ impl LeaseElection {
             }
         });
         let holder = Some(self.settings.identity.clone());
-        self.observe(
+        self.store_record(
             now,
             LeaseRecord { holder, duration: self.settings.duration, version, transitions },
         );
@@ -261,7 +261,7 @@ impl StateMachine for LeaseElection {
             LeaseInput::Written(version) => self.handle_written(now, version, &mut outputs),
             LeaseInput::Read(record) => {
                 self.request = PendingRequest::None;
-                self.observe(now, record);
+                self.store_record(now, record);
             }
             LeaseInput::NotFound => {
                 self.request = PendingRequest::None;
@@ -288,7 +288,7 @@ impl StateMachine for LeaseElection {
             && !matches!(outputs.last(), Some(LeaseOutput::BecomeLeader))
             && self.next_attempt <= now
         {
-            outputs.extend(self.decide(now));
+            outputs.extend(self.acquire_renew_or_wait(now));
         }
         outputs
     }
@@ -300,7 +300,7 @@ impl StateMachine for LeaseElection {
             return outputs;
         }
         if self.leading_until.is_some() && self.record.is_some() {
-            outputs.extend(self.decide(now));
+            outputs.extend(self.acquire_renew_or_wait(now));
         } else {
             self.request = PendingRequest::Reading;
             outputs.push(LeaseOutput::Read);

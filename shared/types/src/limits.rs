@@ -36,7 +36,7 @@ pub fn max_annotation_len(name: &str) -> Option<usize> {
 ///
 /// # Errors
 /// The message for the user.
-pub fn check(subject: &str, count: usize, unit: &str, limit: usize) -> Result<(), String> {
+pub fn check_limit(subject: &str, count: usize, unit: &str, limit: usize) -> Result<(), String> {
     if count <= limit {
         return Ok(());
     }

@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_problem_is_new_once_and_again_after_it_was_gone() {
+    fn problem_is_new_once_and_again_after_it_was_gone() {
         let mut log = LogOnce::new();
         let mut new = |current: &[&'static str]| -> Vec<&str> {
             log.update(current.iter().copied()).copied().collect()

@@ -44,18 +44,23 @@ impl MetalApi {
     }
 
     /// Lists the projects whose name contains `name`.
-    pub fn projects(&self, name: &str, page: u32) -> Result<Request, String> {
+    pub fn list_projects_request(&self, name: &str, page: u32) -> Result<Request, String> {
         let name = escape_for_url(name)?;
         Ok(self.get("list projects", &format!("/projects?name={name}&per_page=100&page={page}")))
     }
 
     /// Reads a project.
-    pub fn project(&self, project: &str) -> Result<Request, String> {
+    pub fn get_project_request(&self, project: &str) -> Result<Request, String> {
         Ok(self.get("get project", &format!("/projects/{}", escape_for_url(project)?)))
     }
 
     /// Lists the devices whose host name contains `host_name`.
-    pub fn devices(&self, project: &str, host_name: &str, page: u32) -> Result<Request, String> {
+    pub fn list_devices_request(
+        &self,
+        project: &str,
+        host_name: &str,
+        page: u32,
+    ) -> Result<Request, String> {
         let (project, host_name) = (escape_for_url(project)?, escape_for_url(host_name)?);
         let path =
             format!("/projects/{project}/devices?hostname={host_name}&per_page=50&page={page}");
@@ -63,7 +68,7 @@ impl MetalApi {
     }
 
     /// Lists the reservations with their assignments.
-    pub fn reservations(&self, project: &str, page: u32) -> Result<Request, String> {
+    pub fn list_reservations_request(&self, project: &str, page: u32) -> Result<Request, String> {
         // The contract has no `page` here; it is sent only after a response that names a next page.
         let page = if page > 1 { format!("&page={page}") } else { String::new() };
         let project = escape_for_url(project)?;
@@ -72,7 +77,7 @@ impl MetalApi {
     }
 
     /// Reserves one public IPv4 address.
-    pub fn reserve(
+    pub fn reserve_request(
         &self,
         project: &str,
         location: &Location,
@@ -92,18 +97,18 @@ impl MetalApi {
     }
 
     /// Gives a reservation back. It is a success if there is none.
-    pub fn release(&self, reservation: &Reservation) -> Result<Request, String> {
-        self.delete("release", &reservation.id)
+    pub fn release_request(&self, reservation: &Reservation) -> Result<Request, String> {
+        self.delete_ip_request("release", &reservation.id)
     }
 
     /// Assigns `address` to a device.
-    pub fn assign(&self, device: &str, address: IpAddr) -> Result<Request, String> {
+    pub fn assign_request(&self, device: &str, address: IpAddr) -> Result<Request, String> {
         let path = format!("/devices/{}/ips", escape_for_url(device)?);
         Ok(self.request("assign", Method::Post, &path, Some(json!({"address": address}))))
     }
 
     /// Removes an assignment of `reservation`. It is a success if there is none.
-    pub fn unassign(
+    pub fn unassign_request(
         &self,
         reservation: &Reservation,
         assignment: &Assignment,
@@ -112,22 +117,22 @@ impl MetalApi {
         if assignment.id == reservation.id {
             return Err(format!("an assignment has the ID of its reservation, {}", reservation.id));
         }
-        self.delete("unassign", &assignment.id)
+        self.delete_ip_request("unassign", &assignment.id)
     }
 
-    fn delete(&self, name: &str, id: &str) -> Result<Request, String> {
+    fn delete_ip_request(&self, name: &str, id: &str) -> Result<Request, String> {
         let path = format!("/ips/{}", escape_for_url(id)?);
         Ok(Request { accepted: vec![404], ..self.request(name, Method::Delete, &path, None) })
     }
 
     /// Reads the BGP configuration of a project.
-    pub fn bgp_config(&self, project: &str) -> Result<Request, String> {
+    pub fn get_bgp_config_request(&self, project: &str) -> Result<Request, String> {
         let path = format!("/projects/{}/bgp-config", escape_for_url(project)?);
         Ok(self.get("get BGP configuration", &path))
     }
 
     /// Enables BGP in a project.
-    pub fn enable_bgp(
+    pub fn enable_bgp_request(
         &self,
         project: &str,
         local_as: AsNumber,
@@ -143,14 +148,14 @@ impl MetalApi {
     }
 
     /// Creates the IPv4 BGP session of a device.
-    pub fn create_bgp_session(&self, device: &str) -> Result<Request, String> {
+    pub fn create_bgp_session_request(&self, device: &str) -> Result<Request, String> {
         let path = format!("/devices/{}/bgp/sessions", escape_for_url(device)?);
         let body = json!({"address_family": "ipv4"});
         Ok(self.request("create BGP session", Method::Post, &path, Some(body)))
     }
 
     /// Lists the BGP neighbors of a device.
-    pub fn bgp_neighbors(&self, device: &str) -> Result<Request, String> {
+    pub fn list_bgp_neighbors_request(&self, device: &str) -> Result<Request, String> {
         let path = format!("/devices/{}/bgp/neighbors", escape_for_url(device)?);
         Ok(self.get("list BGP neighbors", &path))
     }
@@ -158,7 +163,7 @@ impl MetalApi {
 
 /// Reads the metadata of the host that sends the request. It needs no key.
 #[must_use]
-pub fn metadata(url: &str) -> Request {
+pub fn get_metadata_request(url: &str) -> Request {
     Request::new("get metadata", Method::Get, url.to_owned())
 }
 
@@ -238,8 +243,8 @@ impl Reservation {
             block: block_of(item),
             state: text_at(item, "/state"),
             is_management: is_true(item, "management"),
-            tags: list(item, "tags").filter_map(Value::as_str).map(str::to_owned).collect(),
-            assignments: list(item, "assignments").map(assignment).collect(),
+            tags: array_items(item, "tags").filter_map(Value::as_str).map(str::to_owned).collect(),
+            assignments: array_items(item, "assignments").map(assignment).collect(),
         }
     }
 }
@@ -284,7 +289,7 @@ impl BgpNeighbor {
             number.filter(|number| *number > 0).map(AsNumber).ok_or_else(|| invalid(key))
         };
         let peers: Option<Vec<IpAddr>> =
-            list(item, "peer_ips").map(|address| address.as_str()?.parse().ok()).collect();
+            array_items(item, "peer_ips").map(|address| address.as_str()?.parse().ok()).collect();
         let password = Some(text_at(item, "/md5_password"));
         Ok(Some(Self {
             local_as: as_number("customer_as")?,
@@ -318,7 +323,7 @@ pub fn block_of(item: &Value) -> Option<IpNet> {
     }
 }
 
-fn list<'a>(item: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
+fn array_items<'a>(item: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
     item.get(key).and_then(Value::as_array).into_iter().flatten()
 }
 
@@ -331,7 +336,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_response_without_the_list_is_not_an_empty_list() {
+    fn response_without_the_list_is_not_an_empty_list() {
         assert!(Page::read(&json!("<html>"), "ip_addresses", 1).is_err());
         assert!(Page::read(&json!({}), "ip_addresses", 1).is_err());
         let endless = json!({"devices": [], "meta": {"next": {"href": "/x"}}});
@@ -340,18 +345,18 @@ mod tests {
     }
 
     #[test]
-    fn the_id_of_a_reservation_is_never_used_to_unassign() {
+    fn id_of_a_reservation_is_never_used_to_unassign() {
         let item =
             json!({"id": "r1", "assignments": [{"href": "/ips/r1"}, {"href": "/metal/v1/ips/a1"}]});
         let (api, reservation) =
             (MetalApi { url: "https://a".to_owned() }, Reservation::read(&item));
-        assert!(api.unassign(&reservation, &reservation.assignments[0]).is_err());
-        let request = api.unassign(&reservation, &reservation.assignments[1]).unwrap();
+        assert!(api.unassign_request(&reservation, &reservation.assignments[0]).is_err());
+        let request = api.unassign_request(&reservation, &reservation.assignments[1]).unwrap();
         assert_eq!(request.url, "https://a/ips/a1");
     }
 
     #[test]
-    fn the_ipv4_neighbor_is_read_with_large_as_numbers() {
+    fn ipv4_neighbor_is_read_with_large_as_numbers() {
         let neighbor = json!({
             "address_family": 4, "customer_as": 4_200_000_000_u32, "customer_ip": "10.0.0.1", "peer_as": -2,
             "peer_ips": ["169.254.255.1"], "md5_enabled": false, "md5_password": "unused",

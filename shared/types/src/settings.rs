@@ -597,7 +597,7 @@ pub fn full_settings_markdown(settings: &[Setting]) -> String {
         [
             code_list([flag_with_short_form(setting)]),
             code_list([setting.variable]),
-            keys(setting),
+            keys_markdown(setting),
             setting.default.to_owned(),
             setting.help.to_owned(),
             setting.since.to_owned(),
@@ -616,7 +616,7 @@ pub fn setting_names_markdown<'a>(
         let names = [
             code_list([flag_with_short_form(setting)]),
             code_list([setting.variable]),
-            keys(setting),
+            keys_markdown(setting),
         ];
         let [flag, variable, key] = names;
         [flag, variable, key, code_list(setting.deprecated_names()), feature.to_owned()]
@@ -625,7 +625,7 @@ pub fn setting_names_markdown<'a>(
 }
 
 /// Names in a configuration file, the documented one first.
-fn keys(setting: &Setting) -> String {
+fn keys_markdown(setting: &Setting) -> String {
     code_list(std::iter::once(setting.key()).chain(setting.keys.iter().skip(1).copied()))
 }
 

@@ -8,7 +8,7 @@ use crate::kubernetes::Service;
 use crate::pools::{ALLOW_FEATURES_PREFIX, Feature, Pools, Supply};
 
 /// Returns what a Service writes to get `feature`.
-const fn request_for(feature: Feature) -> &'static str {
+const fn feature_description(feature: Feature) -> &'static str {
     match feature {
         Feature::Dhcp => "an address by DHCP",
         Feature::MacAddress => HWADDR,
@@ -54,11 +54,11 @@ pub fn forbidden_features(service: &Service, pools: &Pools) -> impl Iterator<Ite
 
 /// Says that `namespace` must not use `feature`, and what to do.
 #[must_use]
-pub fn feature_refusal(feature: Feature, namespace: &str) -> String {
+pub fn feature_refusal_message(feature: Feature, namespace: &str) -> String {
     format!(
         "namespace {namespace} may not use {}: remove it, or ask the administrator to add {feature} to \
          {ALLOW_FEATURES_PREFIX}{namespace} in the ConfigMap with the address pools",
-        request_for(feature)
+        feature_description(feature)
     )
 }
 

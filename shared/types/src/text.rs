@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_text_keeps_its_beginning_and_its_end() {
+    fn long_text_keeps_its_beginning_and_its_end() {
         let text = format!("invalid {}: remove it", "x".repeat(1_000));
         assert_eq!(printable(&text, 31), "invalid xxxx [...] x: remove it");
     }

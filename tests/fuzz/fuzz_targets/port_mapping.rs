@@ -37,8 +37,8 @@ fuzz_target!(|input: (u32, bool, bool, String, Vec<&[u8]>)| {
         let reply = match outputs.pop() {
             Some(Output::Send(Request::Search)) => {
                 let mut search = ssdp::Search::default();
-                if !search.add(GATEWAY, answer, &link) {
-                    search.add(GATEWAY, FOUND.as_bytes(), &link);
+                if !search.add_response(GATEWAY, answer, &link) {
+                    search.add_response(GATEWAY, FOUND.as_bytes(), &link);
                 }
                 Reply::Devices(search.finish())
             }

@@ -85,37 +85,46 @@ fn exchanges() -> Result<Vec<Exchange>> {
         (MetalApi { url: format!("https://double{BASE_PATH}") }, OwnerStore::default());
     let double = &mut MetalDouble::new(&["n1", "n10"]);
     double.page_size = 1;
-    recorder.send(double, api.projects(PROJECT_NAME, 1))?;
-    recorder.send(double, api.project(PROJECT_ID))?;
-    recorder.send(double, api.project("00000000-0000-4000-8000-000000000bad"))?;
-    let device =
-        text_at(&recorder.send(double, api.devices(PROJECT_ID, "n1", 1))?, "/devices/0/id");
-    let reserve = |location| api.reserve(PROJECT_ID, &location, &["a=b".to_owned()], "details");
+    recorder.send(double, api.list_projects_request(PROJECT_NAME, 1))?;
+    recorder.send(double, api.get_project_request(PROJECT_ID))?;
+    recorder.send(double, api.get_project_request("00000000-0000-4000-8000-000000000bad"))?;
+    let device = text_at(
+        &recorder.send(double, api.list_devices_request(PROJECT_ID, "n1", 1))?,
+        "/devices/0/id",
+    );
+    let reserve =
+        |location| api.reserve_request(PROJECT_ID, &location, &["a=b".to_owned()], "details");
     recorder.send(double, reserve(Location::Facility("da11".to_owned())))?;
     let address =
         text_at(&recorder.send(double, reserve(Location::Metro("da".to_owned())))?, "/address")
             .parse()?;
     double.add_block(Ipv4Addr::new(203, 0, 113, 8), 29, &[]);
     for _ in 0..2 {
-        recorder.send(double, api.assign(&device, address))?;
+        recorder.send(double, api.assign_request(&device, address))?;
     }
-    recorder.send(double, api.reservations(PROJECT_ID, 2))?;
-    let listed = recorder.send(double, api.reservations(PROJECT_ID, 1))?;
+    recorder.send(double, api.list_reservations_request(PROJECT_ID, 2))?;
+    let listed = recorder.send(double, api.list_reservations_request(PROJECT_ID, 1))?;
     let reservation =
         Reservation::read(listed.pointer("/ip_addresses/0").context("no reservation")?);
-    recorder.send(double, api.release(&reservation))?;
+    recorder.send(double, api.release_request(&reservation))?;
     recorder.send(
         double,
-        api.unassign(&reservation, reservation.assignments.first().context("no assignment")?),
+        api.unassign_request(
+            &reservation,
+            reservation.assignments.first().context("no assignment")?,
+        ),
     )?;
     for password in [Some("Passw0rdOfBgp".to_owned().into()), None] {
-        recorder.send(double, api.release(&reservation))?;
-        recorder.send(double, api.bgp_config(PROJECT_ID))?;
-        recorder.send(double, api.bgp_neighbors(&device))?;
-        recorder.send(double, api.enable_bgp(PROJECT_ID, AsNumber(65_000), password.as_ref()))?;
-        recorder.send(double, api.create_bgp_session(&device))?;
+        recorder.send(double, api.release_request(&reservation))?;
+        recorder.send(double, api.get_bgp_config_request(PROJECT_ID))?;
+        recorder.send(double, api.list_bgp_neighbors_request(&device))?;
+        recorder.send(
+            double,
+            api.enable_bgp_request(PROJECT_ID, AsNumber(65_000), password.as_ref()),
+        )?;
+        recorder.send(double, api.create_bgp_session_request(&device))?;
     }
-    let list = Call::of(&api.reservations(PROJECT_ID, 1).map_err(anyhow::Error::msg)?);
+    let list = Call::of(&api.list_reservations_request(PROJECT_ID, 1).map_err(anyhow::Error::msg)?);
     let create = Call::of(&reserve(Location::Metro("da".to_owned())).map_err(anyhow::Error::msg)?);
     let rejections = [401, 403, 404, 429].map(|status| (&list, Fault::Rejected(status)));
     for (call, fault) in rejections.into_iter().chain([(&create, Fault::ErrorAfterWork)]) {

@@ -72,7 +72,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn reservations_are_created_and_released_with_services() -> Result<()> {
+async fn reservations_follow_their_services_and_the_key_is_not_logged() -> Result<()> {
     let fixture = Fixture::start().await?;
     let mut provider = fixture.provider(&[])?;
     reserve_and_release(&fixture).await.with_context(|| provider.last_lines())?;

@@ -25,7 +25,7 @@ fn change(
         tokio::spawn(connection);
         let addresses = AddressClient::new(handle, AddressMark::SERVICES);
         let began = Instant::now();
-        let mut errors = addresses.add(&adds, LIFE).await;
+        let mut errors = addresses.add_all(&adds, LIFE).await;
         errors.extend(addresses.remove(&removes).await);
         (began.elapsed(), errors)
     });
@@ -145,7 +145,7 @@ fn failed_add_names_the_address() {
     let adding = segment.node.start(move || async move {
         let (connection, handle, _) = rtnetlink::new_connection().unwrap();
         tokio::spawn(connection);
-        AddressClient::new(handle, AddressMark::SERVICES).add(&adds, LIFE).await
+        AddressClient::new(handle, AddressMark::SERVICES).add_all(&adds, LIFE).await
     });
     let errors: Vec<String> = adding.finish().iter().map(ToString::to_string).collect();
     assert_eq!(errors.len(), 1, "{errors:?}");

@@ -131,7 +131,7 @@ fn foreign_route_to_same_prefix_stays() {
 }
 
 #[test]
-fn blackhole_route_is_independent_of_links() {
+fn blackhole_and_unreachable_routes_replace_others_and_outlive_their_interface() {
     for (kind, word) in
         [(RouteType::BLACKHOLE, "blackhole"), (RouteType::UNREACHABLE, "unreachable")]
     {

@@ -88,7 +88,10 @@ impl World {
         let used: BTreeSet<Ipv4Addr> = self.services.cloud_addresses().collect();
         let (in_use, leaked): (Vec<_>, Vec<_>) =
             self.api.tagged(CLUSTER_TAG).partition(|block| used.contains(&block.address));
-        let reported = self.provider.as_ref().map(|provider| provider.reservations.counts().1);
+        let reported = self
+            .provider
+            .as_ref()
+            .map(|provider| provider.reservations.total_and_unused_counts().1);
         let may_be_left = |block: &&Block| {
             !self.free_unused
                 && self.is_bypassed(block)

@@ -38,7 +38,7 @@ pub fn counter_name(chain: &str, protocol: u8, port: u16) -> String {
 
 /// Installs the table of `family` in place of an existing one.
 #[must_use]
-pub fn install(name: &TableName, family: Family, ports: &BTreeSet<Redirect>) -> Batch {
+pub fn install_batch(name: &TableName, family: Family, ports: &BTreeSet<Redirect>) -> Batch {
     let mut batch = Batch::new(family, name.table()).replace_table();
     let uncounted = [
         Rule::new()

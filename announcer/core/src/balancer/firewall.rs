@@ -34,7 +34,7 @@ impl DropDetector {
     }
 
     /// Takes the latest counts, and returns whether connections arrive and none passes.
-    pub fn is_blocked(&mut self, now: Time, counts: ConnectionCounts) -> bool {
+    pub fn record_and_check_blocked(&mut self, now: Time, counts: ConnectionCounts) -> bool {
         if counts.passed != self.since.passed {
             (self.since, self.passed_at) = (counts, Some(now));
         }
@@ -45,7 +45,7 @@ impl DropDetector {
 
 /// Describes the problem of a blocked load balancer.
 #[must_use]
-pub fn problem(frontend: Frontend) -> String {
+pub fn blocked_port_message(frontend: Frontend) -> String {
     format!(
         "the firewall of this host drops its connections: allow the port, as with \"ufw allow {frontend}\" or \
          \"firewall-cmd --add-port {frontend}\""
@@ -61,7 +61,7 @@ mod tests {
         let mut detector = DropDetector::new(ConnectionCounts { arrived: 10, passed: 5 });
         samples.map(|(seconds, arrived, passed)| {
             let now = Time::at(Duration::from_secs(seconds));
-            detector.is_blocked(now, ConnectionCounts { arrived, passed })
+            detector.record_and_check_blocked(now, ConnectionCounts { arrived, passed })
         })
     }
 

@@ -83,12 +83,12 @@ impl Backend {
     /// Returns its weight in steps, of which it has only some during a slow start.
     fn effective_weight(&self, now: Time, slow_start: Duration) -> u64 {
         let elapsed = self.came_back_at.map_or(slow_start, |at| now.since(at));
-        u64::from(self.weight) * part_of(WEIGHT_STEPS, elapsed, slow_start).max(1)
+        u64::from(self.weight) * scale_by_elapsed(WEIGHT_STEPS, elapsed, slow_start).max(1)
     }
 }
 
 /// Returns the part of `whole` that `elapsed` is of `time`, rounded down; all of it after that time.
-fn part_of(whole: u64, elapsed: Duration, time: Duration) -> u64 {
+fn scale_by_elapsed(whole: u64, elapsed: Duration, time: Duration) -> u64 {
     if elapsed >= time {
         return whole;
     }
@@ -221,7 +221,7 @@ impl BackendPool {
     }
 
     /// Chooses a backend other than those `tried`, and counts a connection to it.
-    pub fn choose(&mut self, now: Time, tried: &[SocketAddr]) -> Option<SocketAddr> {
+    pub fn acquire_backend(&mut self, now: Time, tried: &[SocketAddr]) -> Option<SocketAddr> {
         let slow_start = self.config.slow_start;
         let by_connections = self.config.algorithm == Algorithm::LeastConnections;
         // The backends with the lowest rank take turns.
@@ -260,7 +260,7 @@ impl BackendPool {
         }
     }
 
-    /// Forgets a connection to `address` that [`Self::choose`] has counted.
+    /// Forgets a connection to `address` that [`Self::acquire_backend`] has counted.
     pub fn release_backend(&mut self, address: SocketAddr) {
         if let Entry::Occupied(mut entry) = self.backends.entry(address) {
             let backend = entry.get_mut();
@@ -300,7 +300,7 @@ impl BackendPool {
 
     /// Returns the number of `total` connections that `backend` should have; `None` while no backend is known to be healthy:
     /// a closed connection would find no better one.
-    fn share(&self, backend: &Backend, total: u32) -> Option<u32> {
+    fn fair_connection_share(&self, backend: &Backend, total: u32) -> Option<u32> {
         let is_up = |backend: &&Backend| backend.is_usable() && backend.state == BackendState::Up;
         let weights: u64 =
             self.backends.values().filter(is_up).map(|backend| u64::from(backend.weight)).sum();
@@ -320,7 +320,7 @@ impl BackendPool {
             .filter_map(|backend| backend.came_back_at);
         let at_full_weight = starts.map(|at| at + self.config.slow_start).fold(now, Time::max);
         let drain = |backend: &Backend| {
-            let share = self.config.drain_time.and(self.share(backend, total))?;
+            let share = self.config.drain_time.and(self.fair_connection_share(backend, total))?;
             let excess = backend.connections.checked_sub(share).filter(|excess| *excess > 0)?;
             // A backend that has gone keeps its deadline, however often others come and go.
             let running = backend.drain.filter(|_| share == 0);
@@ -335,9 +335,9 @@ impl BackendPool {
     fn drain_limit(&self, now: Time, backend: &Backend) -> Option<u32> {
         let (drain, time) =
             backend.drain.filter(|drain| drain.since <= now).zip(self.config.drain_time)?;
-        let due = part_of(drain.excess.into(), now.since(drain.since), time);
+        let due = scale_by_elapsed(drain.excess.into(), now.since(drain.since), time);
         let remaining = drain.excess.saturating_sub(u32::try_from(due).unwrap_or(u32::MAX));
-        let share = self.share(backend, drain.total.max(self.connections))?;
+        let share = self.fair_connection_share(backend, drain.total.max(self.connections))?;
         Some(share.saturating_add(remaining))
     }
 
@@ -352,7 +352,7 @@ impl BackendPool {
     }
 
     /// Ends the drains that are over. Returns whether any goes on.
-    pub fn continue_drains(&mut self, now: Time) -> bool {
+    pub fn expire_drains(&mut self, now: Time) -> bool {
         /// Time after a drain in which its last connections are closed.
         const GRACE: Duration = Duration::from_secs(2);
         let time = self.config.drain_time;

@@ -80,7 +80,7 @@ pub struct Options {
 /// Installs the table of `family`, with the redirects of that family, in place of an existing one. Established connections keep
 /// their translation.
 #[must_use]
-pub fn install(
+pub fn install_batch(
     name: &TableName,
     family: Family,
     redirects: &BTreeSet<Redirect>,
@@ -90,7 +90,7 @@ pub fn install(
     let redirects = redirects.iter().filter(|redirect| Family::of(redirect.from.ip()) == family);
     let renew = Rule::new()
         .udp_ports(options.keepalive_port, KEEPALIVE_PORT)
-        .update(&served, daddr(family))
+        .update_set(&served, daddr(family))
         .drop();
     let mut batch = Batch::new(family, name.table())
         .replace_table()
@@ -98,15 +98,15 @@ pub fn install(
         .add_base_chain("keepalive", "filter", NF_INET_LOCAL_OUT, BEFORE_FIREWALL)
         .add_rules("keepalive", [renew]);
     for (chain, hook) in [("prerouting", NF_INET_PRE_ROUTING), ("output", NF_INET_LOCAL_OUT)] {
-        let rules = redirects.clone().map(|redirect| translate(redirect, family, options.has_fib));
+        let rules = redirects.clone().map(|redirect| dnat_rule(redirect, family, options.has_fib));
         batch = batch.add_base_chain(chain, "nat", hook, NAT_PRIORITY).add_rules(chain, rules);
     }
     let (before, after) = ("before_firewall", "after_firewall");
     batch = batch.add_base_chain(before, "filter", NF_INET_LOCAL_IN, BEFORE_FIREWALL);
     batch = batch.add_base_chain(after, "filter", NF_INET_LOCAL_IN, AFTER_FIREWALL);
     for redirect @ &Redirect { protocol, from, to_port } in redirects {
-        let show = set_port(protocol, redirect.to(), CT_ORIGINAL_PROTO_DST, from.port());
-        let restore = set_port(protocol, from, CT_REPLY_PROTO_SRC, to_port);
+        let show = rewrite_port_rule(protocol, redirect.to(), CT_ORIGINAL_PROTO_DST, from.port());
+        let restore = rewrite_port_rule(protocol, from, CT_REPLY_PROTO_SRC, to_port);
         batch = batch.add_rules(before, [show]).add_rules(after, [restore]);
     }
     batch
@@ -114,7 +114,7 @@ pub fn install(
 
 /// Replaces the addresses that the rules of `family` match by those of `vips`.
 #[must_use]
-pub fn set_served(name: &TableName, family: Family, vips: &BTreeSet<IpAddr>) -> Batch {
+pub fn set_served_vips_batch(name: &TableName, family: Family, vips: &BTreeSet<IpAddr>) -> Batch {
     let set = served_set(family);
     let vips = vips.iter().copied().filter(|vip| Family::of(*vip) == family);
     let elements: Vec<_> = vips.map(Element::from_address).collect();
@@ -126,7 +126,7 @@ const fn served_set(family: Family) -> Set<'static> {
     Set { name: "served", id: 1, key: KeyType::address(family), lifetime }
 }
 
-fn translate(redirect: &Redirect, family: Family, has_fib: bool) -> Rule {
+fn dnat_rule(redirect: &Redirect, family: Family, has_fib: bool) -> Rule {
     let mut rule = Rule::new()
         .destination(redirect.protocol, redirect.from)
         .in_set(daddr(family), &served_set(family));
@@ -137,7 +137,7 @@ fn translate(redirect: &Redirect, family: Family, has_fib: bool) -> Rule {
 }
 
 /// Gives packets of new connections to `destination` the `port`, if that is what conntrack has as `tracked`.
-fn set_port(protocol: u8, destination: SocketAddr, tracked: Field, port: u16) -> Rule {
+fn rewrite_port_rule(protocol: u8, destination: SocketAddr, tracked: Field, port: u16) -> Rule {
     Rule::new()
         .destination(protocol, destination)
         .ct_state(NF_CT_STATE_NEW_BIT)

@@ -168,7 +168,7 @@ impl BfdFsm {
 
     /// Returns the next interval in thousandths of the configured one: 750 to 1000, or at most 900 with a detection multiplier of 1 (section
     /// 6.8.7).
-    fn interval_permille(&mut self) -> u32 {
+    fn next_jitter_permille(&mut self) -> u32 {
         self.jitter_seed = self.jitter_seed.wrapping_add(1);
         let max = if self.settings.multiplier.get() == 1 { 900 } else { 1000 };
         let random = hash64(&self.jitter_seed.to_be_bytes()) % (max - 750 + 1);
@@ -252,7 +252,7 @@ impl BfdFsm {
             self.last_sent = Some(LastSent {
                 packet: contents,
                 at: now,
-                interval_permille: self.interval_permille(),
+                interval_permille: self.next_jitter_permille(),
             });
         }
         if reply_requested {

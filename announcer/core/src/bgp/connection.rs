@@ -119,7 +119,7 @@ impl PeerConnection {
     }
 
     /// Accepts the peer's OPEN and replies with a KEEPALIVE.
-    fn confirm(&mut self, now: Time, negotiated_session: NegotiatedSession) {
+    fn enter_open_confirm(&mut self, now: Time, negotiated_session: NegotiatedSession) {
         self.state = ConnectionState::OpenConfirm(negotiated_session);
         self.pending.extend(KEEPALIVE);
         self.restart_hold_timer(now);
@@ -152,7 +152,7 @@ impl PeerConnection {
     }
 
     /// Returns the error if a timer has expired.
-    pub(super) fn expired_timer(&mut self, now: Time) -> Option<ErrorCode> {
+    pub(super) fn check_hold_timers(&mut self, now: Time) -> Option<ErrorCode> {
         if self.send_hold_deadline().is_some_and(|at| now >= at) {
             return Some(ErrorCode::SEND_HOLD_TIMER_EXPIRED);
         }
@@ -286,7 +286,7 @@ impl PeerFsm {
             );
         }
         if let Some(peer_connection) = self.connections.get_mut(&connection) {
-            peer_connection.confirm(now, negotiated_session);
+            peer_connection.enter_open_confirm(now, negotiated_session);
             self.stats.sent.keepalives += 1;
         }
     }
@@ -297,7 +297,7 @@ impl PeerFsm {
         let Some(params) = peer_connection.establish(now) else { return };
         let bfd_disables_restart =
             self.settings.graceful_restart.is_some() && self.settings.peer.options.bfd.is_some();
-        self.stats.count_established();
+        self.stats.record_established();
         self.outputs.push(PeerOutput::Event(SessionEvent::Established(params)));
         self.outputs.extend(
             bfd_disables_restart
@@ -346,7 +346,7 @@ impl NegotiatedSession {
     }
 
     /// Turns `notification` into a hard reset if the peer would keep our routes otherwise.
-    pub(super) fn as_hard_reset(&self, notification: Notification) -> Notification {
+    pub(super) fn hard_reset_if_needed(&self, notification: Notification) -> Notification {
         if self.preserves_after_notification {
             notification.into_hard_reset()
         } else {
@@ -453,7 +453,7 @@ impl PeerFsm {
             if let ConnectionState::Established(established) = &mut peer_connection.state {
                 batch = established.adj_rib_out.next_batch(now, desired_routes);
                 stats.end_of_rib_sent |= established.adj_rib_out.is_end_of_rib_sent();
-                outputs.extend(established.not_advertised_event().map(PeerOutput::Event));
+                outputs.extend(established.take_not_advertised_event().map(PeerOutput::Event));
             }
             // All messages except ROUTE-REFRESH restart the peer's hold timer (RFC 4271 section 4.4).
             let restarts_hold_timer = !octets.is_empty() || batch.updates > 0;
@@ -525,7 +525,7 @@ impl EstablishedSession {
     }
 
     /// Returns an event if the number of routes that cannot be advertised has changed.
-    fn not_advertised_event(&mut self) -> Option<SessionEvent> {
+    fn take_not_advertised_event(&mut self) -> Option<SessionEvent> {
         let not_advertised = self.adj_rib_out.not_advertised();
         let count = not_advertised.len();
         if std::mem::replace(&mut self.reported_not_advertised, count) == count {

@@ -82,7 +82,7 @@ impl PeerFsm {
     }
 
     /// Starts a connection attempt if one is due, or aborts one that timed out.
-    fn connect(&mut self, now: Time) {
+    fn connect_or_time_out(&mut self, now: Time) {
         if self.connect_retry.next_timer(self.needs_connection()).is_none_or(|due| now < due) {
             return;
         }
@@ -98,8 +98,9 @@ impl PeerFsm {
     /// Closes connections whose hold timer or send hold timer has expired.
     fn check_timers(&mut self, now: Time) {
         let expired = self.connections.iter_mut();
-        let expired = expired
-            .filter_map(|(id, peer_connection)| Some((*id, peer_connection.expired_timer(now)?)));
+        let expired = expired.filter_map(|(id, peer_connection)| {
+            Some((*id, peer_connection.check_hold_timers(now)?))
+        });
         for (connection, cause) in expired.collect::<Vec<_>>() {
             self.close_with_notification(now, connection, cause.into());
         }
@@ -152,7 +153,7 @@ impl StateMachine for PeerFsm {
     fn handle_timeout(&mut self, now: Time) -> Vec<PeerOutput> {
         self.check_timers(now);
         self.advance_shutdown(now);
-        self.connect(now);
+        self.connect_or_time_out(now);
         self.finish_input(now)
     }
 
@@ -494,7 +495,7 @@ impl PeerFsm {
         let negotiated_session =
             self.connections.get(&connection).and_then(PeerConnection::negotiated_session);
         let notification = match negotiated_session {
-            Some(negotiated_session) => negotiated_session.as_hard_reset(notification),
+            Some(negotiated_session) => negotiated_session.hard_reset_if_needed(notification),
             None => notification,
         };
         self.close_with_notification(now, connection, notification);
@@ -587,7 +588,7 @@ impl PeerFsm {
         if is_collision || self.is_established() {
             return;
         }
-        if self.stats.should_report(&reason) {
+        if self.stats.record_failure_if_new(&reason) {
             self.outputs.push(PeerOutput::Event(SessionEvent::NotEstablished(reason.clone())));
         }
         self.stats.last_error = Some((now, reason));

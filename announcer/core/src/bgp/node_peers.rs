@@ -30,12 +30,12 @@ const MAX_PEER_SETS: usize = 64;
 /// The annotation that is missing or invalid, with the reason.
 pub fn read(prefix: &str, annotations: &BTreeMap<String, String>) -> Result<NodePeers, String> {
     let peer_annotations = PeerAnnotations { prefix, annotations };
-    let local_as = peer_annotations.required(0, "node-asn", as_number)?;
-    let source = peer_annotations.required(0, "src-ip", address)?;
+    let local_as = peer_annotations.required(0, "node-asn", parse_as_number)?;
+    let source = peer_annotations.required(0, "src-ip", parse_address)?;
     let mut peers: Vec<PeerSpec> = Vec::new();
     for set in 0..MAX_PEER_SETS {
-        let found = peer_annotations.optional(set, "peer-ip", addresses)?.unwrap_or_default();
-        let peer_as = peer_annotations.required(set, "peer-asn", as_number)?;
+        let found = peer_annotations.optional(set, "peer-ip", parse_addresses)?.unwrap_or_default();
+        let peer_as = peer_annotations.required(set, "peer-asn", parse_as_number)?;
         let password = peer_annotations.optional(set, "bgp-pass", password)?.flatten();
         let multihop =
             peer_annotations.optional(set, "peer-multi-hop", types::settings::parse_go_bool)?;
@@ -94,17 +94,17 @@ impl PeerAnnotations<'_> {
     }
 }
 
-fn as_number(text: &str) -> Result<AsNumber, String> {
+fn parse_as_number(text: &str) -> Result<AsNumber, String> {
     let number = text.parse().ok().filter(|number| *number > 0);
     number.map(AsNumber).ok_or_else(|| format!("{text:?} is not an AS number"))
 }
 
-fn address(text: &str) -> Result<IpAddr, String> {
+fn parse_address(text: &str) -> Result<IpAddr, String> {
     text.parse().map_err(|_| format!("{text:?} is not an IP address"))
 }
 
-fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
-    text.split(',').map(str::trim).filter(|text| !text.is_empty()).map(address).collect()
+fn parse_addresses(text: &str) -> Result<Vec<IpAddr>, String> {
+    text.split(',').map(str::trim).filter(|text| !text.is_empty()).map(parse_address).collect()
 }
 
 /// Decodes a password. The errors do not contain the value, because they are logged.

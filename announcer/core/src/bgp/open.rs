@@ -110,7 +110,8 @@ pub(super) fn decode_open(body: &[u8]) -> Result<Open, MessageError> {
         roles: BTreeSet::new(),
         graceful_restart: None,
     };
-    decode_capabilities(&parse_parameters(parameters)?, &mut open).ok_or_else(malformed_open)?;
+    decode_capabilities(&extract_capabilities(parameters)?, &mut open)
+        .ok_or_else(malformed_open)?;
     let reject = |error_code, wrong| Err(MessageError::new(error_code, [], wrong));
     if open.asn == AsNumber(0) {
         return reject(ErrorCode::BAD_PEER_AS, "an OPEN with AS 0");
@@ -129,7 +130,7 @@ fn malformed_open() -> MessageError {
 }
 
 /// Returns the concatenated capabilities of all `parameters`, which begin with their length.
-fn parse_parameters(parameters: &[u8]) -> Result<Vec<u8>, MessageError> {
+fn extract_capabilities(parameters: &[u8]) -> Result<Vec<u8>, MessageError> {
     let (length, mut rest, extended) = match parameters {
         // The first length has no meaning then (RFC 9072 section 2).
         [1..=u8::MAX, EXTENDED_PARAMETERS, high, low, rest @ ..] => {

@@ -35,7 +35,7 @@ impl DiscoveredPeers {
 }
 
 /// Returns the peers in the configured order; none while required information is missing.
-pub(crate) fn peers(
+pub(crate) fn plan_peers(
     discovered: &DiscoveredPeers,
     state: &State,
     config: &Config,
@@ -61,7 +61,7 @@ pub(crate) fn peers(
         node_errors.insert(NodeError::NoRouterId);
         return Vec::new();
     };
-    specs.iter().map(|spec| local_addresses.peer(spec, &bgp, router_id)).collect()
+    specs.iter().map(|spec| local_addresses.peer_config(spec, &bgp, router_id)).collect()
 }
 
 fn missing_peers_error(source: &PeerSource, discovered: &DiscoveredPeers) -> Option<NodeError> {
@@ -113,7 +113,7 @@ impl<'a> LocalAddresses<'a> {
         }
     }
 
-    fn peer(&self, spec: &PeerSpec, bgp: &BgpConfig, router_id: RouterId) -> PeerConfig {
+    fn peer_config(&self, spec: &PeerSpec, bgp: &BgpConfig, router_id: RouterId) -> PeerConfig {
         let session_family = match &spec.name {
             PeerName::Address(address) => Family::of(*address),
             PeerName::Interface(_) => Family::V6,

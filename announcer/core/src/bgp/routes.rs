@@ -129,12 +129,12 @@ impl ServiceRoutes {
         vips.iter().for_each(|vip| drop(self.by_vip.remove(vip)));
         self.by_vip.extend(new);
         for prefix in prefixes {
-            self.advertised.set(prefix, self.in_prefix(prefix, bgp));
+            self.advertised.set_merged_route(prefix, self.routes_in_prefix(prefix, bgp));
         }
     }
 
     /// Returns the routes to VIPs that are advertised as `prefix`.
-    fn in_prefix(&self, prefix: IpNet, bgp: &BgpConfig) -> BTreeMap<Vip, PlannedRoute> {
+    fn routes_in_prefix(&self, prefix: IpNet, bgp: &BgpConfig) -> BTreeMap<Vip, PlannedRoute> {
         let is_host = prefix.prefix_len() == prefix.max_prefix_len();
         if let Some(vip) = Vip::new(prefix.addr()).ok().filter(|_| is_host) {
             return self.by_vip.get(&vip).map(|route| (vip, route.clone())).into_iter().collect();
@@ -153,11 +153,11 @@ impl ServiceRoutes {
         let mut advertised = self.advertised.clone();
         let Some(bgp) = &config.bgp else { return advertised };
         for prefix in control_plane.iter().map(|vip| bgp.aggregates.prefix_for(*vip)) {
-            let mut inside = self.in_prefix(prefix, bgp);
+            let mut inside = self.routes_in_prefix(prefix, bgp);
             let more =
                 control_plane.iter().filter(|vip| bgp.aggregates.prefix_for(**vip) == prefix);
             inside.extend(more.map(|vip| (*vip, PlannedRoute::default())));
-            advertised.set(prefix, inside);
+            advertised.set_merged_route(prefix, inside);
         }
         advertised
     }
@@ -188,7 +188,7 @@ pub(crate) struct AdvertisedRoutes {
 
 impl AdvertisedRoutes {
     /// Sets the route to `prefix`, merged from those to the VIPs `inside`.
-    fn set(&mut self, prefix: IpNet, inside: BTreeMap<Vip, PlannedRoute>) {
+    fn set_merged_route(&mut self, prefix: IpNet, inside: BTreeMap<Vip, PlannedRoute>) {
         let mut by_namespace: BTreeMap<_, PlannedRoute> = BTreeMap::new();
         for route in inside.into_values() {
             let known = by_namespace.entry(route.namespace.clone());

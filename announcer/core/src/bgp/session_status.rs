@@ -185,13 +185,13 @@ impl SessionStats {
     }
 
     /// Counts an established session.
-    pub(super) fn count_established(&mut self) {
+    pub(super) fn record_established(&mut self) {
         self.established_count += 1;
         self.reported_failures.clear();
     }
 
     /// Remembers a failure and returns whether it is a new one, to be reported.
-    pub(super) fn should_report(&mut self, failure: &CloseReason) -> bool {
+    pub(super) fn record_failure_if_new(&mut self, failure: &CloseReason) -> bool {
         let first_time = !self.reported_failures.contains(failure);
         if first_time {
             if self.reported_failures.len() == MAX_REPORTED_FAILURES {

@@ -78,13 +78,13 @@ impl Condition {
     fn is_met_by(&self, item: &Value) -> bool {
         self.0.iter().all(|(pointer, values)| {
             let found = text_at(item, pointer);
-            values.iter().any(|expected| is_same(&found, expected))
+            values.iter().any(|expected| equals_or_contains_ip(&found, expected))
         })
     }
 }
 
 /// Compares texts. An IP address equals its other spellings, and a prefix that contains it.
-fn is_same(found: &str, expected: &str) -> bool {
+fn equals_or_contains_ip(found: &str, expected: &str) -> bool {
     let Ok(address) = expected.parse::<IpAddr>() else { return found == expected };
     found.parse() == Ok(address)
         || found.parse::<IpNet>().is_ok_and(|network| network.contains(&address))
@@ -141,7 +141,7 @@ impl RequestTemplate {
         Err(self.error(&format!("{list} has {count} item with {}{pages}", wanted.join(" and "))))
     }
 
-    fn save(&self, item: &Value, variables: &mut Variables) -> Result<(), String> {
+    fn save_variables(&self, item: &Value, variables: &mut Variables) -> Result<(), String> {
         for (name, pointer) in &self.save {
             let value = text_at(item, pointer);
             if !(1..=MAX_SAVED_LENGTH).contains(&value.len()) {
@@ -201,7 +201,7 @@ impl CloudApi for FileCloud {
         let page = std::mem::replace(&mut self.page, 1);
         match request.select(body, page, &self.variables(None, page))? {
             Some(item) => {
-                request.save(item, &mut self.variables)?;
+                request.save_variables(item, &mut self.variables)?;
                 self.prepared += 1;
             }
             None => self.page = page + 1,
@@ -230,7 +230,7 @@ impl CloudApi for FileCloud {
         if is_met(Some(done), &variables)? == Some(true) {
             return Ok(Observation::Assigned);
         }
-        look.save(item, &mut variables)?;
+        look.save_variables(item, &mut variables)?;
         let mut requests = Vec::new();
         for request in moves {
             let (when, unless) = (request.when.as_ref(), request.unless.as_ref());

@@ -53,7 +53,7 @@ impl MetalNode {
     }
 
     /// Reads a page of the list `key`. Returns the IDs of all matching items after the last page, and `None` before.
-    fn search(
+    fn collect_page_matches(
         &mut self,
         body: &Value,
         key: &str,
@@ -89,13 +89,17 @@ fn only_id(ids: Vec<String>, subject: &str, hint: &str) -> Result<String, String
 impl CloudApi for MetalNode {
     fn prepare(&self) -> Result<Option<Request>, String> {
         let request = match (&self.project, &self.device) {
-            (Project::Id(id), _) if self.project_id.is_empty() => self.api.project(id)?,
+            (Project::Id(id), _) if self.project_id.is_empty() => {
+                self.api.get_project_request(id)?
+            }
             (Project::Name(name), _) if self.project_id.is_empty() => {
-                self.api.projects(name, self.page)?
+                self.api.list_projects_request(name, self.page)?
             }
             _ if !self.device_id.is_empty() => return Ok(None),
-            (_, Device::Metadata(url)) => metal::metadata(url),
-            (_, Device::HostName(name)) => self.api.devices(&self.project_id, name, self.page)?,
+            (_, Device::Metadata(url)) => metal::get_metadata_request(url),
+            (_, Device::HostName(name)) => {
+                self.api.list_devices_request(&self.project_id, name, self.page)?
+            }
         };
         Ok(Some(request))
     }
@@ -106,9 +110,9 @@ impl CloudApi for MetalNode {
                 self.project_id = only_id(vec![id_of(body)], "project in the response", "")?;
             }
             (Project::Name(name), _) if self.project_id.is_empty() => {
-                if let Some(ids) =
-                    self.search(body, "projects", &|project| text_at(project, "/name") == name)?
-                {
+                if let Some(ids) = self.collect_page_matches(body, "projects", &|project| {
+                    text_at(project, "/name") == name
+                })? {
                     self.project_id =
                         only_id(ids, &format!("project named {name:?}"), "set metalProjectID")?;
                 }
@@ -122,7 +126,7 @@ impl CloudApi for MetalNode {
                         .contains(&text_at(item, "/state").as_str());
                     !is_gone && text_at(item, "/hostname").eq_ignore_ascii_case(&name)
                 };
-                if let Some(ids) = self.search(body, "devices", &is_match)? {
+                if let Some(ids) = self.collect_page_matches(body, "devices", &is_match)? {
                     let subject = format!("device with the host name {name:?} in the project");
                     self.device_id =
                         only_id(ids, &subject, "rename the device, or set metalMetadataURL")?;
@@ -133,7 +137,7 @@ impl CloudApi for MetalNode {
     }
 
     fn look(&self, _vip: Vip, page: u32) -> Result<Request, String> {
-        self.api.reservations(&self.project_id, page)
+        self.api.list_reservations_request(&self.project_id, page)
     }
 
     fn read_lookup(&self, vip: Vip, page: u32, body: &Value) -> Result<Observation, String> {
@@ -184,10 +188,10 @@ impl CloudApi for MetalNode {
                     "it belongs to the device {device}, as its own address or as part of a block"
                 ));
             }
-            requests.push(self.api.unassign(&reservation, assignment)?);
+            requests.push(self.api.unassign_request(&reservation, assignment)?);
         }
         if here.is_empty() {
-            requests.push(self.api.assign(&self.device_id, ip)?);
+            requests.push(self.api.assign_request(&self.device_id, ip)?);
         }
         Ok(Observation::NotAssigned(requests))
     }

@@ -79,17 +79,17 @@ impl MetalBgp {
         match self.step {
             Step::FindDevice | Step::ReadNeighbors => {
                 self.step = Step::ReadNeighbors;
-                api.bgp_neighbors(device_id)
+                api.list_bgp_neighbors_request(device_id)
             }
-            Step::ReadProject => api.bgp_config(project_id),
+            Step::ReadProject => api.get_bgp_config_request(project_id),
             Step::EnableProject => {
-                api.enable_bgp(project_id, self.local_as, self.password.as_ref())
+                api.enable_bgp_request(project_id, self.local_as, self.password.as_ref())
             }
-            Step::CreateSession => api.create_bgp_session(device_id),
+            Step::CreateSession => api.create_bgp_session_request(device_id),
         }
     }
 
-    fn read(&mut self, now: Time, body: &Value) -> Result<(), String> {
+    fn handle_response(&mut self, now: Time, body: &Value) -> Result<(), String> {
         match self.step {
             Step::FindDevice => self.node.read_prepare_response(body)?,
             Step::ReadNeighbors => match BgpNeighbor::read(body)? {
@@ -130,7 +130,9 @@ impl StateMachine for MetalBgp {
 
     fn handle_input(&mut self, now: Time, reply: Reply) -> Vec<Request> {
         let Some(request) = self.open.take() else { return Vec::new() };
-        if let Err(mut failure) = request.read(&reply).and_then(|body| Ok(self.read(now, &body)?)) {
+        if let Err(mut failure) =
+            request.parse_reply(&reply).and_then(|body| Ok(self.handle_response(now, &body)?))
+        {
             if let Some(password) = &self.password {
                 // An API may quote a password that it rejects.
                 failure.message = failure.message.replace(password.clear_text(), "(hidden)");

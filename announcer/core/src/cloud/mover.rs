@@ -182,7 +182,7 @@ impl Mover {
 
     fn handle_reply(&mut self, now: Time, id: RequestId, reply: &Reply) {
         let Some(request) = self.open.remove(&id) else { return };
-        let result = request.read(reply);
+        let result = request.parse_reply(reply);
         if let Err(Failure { retry_after: Some(pause), .. }) = &result {
             self.pause(now + (*pause).max(MIN_LOOK_INTERVAL));
         }
@@ -249,9 +249,9 @@ impl Mover {
             let of_role = self
                 .addresses
                 .iter()
-                .filter(|(_, address)| address.claim.role == role && address.has_request());
+                .filter(|(_, address)| address.claim.role == role && address.has_unsent_request());
             for vip in of_role.map(|(vip, _)| *vip).collect::<Vec<_>>() {
-                self.send_for(now, vip, &mut sent);
+                self.send_next_request(now, vip, &mut sent);
             }
         }
         self.share_looks(now, &sent);
@@ -278,7 +278,7 @@ impl Mover {
     }
 
     /// Sends the next request of `vip`, unless too many are open.
-    fn send_for(&mut self, now: Time, vip: Vip, sent: &mut Vec<(RequestId, Request)>) {
+    fn send_next_request(&mut self, now: Time, vip: Vip, sent: &mut Vec<(RequestId, Request)>) {
         let Some(mut address) = self.addresses.remove(&vip) else { return };
         let has_room =
             self.open.len() < MAX_OPEN_REQUESTS || address.claim.role == Role::ControlPlane;
@@ -379,7 +379,7 @@ impl Address {
         (self.assigned_at.is_some() || self.claim.needs_record) && self.claim.lacks_record(now)
     }
 
-    const fn has_request(&self) -> bool {
+    const fn has_unsent_request(&self) -> bool {
         matches!(self.phase, Phase::Looking(_, None) | Phase::Moving(_, None))
     }
 

@@ -101,7 +101,7 @@ impl Notifier {
         }
     }
 
-    fn handle_end(&mut self, now: Time, vip: Vip, result: Result<(), String>) {
+    fn handle_command_exit(&mut self, now: Time, vip: Vip, result: Result<(), String>) {
         let Some(address) = self.addresses.get_mut(&vip) else { return };
         if address.running.take() != Some(address.wanted) {
             return;
@@ -138,7 +138,7 @@ impl StateMachine for Notifier {
                     self.set_wanted(vip, NotifyState::Master(claim.epoch), claim.role);
                 }
             }
-            Input::Ended(vip, result) => self.handle_end(now, vip, result),
+            Input::Ended(vip, result) => self.handle_command_exit(now, vip, result),
         }
         self.handle_timeout(now)
     }

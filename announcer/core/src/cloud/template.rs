@@ -16,7 +16,7 @@ pub(super) const PROVIDER_ID: &str = "providerID";
 
 /// Splits `text` into pairs of literal text and the placeholder after it; the last pair has none. Braces around anything
 /// that is not a name are literal.
-pub(super) fn split(text: &str) -> Vec<(&str, Option<&str>)> {
+pub(super) fn split_at_placeholders(text: &str) -> Vec<(&str, Option<&str>)> {
     let is_name = |name: &&str| {
         name.starts_with(|character: char| character.is_ascii_alphabetic())
             && name
@@ -37,18 +37,18 @@ pub(super) fn split(text: &str) -> Vec<(&str, Option<&str>)> {
 
 /// Returns the names of the placeholders in `text`.
 pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    split(text).into_iter().filter_map(|(_, name)| name)
+    split_at_placeholders(text).into_iter().filter_map(|(_, name)| name)
 }
 
 /// Returns the name in `text` if all of it is a placeholder that becomes a number.
 pub(super) fn number_placeholder(text: &str) -> Option<&str> {
-    match split(text).as_slice() {
+    match split_at_placeholders(text).as_slice() {
         [("", Some(name)), ("", None)] => name.strip_suffix(NUMBER_SUFFIX),
         _ => None,
     }
 }
 
-fn value<'a>(variables: &'a Variables, name: &str) -> Result<&'a str, String> {
+fn variable_value<'a>(variables: &'a Variables, name: &str) -> Result<&'a str, String> {
     variables.get(name).map(String::as_str).ok_or_else(|| match name {
         PROVIDER_ID => "{providerID} is not known: this Node has no spec.providerID, and vip_provider_id is not set".to_owned(),
         _ => format!("{{{name}}} is not known"),
@@ -61,10 +61,10 @@ fn fill(
     escape: fn(&str) -> Result<String, String>,
 ) -> Result<String, String> {
     let mut filled = String::new();
-    for (literal, name) in split(text) {
+    for (literal, name) in split_at_placeholders(text) {
         filled.push_str(literal);
         if let Some(name) = name {
-            let escaped = escape(value(variables, name)?);
+            let escaped = escape(variable_value(variables, name)?);
             filled.push_str(&escaped.map_err(|error| format!("{{{name}}}: {error}"))?);
         }
     }
@@ -84,12 +84,12 @@ pub(super) fn fill_url(url: &str, variables: &Variables) -> Result<String, Strin
 /// Replaces the placeholders in the value of a header, except those of secrets.
 pub(super) fn fill_header(text: &str, variables: &Variables) -> Result<Vec<HeaderPart>, String> {
     let mut parts = Vec::new();
-    for (literal, name) in split(text) {
+    for (literal, name) in split_at_placeholders(text) {
         parts.push(HeaderPart::Text(literal.to_owned()));
         let Some(name) = name else { continue };
         parts.push(match name.strip_prefix(SECRET_PREFIX) {
             Some(secret) => HeaderPart::Secret(secret.to_owned()),
-            None => HeaderPart::Text(value(variables, name)?.to_owned()),
+            None => HeaderPart::Text(variable_value(variables, name)?.to_owned()),
         });
     }
     Ok(parts)
@@ -101,7 +101,7 @@ pub(super) fn fill_json(body: &mut Value, variables: &Variables) -> Result<(), S
         Value::String(text) => {
             *body = match number_placeholder(text) {
                 Some(name) => {
-                    let value = value(variables, name)?;
+                    let value = variable_value(variables, name)?;
                     let number = value
                         .parse::<u64>()
                         .map_err(|_| format!("{{{name}}}: {value:?} is not a number"))?;

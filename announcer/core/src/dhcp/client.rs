@@ -186,9 +186,9 @@ impl Client {
             conflicts: 0,
             random: seed,
         };
-        let at = if family == Family::V6 { at + client.up_to(SECOND) } else { at };
+        let at = if family == Family::V6 { at + client.random_delay_up_to(SECOND) } else { at };
         if confirms {
-            client.begin(MessageKind::Confirm, at, last_address, None);
+            client.begin_exchange(MessageKind::Confirm, at, last_address, None);
         } else {
             client.discover(at);
         }
@@ -245,11 +245,17 @@ impl Client {
         u32::try_from(hash64(&self.random.to_be_bytes()) >> 32).unwrap_or_default()
     }
 
-    fn up_to(&mut self, longest: Duration) -> Duration {
+    fn random_delay_up_to(&mut self, longest: Duration) -> Duration {
         longest / 1_000 * (self.next_random() % 1_000 + 1)
     }
 
-    fn begin(&mut self, kind: MessageKind, at: Time, address: Option<Vip>, server: Option<Server>) {
+    fn begin_exchange(
+        &mut self,
+        kind: MessageKind,
+        at: Time,
+        address: Option<Vip>,
+        server: Option<Server>,
+    ) {
         let family = self.family;
         let xid = self.next_random() >> if family == Family::V6 { 8 } else { 0 };
         let message = ClientMessage { family, kind, xid, elapsed: Duration::ZERO, address, server };
@@ -264,7 +270,7 @@ impl Client {
     }
 
     fn discover(&mut self, at: Time) {
-        self.begin(MessageKind::Discover, at, self.last_address.or(self.requested), None);
+        self.begin_exchange(MessageKind::Discover, at, self.last_address.or(self.requested), None);
     }
 
     /// Stops using the address, and begins again.
@@ -278,7 +284,7 @@ impl Client {
         (self.lease, self.last_address, self.requested) = (None, None, None);
         self.problem = Some(Problem::Conflict(lease.address, user));
         self.conflicts = self.conflicts.saturating_add(1);
-        self.begin(MessageKind::Decline, now, Some(lease.address), Some(lease.server));
+        self.begin_exchange(MessageKind::Decline, now, Some(lease.address), Some(lease.server));
     }
 
     fn bind(&mut self, lease: Lease) {
@@ -290,7 +296,7 @@ impl Client {
     }
 
     fn request(&mut self, now: Time, discover: &Exchange, address: Vip, server: Server) {
-        self.begin(MessageKind::Request, now, Some(address), Some(server));
+        self.begin_exchange(MessageKind::Request, now, Some(address), Some(server));
         // In DHCPv4 both messages are one transaction.
         if let (Family::V4, State::Exchange(request)) = (self.family, &mut self.state) {
             (request.message.xid, request.started_at) = (discover.message.xid, discover.started_at);
@@ -304,7 +310,7 @@ impl Client {
             Some(user) if !is_renewal => self.decline(now, lease, user),
             _ if self.last_address == Some(lease.address) => self.bind(lease),
             _ => {
-                let next_at = now + self.up_to(SECOND);
+                let next_at = now + self.random_delay_up_to(SECOND);
                 self.lease = None;
                 self.state = State::Probing(Probing { lease, sent: 0, next_at, answered_by: None });
             }
@@ -352,7 +358,7 @@ impl Client {
             }
             (_, Reply::Nak(text), Some(address)) => self.restart(now, Problem::Nak(address, text)),
             (Renew | Rebind, Reply::NoBinding, _) => {
-                self.begin(Request, now, address, Some(server))
+                self.begin_exchange(Request, now, address, Some(server))
             }
             _ => {}
         }
@@ -409,11 +415,11 @@ impl Client {
             }
             (Family::V4, _) => {
                 return RETRANSMISSION_V4.delay(exchange.sent).saturating_sub(SECOND)
-                    + self.up_to(2 * SECOND);
+                    + self.random_delay_up_to(2 * SECOND);
             }
             // RFC 8415 sections 7.6 and 15.
             (Family::V6, MessageKind::Discover) if exchange.sent == 0 => {
-                return SECOND + self.up_to(SECOND / 10);
+                return SECOND + self.random_delay_up_to(SECOND / 10);
             }
             (Family::V6, MessageKind::Discover) => (1, 3_600),
             (Family::V6, MessageKind::Confirm) => (1, 4),
@@ -421,7 +427,7 @@ impl Client {
             (Family::V6, _) => (1, 30),
         };
         let timeout = Backoff { first: first * SECOND, max: max * SECOND }.delay(exchange.sent);
-        timeout / 10 * 9 + self.up_to(timeout / 5)
+        timeout / 10 * 9 + self.random_delay_up_to(timeout / 5)
     }
 
     fn continue_exchange(&mut self, now: Time, mut exchange: Exchange) -> Option<Outgoing> {
@@ -467,13 +473,17 @@ impl Client {
         }
         probing.sent += 1;
         probing.next_at = now
-            + if probing.sent == PROBE_NUM { ANNOUNCE_WAIT } else { SECOND + self.up_to(SECOND) };
+            + if probing.sent == PROBE_NUM {
+                ANNOUNCE_WAIT
+            } else {
+                SECOND + self.random_delay_up_to(SECOND)
+            };
         let probe = Outgoing::Probe(probing.lease.address.ip());
         self.state = State::Probing(probing);
         Some(probe)
     }
 
-    fn step(&mut self, now: Time) -> Option<Outgoing> {
+    fn handle_due_timer(&mut self, now: Time) -> Option<Outgoing> {
         match (self.state.clone(), self.lease.clone()) {
             (_, Some(lease)) if now >= lease.expires_at => {
                 self.restart(now, Problem::Expired(lease.address))
@@ -481,11 +491,14 @@ impl Client {
             (State::Exchange(exchange), _) => return self.continue_exchange(now, exchange),
             (State::Probing(probing), _) => return self.continue_probing(now, probing),
             (_, Some(lease)) if now >= lease.rebind_at => {
-                self.begin(MessageKind::Rebind, now, Some(lease.address), None)
+                self.begin_exchange(MessageKind::Rebind, now, Some(lease.address), None)
             }
-            (_, Some(lease)) => {
-                self.begin(MessageKind::Renew, now, Some(lease.address), Some(lease.server))
-            }
+            (_, Some(lease)) => self.begin_exchange(
+                MessageKind::Renew,
+                now,
+                Some(lease.address),
+                Some(lease.server),
+            ),
             (_, None) => {}
         }
         None
@@ -494,13 +507,18 @@ impl Client {
     fn release(&mut self, now: Time) {
         match (self.lease.take(), std::mem::replace(&mut self.state, State::Released)) {
             (Some(lease), _) | (None, State::Probing(Probing { lease, .. })) => {
-                self.begin(MessageKind::Release, now, Some(lease.address), Some(lease.server));
+                self.begin_exchange(
+                    MessageKind::Release,
+                    now,
+                    Some(lease.address),
+                    Some(lease.server),
+                );
             }
             // The acknowledgement may be on its way.
             (None, State::Exchange(Exchange { message, .. }))
                 if message.kind == MessageKind::Request =>
             {
-                self.begin(MessageKind::Release, now, message.address, message.server);
+                self.begin_exchange(MessageKind::Release, now, message.address, message.server);
             }
             _ => {}
         }
@@ -534,7 +552,7 @@ impl StateMachine for Client {
     fn handle_timeout(&mut self, now: Time) -> Vec<Outgoing> {
         let mut frames = Vec::new();
         while self.next_timeout().is_some_and(|due| due <= now) {
-            frames.extend(self.step(now));
+            frames.extend(self.handle_due_timer(now));
         }
         frames
     }

@@ -88,11 +88,11 @@ struct UnixClock {
 }
 
 impl UnixClock {
-    fn seconds(self, time: Time) -> u64 {
+    fn to_unix_seconds(self, time: Time) -> u64 {
         (time + self.start).since_start().as_secs()
     }
 
-    fn time(self, seconds: u64) -> Time {
+    fn time_from_unix_seconds(self, seconds: u64) -> Time {
         Time::at(
             Duration::from_secs(seconds)
                 .saturating_sub(self.start)
@@ -100,9 +100,9 @@ impl UnixClock {
         )
     }
 
-    fn record(self, lease: &Lease) -> RecordedAddress {
-        let [renew_at, rebind_at, expires_at] =
-            [lease.renew_at, lease.rebind_at, lease.expires_at].map(|time| self.seconds(time));
+    fn lease_to_record(self, lease: &Lease) -> RecordedAddress {
+        let [renew_at, rebind_at, expires_at] = [lease.renew_at, lease.rebind_at, lease.expires_at]
+            .map(|time| self.to_unix_seconds(time));
         RecordedAddress {
             address: lease.address,
             server_id: lease.server.id.clone(),
@@ -112,10 +112,10 @@ impl UnixClock {
         }
     }
 
-    fn lease(self, recorded: &RecordedAddress) -> Lease {
+    fn lease_from_record(self, recorded: &RecordedAddress) -> Lease {
         let [renew_at, rebind_at, expires_at] =
             [recorded.renew_at, recorded.rebind_at, recorded.expires_at]
-                .map(|seconds| self.time(seconds));
+                .map(|seconds| self.time_from_unix_seconds(seconds));
         let server = Server { id: recorded.server_id.clone(), next_hop: MacAddress::BROADCAST };
         Lease { address: recorded.address, server, renew_at, rebind_at, expires_at }
     }
@@ -167,7 +167,7 @@ impl DhcpLease {
         }
     }
 
-    fn is_on(&self, index: u32) -> bool {
+    fn is_on_interface(&self, index: u32) -> bool {
         self.wanted.parent.as_ref().is_ok_and(|parent| parent.index == index)
     }
 
@@ -230,7 +230,8 @@ impl DhcpLease {
             return;
         }
         (self.record, self.is_own_record) = (record.clone(), false);
-        self.running = record.addresses.values().map(|recorded| clock.lease(recorded)).collect();
+        self.running =
+            record.addresses.values().map(|recorded| clock.lease_from_record(recorded)).collect();
     }
 
     fn start_clients(&mut self, at: Time, attempts: u32, seed: u64) {
@@ -251,7 +252,7 @@ impl DhcpLease {
     }
 
     /// Passes an input, or else the time, to the client of `family`, and records what has become of its lease.
-    fn drive(
+    fn run_client(
         &mut self,
         now: Time,
         family: Family,
@@ -283,10 +284,10 @@ impl DhcpLease {
                 DECLINE_PAUSE
             };
             let retry_at =
-                if client.lease().is_some() { 0 } else { clock.seconds(now + pause) + 1 };
+                if client.lease().is_some() { 0 } else { clock.to_unix_seconds(now + pause) + 1 };
             let recorded = client
                 .lease()
-                .map(|lease| clock.record(lease))
+                .map(|lease| clock.lease_to_record(lease))
                 .or_else(|| client.last_address().map(RecordedAddress::ended));
             let mut addresses = self.record.addresses.clone();
             addresses.remove(&family);
@@ -303,7 +304,7 @@ impl DhcpLease {
         frames.into_iter().map(|frame| Output::Send(self.wanted.spec.mac, frame)).collect()
     }
 
-    fn drive_all(
+    fn run_all_clients(
         &mut self,
         now: Time,
         input: Option<&client::Input>,
@@ -311,7 +312,7 @@ impl DhcpLease {
     ) -> Vec<Output> {
         [Family::V4, Family::V6]
             .into_iter()
-            .flat_map(|family| self.drive(now, family, input.cloned(), clock))
+            .flat_map(|family| self.run_client(now, family, input.cloned(), clock))
             .collect()
     }
 
@@ -370,10 +371,9 @@ impl DhcpLease {
             ))),
             Phase::AwaitsInterface(Some(error)) => Some(LeaseProblem::Refused(error.clone())),
             _ => {
-                let problems = self
-                    .clients
-                    .iter()
-                    .filter_map(|(family, client)| Some(explain(client.problem()?, *family, spec)));
+                let problems = self.clients.iter().filter_map(|(family, client)| {
+                    Some(problem_message(client.problem()?, *family, spec))
+                });
                 problems.reduce(|one, other| format!("{one}; {other}")).map(LeaseProblem::Waiting)
             }
         };
@@ -388,7 +388,7 @@ impl DhcpLease {
     }
 }
 
-fn explain(problem: &Problem, family: Family, spec: &ClientSpec) -> String {
+fn problem_message(problem: &Problem, family: Family, spec: &ClientSpec) -> String {
     let request = if family == Family::V4 { "0.0.0.0" } else { "::" };
     match problem {
         Problem::NoAnswer if spec.uses_node_mac => format!(
@@ -498,7 +498,11 @@ impl Leases {
                     lease.start_clients(now, 0, self.random);
                 }
                 lease.wanted.announced.clear();
-                outputs.extend(lease.drive_all(now, Some(&client::Input::Removed), self.clock));
+                outputs.extend(lease.run_all_clients(
+                    now,
+                    Some(&client::Input::Removed),
+                    self.clock,
+                ));
                 lease.phase = Phase::Releasing;
             }
             releases && !lease.clients.is_empty()
@@ -515,7 +519,7 @@ impl Leases {
         outputs
     }
 
-    fn set_interface(&mut self, now: Time, mac: MacAddress, result: Result<(), String>) {
+    fn on_interface_result(&mut self, now: Time, mac: MacAddress, result: Result<(), String>) {
         let Some(lease) = self.by_mac.get_mut(&mac) else { return };
         match (&lease.phase, result) {
             (Phase::AwaitsInterface(_), Ok(())) => {
@@ -527,7 +531,10 @@ impl Leases {
                 };
                 self.recent_starts = (now, count);
                 self.random = hash64(&self.random.to_be_bytes());
-                let retry_at = self.clock.time(lease.record.retry_at).min(now + DECLINE_PAUSE);
+                let retry_at = self
+                    .clock
+                    .time_from_unix_seconds(lease.record.retry_at)
+                    .min(now + DECLINE_PAUSE);
                 let delay =
                     if count > MAX_IMMEDIATE_STARTS { 1_000 + self.random % 9_000 } else { 0 };
                 lease.start_clients(
@@ -569,7 +576,7 @@ impl Leases {
         let (&mac, lease) = self
             .by_mac
             .iter()
-            .find(|(_, lease)| lease.is_on(index) && lease.is_addressee(&message))?;
+            .find(|(_, lease)| lease.is_on_interface(index) && lease.is_addressee(&message))?;
         let (reply, user) = match message.reply {
             // The server takes this client for the node. To request and decline that would end the node's own lease.
             Reply::Offer { address, .. }
@@ -586,12 +593,14 @@ impl Leases {
             reply => (reply, None),
         };
         let input = client::Input::Replied(message.server, reply, user);
-        Some(self.by_mac.get_mut(&mac)?.drive(now, message.family, Some(input), self.clock))
+        Some(self.by_mac.get_mut(&mac)?.run_client(now, message.family, Some(input), self.clock))
     }
 
     fn receive(&mut self, now: Time, index: u32, frame: Incoming) -> Vec<Output> {
-        let leases =
-            self.by_mac.iter_mut().filter(|(_, lease)| lease.is_listening() && lease.is_on(index));
+        let leases = self
+            .by_mac
+            .iter_mut()
+            .filter(|(_, lease)| lease.is_listening() && lease.is_on_interface(index));
         match frame {
             Incoming::Message(message) => {
                 self.receive_message(now, index, message).unwrap_or_default()
@@ -599,7 +608,7 @@ impl Leases {
             Incoming::Neighbor(ip, mac) => {
                 let outputs = leases.filter_map(|(_, lease)| {
                     let input = lease.on_neighbor(now, ip, mac, &self.plan)?;
-                    Some(lease.drive(now, Family::of(ip), Some(input), self.clock))
+                    Some(lease.run_client(now, Family::of(ip), Some(input), self.clock))
                 });
                 outputs.flatten().collect()
             }
@@ -623,7 +632,7 @@ impl StateMachine for Leases {
         match input {
             Input::Planned(plan) => self.set_plan(now, plan),
             Input::InterfaceChanged(mac, result) => {
-                self.set_interface(now, mac, result);
+                self.on_interface_result(now, mac, result);
                 Vec::new()
             }
             Input::Received(index, frame) => self.receive(now, index, frame),
@@ -637,7 +646,7 @@ impl StateMachine for Leases {
                 let affected = self.by_mac.values_mut().filter(|lease| is_affected(lease));
                 affected
                     .flat_map(|lease| {
-                        lease.drive(
+                        lease.run_client(
                             now,
                             Family::of(ip),
                             Some(client::Input::ConflictFound(mac)),
@@ -657,7 +666,7 @@ impl StateMachine for Leases {
             .values_mut()
             .filter(|lease| lease.next_timeout().is_some_and(|due| due <= now))
         {
-            outputs.extend(lease.drive_all(now, None, self.clock));
+            outputs.extend(lease.run_all_clients(now, None, self.clock));
             lease.running.retain(|running| now < running.expires_at);
             match (&mut lease.phase, &lease.wanted.parent) {
                 // Leases that come one after the other share a round of probes.

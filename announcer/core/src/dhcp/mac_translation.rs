@@ -54,7 +54,7 @@ pub struct MacTranslations {
 /// Installs the table in place of an existing one. Its entries expire after `lifetime`. Unless the kernel `has_egress_hook`, frames to
 /// the addresses are accepted and none is announced.
 #[must_use]
-pub fn install(
+pub fn install_batch(
     name: &TableName,
     translations: &MacTranslations,
     lifetime: Duration,

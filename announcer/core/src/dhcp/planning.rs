@@ -68,7 +68,7 @@ pub(crate) fn plan<'a>(
         planned.leases.insert(spec.mac, wanted_lease(dhcp, spec, interface, Some(group), state));
     }
     if planned.leases.values().any(|lease| lease.is_holder) {
-        planned.hosts = hosts(&planned, state);
+        planned.hosts = host_addresses(&planned, state);
         let unleased = vips.filter(|(vip, key)| dhcp.address(key, vip.family()) != Some(*vip));
         planned.static_vips = unleased.map(|(vip, _)| vip).chain(control_plane_vips()).collect();
     }
@@ -153,7 +153,7 @@ fn wanted_lease(
 }
 
 /// Returns the addresses of nodes and gateways, and those that other programs have on this host, which answers no probe of its own.
-fn hosts(planned: &DhcpPlan, state: &State) -> BTreeSet<IpAddr> {
+fn host_addresses(planned: &DhcpPlan, state: &State) -> BTreeSet<IpAddr> {
     let parents: BTreeSet<&String> = planned
         .leases
         .values()
@@ -221,7 +221,7 @@ pub(crate) struct KeptLeases {
 
 impl KeptLeases {
     /// Remembers the leases that the `kept` VIPs had before `plan`. Returns the VIPs whose leases have ended nevertheless.
-    pub(crate) fn follow(
+    pub(crate) fn update_and_list_unleased(
         &mut self,
         dhcp: &DhcpServices,
         plan: &Arc<DhcpPlan>,
@@ -238,7 +238,7 @@ impl KeptLeases {
     }
 
     /// Adds the lease of `vip` to `plan`, if it had one.
-    pub(crate) fn keep(&self, vip: Vip, plan: &mut Arc<DhcpPlan>) {
+    pub(crate) fn add_kept_lease_to_plan(&self, vip: Vip, plan: &mut Arc<DhcpPlan>) {
         if let Some(lease) = self.by_vip.get(&vip) {
             Arc::make_mut(plan).leases.entry(lease.spec.mac).or_insert_with(|| lease.clone());
         }

@@ -136,7 +136,7 @@ impl DhcpServices {
         requests.into_iter().map(AddressSource::Request).collect()
     }
 
-    fn request(&self, service: &Service) -> Option<Request> {
+    fn lease_request_of(&self, service: &Service) -> Option<Request> {
         let is_ours = self
             .class
             .as_ref()
@@ -188,7 +188,10 @@ impl DhcpServices {
             uid: service.uid.clone(),
             created: service.created,
             is_confirmed: spec.iter().flat_map(|spec| &spec.record).any(|record| {
-                record.addresses.values().any(|recorded| service.had_first(recorded.address))
+                record
+                    .addresses
+                    .values()
+                    .any(|recorded| service.is_first_holder_of(recorded.address))
             }),
             has_macvlan_name: annotations.macvlan_name.is_some(),
             spec: (!service.ignored).then(|| spec.map(Arc::new)),
@@ -204,7 +207,7 @@ impl DhcpServices {
         self.tenant_rules = rules;
         self.assignment.take();
         self.requests = services
-            .filter_map(|service| Some((service.key.clone(), self.request(service)?)))
+            .filter_map(|service| Some((service.key.clone(), self.lease_request_of(service)?)))
             .collect();
     }
 
@@ -214,7 +217,7 @@ impl DhcpServices {
         key: &ServiceKey,
         service: Option<&Service>,
     ) -> Affected {
-        let request = service.and_then(|service| self.request(service));
+        let request = service.and_then(|service| self.lease_request_of(service));
         if request.as_ref() == self.requests.get(key) {
             return Affected::Nothing;
         }
@@ -280,7 +283,7 @@ impl DhcpServices {
     fn assignment(&self) -> &Assignment {
         let is_isolated = self.tenant_rules.is_on();
         self.assignment
-            .get_or_init(|| assign(&self.requests, self.control_plane.as_ref(), is_isolated))
+            .get_or_init(|| assign_leases(&self.requests, self.control_plane.as_ref(), is_isolated))
     }
 
     pub(crate) fn leases(&self) -> impl Iterator<Item = &SharedLease> {
@@ -455,7 +458,7 @@ pub fn default_macvlan(uid: &str) -> String {
 
 /// Gives each request a lease. Services with the same interface name share one, and so do those with the same host name and no
 /// interface name: kube-vip sends that as client identifier. If tenants are isolated, only within a namespace.
-fn assign(
+fn assign_leases(
     requests: &BTreeMap<ServiceKey, Request>,
     control_plane: Option<&ClientSpec>,
     is_isolated: bool,
@@ -514,7 +517,7 @@ fn assign(
                 ))
             }
             Some(lease) => Ok(lease.join(key, spec)),
-            None => assignment.check(spec, control_plane).map(|()| {
+            None => assignment.check_new_lease(spec, control_plane).map(|()| {
                 by_macvlan.insert(&spec.macvlan, spec.mac);
                 by_hostname.extend(spec.hostname.as_ref().map(|name| (name, spec.mac)));
                 let mut lease = SharedLease { spec: Arc::clone(spec), services: vec![key.clone()] };
@@ -542,7 +545,11 @@ impl SharedLease {
 
 impl Assignment {
     /// Checks that there can be one more lease, for `spec`.
-    fn check(&self, spec: &ClientSpec, control_plane: Option<&ClientSpec>) -> Result<(), String> {
+    fn check_new_lease(
+        &self,
+        spec: &ClientSpec,
+        control_plane: Option<&ClientSpec>,
+    ) -> Result<(), String> {
         let host =
             |spec: &ClientSpec| spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
         if let Some(other) = self.leases.get(&spec.mac).and_then(|lease| lease.services.first()) {

@@ -109,12 +109,12 @@ impl Options {
         }
     }
 
-    fn fixed<const N: usize>(&self, code: OptionCode) -> Option<[u8; N]> {
+    fn fixed_size_value<const N: usize>(&self, code: OptionCode) -> Option<[u8; N]> {
         self.0.get(&code)?.first_chunk().copied()
     }
 
     fn acknowledgement(&self, address: Vip) -> Reply {
-        let seconds = |code| self.fixed(code).map(u32::from_be_bytes);
+        let seconds = |code| self.fixed_size_value(code).map(u32::from_be_bytes);
         let Some(valid) = seconds(OptionCode::AddressLeaseTime) else {
             return Reply::Unusable("it has no lease time");
         };
@@ -135,14 +135,14 @@ pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessag
     }
     let mut options = Options::default();
     options.read(rest)?;
-    let [overload] = options.fixed(OptionCode::OptionOverload).unwrap_or_default();
+    let [overload] = options.fixed_size_value(OptionCode::OptionOverload).unwrap_or_default();
     for (bit, field) in [(1, FILE), (2, SNAME)] {
         if overload & bit != 0 {
             options.read(header.get(field)?)?;
         }
     }
     let address = Vip::new(message.yiaddr().into()).ok();
-    let [message_type] = options.fixed(OptionCode::MessageType)?;
+    let [message_type] = options.fixed_size_value(OptionCode::MessageType)?;
     let reply = match message_type.into() {
         MessageType::Offer => Reply::Offer { address: address?, preference: u8::MAX },
         MessageType::Ack => options.acknowledgement(address?),
@@ -154,7 +154,10 @@ pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessag
         xid: message.xid(),
         client_mac: Some(MacAddress::new(message.chaddr().try_into().ok()?)),
         client_id: options.0.remove(&OptionCode::ClientIdentifier),
-        server: Server { id: options.fixed::<4>(OptionCode::ServerIdentifier)?.to_vec(), next_hop },
+        server: Server {
+            id: options.fixed_size_value::<4>(OptionCode::ServerIdentifier)?.to_vec(),
+            next_hop,
+        },
         reply,
     })
 }

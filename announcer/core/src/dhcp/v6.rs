@@ -61,7 +61,7 @@ pub(super) fn encode(message: &ClientMessage, spec: &ClientSpec) -> Option<Vec<u
 ///
 /// The library is given single fields of a received message: it panics on some options that are too short, and follows nested
 /// ones to any depth.
-fn values(mut options: &[u8], wanted: OptionCode) -> impl Iterator<Item = &[u8]> {
+fn option_values(mut options: &[u8], wanted: OptionCode) -> impl Iterator<Item = &[u8]> {
     let all = std::iter::from_fn(move || {
         let (&[c0, c1, l0, l1], rest) = options.split_first_chunk()?;
         let (value, rest) = rest.split_at_checked(u16::from_be_bytes([l0, l1]).into())?;
@@ -72,8 +72,9 @@ fn values(mut options: &[u8], wanted: OptionCode) -> impl Iterator<Item = &[u8]>
 }
 
 /// Returns what a status code among `options` means, unless it is success.
-fn failure(options: &[u8]) -> Option<Reply> {
-    let (code, text) = values(options, OptionCode::StatusCode).next()?.split_first_chunk()?;
+fn decode_failure_status(options: &[u8]) -> Option<Reply> {
+    let (code, text) =
+        option_values(options, OptionCode::StatusCode).next()?.split_first_chunk()?;
     Some(match u16::from_be_bytes(*code).into() {
         Status::Success => return None,
         Status::NoAddrsAvail => Reply::NoAddresses,
@@ -90,18 +91,18 @@ fn decode_association(value: &[u8]) -> Option<Reply> {
     if id != IAID || t1 > t2 && t2 > 0 {
         return None;
     }
-    let addresses = values(options, OptionCode::IAAddr).filter_map(|value| {
+    let addresses = option_values(options, OptionCode::IAAddr).filter_map(|value| {
         let (fields, options) = value.split_at_checked(IA_ADDRESS_LENGTH)?;
         let address = IAAddr::from_bytes(fields)
             .ok()
             .filter(|address| address.preferred_life <= address.valid_life)?;
-        Some((address, failure(options)))
+        Some((address, decode_failure_status(options)))
     });
     // While a network is renumbered, the old address comes with the shorter lifetimes.
     let best = addresses.max_by_key(|(address, failure)| {
         (failure.is_none(), address.preferred_life, address.valid_life, address.addr)
     });
-    match (failure(options), best) {
+    match (decode_failure_status(options), best) {
         (Some(failure), _) | (None, Some((_, Some(failure)))) => Some(failure),
         (None, None) => None,
         (None, Some((address, None))) if address.valid_life == 0 => {
@@ -124,9 +125,9 @@ fn decode_association(value: &[u8]) -> Option<Reply> {
 pub(super) fn decode(octets: &[u8], next_hop: MacAddress) -> Option<ServerMessage> {
     let (header, options) = octets.split_at_checked(4)?;
     let message = Message::from_bytes(header).ok()?;
-    let first = |code| values(options, code).next();
-    let reply =
-        failure(options).or_else(|| values(options, OptionCode::IANA).find_map(decode_association));
+    let first = |code| option_values(options, code).next();
+    let reply = decode_failure_status(options)
+        .or_else(|| option_values(options, OptionCode::IANA).find_map(decode_association));
     let reply = match (message.msg_type(), reply) {
         (MessageType::Advertise, Some(Reply::Ack(grant))) => {
             let preference =

@@ -68,7 +68,7 @@ impl ServiceNames {
 
     /// Returns the names to resolve for the Services of `cluster` that are `in_scope`, the most important first, so that all nodes
     /// resolve the same if there are too many. Namespaces take turns. In each, a new name does not take the place of one in use.
-    pub(crate) fn plan(
+    pub(crate) fn names_to_look_up(
         &self,
         cluster: &Cluster,
         in_scope: impl Fn(&Service) -> bool,
@@ -118,7 +118,7 @@ impl ServiceNames {
             match source {
                 AddressSource::Request(request) => addresses.push(*request),
                 AddressSource::DnsName(name) => {
-                    let Ok(mut answer) = self.answer(service, name) else {
+                    let Ok(mut answer) = self.resolved_vips(service, name) else {
                         all_resolved = false;
                         continue;
                     };
@@ -141,7 +141,7 @@ impl ServiceNames {
 
     /// Returns why the names of `service` give it no address at all.
     pub(crate) fn missing_address(&self, service: &Service) -> Option<MissingAddress> {
-        let unresolved = self.unresolved(service)?;
+        let unresolved = self.first_unresolved_name(service)?;
         let explanation = match &unresolved.error {
             Some(error) => format!(
                 "{} gives it no address: correct the annotation {LOADBALANCER_IPS} or the records of the name; error of \
@@ -165,7 +165,7 @@ impl ServiceNames {
 
     /// Returns the warning about a name that does not resolve, for a Service that has other addresses.
     pub(crate) fn contribution(&self, service: &Service) -> Contribution {
-        let failed = self.unresolved(service).filter(|name| name.error.is_some());
+        let failed = self.first_unresolved_name(service).filter(|name| name.error.is_some());
         Contribution {
             request_warnings: failed.iter().map(UnresolvedName::warning).collect(),
             ..Contribution::default()
@@ -173,9 +173,9 @@ impl ServiceNames {
     }
 
     /// Returns the first name of `service` that gives it no address.
-    pub(crate) fn unresolved(&self, service: &Service) -> Option<UnresolvedName> {
+    pub(crate) fn first_unresolved_name(&self, service: &Service) -> Option<UnresolvedName> {
         self.of_service(&service.key).iter().find_map(|name| {
-            let error = self.answer(service, name).err()?;
+            let error = self.resolved_vips(service, name).err()?;
             Some(UnresolvedName { name: name.clone(), error })
         })
     }
@@ -184,7 +184,11 @@ impl ServiceNames {
     ///
     /// # Errors
     /// Why there is none; `None` until the name is looked up.
-    fn answer(&self, service: &Service, name: &str) -> Result<BTreeSet<Vip>, Option<LookupError>> {
+    fn resolved_vips(
+        &self,
+        service: &Service,
+        name: &str,
+    ) -> Result<BTreeSet<Vip>, Option<LookupError>> {
         let mut answer = self.resolved.get(name).cloned().ok_or(None)?.map_err(Some)?;
         if let Some(family) = service.families.first() {
             answer.retain(|vip| has_family(service, *vip));

@@ -1,6 +1,6 @@
 //! The cluster: API server, rights, this Node and Services.
 
-use super::{ApiFacts, Facts, Finding, list};
+use super::{ApiFacts, Facts, Finding, format_short_list};
 use crate::model::problems::NotAnnouncedReason;
 use std::collections::BTreeMap;
 use types::kubernetes::NodeHealth;
@@ -9,27 +9,30 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     match &api.error {
         Some(error) => {
-            findings.push(api_error(facts, error));
+            findings.push(api_error_finding(facts, error));
             // Whatever else is not known follows from that.
             return findings;
         }
         None => findings.push(Finding::ok("apiServer", "the API server answers")),
     }
-    findings.push(permissions(api));
+    findings.push(check_permissions(api));
     if api.denied.is_empty() && !facts.unread_lists.is_empty() {
         findings.push(Finding::warning(
             "apiServer",
-            format!("the API server did not list {} in time", list(&facts.unread_lists)),
+            format!(
+                "the API server did not list {} in time",
+                format_short_list(&facts.unread_lists)
+            ),
             "kube-vip waits for them before it announces a Service; doctor knows less of them",
             "try again, and look at the load of the API server",
         ));
     }
-    findings.extend(node(facts));
-    findings.extend(services(facts));
+    findings.extend(check_node(facts));
+    findings.extend(check_services(facts));
     findings
 }
 
-fn api_error(facts: &Facts, error: &str) -> Finding {
+fn api_error_finding(facts: &Facts, error: &str) -> Finding {
     let message = format!("the API server cannot be used: {error}");
     let remedy = "check k8s_config_file or the ServiceAccount, and the way to the API server";
     if facts.config.services {
@@ -42,13 +45,13 @@ fn api_error(facts: &Facts, error: &str) -> Finding {
     }
 }
 
-fn permissions(api: &ApiFacts) -> Finding {
+fn check_permissions(api: &ApiFacts) -> Finding {
     let denied = &api.denied;
     let remedy = "apply the rules that \"kube-vip manifest rbac\" prints with the same settings";
     if denied.is_empty() {
         return Finding::ok("permissions", "it grants all rights that kube-vip needs");
     }
-    let message = format!("these rights are missing: {}", list(denied));
+    let message = format!("these rights are missing: {}", format_short_list(denied));
     if denied.iter().all(|permission| permission.resource == "events") {
         return Finding::warning(
             "permissions",
@@ -62,7 +65,7 @@ fn permissions(api: &ApiFacts) -> Finding {
 }
 
 /// Checks that this Node exists, and whether other nodes are preferred to it.
-fn node(facts: &Facts) -> Option<Finding> {
+fn check_node(facts: &Facts) -> Option<Finding> {
     let (state, name) = (&facts.planner.state().common, &facts.config.node);
     // Without Services, Nodes are not read.
     state.cluster.nodes().next()?;
@@ -73,7 +76,7 @@ fn node(facts: &Facts) -> Option<Finding> {
             "Services with externalTrafficPolicy Local are not announced here, and a cordon is not noticed",
             format!(
                 "set vip_nodename to one of: {}",
-                list(state.cluster.nodes().map(|node| &node.name))
+                format_short_list(state.cluster.nodes().map(|node| &node.name))
             ),
         ));
     };
@@ -96,7 +99,7 @@ fn node(facts: &Facts) -> Option<Finding> {
 }
 
 /// Names the Services that no node announces although somebody wants them to be.
-fn services(facts: &Facts) -> Vec<Finding> {
+fn check_services(facts: &Facts) -> Vec<Finding> {
     // A missing interface is a finding of its own.
     let left_out = [
         NotAnnouncedReason::Ignored.label(),
@@ -115,7 +118,7 @@ fn services(facts: &Facts) -> Vec<Finding> {
     let findings = by_reason.into_iter().map(|(why, services)| {
         let (problem, remedy) =
             why.split_once(": ").unwrap_or((why.as_str(), "see \"kube-vip status\""));
-        let message = format!("not announced: {} ({problem})", list(services));
+        let message = format!("not announced: {} ({problem})", format_short_list(services));
         Finding::warning("service", message, "no node answers for their addresses", remedy)
     });
     findings.collect()

@@ -1,6 +1,6 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
-use super::{Facts, Finding, announced_vips, list};
+use super::{Facts, Finding, announced_vips, format_short_list};
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::NodeError;
 use crate::model::state::State;
@@ -22,16 +22,16 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
         )
     });
     let mut findings: Vec<_> = warnings.collect();
-    findings.extend(capabilities(facts));
+    findings.extend(check_capabilities(facts));
     // An unknown Node is a finding about the cluster.
     let errors =
         plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
-    findings.extend(errors.map(node_error));
+    findings.extend(errors.map(node_error_finding));
     let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
         let is_down = state.network.interface(interface).is_none_or(|interface| !interface.carrier);
         if facts.config.arp && !is_down {
-            let addresses = list(own_addresses(state, interface).map(|address| {
+            let addresses = format_short_list(own_addresses(state, interface).map(|address| {
                 let HostAddress { ip, prefix_len, .. } = address;
                 format!("{ip}/{prefix_len}")
             }));
@@ -39,17 +39,17 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
                 format!("{interface} is up and has a carrier; its addresses: {addresses}");
             findings.push(Finding::ok("interface", message));
         }
-        findings.extend(subnets(state, interface, &vips));
-        findings.extend(foreign_vips(state, interface, &vips));
-        findings.extend(arp_parameters(facts, interface));
-        findings.extend(reverse_path_filter(facts, interface, &vips));
-        findings.extend(forwarding(facts, interface, &vips));
-        findings.extend(ipv6_disabled(facts, interface, &vips));
+        findings.extend(check_subnets(state, interface, &vips));
+        findings.extend(check_foreign_vips(state, interface, &vips));
+        findings.extend(check_arp_parameters(facts, interface));
+        findings.extend(check_reverse_path_filter(facts, interface, &vips));
+        findings.extend(check_ip_forwarding(facts, interface, &vips));
+        findings.extend(check_ipv6_enabled(facts, interface, &vips));
     }
     findings
 }
 
-fn capabilities(facts: &Facts) -> Option<Finding> {
+fn check_capabilities(facts: &Facts) -> Option<Finding> {
     let capabilities = facts.capabilities?;
     let needs_raw = facts.config.arp || facts.hellos;
     let missing: Vec<_> = [
@@ -75,9 +75,9 @@ fn capabilities(facts: &Facts) -> Option<Finding> {
     ))
 }
 
-fn node_error(error: &NodeError) -> Finding {
+fn node_error_finding(error: &NodeError) -> Finding {
     let remedy = match error {
-        NodeError::RequestedInterfaceUnusable(cause) => node_error(cause).remedy,
+        NodeError::RequestedInterfaceUnusable(cause) => node_error_finding(cause).remedy,
         NodeError::TenantPoolsMissing(_) => "give each namespace a pool".to_owned(),
         NodeError::InterfaceDown(name) => {
             format!(
@@ -135,7 +135,7 @@ fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
 }
 
 /// Checks that clients and this node have a route to each other: an address of the interface's subnet needs nothing else.
-fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
+fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for family in [Family::V4, Family::V6] {
         let own =
@@ -164,13 +164,13 @@ fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Ve
                 format!(
                     "{interface} has no {family} address, and this node no {family} default route"
                 ),
-                format!("this node cannot answer clients of {}", list(outside)),
+                format!("this node cannot answer clients of {}", format_short_list(outside)),
                 format!("give {interface} an {family} address of the network"),
             ));
         } else {
             findings.push(Finding::warning(
                 "subnet",
-                format!("no subnet of {interface} contains {}", list(outside)),
+                format!("no subnet of {interface} contains {}", format_short_list(outside)),
                 "hosts of the network ask their router for it, and not this node",
                 remedy,
             ));
@@ -180,7 +180,11 @@ fn subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Ve
 }
 
 /// Finds addresses that another program has added to this host: it answers for them although it does not own them.
-fn foreign_vips(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Option<Finding> {
+fn check_foreign_vips(
+    state: &State,
+    interface: &InterfaceName,
+    vips: &BTreeSet<Vip>,
+) -> Option<Finding> {
     let is_vip = |address: &&HostAddress| {
         address.owner == AddressOwner::OtherProgram && vips.iter().any(|vip| vip.ip() == address.ip)
     };
@@ -200,7 +204,7 @@ fn foreign_vips(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) 
         "address",
         format!(
             "another program has added addresses that kube-vip announces on {interface}: {}",
-            list(&foreign)
+            format_short_list(&foreign)
         ),
         "this host answers for them beside their owner",
         format!(
@@ -211,7 +215,7 @@ fn foreign_vips(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) 
 }
 
 /// Checks which addresses the kernel answers ARP requests for.
-fn arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
+fn check_arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
     let state = &facts.planner.state().common;
     let arp_ignore = facts.sysctls.ipv4_maximum(interface, "arp_ignore")?;
     let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
@@ -255,7 +259,7 @@ fn arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Finding> {
 
 /// Finds strict reverse path filtering (RFC 3704) where packets of remote clients do not arrive on the interface that
 /// leads back to them.
-fn reverse_path_filter(
+fn check_reverse_path_filter(
     facts: &Facts,
     interface: &InterfaceName,
     vips: &BTreeSet<Vip>,
@@ -279,7 +283,11 @@ fn reverse_path_filter(
 }
 
 /// Checks that the kernel forwards packets, which it has to do between clients and pods.
-fn forwarding(facts: &Facts, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
+fn check_ip_forwarding(
+    facts: &Facts,
+    interface: &InterfaceName,
+    vips: &BTreeSet<Vip>,
+) -> Vec<Finding> {
     if !facts.config.services {
         return Vec::new();
     }
@@ -308,7 +316,7 @@ fn forwarding(facts: &Facts, interface: &InterfaceName, vips: &BTreeSet<Vip>) ->
     findings.collect()
 }
 
-fn ipv6_disabled(
+fn check_ipv6_enabled(
     facts: &Facts,
     interface: &InterfaceName,
     vips: &BTreeSet<Vip>,
@@ -325,7 +333,7 @@ fn ipv6_disabled(
     Some(Finding::fails(
         "ipv6",
         format!("IPv6 is disabled on {interface}"),
-        format!("this node cannot have {}", list(vips)),
+        format!("this node cannot have {}", format_short_list(vips)),
         format!(
             "sysctl -w net.ipv6.conf.{interface}.disable_ipv6=0, or boot without ipv6.disable=1"
         ),

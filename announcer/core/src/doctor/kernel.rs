@@ -18,10 +18,10 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if missing.is_empty() && facts.capabilities.is_none_or(|capabilities| capabilities.net_admin) {
         return vec![Finding::ok(CHECK, "the kernel has all of nftables that these settings use")];
     }
-    missing.iter().copied().map(finding).collect()
+    missing.iter().copied().map(missing_feature_finding).collect()
 }
 
-fn finding(feature: KernelFeature) -> Finding {
+fn missing_feature_finding(feature: KernelFeature) -> Finding {
     let message = format!("the kernel lacks {}", feature.name());
     match feature.consequence() {
         Consequence::Substitute(substitute) => {

@@ -1,6 +1,6 @@
 //! Other programs of the node and the cluster: those that announce addresses, network plugins and network managers.
 
-use super::{Facts, Finding, announced_vips, list};
+use super::{Facts, Finding, announced_vips, format_short_list};
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::net::IpAddr;
@@ -12,15 +12,15 @@ const BPF_PLUGINS: [(&str, &str); 2] =
     [(CILIUM_INTERFACE, "Cilium"), ("bpfin.cali", "Calico in eBPF mode")];
 
 pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
-    let mut findings = other_announcers(facts);
-    findings.extend(vips_as_node_address(facts));
-    findings.extend(leases_behind_bpf(facts, plan));
-    findings.extend(managed_macvlans(facts, plan));
-    findings.extend(masquerading_to_vip(facts, plan));
+    let mut findings = check_other_announcers(facts);
+    findings.extend(check_vips_as_node_address(facts));
+    findings.extend(check_leases_behind_bpf(facts, plan));
+    findings.extend(check_managed_macvlans(facts, plan));
+    findings.extend(check_masquerading_to_vip(facts, plan));
     findings
 }
 
-fn other_announcers(facts: &Facts) -> Vec<Finding> {
+fn check_other_announcers(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     let has_metallb = facts.api.as_ref().is_some_and(|api| api.has_metallb);
     if has_metallb && facts.config.services && facts.config.class.accept_unset {
@@ -48,7 +48,7 @@ fn has_interface(facts: &Facts, name: &str) -> bool {
 }
 
 /// The kernel lists a new IPv6 address first, and several programs take the first one for that of the node.
-fn vips_as_node_address(facts: &Facts) -> Vec<Finding> {
+fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
     let state = &facts.planner.state().common;
     let control_plane = state.control_plane.iter().flatten().copied();
     let vips = facts.planner.state().services_by_vip().into_keys().chain(control_plane);
@@ -65,7 +65,7 @@ fn vips_as_node_address(facts: &Facts) -> Vec<Finding> {
     findings.collect()
 }
 
-fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
+fn check_leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let (_, plugin) = BPF_PLUGINS.iter().find(|(interface, _)| has_interface(facts, interface))?;
     plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac).then(|| {
         Finding::warning(
@@ -78,7 +78,7 @@ fn leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 }
 
 /// kube-vip gives its macvlan interfaces no address, not even a link-local one.
-fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
+fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let addresses = facts.planner.state().common.network.addresses();
     let names = plan.dhcp.leases.values().map(|lease| &lease.spec.macvlan);
     let managed: Vec<_> = names
@@ -87,7 +87,7 @@ fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (!managed.is_empty()).then(|| {
         Finding::warning(
             "networkManager",
-            format!("another program configures the interfaces of DHCP leases: {}", list(managed)),
+            format!("another program configures the interfaces of DHCP leases: {}", format_short_list(managed)),
             "its DHCP client asks with the MAC address of the lease, and gets no answer",
             "let it leave them alone: Unmanaged=yes for systemd-networkd, unmanaged-devices for NetworkManager",
         )
@@ -95,7 +95,7 @@ fn managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
 }
 
 /// For masquerading in BPF, Cilium prefers any public address of an interface to a private one.
-fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
+fn check_masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let is_public = |ip| matches!(ip, IpAddr::V4(ip) if crate::port_mapping::record::is_public(ip));
     let addresses = facts.planner.state().common.network.addresses();
     let has_public = |name| {
@@ -109,7 +109,7 @@ fn masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (has_interface(facts, CILIUM_INTERFACE) && !vips.is_empty()).then(|| {
         Finding::warning(
             "networkPlugin",
-            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", list(vips)),
+            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", format_short_list(vips)),
             "with bpf.masquerade, pods connect from the VIP, and lose those connections when it moves",
             "set bpf.masquerade=false, or announce these addresses by BGP",
         )

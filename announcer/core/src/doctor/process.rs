@@ -1,19 +1,19 @@
 //! The process on this host: whether it runs, and what it reports of its load balancers and raft peers.
 
-use super::{Facts, Finding, ProcessState, list};
+use super::{Facts, Finding, ProcessState, format_short_list};
 use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
 use crate::raft::RaftStatus;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
-    let mut findings = vec![process(facts)];
+    let mut findings = vec![check_process(facts)];
     if let Some(status) = &facts.status {
-        findings.extend(status.load_balancers.iter().flat_map(load_balancer));
-        findings.extend(status.raft.as_ref().map(raft));
+        findings.extend(status.load_balancers.iter().flat_map(check_load_balancer));
+        findings.extend(status.raft.as_ref().map(check_raft));
     }
     findings
 }
 
-fn process(facts: &Facts) -> Finding {
+fn check_process(facts: &Facts) -> Finding {
     let instance = &facts.sender.instance;
     match &facts.process {
         ProcessState::Ready => Finding::ok("process", "kube-vip runs on this host and is ready"),
@@ -52,11 +52,14 @@ fn process(facts: &Facts) -> Finding {
     }
 }
 
-fn load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
+fn check_load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
     let frontend = Frontend { protocol: status.protocol, port: status.port };
     let problems = status.problems.iter().map(|problem| {
         let message = |text| format!("load balancer {frontend}: {text}");
-        match problem.split_once(": ").filter(|_| *problem == firewall::problem(frontend)) {
+        match problem
+            .split_once(": ")
+            .filter(|_| *problem == firewall::blocked_port_message(frontend))
+        {
             Some((cause, remedy)) => {
                 Finding::fails("firewall", message(cause), "clients of the VIP time out", remedy)
             }
@@ -85,13 +88,13 @@ fn load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
     findings
 }
 
-fn raft(status: &RaftStatus) -> Finding {
+fn check_raft(status: &RaftStatus) -> Finding {
     let message = match (&status.leader, status.problems.as_slice()) {
         (Some(leader), []) => {
             return Finding::ok("raft", format!("the raft peers follow {leader}"));
         }
         (None, []) => "the raft peers have no leader".to_owned(),
-        (_, problems) => format!("problems with raft peers: {}", list(problems)),
+        (_, problems) => format!("problems with raft peers: {}", format_short_list(problems)),
     };
     Finding::warning(
         "raft",
@@ -99,7 +102,7 @@ fn raft(status: &RaftStatus) -> Finding {
         "without a majority, hellos alone decide who has the VIP",
         format!(
             "start all peers, and allow TCP to them in their firewalls: {}",
-            list(&status.peers)
+            format_short_list(&status.peers)
         ),
     )
 }

@@ -1,6 +1,6 @@
 //! The network: who sends hellos, and who answers for the addresses.
 
-use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips, list};
+use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips, format_short_list};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
@@ -22,17 +22,17 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
             continue;
         }
         if facts.hellos {
-            findings.extend(hellos(facts, interface, segment));
+            findings.extend(check_hellos(facts, interface, segment));
         }
         if let Some(vips) = vips.get(interface) {
-            findings.extend(owners(facts, interface, segment, vips));
+            findings.extend(check_vip_owners(facts, interface, segment, vips));
         }
     }
     findings
 }
 
 /// Checks that hellos of other nodes arrive, and only good ones.
-fn hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> Vec<Finding> {
+fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = segment
         .refused
         .iter()
@@ -49,7 +49,7 @@ fn hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> V
     findings.extend(own_name.map(|(sender, macs)| {
         Finding::fails(
             "nodeName",
-            format!("another host ({}) sends hellos as {sender}", list(macs)),
+            format!("another host ({}) sends hellos as {sender}", format_short_list(macs)),
             "both give up their addresses again and again",
             "give each node its own name (vip_nodename), and each cluster its own instance_name",
         )
@@ -66,14 +66,14 @@ fn hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts) -> V
         .filter(|name| **name != facts.config.node)
         .collect();
     if !heard.is_empty() {
-        let message = format!("hellos arrive on {interface} from {}", list(heard));
+        let message = format!("hellos arrive on {interface} from {}", format_short_list(heard));
         findings.push(Finding::ok("hellos", message));
     } else if !other_nodes.is_empty() {
         findings.push(Finding::warning(
             "hellos",
             format!(
                 "no hello of another node arrives on {interface}, and the cluster has {}",
-                list(other_nodes)
+                format_short_list(other_nodes)
             ),
             "if kube-vip runs there, addresses move after five seconds instead of a fifth of one, or answer twice",
             "let the switch, hypervisor or cloud pass UDP to 224.0.0.190 port 2119 (helloPort), or set helloInterval to 0",
@@ -96,7 +96,7 @@ fn cluster_members<'a>(
 }
 
 /// Checks that one host answers for each address, and that it is one of ours.
-fn owners(
+fn check_vip_owners(
     facts: &Facts,
     interface: &InterfaceName,
     segment: &SegmentFacts,
@@ -116,12 +116,12 @@ fn owners(
         let macs: BTreeSet<MacAddress> =
             macs.filter(|mac| !own_macs.contains(*mac)).copied().collect();
         let unknown = macs.difference(&members).filter(|_| facts.hellos);
-        let unknown: Vec<_> = unknown.map(|mac| describe(*mac, segment)).collect();
+        let unknown: Vec<_> = unknown.map(|mac| describe_mac(*mac, segment)).collect();
         if !unknown.is_empty() {
             foreign.entry(unknown.join(", ")).or_default().push(vip);
         } else if macs.len() + usize::from(is_here) > 1 {
             let here = is_here.then(|| "this node".to_owned()).into_iter();
-            let hosts = here.chain(macs.iter().map(|mac| describe(*mac, segment)));
+            let hosts = here.chain(macs.iter().map(|mac| describe_mac(*mac, segment)));
             shared.entry(hosts.collect::<Vec<_>>().join(" and ")).or_default().push(vip);
         } else if macs.is_empty() && !is_here {
             silent.push(vip);
@@ -129,12 +129,14 @@ fn owners(
             answered.push(vip);
         }
     }
-    let foreign =
-        foreign.iter().map(|(who, vips)| foreign_host(interface, who, vips, members.is_empty()));
+    let foreign = foreign
+        .iter()
+        .map(|(who, vips)| foreign_host_finding(interface, who, vips, members.is_empty()));
     let mut findings: Vec<_> = foreign.collect();
-    findings.extend(shared.iter().map(|(who, vips)| several_owners(interface, who, vips)));
+    findings.extend(shared.iter().map(|(who, vips)| several_owners_finding(interface, who, vips)));
     if !answered.is_empty() {
-        let message = format!("one node answers on {interface} for each of {}", list(answered));
+        let message =
+            format!("one node answers on {interface} for each of {}", format_short_list(answered));
         findings.push(Finding::ok("owner", message));
     }
     // Before kube-vip runs anywhere, nobody should answer.
@@ -142,7 +144,7 @@ fn owners(
     if is_expected && !silent.is_empty() {
         findings.push(Finding::fails(
             "owner",
-            format!("no host answers on {interface} for {}", list(silent)),
+            format!("no host answers on {interface} for {}", format_short_list(silent)),
             "clients cannot reach these addresses",
             "\"kube-vip status\" shows who should; its log says why it does not",
         ));
@@ -153,7 +155,7 @@ fn owners(
 /// Addresses by the hosts that answer for them.
 type VipsByHost<'a> = BTreeMap<String, Vec<&'a Vip>>;
 
-fn foreign_host(
+fn foreign_host_finding(
     interface: &InterfaceName,
     who: &str,
     vips: &[&Vip],
@@ -164,7 +166,7 @@ fn foreign_host(
         "conflict",
         format!(
             "{who} answers on {interface} for {}, and is no node of this cluster that sends hellos",
-            list(vips)
+            format_short_list(vips)
         ),
         "clients reach that host; kube-vip does not use an address that somebody else has",
         format!(
@@ -174,10 +176,10 @@ fn foreign_host(
     )
 }
 
-fn several_owners(interface: &InterfaceName, who: &str, vips: &[&Vip]) -> Finding {
+fn several_owners_finding(interface: &InterfaceName, who: &str, vips: &[&Vip]) -> Finding {
     Finding::fails(
         "conflict",
-        format!("{who} answer on {interface} for {}", list(vips)),
+        format!("{who} answer on {interface} for {}", format_short_list(vips)),
         "clients reach one or the other, and connections break",
         "with kube-proxy in mode ipvs set strictARP on all nodes; else remove the addresses where \"kube-vip status\" does \
          not show the owner",
@@ -185,7 +187,7 @@ fn several_owners(interface: &InterfaceName, who: &str, vips: &[&Vip]) -> Findin
 }
 
 /// Returns a hardware address with the node that it belongs to, or its protocol if that is known (RFC 9568 section 7.3).
-fn describe(mac: MacAddress, segment: &SegmentFacts) -> String {
+fn describe_mac(mac: MacAddress, segment: &SegmentFacts) -> String {
     let sender =
         segment.members.iter().find(|(_, macs)| macs.contains(&mac)).map(|(sender, _)| sender);
     match (mac.octets(), sender) {

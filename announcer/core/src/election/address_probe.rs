@@ -43,8 +43,8 @@ const MEMBER_RELEASE_GRACE: Duration = Duration::from_secs(1);
 
 impl HelloElection {
     /// Probes new addresses, and adds the free ones to their groups (E23).
-    pub(super) fn probe_new_addresses(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        outputs.extend(self.node_macs.questions(&self.interface.nodes));
+    pub(super) fn poll_address_probes(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        outputs.extend(self.node_macs.take_identification_probes(&self.interface.nodes));
         let (fence_time, nodes) = (self.options.fence_time, &self.interface.nodes);
         for (group_id, vip) in self.address_probes.poll(now, fence_time, nodes, outputs) {
             if let Some(held) = self.held_mut(group_id) {
@@ -122,7 +122,7 @@ impl AddressProbes {
     }
 
     /// Probes `vips` although they are installed: an answer counts as a late one.
-    pub(super) fn probe_installed(
+    pub(super) fn queue_installed_probes(
         &mut self,
         vips: impl IntoIterator<Item = Vip>,
         group_id: GroupId,
@@ -428,7 +428,7 @@ mod tests {
     fn installed_address_is_left_to_a_host_that_answers_for_it() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-        probes.probe_installed([vip], GroupId(1), Role::Services);
+        probes.queue_installed_probes([vip], GroupId(1), Role::Services);
         assert_eq!(probes.poll(Time::START, FENCE, &BTreeSet::new(), &mut outputs), []);
         assert_eq!(outputs, [Output::SendProbe { ip: vip.ip(), to: None }]);
         let soon = Time::START + Duration::from_millis(1);
@@ -467,7 +467,7 @@ mod tests {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
         let mut now = Time::START;
-        probes.probe_installed([vip], GroupId(1), Role::Services);
+        probes.queue_installed_probes([vip], GroupId(1), Role::Services);
         probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
         assert_eq!(probes.on_late_answer(now, vip, MAC), Some(GroupId(1)));
         probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);

@@ -325,8 +325,10 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     let advert = hello.forwarding.as_deref().map(forwarding::encode).unwrap_or_default();
     let other_lengths =
         [node.len(), instance.len(), macs.len() * 6, statements.len() * 25, advert.len()];
-    let recent_senders =
-        hello.recent_senders.get(..max_members(other_lengths)).unwrap_or(&hello.recent_senders);
+    let recent_senders = hello
+        .recent_senders
+        .get(..max_recent_senders(other_lengths))
+        .unwrap_or(&hello.recent_senders);
 
     let mut octets = Vec::with_capacity(MAX_HELLO_LENGTH);
     octets.extend(MAGIC);
@@ -374,7 +376,7 @@ fn check_names(sender: &Sender) -> Result<[&[u8]; 2], EncodeHelloError> {
 }
 
 /// Returns how many members fit beside variable parts of these lengths in bytes.
-fn max_members(other_lengths: [usize; 5]) -> usize {
+fn max_recent_senders(other_lengths: [usize; 5]) -> usize {
     let always = FIXED_LENGTH + ANSWER_TIME_LENGTH + SIGNATURE_LENGTH;
     let used = other_lengths.into_iter().fold(always, usize::saturating_add);
     (MAX_HELLO_LENGTH.saturating_sub(used) / 8).min(MAX_MEMBERS)
@@ -506,7 +508,7 @@ impl<'a> ByteReader<'a> {
     /// Reads `N` bytes, which belong to `part`.
     fn take<const N: usize>(&mut self, part: &'static str) -> Result<[u8; N], DecodeHelloError> {
         let (taken, rest) =
-            self.rest.split_first_chunk::<N>().ok_or_else(|| self.truncated(part))?;
+            self.rest.split_first_chunk::<N>().ok_or_else(|| self.truncation_error(part))?;
         self.rest = rest;
         Ok(*taken)
     }
@@ -514,12 +516,12 @@ impl<'a> ByteReader<'a> {
     /// Reads `count` bytes, which belong to `part`.
     fn take_slice(&mut self, part: &'static str, count: u8) -> Result<&'a [u8], DecodeHelloError> {
         let (taken, rest) =
-            self.rest.split_at_checked(count.into()).ok_or_else(|| self.truncated(part))?;
+            self.rest.split_at_checked(count.into()).ok_or_else(|| self.truncation_error(part))?;
         self.rest = rest;
         Ok(taken)
     }
 
-    const fn truncated(&self, part: &'static str) -> DecodeHelloError {
+    const fn truncation_error(&self, part: &'static str) -> DecodeHelloError {
         DecodeHelloError::Short { part, offset: self.total }
     }
 }

@@ -88,7 +88,7 @@ impl HelloElection {
             rank_key.health = NodeHealth::SLOW;
         }
         match self.successor(now, group_id, group, limit, &already_asked) {
-            Some(to) => self.offer(now, group_id, to, already_asked, on_refusal),
+            Some(to) => self.offer_handover(now, group_id, to, already_asked, on_refusal),
             None => self.on_no_successor(now, group_id, on_refusal),
         }
     }
@@ -124,7 +124,7 @@ impl HelloElection {
     }
 
     /// Offers the group to `to` (E29).
-    pub(super) fn offer(
+    pub(super) fn offer_handover(
         &mut self,
         now: Time,
         group_id: GroupId,

@@ -63,7 +63,9 @@ impl HelloElection {
             } else if self.is_backup_for_new_suspect(now, id) {
                 // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
                 // node's own interface, and extend the owner's deadline.
-                outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+                outputs.extend(
+                    self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
+                );
             }
         }
         let before = outputs.len();
@@ -107,7 +109,7 @@ impl HelloElection {
             let Some(group) = self.desired.groups.get(&group_id) else { continue };
             let ranking = self.ranking(now, group_id, group);
             let Some(our_key) = ranking.our_key() else { continue };
-            may_take_over |= ranking.rank_after(our_key, member) < PROBING_RANKS;
+            may_take_over |= ranking.rank_to_replace_owner(our_key, member) < PROBING_RANKS;
             samples.extend(group.l2_vips().iter().take(1).map(|vip| vip.ip()));
             if may_take_over && samples.len() >= MAX_SAMPLES {
                 break;

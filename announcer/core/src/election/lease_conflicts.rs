@@ -30,7 +30,7 @@ impl HelloElection {
         self.recorded_owners = Some(recorded_owners);
         self.flags.needs_evaluation = true;
         for group_id in self.owned_groups() {
-            self.check_lease(now, group_id);
+            self.check_lease_conflict(now, group_id);
         }
     }
 
@@ -39,12 +39,12 @@ impl HelloElection {
         let Some(held) = self.held_mut(group_id) else { return };
         held.contested_at = Some(now);
         if self.unheard.is_split_off {
-            self.check_lease(now, group_id);
+            self.check_lease_conflict(now, group_id);
         }
     }
 
     /// Compares an owned group with its Lease.
-    fn check_lease(&mut self, now: Time, group_id: GroupId) {
+    fn check_lease_conflict(&mut self, now: Time, group_id: GroupId) {
         let lease = self.lease(now, group_id);
         let Some(record) = lease.record() else { return };
         let (holder, expired) = (record.holder.clone(), now >= record.expires_at);
@@ -96,7 +96,7 @@ impl HelloElection {
             self.bump_epoch(group_id);
         } else if live_holder.is_none()
             && self.members.has_live(now)
-            && !self.lease(now, group_id).decides_between_us_and(node)
+            && !self.lease(now, group_id).is_arbiter_with(node)
         {
             if mismatch_time.is_zero() {
                 self.events.push(ElectionEvent::NetworkSplit(group_id));
@@ -162,7 +162,7 @@ impl HelloElection {
             if our_health.is_healthy() {
                 return BTreeSet::new();
             }
-            let known_by_lease = self.alive_by_lease(now).filter(|_| role == Role::Services);
+            let known_by_lease = self.remote_lease_holders(now).filter(|_| role == Role::Services);
             let all_nodes = self.live_members_in_role(now, role).chain(known_by_lease);
             let healthier = all_nodes
                 .filter(|(_, their_health)| role.should_hand_over(our_health, *their_health));
@@ -186,7 +186,7 @@ impl HelloElection {
 
     /// Returns nodes that are not heard here, but hold a valid Lease for a Service reached by routes: they are alive
     /// and announce it.
-    fn alive_by_lease(&self, now: Time) -> impl Iterator<Item = (&NodeName, NodeHealth)> {
+    fn remote_lease_holders(&self, now: Time) -> impl Iterator<Item = (&NodeName, NodeHealth)> {
         let groups = self.desired.groups.iter();
         let routed = groups.filter(|(_, group)| group.routed && group.role == Role::Services);
         let holders =

@@ -77,7 +77,7 @@ impl<'a> LeaseView<'a> {
                     && self.members.is_on_other_segment(&self.options.sender, node);
                 !self.is_ours()
                     && self.unhealthy_remote_owner().is_none()
-                    && (has_yielded || is_filtered || self.decides_between_us_and(node))
+                    && (has_yielded || is_filtered || self.is_arbiter_with(node))
             }
         };
         is_blocked.then_some(record.expires_at)
@@ -99,7 +99,7 @@ impl<'a> LeaseView<'a> {
 
     /// Returns whether only the Lease can decide between this node and `node`: the group is reached by routes, so one
     /// owner is enough for all segments, and `node` is on another one (E39).
-    pub(super) fn decides_between_us_and(self, node: &NodeName) -> bool {
+    pub(super) fn is_arbiter_with(self, node: &NodeName) -> bool {
         self.group().is_some_and(|group| group.routed)
             && self.members.is_on_other_segment(&self.options.sender, node)
     }
@@ -115,9 +115,7 @@ impl<'a> LeaseView<'a> {
             let instance = self.options.sender.instance_name().to_owned();
             rendezvous_hash(self.group_id, Sender { node: node.clone(), instance }.id())
         };
-        self.decides_between_us_and(node)
-            && is_listed
-            && hash(&self.options.sender.node) > hash(node)
+        self.is_arbiter_with(node) && is_listed && hash(&self.options.sender.node) > hash(node)
     }
 
     /// Returns the node that the group is to be taken from: it is not heard on this segment, and less healthy than this
@@ -129,6 +127,6 @@ impl<'a> LeaseView<'a> {
         let their_health = group.nodes.health_of(node)?.max(*their_health);
         let our_health = health_for_group(group, &self.options.sender.node, self.desired.health)?;
         let should_hand_over = group.role.should_hand_over(their_health, our_health);
-        (should_hand_over && self.decides_between_us_and(node)).then_some(node)
+        (should_hand_over && self.is_arbiter_with(node)).then_some(node)
     }
 }

@@ -86,7 +86,7 @@ impl Member {
             sender: hello.sender.clone(),
             process_start: hello.process_start,
             sequence: hello.sequence,
-            round: hello.broadcast_sequence(),
+            round: hello.multicast_sequence(),
             interval: hello.interval,
             health: hello.health,
             candidate_groups: hello.candidate_groups,
@@ -119,7 +119,7 @@ impl Member {
 
     /// Returns until when the member has gone on sending, if several hellos before this one were lost.
     pub(super) fn sent_unheard_until(&self, hello: &Hello) -> Option<Time> {
-        let rounds = hello.broadcast_sequence().saturating_sub(self.round);
+        let rounds = hello.multicast_sequence().saturating_sub(self.round);
         let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
         // Timers are late, so hellos are a little more than an interval apart.
         let time = (self.interval + self.interval / 8).saturating_mul(rounds);
@@ -149,7 +149,7 @@ impl Member {
     }
 
     /// Returns whether a hello has arrived within the timeout, without any extension of the deadline.
-    pub(super) fn is_received(&self, now: Time) -> bool {
+    pub(super) fn is_recently_heard(&self, now: Time) -> bool {
         now < self.received_at + self.timeout
     }
 
@@ -300,7 +300,7 @@ impl Members {
             index
         });
         let Some(member) = self.sorted.get_mut(index) else { return HelloEffect::default() };
-        let lost_hellos = hello.broadcast_sequence().saturating_sub(member.round).saturating_sub(1);
+        let lost_hellos = hello.multicast_sequence().saturating_sub(member.round).saturating_sub(1);
         let was_silent = member.is_silent(now);
         if was_silent && member.is_explained_by_loss(lost_hellos) && member.has_claims() {
             member.record_false_positive(now);
@@ -309,7 +309,7 @@ impl Members {
             self.changed_at = now;
         }
         member.sequence = hello.sequence;
-        member.round = hello.broadcast_sequence();
+        member.round = hello.multicast_sequence();
         member.last_hello_at = member.last_hello_at.max(now);
         member.is_extended = false;
         member.received_at = member.received_at.max(now);
@@ -427,7 +427,7 @@ impl Members {
     }
 
     /// Returns the next time at which a member becomes silent, or the silence of an owner suspicious.
-    pub(super) fn next_silence(&self, now: Time) -> Option<Time> {
+    pub(super) fn next_suspect_or_silent_at(&self, now: Time) -> Option<Time> {
         let timeouts = self.all().map(|member| {
             let suspect_at = member.has_claims().then(|| member.suspect_at());
             suspect_at.filter(|at| *at > now).unwrap_or(member.silent_at())

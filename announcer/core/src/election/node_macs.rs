@@ -45,7 +45,7 @@ impl NodeMacs {
     }
 
     /// Has the host with this hardware address asked whether it is a node.
-    pub(super) fn identify(&mut self, now: Time, mac: MacAddress) {
+    pub(super) fn queue_identification(&mut self, now: Time, mac: MacAddress) {
         self.asked_at.retain(|_, at| now.since(*at) < ASK_INTERVAL);
         if self.asked_at.len() < MAX_HOSTS && !self.asked_at.contains_key(&mac) {
             self.asked_at.insert(mac, now);
@@ -54,7 +54,7 @@ impl NodeMacs {
     }
 
     /// Returns the questions that are due: each host is asked for the addresses of all `nodes`.
-    pub(super) fn questions(&mut self, nodes: &BTreeSet<IpAddr>) -> Vec<Output> {
+    pub(super) fn take_identification_probes(&mut self, nodes: &BTreeSet<IpAddr>) -> Vec<Output> {
         let hosts = std::mem::take(&mut self.to_ask);
         let ask = |mac| nodes.iter().map(move |ip| Output::SendProbe { ip: *ip, to: Some(mac) });
         hosts.into_iter().flat_map(ask).take(MAX_QUESTIONS).collect()

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interval_is_a_duration_or_milliseconds() {
+    fn interval_is_a_duration_or_milliseconds() {
         let millis = |millis| Ok(Some(Duration::from_millis(millis)));
         let cases =
             [("10ms", 10), ("10", 10), ("0.5s", 500), ("5", 5), ("2s", 2000), ("2000", 2000)];
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_is_named_as_in_kube_vip() {
+    fn instance_is_named_as_in_kube_vip() {
         for text in ["edge", "a.b-c_D9", &"x".repeat(243)] {
             assert!(parse_instance(text).is_ok(), "{text}");
         }

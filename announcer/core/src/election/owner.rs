@@ -51,7 +51,7 @@ impl HelloElection {
             // handing them over, when its process was killed may still answer for half a second.
             if reason != TakeoverReason::Restarted {
                 let vips = free_vips.iter().copied();
-                self.address_probes.probe_installed(vips, group_id, group.role);
+                self.address_probes.queue_installed_probes(vips, group_id, group.role);
             }
         }
         self.events.push(ElectionEvent::TakenOver {
@@ -72,7 +72,7 @@ impl HelloElection {
 
     /// Probes wanted addresses of owned groups that are not known to be free, and drops those that are not wanted any
     /// more.
-    pub(super) fn probe_missing_addresses(&mut self, now: Time) {
+    pub(super) fn sync_probes_and_install_state(&mut self, now: Time) {
         let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
         for (group_id, state) in groups.iter_mut() {
             let OurRole::Owner(held) = &mut state.our_role else { continue };
@@ -127,7 +127,7 @@ impl HelloElection {
 
     /// Sends "released" for groups whose addresses have left the interface.
     pub(super) fn finish_releases(&mut self, now: Time) {
-        let draining = self.draining();
+        let draining = self.draining_groups();
         let Self { groups, installed, hello_queue, .. } = self;
         for (group_id, state) in groups.iter_mut() {
             if let OurRole::Releasing { epoch, until } = state.our_role
@@ -142,7 +142,7 @@ impl HelloElection {
 
     /// Returns released groups that routers may still send to this node for: routes are drained before they are
     /// withdrawn.
-    pub(super) fn draining(&self) -> BTreeSet<GroupId> {
+    pub(super) fn draining_groups(&self) -> BTreeSet<GroupId> {
         let releasing = self
             .groups
             .iter()

@@ -75,7 +75,11 @@ impl<'a> Ranking<'a> {
     }
 
     /// Returns the candidates before `key`, without the `owner`.
-    fn ahead(self, key: RankKey, owner: Option<SenderId>) -> impl Iterator<Item = &'a Member> {
+    fn members_ahead(
+        self,
+        key: RankKey,
+        owner: Option<SenderId>,
+    ) -> impl Iterator<Item = &'a Member> {
         self.candidates().filter_map(move |(member, their_key)| {
             (Some(member.id) != owner && their_key < key).then_some(member)
         })
@@ -83,19 +87,19 @@ impl<'a> Ranking<'a> {
 
     /// Returns the rank of `key`: the number of candidates before it, not counting the `owner`.
     pub(super) fn rank(self, key: RankKey, owner: Option<SenderId>) -> u32 {
-        u32::try_from(self.ahead(key, owner).count()).unwrap_or(u32::MAX)
+        u32::try_from(self.members_ahead(key, owner).count()).unwrap_or(u32::MAX)
     }
 
     /// Returns the rank of `key` after the silence of the `owner` (E13).
     ///
     /// Ranks 0 to 2 send a hello after half the owner's timeout. Where none of them does, they were lost together with the
     /// owner (one rack, one hypervisor), and the next three take their place.
-    pub(super) fn rank_after(self, key: RankKey, owner: &Member) -> u32 {
+    pub(super) fn rank_to_replace_owner(self, key: RankKey, owner: &Member) -> u32 {
         let rank = self.rank(key, Some(owner.id));
         if rank < PROBING_RANKS || self.now < self.moves_up_at(rank, owner) {
             return rank;
         }
-        let mut ahead = self.ahead(key, Some(owner.id));
+        let mut ahead = self.members_ahead(key, Some(owner.id));
         let are_lost = ahead.all(|member| member.last_hello_at < owner.suspect_at());
         if are_lost { rank % PROBING_RANKS } else { rank }
     }

@@ -32,7 +32,7 @@ impl HelloElection {
         }
         self.timers.set(Timer::Rebalance, now + BALANCE_CHECK_INTERVAL);
         if let Some((group_id, to)) = self.next_rebalance(now) {
-            self.offer(now, group_id, to, BTreeSet::new(), OnRefusal::Keep);
+            self.offer_handover(now, group_id, to, BTreeSet::new(), OnRefusal::Keep);
             self.timers.set(Timer::Rebalance, now + REBALANCE_INTERVAL);
         }
     }

@@ -31,7 +31,7 @@ impl HelloElection {
         if desired.health != self.desired.health
             || desired.shutting_down != self.desired.shutting_down
         {
-            self.hello_queue.send_now();
+            self.hello_queue.mark_urgent();
         }
         self.desired = desired;
         let desired = &self.desired.groups;
@@ -217,7 +217,7 @@ impl HelloElection {
         let options = &self.options;
         let Some(state) = self.groups.get_mut(&statement.group) else { return };
         let Some(held) = state.held_mut() else {
-            self.correct_lower_claim(now, id, hello, mac, statement);
+            self.answer_lower_claim(now, id, hello, mac, statement);
             return;
         };
         let our_claim = (held.epoch, &options.sender.node, options.process_start);
@@ -225,7 +225,7 @@ impl HelloElection {
             self.on_higher_claim(now, hello, statement);
         } else {
             self.hello_queue.queue_answer(mac, Some(statement.group));
-            self.on_live_claimant(now, hello, statement);
+            self.record_claimant_false_positive(now, hello, statement);
         }
     }
 
@@ -264,7 +264,7 @@ impl HelloElection {
     }
 
     /// Answers a claim with a lower epoch than that of a live owner (E22).
-    fn correct_lower_claim(
+    fn answer_lower_claim(
         &mut self,
         now: Time,
         sender_id: SenderId,
@@ -279,12 +279,12 @@ impl HelloElection {
             && claim.epoch > statement.epoch;
         if is_lower {
             self.hello_queue.queue_answer(mac, Some(statement.group));
-            self.on_live_claimant(now, hello, statement);
+            self.record_claimant_false_positive(now, hello, statement);
         }
     }
 
     /// Records that a member was considered lost although it is alive.
-    fn on_live_claimant(&mut self, now: Time, hello: &Hello, statement: &Statement) {
+    fn record_claimant_false_positive(&mut self, now: Time, hello: &Hello, statement: &Statement) {
         if statement.state == ReportedState::Owned {
             self.members.record_false_positive(hello.sender.id(), now);
         }
@@ -320,7 +320,7 @@ impl HelloElection {
         let responder = if is_node { Responder::Member(mac) } else { Responder::UnknownHost(mac) };
         if self.address_probes.on_answer(ip, responder) && !is_member {
             if !is_node {
-                self.node_macs.identify(now, mac);
+                self.node_macs.queue_identification(now, mac);
             }
             // It may be a member that was not heard yet, and that has not heard this node.
             self.hello_queue.queue_answer(mac, None);
@@ -345,7 +345,7 @@ impl HelloElection {
 
     /// Defends an owned address. The announcement alone does not change the owner (E26).
     fn on_announcement(&mut self, now: Time, vip: Vip, mac: MacAddress, is_member: bool) {
-        let Some(group_id) = self.group_of_vip(vip) else { return };
+        let Some(group_id) = self.owned_group_of_vip(vip) else { return };
         self.on_contested(now, group_id);
         if is_member {
             self.hello_queue.queue_answer(mac, Some(group_id));
@@ -373,7 +373,7 @@ impl HelloElection {
         Vip::new(ip).is_ok_and(|vip| groups.any(|group| group.l2_vips().contains(&vip)))
     }
 
-    pub(super) fn group_of_vip(&self, vip: Vip) -> Option<GroupId> {
+    pub(super) fn owned_group_of_vip(&self, vip: Vip) -> Option<GroupId> {
         let held = self.groups.iter().filter(|(_, state)| state.held().is_some());
         let mut desired = held.filter_map(|(id, _)| Some((*id, self.desired.groups.get(id)?)));
         desired.find(|(_, group)| group.l2_vips().contains(&vip)).map(|(id, _)| id)
@@ -410,7 +410,7 @@ impl HelloElection {
         {
             return;
         }
-        let reason = self.observed_reason(now, hello, statement);
+        let reason = self.infer_takeover_reason(now, hello, statement);
         if let Some(state) = self.groups.get_mut(&statement.group) {
             state.observed_owner =
                 Some(ObservedOwner { owner, epoch: statement.epoch, since: now, reason });
@@ -418,7 +418,7 @@ impl HelloElection {
     }
 
     /// Returns the probable reason of a takeover, based on the state of the previous owner.
-    fn observed_reason(
+    fn infer_takeover_reason(
         &self,
         now: Time,
         hello: &Hello,

@@ -222,7 +222,9 @@ impl HelloElection {
                 next_health: Some(rank_key.health),
                 ..report
             },
-            None => GroupReport { no_successor: Some(self.no_successor(now, group)), ..report },
+            None => {
+                GroupReport { no_successor: Some(self.no_successor_reason(now, group)), ..report }
+            }
         }
     }
 
@@ -242,7 +244,7 @@ impl HelloElection {
     }
 
     /// Returns why no other node than the owner could take `group` over.
-    fn no_successor(&self, now: Time, group: &VipGroup) -> NoSuccessorReason {
+    fn no_successor_reason(&self, now: Time, group: &VipGroup) -> NoSuccessorReason {
         if !self.members.has_live(now) {
             return NoSuccessorReason::NoMember;
         }

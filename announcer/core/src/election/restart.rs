@@ -121,7 +121,7 @@ impl HelloElection {
             }
         }
         self.restart.left_to_kernel.clear();
-        self.hello_queue.send_now();
+        self.hello_queue.mark_urgent();
         self.flags.needs_evaluation = true;
         false
     }

@@ -66,8 +66,10 @@ impl HelloElection {
     /// Takes over groups that are due, and releases those that are not wanted any more.
     pub(super) fn evaluate_groups(&mut self, now: Time) {
         let is_due = self.timers.is_expired(Timer::Evaluation, now);
-        let is_silence_due =
-            self.members.next_silence(self.times.last_timeout_at).is_some_and(|at| now >= at);
+        let is_silence_due = self
+            .members
+            .next_suspect_or_silent_at(self.times.last_timeout_at)
+            .is_some_and(|at| now >= at);
         if !(self.flags.needs_evaluation || is_due || is_silence_due) {
             return;
         }
@@ -76,7 +78,7 @@ impl HelloElection {
         self.timers.stop(Timer::Evaluation);
         self.update_heard_members(now);
         self.release_unwanted(now);
-        self.probe_missing_addresses(now);
+        self.sync_probes_and_install_state(now);
         if !self.is_settled(now) {
             // Due again as soon as it is settled (E8).
             self.timers.set(Timer::Evaluation, now);
@@ -85,11 +87,17 @@ impl HelloElection {
         for (group_id, group) in Arc::clone(&self.desired.groups).iter() {
             let Evaluation { decision, unowned_since } = self.evaluate_group(now, *group_id, group);
             self.group_mut(*group_id).unowned_since = unowned_since;
-            self.apply(now, *group_id, group, decision);
+            self.apply_decision(now, *group_id, group, decision);
         }
     }
 
-    fn apply(&mut self, now: Time, group_id: GroupId, group: &VipGroup, decision: Decision) {
+    fn apply_decision(
+        &mut self,
+        now: Time,
+        group_id: GroupId,
+        group: &VipGroup,
+        decision: Decision,
+    ) {
         match decision {
             Decision::DoNothing => {}
             Decision::StandBy => self.flags.has_first_rank = true,
@@ -100,8 +108,8 @@ impl HelloElection {
             Decision::TakeOver(takeover) => self.take_over(now, group_id, group, takeover),
             Decision::RequestHellos(takeover) => {
                 self.hello_queue.request_hellos(now, self.options.interval);
-                let decision = takeover.map_or(self.recheck(now), Decision::TakeOver);
-                self.apply(now, group_id, group, decision);
+                let decision = takeover.map_or(self.wait_for_recheck(now), Decision::TakeOver);
+                self.apply_decision(now, group_id, group, decision);
             }
         }
     }
@@ -143,7 +151,7 @@ impl HelloElection {
             let is_first = ranking.rank(our_key, Some(owner.id)) == 0;
             return if is_first { Decision::StandBy } else { Decision::DoNothing };
         }
-        let rank = ranking.rank_after(our_key, owner);
+        let rank = ranking.rank_to_replace_owner(our_key, owner);
         let probe = self.kernel_probes.get(&owner.id);
         let start = match probe.map(|probe| (probe.status(now), probe.next_probe_at())) {
             // E14
@@ -181,12 +189,13 @@ impl HelloElection {
         let is_unread = self.recorded_owners.is_none()
             && (group.role == Role::Services || policy.record_takes_precedence);
         if (is_incomplete || is_unread) && now < settled_at + LEASE_READ_TIMEOUT {
-            return Evaluation { decision: self.recheck(now), unowned_since };
+            return Evaluation { decision: self.wait_for_recheck(now), unowned_since };
         }
         let Some(failing_delay) = self.delay_of_failing_node(ranking, our_key.health) else {
             return Evaluation { decision: Decision::DoNothing, unowned_since };
         };
-        let (since, reason) = unowned_since.unwrap_or_else(|| self.unowned_from(now, group_id));
+        let (since, reason) =
+            unowned_since.unwrap_or_else(|| self.unowned_start_and_reason(now, group_id));
         // E44
         let start = since.max(settled_at).max(Time::at(policy.first_claim_delay)) + failing_delay;
         let our_turn =
@@ -203,7 +212,7 @@ impl HelloElection {
     }
 
     /// Returns from when a group that has just been found without owner counts as unowned, and why.
-    fn unowned_from(&self, now: Time, group_id: GroupId) -> (Time, TakeoverReason) {
+    fn unowned_start_and_reason(&self, now: Time, group_id: GroupId) -> (Time, TakeoverReason) {
         if let Some(node) = self.lease(now, group_id).unhealthy_remote_owner() {
             return (now + REMOTE_HANDOVER_DELAY, TakeoverReason::HandedOver(node.clone()));
         }
@@ -263,7 +272,7 @@ impl HelloElection {
     }
 
     /// Returns the decision to wait for missing information.
-    fn recheck(&self, now: Time) -> Decision {
+    fn wait_for_recheck(&self, now: Time) -> Decision {
         Decision::WaitUntil(now + RECHECK_INTERVAL.min(self.options.interval))
     }
 

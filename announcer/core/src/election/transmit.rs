@@ -41,18 +41,20 @@ impl HelloElection {
             return;
         }
         if self.hello_queue.is_hello_request_pending() {
-            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+            outputs.extend(
+                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
+            );
         }
-        let hello_interval = self.hello_interval(now);
-        for _ in 0..self.hello_queue.due_hellos(now, hello_interval) {
+        let hello_interval = self.update_hello_interval(now);
+        for _ in 0..self.hello_queue.take_due_hello_count(now, hello_interval) {
             let owned = self.owned_groups();
             let is_last = self.hello_queue.take_goodbye();
             let mut hello =
                 self.new_hello(now, if is_last { Duration::ZERO } else { hello_interval });
             hello.sequence = self.hello_queue.next_multicast_sequence();
-            let page = self.hello_queue.next_groups(&owned);
+            let page = self.hello_queue.take_next_group_page(&owned);
             hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
-            hello.kind = self.hello_kind(is_last);
+            hello.kind = self.take_hello_kind(is_last);
             for mac in self.unicast_targets(now, &hello) {
                 outputs.push(Output::SendHello { hello: hello.clone(), to: Some(mac) });
             }
@@ -99,7 +101,7 @@ impl HelloElection {
         outputs
     }
 
-    fn hello_kind(&mut self, is_last: bool) -> HelloKind {
+    fn take_hello_kind(&mut self, is_last: bool) -> HelloKind {
         if is_last || self.desired.shutting_down {
             HelloKind::Goodbye
         } else if self.hello_queue.take_hello_request() {
@@ -111,7 +113,7 @@ impl HelloElection {
 
     /// Returns a hello without statements.
     fn new_hello(&self, now: Time, hello_interval: Duration) -> Hello {
-        let heard = self.members.all().filter(|member| member.is_received(now));
+        let heard = self.members.all().filter(|member| member.is_recently_heard(now));
         let heard: Vec<SenderId> = heard.map(|member| member.id).take(MAX_HEARD_LIST).collect();
         Hello {
             sender: self.options.sender.clone(),
@@ -146,7 +148,7 @@ impl HelloElection {
             };
             return Some(Statement { group: group_id, epoch: held.epoch, state: reported_state });
         }
-        if let Some(epoch) = self.hello_queue.released(group_id) {
+        if let Some(epoch) = self.hello_queue.released_epoch(group_id) {
             return Some(Statement { group: group_id, epoch, state: ReportedState::Released });
         }
         let (_, claim) = self.members.live_claimant(group_id, now)?;
@@ -166,7 +168,7 @@ impl HelloElection {
     }
 
     /// Returns the hello interval: the configured one for an owner, longer where many members send (E1).
-    fn hello_interval(&mut self, now: Time) -> Duration {
+    fn update_hello_interval(&mut self, now: Time) -> Duration {
         let hello_interval = self.options.interval;
         if let Some(idle_interval) = self.idle_interval() {
             return hello_interval.max(idle_interval);
@@ -211,7 +213,9 @@ impl HelloElection {
         }
         if self.timers.is_expired(Timer::IsolationProbe, now) {
             self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
-            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+            outputs.extend(
+                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
+            );
             self.hello_queue.request_hellos(now, ISOLATION_PROBE_INTERVAL);
         }
         if !self.connectivity.is_timed_out(now) {
@@ -228,7 +232,7 @@ impl HelloElection {
     /// Releases everything if this node receives members, but neither they nor the gateway receive it. It would hold the
     /// Lease, and a member that hears no other one leaves the addresses to the holder (E33).
     pub(super) fn check_one_way_loss(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        let live = || self.members.all().filter(|member| member.is_received(now));
+        let live = || self.members.all().filter(|member| member.is_recently_heard(now));
         let is_unheard = live().next().is_some() && live().all(|member| !member.receives_us);
         let was_delayed = self.timers.is_running(Timer::Grace, now);
         if !is_unheard
@@ -250,7 +254,9 @@ impl HelloElection {
             self.release_all(now, &ReleaseReason::Isolated);
         } else if needs_probe && self.timers.is_expired(Timer::IsolationProbe, now) {
             self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
-            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+            outputs.extend(
+                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
+            );
         }
     }
 
@@ -307,7 +313,7 @@ impl HelloQueue {
         self.queue_statement(group_id);
     }
 
-    fn released(&self, group_id: GroupId) -> Option<Epoch> {
+    fn released_epoch(&self, group_id: GroupId) -> Option<Epoch> {
         self.released.get(&group_id).copied()
     }
 
@@ -364,7 +370,7 @@ impl HelloQueue {
     }
 
     /// Sends a hello at the next opportunity, even if none is due.
-    pub(super) fn send_now(&mut self) {
+    pub(super) fn mark_urgent(&mut self) {
         self.urgent = true;
     }
 
@@ -391,7 +397,7 @@ impl HelloQueue {
     }
 
     /// Returns the number of multicast hellos to send at `now`, with this `interval` between them; mostly zero.
-    fn due_hellos(&mut self, now: Time, interval: Duration) -> usize {
+    fn take_due_hello_count(&mut self, now: Time, interval: Duration) -> usize {
         // The interval may have become shorter since the next hello was scheduled.
         self.next_hello_at = self.next_hello_at.min(now + interval);
         let unsent =
@@ -410,7 +416,7 @@ impl HelloQueue {
     }
 
     /// Returns the groups to state in the next hello: changed ones first, then the rotation of `owned`.
-    fn next_groups(&mut self, owned: &BTreeSet<GroupId>) -> Vec<GroupId> {
+    fn take_next_group_page(&mut self, owned: &BTreeSet<GroupId>) -> Vec<GroupId> {
         let mut unsent: Vec<_> =
             self.changed.iter().map(|(group_id, remaining)| (*remaining, *group_id)).collect();
         unsent.sort_by(|left, right| right.cmp(left));

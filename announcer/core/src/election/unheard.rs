@@ -57,13 +57,13 @@ impl UnheardProbes {
     }
 
     /// Returns the numbers below `count` whose turn it is in this round.
-    fn in_turn(&self, count: usize) -> impl Iterator<Item = usize> + use<> {
+    fn indices_for_this_round(&self, count: usize) -> impl Iterator<Item = usize> + use<> {
         let first = self.rounds.wrapping_mul(MAX_PROBES_PER_ROUND).checked_rem(count).unwrap_or(0);
         (first..count).chain(0..first).take(MAX_PROBES_PER_ROUND)
     }
 
     /// Returns whether a group of so many addresses may be announced now, and counts that.
-    fn try_announce(&mut self, now: Time, vip_count: usize) -> bool {
+    fn try_reserve_announcement(&mut self, now: Time, vip_count: usize) -> bool {
         if now < self.next_announcement_at {
             return false;
         }
@@ -99,7 +99,7 @@ impl HelloElection {
         if !self.is_settled(now) || !(has_unknown_nodes || misses_members) {
             return;
         }
-        let samples = self.owned_samples();
+        let samples = self.sample_owned_vips();
         if samples.is_empty() {
             return;
         }
@@ -107,13 +107,15 @@ impl HelloElection {
             self.connectivity.witness_status(now, Time::START) != WitnessStatus::Confirmed;
         if misses_members && lacks_witness && !self.members.has_live(now) {
             // If the Lease comes to name another node, a witness decides whether this one keeps its groups.
-            outputs.extend(self.witnesses.ask(&self.interface.gateways, &self.interface.nodes));
+            outputs.extend(
+                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
+            );
         }
         let mut macs: BTreeSet<_> = self.overdue_members(now).map(|member| member.mac).collect();
         if has_unknown_nodes {
-            macs.extend(self.find_unknown_nodes(outputs));
+            macs.extend(self.probe_for_unknown_node_macs(outputs));
         }
-        for turn in self.unheard.in_turn(macs.len().saturating_mul(samples.len())) {
+        for turn in self.unheard.indices_for_this_round(macs.len().saturating_mul(samples.len())) {
             let (ip, mac) =
                 (samples.get(turn % samples.len()), macs.iter().nth(turn / samples.len()));
             outputs
@@ -129,12 +131,14 @@ impl HelloElection {
         if !self.unheard.macs.contains(&mac) {
             return;
         }
-        let Some(group_id) = self.group_of_vip(vip) else { return };
+        let Some(group_id) = self.owned_group_of_vip(vip) else { return };
         self.on_contested(now, group_id);
         let Some(held) = self.groups.get_mut(&group_id).and_then(GroupState::held_mut) else {
             return;
         };
-        if held.free_vips.contains(&vip) && self.unheard.try_announce(now, held.free_vips.len()) {
+        if held.free_vips.contains(&vip)
+            && self.unheard.try_reserve_announcement(now, held.free_vips.len())
+        {
             held.announce_generation = held.announce_generation.saturating_add(1);
             self.flags.needs_evaluation = true;
         }
@@ -142,7 +146,7 @@ impl HelloElection {
 
     /// Returns one installed address of each owned group. It differs from round to round: the kernel of another node
     /// may have only some of them.
-    fn owned_samples(&self) -> Vec<IpAddr> {
+    fn sample_owned_vips(&self) -> Vec<IpAddr> {
         let vips = self.groups.values().filter_map(|state| Some(&state.held()?.free_vips));
         // In no fixed order, which could be in step with the turns of groups and nodes.
         let pick = usize::try_from(
@@ -176,11 +180,14 @@ impl HelloElection {
     }
 
     /// Returns the hardware addresses of nodes that are no members, and asks for some of those that are not known.
-    fn find_unknown_nodes(&self, outputs: &mut Vec<Output>) -> Vec<MacAddress> {
+    fn probe_for_unknown_node_macs(&self, outputs: &mut Vec<Output>) -> Vec<MacAddress> {
         let nodes = self.interface.nodes.iter().copied();
         let unresolved: Vec<_> =
             nodes.clone().filter(|ip| self.node_macs.get(*ip).is_none()).collect();
-        let asked = self.unheard.in_turn(unresolved.len()).filter_map(|turn| unresolved.get(turn));
+        let asked = self
+            .unheard
+            .indices_for_this_round(unresolved.len())
+            .filter_map(|turn| unresolved.get(turn));
         outputs.extend(asked.map(|ip| Output::SendProbe { ip: *ip, to: None }));
         let peers = self.members.all().filter(|member| self.is_peer(member));
         let known: BTreeSet<_> = peers.flat_map(|member| &member.macs).collect();

@@ -35,7 +35,7 @@ impl Witnesses {
     }
 
     /// Returns questions to `gateways`, to the hosts heard last, and to some of `nodes`, which take turns.
-    pub(super) fn ask(
+    pub(super) fn next_probes(
         &mut self,
         gateways: &BTreeSet<IpAddr>,
         nodes: &BTreeSet<IpAddr>,
@@ -81,7 +81,7 @@ mod tests {
         let nodes: BTreeSet<IpAddr> = (1..=50).map(ip).collect();
         let mut all = BTreeSet::new();
         for _ in 0..7 {
-            let outputs = witnesses.ask(&[ip(254)].into(), &nodes);
+            let outputs = witnesses.next_probes(&[ip(254)].into(), &nodes);
             assert!(outputs.len() <= MAX_ASKED + 1, "{outputs:?}");
             all.extend(asked(&outputs));
         }
@@ -96,7 +96,7 @@ mod tests {
             let now = Time::at(Duration::from_secs(last.into()));
             witnesses.on_neighbor(now, ip(last), mac);
         }
-        let outputs = witnesses.ask(&BTreeSet::new(), &BTreeSet::new());
+        let outputs = witnesses.next_probes(&BTreeSet::new(), &BTreeSet::new());
         assert_eq!(asked(&outputs), (17..=20).map(ip).collect());
         assert!(
             outputs.iter().all(|output| matches!(output, Output::SendProbe { to: Some(_), .. }))

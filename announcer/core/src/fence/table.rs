@@ -34,7 +34,7 @@
 //! interface by a previous process stay silent). Another instance on the same interface has another boot ID, and does
 //! not keep our VIPs alive. TTL 255 excludes forwarded packets.
 //!
-//! A process that restarts leaves another version of the table behind ([`leave_open`]). It has no rule for hellos: the
+//! A process that restarts leaves another version of the table behind ([`leave_open_batch`]). It has no rule for hellos: the
 //! element of `live` lasts until the next process is there, and goes when another host is heard with an address:
 //!
 //! ```text
@@ -144,7 +144,7 @@ pub struct HelloMatch {
 /// Installs the fence, and replaces an existing one of this name. It is closed until the first hello; each hello opens
 /// it for `timeout`. It covers `addresses` for `lifetime`.
 #[must_use]
-pub fn install(
+pub fn install_batch(
     name: &TableName,
     layout: &Layout,
     hello: &HelloMatch,
@@ -159,7 +159,7 @@ pub fn install(
 /// Replaces the fence by one that stays open for `duration` although no hellos are sent: the process restarts. It closes
 /// at once when another host is heard with one of the addresses.
 #[must_use]
-pub fn leave_open(
+pub fn leave_open_batch(
     name: &TableName,
     layout: &Layout,
     duration: Duration,
@@ -167,12 +167,12 @@ pub fn leave_open(
     lifetime: Duration,
 ) -> Batch {
     let tables = create_tables(name, layout, duration, &chains(name, layout, None));
-    tables.and(hold_open(name, duration)).and(add_elements(name, layout, addresses, lifetime))
+    tables.and(hold_open_batch(name, duration)).and(add_elements(name, layout, addresses, lifetime))
 }
 
 /// Opens the fence for `duration`.
 #[must_use]
-pub fn hold_open(name: &TableName, duration: Duration) -> Batch {
+pub fn hold_open_batch(name: &TableName, duration: Duration) -> Batch {
     let zero = [Element(vec![0; 4])];
     Batch::new(TableFamily::Netdev, name.table()).add_elements(&LIVE_SET, &zero, Some(duration))
 }
@@ -200,16 +200,16 @@ fn chains(name: &TableName, layout: &Layout, hello: Option<&HelloMatch>) -> Vec<
     let mut chains = Vec::new();
     match (layout.without_egress, hello) {
         (None, _) => {
-            let rules = hello.map(open_at_hello).into_iter().chain(egress_rules()).collect();
+            let rules = hello.map(open_at_hello_rule).into_iter().chain(egress_rules()).collect();
             chains.push(chain("egress", Hook::Egress, name.interface(), rules));
         }
         (Some(WithoutEgress { index, .. }), Some(hello)) => {
-            let rules = vec![open_at_keepalive(hello.boot, index)];
+            let rules = vec![open_at_keepalive_rule(hello.boot, index)];
             chains.push(chain("keepalive", Hook::Ingress, LOOPBACK, rules));
         }
         (Some(_), None) => {}
     }
-    let closing = hello.is_none().then(close_when_heard).into_iter().flatten();
+    let closing = hello.is_none().then(close_when_heard_rules).into_iter().flatten();
     let rules = closing.chain(ingress_rules()).collect();
     chains.push(chain("ingress", Hook::Ingress, name.interface(), rules));
     // One chain for several devices needs Linux 5.5.
@@ -327,26 +327,26 @@ fn for_each_set(
 }
 
 /// Rule that opens the fence when a hello of this process leaves.
-fn open_at_hello(hello: &HelloMatch) -> Rule {
+fn open_at_hello_rule(hello: &HelloMatch) -> Rule {
     let boot_id = th(UDP_HEADER_LENGTH.saturating_add(hello.boot_offset), 8);
     Rule::new()
         .protocol(EtherType::IPV4)
         .eq(IP_TTL, [255])
         .udp_ports(hello.port, hello.port)
         .eq(boot_id, hello.boot.0.to_be_bytes())
-        .update(&LIVE_SET, OIF_AND_0)
+        .update_set(&LIVE_SET, OIF_AND_0)
 }
 
 /// Rule that opens the fence when its [`keepalive_frame`] arrives.
-fn open_at_keepalive(boot: BootId, index: u32) -> Rule {
+fn open_at_keepalive_rule(boot: BootId, index: u32) -> Rule {
     let payload = keepalive_payload(boot, index);
-    Rule::new().protocol(KEEPALIVE).eq(nh(0, 12), payload).update(&LIVE_SET, IIF_AND_0)
+    Rule::new().protocol(KEEPALIVE).eq(nh(0, 12), payload).update_set(&LIVE_SET, IIF_AND_0)
 }
 
 /// Rules that close the fence when another host is heard with one of the addresses.
-fn close_when_heard() -> [Rule; 2] {
+fn close_when_heard_rules() -> [Rule; 2] {
     [arp_from_vip(), ndp_with_vip(ND_NEIGHBOR_ADVERT, ND_TARGET)]
-        .map(|rule| rule.delete(&LIVE_SET, IIF_AND_0))
+        .map(|rule| rule.delete_from_set(&LIVE_SET, IIF_AND_0))
 }
 
 /// Rules for sent frames.

@@ -148,8 +148,10 @@ impl Peers {
     /// Begins with the next hops of the process before this one: their processes may be restarting, too.
     pub(super) fn from_rules(now: Time, rules: &ForwardingRules) -> Self {
         let by_address = rules.next_hops.iter().map(|(ip, vips)| {
-            let advert =
-                ForwardingAdvert { former: VipBuckets::of(vips), ..ForwardingAdvert::default() };
+            let advert = ForwardingAdvert {
+                former: VipBuckets::from_vips(vips),
+                ..ForwardingAdvert::default()
+            };
             (*ip, Peer { advert, inherited: advert.former, hello_at: now, ..Peer::default() })
         });
         Self {

@@ -81,7 +81,7 @@ pub const fn ttl_limits(wraps_around: bool) -> (u8, u8) {
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and forwards nothing
 /// after `lifetime`. `tcp_loose` is the kernel's `nf_conntrack_tcp_loose`.
 #[must_use]
-pub fn install(
+pub fn install_batches(
     name: &TableName,
     family: Family,
     rules: &ForwardingRules,

@@ -135,7 +135,7 @@ enum ProbeState {
 }
 
 impl ApiServerMonitor {
-    fn on_good(&mut self) {
+    fn on_probe_success(&mut self) {
         self.on_good = self.on_good.saturating_add(1);
         if self.state == ProbeState::Unknown || self.on_good >= API_SERVER_SUCCESS_THRESHOLD {
             self.state = ProbeState::Healthy;
@@ -153,12 +153,12 @@ impl ApiServerMonitor {
         if self.failures >= API_SERVER_FAILURE_THRESHOLD {
             self.mark_unhealthy(ProbeState::Down);
         }
-        self.reset();
+        self.reset_success_streak();
         self.hint_if_due(now)
     }
 
     /// Forgets the good answers so far.
-    const fn reset(&mut self) {
+    const fn reset_success_streak(&mut self) {
         self.on_good = 0;
         self.healthy_since = None;
     }
@@ -167,7 +167,7 @@ impl ApiServerMonitor {
         if self.state != ProbeState::Unknown {
             self.state = self.state.max(to);
         }
-        self.reset();
+        self.reset_success_streak();
     }
 
     fn hint_if_due(&mut self, now: Time) -> Option<Output> {
@@ -239,14 +239,14 @@ impl StateMachine for ApiServerMonitor {
                 if pending_probe.age == ProbeAge::Unresponsive =>
             {
                 self.failures = 0;
-                self.reset();
+                self.reset_success_streak();
                 None
             }
             Input::Answered(answer @ (ProbeResponse::Good | ProbeResponse::Refused)) => {
                 self.failures = 0;
                 self.healthy_since.get_or_insert(now);
                 if answer == ProbeResponse::Good {
-                    self.on_good()
+                    self.on_probe_success()
                 } else {
                     self.on_refused(now)
                 }

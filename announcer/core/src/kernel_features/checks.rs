@@ -1,4 +1,4 @@
-//! Batches that a kernel accepts only if it has a feature. They are sent by [`Batch::encode_check`], so they change nothing; the
+//! Batches that a kernel accepts only if it has a feature. They are sent by [`Batch::encode_without_commit`], so they change nothing; the
 //! kernel loads the modules that they need.
 
 use crate::balancer::connection_counters;
@@ -30,7 +30,7 @@ pub fn device_chain(hook: Hook) -> Batch {
 #[must_use]
 pub fn set_updates() -> Batch {
     with_live_set([
-        Rule::new().update(&LIVE_SET, IIF_AND_0),
+        Rule::new().update_set(&LIVE_SET, IIF_AND_0),
         Rule::new().not_in_set(IIF_AND_0, &LIVE_SET),
     ])
 }
@@ -38,7 +38,7 @@ pub fn set_updates() -> Batch {
 /// A rule that deletes an element from a set.
 #[must_use]
 pub fn set_deletion() -> Batch {
-    with_live_set([Rule::new().delete(&LIVE_SET, IIF_AND_0)])
+    with_live_set([Rule::new().delete_from_set(&LIVE_SET, IIF_AND_0)])
 }
 
 fn with_live_set(rules: impl IntoIterator<Item = Rule>) -> Batch {
@@ -55,7 +55,7 @@ pub fn sender_rules() -> Batch {
 #[must_use]
 pub fn redirects() -> Batch {
     let options = redirect::Options { keepalive_port: 1, has_fib: false };
-    redirect::install(&name(), Family::V4, &ports(), options)
+    redirect::install_batch(&test_table_name(), Family::V4, &sample_redirects(), options)
 }
 
 /// Rules that ask the routing table whether an address is local.
@@ -73,7 +73,7 @@ pub fn route_types() -> Batch {
 /// The table of [`connection_counters`].
 #[must_use]
 pub fn counters() -> Batch {
-    connection_counters::install(&name(), Family::V4, &ports())
+    connection_counters::install_batch(&test_table_name(), Family::V4, &sample_redirects())
 }
 
 /// The tables of [`crate::forwarding::table`].
@@ -81,14 +81,15 @@ pub fn counters() -> Batch {
 pub fn duplication() -> Batch {
     let next_hops = ADDRESSES.map(|ip| (ip, BTreeSet::new())).into();
     let rules = ForwardingRules { next_hops, ..ForwardingRules::default() };
-    let install = |family| table::install(&name(), family, &rules, LIFETIME, true);
+    let install =
+        |family| table::install_batches(&test_table_name(), family, &rules, LIFETIME, true);
     [Family::V4, Family::V6].into_iter().flat_map(install).fold(Batch::default(), Batch::and)
 }
 
-fn name() -> TableName {
+fn test_table_name() -> TableName {
     TableName { table: TABLE.to_owned(), interface: "lo".to_owned() }
 }
 
-fn ports() -> BTreeSet<Redirect> {
+fn sample_redirects() -> BTreeSet<Redirect> {
     ADDRESSES.map(|ip| Redirect { protocol: IPPROTO_TCP, from: (ip, 1).into(), to_port: 2 }).into()
 }

@@ -172,7 +172,7 @@ impl TrackedLease {
     }
 
     /// Reads a Lease again that is not read regularly.
-    pub(super) fn check_for_new_holder(&mut self) {
+    pub(super) fn mark_read_only_outdated(&mut self) {
         if self.is_read_only() && self.was_read() {
             self.freshness = Freshness::Outdated;
         }
@@ -193,7 +193,7 @@ impl TrackedLease {
     }
 
     /// Returns the next request and its time; `None` while a request is pending.
-    pub(super) fn next(
+    pub(super) fn next_request(
         &self,
         settings: &LeaseSettings,
         goal: Goal<'_>,
@@ -248,7 +248,7 @@ impl TrackedLease {
             (Goal::Hold(_), _) if self.kind == LeaseKind::Node => {
                 Some((self.next_write_at, LeaseRequestKind::WriteChange))
             }
-            (Goal::Hold(content), HolderKind::HelloNode(_)) if self.is_outdated(content) => {
+            (Goal::Hold(content), HolderKind::HelloNode(_)) if self.has_outdated_epoch(content) => {
                 Some((self.next_write_at, LeaseRequestKind::WriteChange))
             }
             (Goal::Hold(_), HolderKind::HelloNode(_) | HolderKind::LegacyKubeVip(_)) => {
@@ -298,14 +298,15 @@ impl TrackedLease {
         self.next_renewal_at = self.next_renewal_at.min(at);
     }
 
-    fn is_outdated(&self, content: &LeaseContent) -> bool {
+    fn has_outdated_epoch(&self, content: &LeaseContent) -> bool {
         self.observed.as_ref().is_none_or(|observed| content.has_newer_epoch(observed))
     }
 
     /// Returns whether the holder has something to write.
     fn needs_write(&self, content: &LeaseContent) -> bool {
-        let is_corrected = self.observed.as_ref().is_some_and(|observed| content.differs(observed));
-        is_corrected || self.is_outdated(content)
+        let is_corrected =
+            self.observed.as_ref().is_some_and(|observed| content.address_differs(observed));
+        is_corrected || self.has_outdated_epoch(content)
     }
 
     /// Marks the wanted content as changed.
@@ -573,7 +574,7 @@ impl LeaseContent {
     }
 
     /// Returns whether it differs from `observed` without a higher epoch: only the holder of the Lease may write that.
-    fn differs(&self, observed: &ObservedLease) -> bool {
+    fn address_differs(&self, observed: &ObservedLease) -> bool {
         matches!(self, Self::ControlPlane(_, addresses) if observed.address.as_ref() != Some(addresses))
     }
 

@@ -199,7 +199,7 @@ impl WatchedLeases {
     }
 
     /// Continues at `now` after a pause of the watch, in which hellos have proved as much as renewals of the Leases.
-    pub(super) fn resume(&mut self, now: Time) {
+    pub(super) fn restart_node_expiry(&mut self, now: Time) {
         self.nodes.values_mut().for_each(|lease| lease.changed_at = now);
     }
 

@@ -37,7 +37,7 @@ impl EligibleService<'_> {
     }
 
     /// Returns the VIP group of the Service if this node owns it and announces all VIPs of the Service.
-    pub(crate) fn owned_group<'s>(
+    pub(crate) fn fully_announced_group<'s>(
         &self,
         state: &'s State,
         config: &Config,
@@ -55,7 +55,7 @@ impl EligibleService<'_> {
         match config.ownership_mode {
             OwnershipMode::AllNodes => self.eligible_nodes.may_serve(&config.node),
             OwnershipMode::Single | OwnershipMode::PerService => {
-                self.owned_group(state, config).is_some() || self.is_draining(state)
+                self.fully_announced_group(state, config).is_some() || self.is_draining(state)
             }
         }
     }

@@ -20,7 +20,7 @@ impl VipBuckets {
     pub const ALL: Self = Self(u128::MAX);
 
     /// Returns the buckets of `vips`.
-    pub fn of<'a>(vips: impl IntoIterator<Item = &'a Vip>) -> Self {
+    pub fn from_vips<'a>(vips: impl IntoIterator<Item = &'a Vip>) -> Self {
         Self(vips.into_iter().fold(0, |bits, vip| bits | 1 << Self::index(*vip)))
     }
 

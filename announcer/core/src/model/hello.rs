@@ -68,7 +68,7 @@ pub struct Hello {
     /// Process start of the sender.
     #[serde(rename = "boot")]
     pub process_start: BootId,
-    /// Increases with each hello since the process start; [`Hello::broadcast_sequence`] counts those to all members.
+    /// Increases with each hello since the process start; [`Hello::multicast_sequence`] counts those to all members.
     pub sequence: u64,
     /// Maximum time until the next hello, in whole milliseconds; zero in the last one before shutdown.
     pub interval: Duration,
@@ -107,7 +107,7 @@ impl Hello {
 
     /// Sequence number of hellos to all members; a gap means a loss.
     #[must_use]
-    pub const fn broadcast_sequence(&self) -> u64 {
+    pub const fn multicast_sequence(&self) -> u64 {
         self.sequence >> Self::UNICAST_SEQUENCE_BITS
     }
 }

@@ -31,7 +31,7 @@ impl ForwardingPlan {
         self.default_group.and_then(|id| self.groups.get(&id)).is_some_and(|group| group.routed)
     }
 
-    pub(crate) fn is_kept(&self, vip: Vip) -> bool {
+    pub(crate) fn keeps_connections_of(&self, vip: Vip) -> bool {
         !self.traffic_rules.flush_conntrack.contains(&vip)
     }
 
@@ -43,13 +43,13 @@ impl ForwardingPlan {
         let groups = groups.into_iter().filter_map(|id| self.groups.get(id));
         let vips =
             groups.filter(|group| group.role == Role::Services).flat_map(|group| group.l2_vips());
-        vips.filter(|vip| self.is_kept(**vip))
+        vips.filter(|vip| self.keeps_connections_of(**vip))
     }
 
     /// Returns the VIPs that are reached by routes, and whether this node announces each.
     pub(crate) fn routed_vips(&self) -> impl Iterator<Item = (&Vip, &bool)> {
         let routed = self.is_routed().then_some(&self.traffic_rules.routed);
-        routed.into_iter().flatten().filter(|(vip, _)| self.is_kept(**vip))
+        routed.into_iter().flatten().filter(|(vip, _)| self.keeps_connections_of(**vip))
     }
 
     pub(crate) fn all_vips(&self) -> impl Iterator<Item = &Vip> {

@@ -113,7 +113,7 @@ impl NotAnnouncedReason {
                 format!("{error}: correct the annotation {LOADBALANCER_IPS} or spec.loadBalancerIP")
             }
             Self::AddressMissing(missing) => missing.explanation.clone(),
-            Self::NoEndpoints => without_endpoints(service.traffic_policy),
+            Self::NoEndpoints => no_endpoints_message(service.traffic_policy),
             Self::AddressTaken(detail)
             | Self::HostAddress(detail)
             | Self::LimitExceeded(detail)
@@ -123,12 +123,12 @@ impl NotAnnouncedReason {
                 "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the administrator to allow it to \
                  list and watch that"
             ),
-            Self::ModeUnsupported(mode) => without_mode(*mode),
+            Self::ModeUnsupported(mode) => unusable_mode_message(*mode),
         }
     }
 }
 
-fn without_endpoints(policy: TrafficPolicy) -> String {
+fn no_endpoints_message(policy: TrafficPolicy) -> String {
     match policy {
         TrafficPolicy::Local => {
             "no node has a ready pod of it, which externalTrafficPolicy Local needs: check its pods and its selector".to_owned()
@@ -237,7 +237,9 @@ impl fmt::Display for ServiceWarning {
             | Self::NotAllowed(detail)
             | Self::NoAddress(detail)
             | Self::NotAnnounced(detail) => write!(f, "not announced: {detail}"),
-            Self::NoEndpoints(policy) => write!(f, "not announced: {}", without_endpoints(*policy)),
+            Self::NoEndpoints(policy) => {
+                write!(f, "not announced: {}", no_endpoints_message(*policy))
+            }
             Self::LeaseNameIgnored(detail) => {
                 write!(f, "ignoring {LEASE_NAME}: {detail}")
             }
@@ -248,10 +250,13 @@ impl fmt::Display for ServiceWarning {
                  pod on the node; set vip_nodename there"
             ),
             Self::FeatureUnsupported(features) => {
-                let explanations: Vec<_> = features.iter().map(without_feature).collect();
+                let explanations: Vec<_> =
+                    features.iter().map(unsupported_feature_message).collect();
                 f.write_str(&explanations.join("; "))
             }
-            Self::ModeUnsupported(mode) => write!(f, "not announced: {}", without_mode(*mode)),
+            Self::ModeUnsupported(mode) => {
+                write!(f, "not announced: {}", unusable_mode_message(*mode))
+            }
             Self::AddressInvalid(detail) => {
                 write!(f, "not announced: {detail}; correct the annotation {LOADBALANCER_IPS}")
             }
@@ -259,12 +264,12 @@ impl fmt::Display for ServiceWarning {
     }
 }
 
-fn without_mode(mode: UnusableMode) -> String {
+fn unusable_mode_message(mode: UnusableMode) -> String {
     format!("{mode}: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)")
 }
 
 /// Says what happens instead of `feature`, and what to do.
-fn without_feature(feature: &UnsupportedFeature) -> String {
+fn unsupported_feature_message(feature: &UnsupportedFeature) -> String {
     match feature {
         UnsupportedFeature::Egress => format!(
             "ignoring {EGRESS}, which is not supported yet: outgoing connections of its pods have the address of their \

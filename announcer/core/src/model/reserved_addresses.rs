@@ -46,7 +46,7 @@ impl ClusterAddresses {
     /// Applies an event. With `follows_status`, the addresses of Nodes decide which addresses in any status count.
     pub(crate) fn apply(&mut self, event: ReservedAddressEvent, follows_status: bool) -> Affected {
         let difference = |known: &BTreeSet<IpAddr>, new: &BTreeSet<IpAddr>| {
-            affected(known.symmetric_difference(new))
+            affected_by_ips(known.symmetric_difference(new))
         };
         match event {
             ReservedAddressEvent::NodeAddressesChanged(new) => {
@@ -57,7 +57,7 @@ impl ClusterAddresses {
                     if follows_status {
                         Affected::Everything
                     } else {
-                        affected(changed_keys(known, new))
+                        affected_by_ips(changed_keys(known, new))
                     }
                 })
             }
@@ -72,7 +72,7 @@ impl ClusterAddresses {
                 let changed = if known == ips {
                     Affected::Nothing
                 } else {
-                    affected(known.iter().chain(&ips))
+                    affected_by_ips(known.iter().chain(&ips))
                 };
                 for ip in known {
                     // After an interrupted watch, the next Service with this address comes before the deletion.
@@ -93,7 +93,7 @@ impl ClusterAddresses {
 
     /// Returns what `vip` is, if `service` must not have it. What a Service has already is not taken from it by the choice of
     /// another one, or by a node that lists it.
-    pub(crate) fn purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
+    pub(crate) fn reserved_purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
         let (ip, is_new) = (vip.ip(), !service.has_in_status(vip));
         let is_api_service =
             |key: &ServiceKey| (&*key.namespace, &*key.name) == ("default", "kubernetes");
@@ -113,6 +113,6 @@ impl ClusterAddresses {
     }
 }
 
-fn affected<'a>(ips: impl Iterator<Item = &'a IpAddr>) -> Affected {
+fn affected_by_ips<'a>(ips: impl Iterator<Item = &'a IpAddr>) -> Affected {
     Affected::vips(ips.flat_map(|ip| Vip::new(*ip)))
 }

@@ -79,11 +79,13 @@ fn check_address(
     let detail = |purpose| format!("{vip} is {purpose}, use another address");
     let is_control_plane = state.control_plane.as_ref().is_some_and(|vips| vips.contains(&vip));
     let in_cluster = is_control_plane.then_some("the control-plane address");
-    if let Some(purpose) = in_cluster.or_else(|| state.cluster.addresses.purpose(vip, service)) {
+    if let Some(purpose) =
+        in_cluster.or_else(|| state.cluster.addresses.reserved_purpose(vip, service))
+    {
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
-    host.purpose(vip, service)
+    host.reserved_purpose(vip, service)
         .map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
 }
 
@@ -130,7 +132,7 @@ impl HostAddresses {
     }
 
     /// Returns what `vip` is, if `service` must not have it. An address that is in its status was left by a legacy kube-vip.
-    fn purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
+    fn reserved_purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {
         let configured = self.configured.get(&vip.ip()).filter(|_| !service.has_in_status(vip));
         self.purposes.get(&vip.ip()).or(configured).copied()
     }

@@ -16,7 +16,7 @@ use types::address::{Family, Vip};
 use types::kubernetes::{NodeHealth, Role};
 
 /// Adds the group if the control plane is announced and has an address.
-pub(super) fn add(
+pub(super) fn add_vip_group(
     vip_groups: &mut PlannedGroups,
     features: &Features,
     state: &State,

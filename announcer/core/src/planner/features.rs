@@ -70,7 +70,7 @@ impl Features {
             FeatureEvent::ServiceNames(resolved) => self.names.apply(resolved),
             FeatureEvent::Dhcp(statuses) => self.dhcp.apply(statuses),
             FeatureEvent::PortMapping(outcomes) => {
-                port_mapping::planning::apply(&mut self.port_mappings, outcomes)
+                port_mapping::planning::apply_outcomes(&mut self.port_mappings, outcomes)
             }
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
@@ -129,7 +129,7 @@ impl Features {
     }
 
     /// Returns whether `service` has a lease, whose addresses can change without an edit.
-    pub(super) fn has_lease(&self, service: &ServiceKey) -> bool {
+    pub(super) fn has_dhcp_lease(&self, service: &ServiceKey) -> bool {
         self.dhcp.lease_of(service).is_some()
     }
 
@@ -168,16 +168,16 @@ impl Features {
 
     /// Returns the DNS names of Services to resolve.
     pub(super) fn dns_names(&self, state: &State, config: &Config) -> Vec<String> {
-        self.names.plan(&state.cluster, |service| check_scope(service, config).is_ok())
+        self.names.names_to_look_up(&state.cluster, |service| check_scope(service, config).is_ok())
     }
 
     /// Adds what depends on this host alone to `plan`.
-    pub(super) fn plan_host(&self, plan: &mut Plan, state: &State, config: &Config) {
-        plan.peers = bgp::peers::peers(&self.bgp_peers, state, config, &mut plan.node_errors);
+    pub(super) fn plan_bgp_peers(&self, plan: &mut Plan, state: &State, config: &Config) {
+        plan.peers = bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.node_errors);
     }
 
     /// Adds what depends on Services and VIP groups to `plan`. `routed` are the control-plane addresses to advertise.
-    pub(super) fn plan(
+    pub(super) fn add_to_plan(
         &self,
         plan: &mut Plan,
         services: &ServicePlan,
@@ -198,7 +198,7 @@ impl Features {
     }
 
     /// Adds the DHCP leases to `plan`. They are held by the owners of `groups`.
-    pub(super) fn plan_leases(
+    pub(super) fn plan_dhcp_leases(
         &self,
         plan: &mut Plan,
         services: &ServicePlan,
@@ -219,18 +219,18 @@ impl Features {
             Arc::new(dhcp::planning::plan(&self.dhcp, &groups, services.vips(), &resolver, state));
         if state.is_synced() && !state.shutting_down {
             for (service, contribution) in dhcp::planning::holder_contributions(&self.dhcp, state) {
-                plan.add_reports(service, contribution, config);
+                plan.add_warnings_and_annotations(service, contribution, config);
             }
         }
     }
 
     /// Adds what features know to the `report` for `kube-vip status`.
-    pub(super) fn report(&self, report: &mut ServiceReport) {
+    pub(super) fn add_dhcp_leases_to_report(&self, report: &mut ServiceReport) {
         report.dhcp_leases = dhcp::planning::report(&self.dhcp);
     }
 
     /// Adds what features know of `service`, which has `vips`, to its entry in that report.
-    pub(super) fn report_service(
+    pub(super) fn add_port_mapping_statuses(
         &self,
         status: &mut ServiceStatus,
         service: &Service,
@@ -257,9 +257,9 @@ impl ServiceParts {
         state: &State,
         config: &Config,
     ) {
-        let mappings = port_mapping::planning::planned(announced, state, config);
+        let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
-        port_mapping::planning::replace(&mut self.port_mappings, vips, mappings);
+        port_mapping::planning::replace_mappings_of_vips(&mut self.port_mappings, vips, mappings);
         self.routes.replace(vips, announced, state, config);
     }
 }
@@ -283,7 +283,11 @@ impl KeptVips {
     ) {
         let wanted =
             self.mapping_removals.update(&plan.port_mappings, &features.port_mappings, state, now);
-        self.mapping_removals.cancel(&self.leases.follow(&features.dhcp, &plan.dhcp, &wanted));
+        self.mapping_removals.cancel(&self.leases.update_and_list_unleased(
+            &features.dhcp,
+            &plan.dhcp,
+            &wanted,
+        ));
         let groups = || plan.vip_groups.values().flat_map(|groups| groups.values());
         let is_in_use = |vip| groups().any(|group| group.vips.contains(&vip));
         for kept in self.mapping_removals.add_to(&mut plan.port_mappings, is_in_use, state) {
@@ -293,7 +297,7 @@ impl KeptVips {
                 port_mapping::planning::open_client_ports(rules, [kept.vip]);
             }
             if !is_in_use(kept.vip) {
-                self.leases.keep(kept.vip, &mut plan.dhcp);
+                self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.dhcp);
                 plan.routed_vips.insert(kept);
             }
         }

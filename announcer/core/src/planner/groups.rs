@@ -96,7 +96,7 @@ pub(super) fn default_group_key(config: &Config) -> GroupKey {
 }
 
 /// Returns the Services without a group because this node has no usable interface for them, with the problem.
-pub(super) fn without_interface<'a>(
+pub(super) fn interface_errors_by_service<'a>(
     classified: &ClassifiedServices<'a>,
     resolver: &InterfaceResolver<'_>,
     config: &Config,
@@ -280,7 +280,7 @@ impl ServiceGroups {
     }
 
     /// Returns all groups that have a usable interface.
-    pub(super) fn planned(&self, state: &State, config: &Config) -> PlannedGroups {
+    pub(super) fn to_planned_groups(&self, state: &State, config: &Config) -> PlannedGroups {
         let resolver = InterfaceResolver::new(state, config);
         let mut planned = PlannedGroups::default();
         let default_group = PlacedGroup::new(default_group_key(config), state);

@@ -14,7 +14,7 @@ use types::kubernetes::NodeName;
 const MAX_LISTED_NODES: usize = 3;
 
 /// Returns the reasons of Services whose pods decide the owner of their group. They hold for the others in that group, too.
-pub(super) fn by_group<'a>(
+pub(super) fn reasons_by_group<'a>(
     announced: &'a [EligibleService<'_>],
     owns_default_group: bool,
     resolver: &InterfaceResolver<'_>,

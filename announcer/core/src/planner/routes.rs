@@ -48,7 +48,7 @@ impl RoutedVips {
         if config.routing_table.is_none() && !attaches_vips(config) {
             return;
         }
-        match interface(config.services_interface.as_ref(), state) {
+        match named_or_default_interface(config.services_interface.as_ref(), state) {
             Ok(interface) => {
                 let on_interface =
                     |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
@@ -78,7 +78,7 @@ pub(super) fn add_control_plane(
     if !is_routed || !control_plane::is_served_here(vip_groups, state, config) {
         return Vec::new();
     }
-    let interface = match interface(control_plane.interface.as_ref(), state) {
+    let interface = match named_or_default_interface(control_plane.interface.as_ref(), state) {
         Ok(interface) => interface,
         Err(error) => {
             plan.node_errors.insert(error);
@@ -111,7 +111,7 @@ pub(super) fn routes_incomplete(state: &State, config: &Config) -> bool {
 }
 
 /// Returns the interface `named`, or that of the default route.
-fn interface<'a>(
+fn named_or_default_interface<'a>(
     named: Option<&'a InterfaceName>,
     state: &'a State,
 ) -> Result<&'a InterfaceName, NodeError> {

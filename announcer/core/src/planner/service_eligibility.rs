@@ -30,7 +30,7 @@ pub(super) struct ClassifiedServices<'a> {
 }
 
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
-pub(super) fn classified<'a>(
+pub(super) fn classify_services<'a>(
     services: impl Iterator<Item = &'a Service>,
     resolver: &InterfaceResolver<'_>,
     all: &'a PlannerState,

@@ -39,7 +39,7 @@ pub(super) struct ServicePlan {
 
 impl ServicePlan {
     /// Takes note of what an event may have changed.
-    pub(super) fn mark(&mut self, affected: Affected) {
+    pub(super) fn mark_affected(&mut self, affected: Affected) {
         self.affected = std::mem::take(&mut self.affected).and(affected);
     }
 
@@ -80,7 +80,8 @@ impl ServicePlan {
     ) {
         let state = &all.common;
         let resolver = InterfaceResolver::new(state, config);
-        let mut classified = service_eligibility::classified(services, &resolver, all, config);
+        let mut classified =
+            service_eligibility::classify_services(services, &resolver, all, config);
         let announced = &mut classified.announced;
         self.groups.update(&connected.services, announced, &resolver, state, config);
         let mut traffic_rules = traffic_rules(announced, state, config);

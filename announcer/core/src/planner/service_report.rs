@@ -26,7 +26,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
             why: reason.map(|(_, why)| why.clone()),
             port_mappings: Vec::new(),
         };
-        all.features.report_service(&mut status, service, &all.vips_of(service));
+        all.features.add_port_mapping_statuses(&mut status, service, &all.vips_of(service));
         status
     };
     let unknown_node = state
@@ -40,7 +40,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
         ..ServiceReport::default()
     };
-    all.features.report(&mut report);
+    all.features.add_dhcp_leases_to_report(&mut report);
     report
 }
 
@@ -53,7 +53,7 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
     let mut by_vip: BTreeMap<Vip, (Vec<&ServiceKey>, ServingNodes<'_>)> = BTreeMap::new();
     let resolver = InterfaceResolver::new(state, config);
     let classified =
-        service_eligibility::classified(state.cluster.services(), &resolver, all, config);
+        service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
     for eligible in &classified.announced {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
@@ -67,14 +67,15 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
     sort_by_health(&mut all_nodes);
     let routed = by_vip.into_iter().map(|(vip, (services, serving))| {
         let (node_count, nodes) = match serving {
-            ServingNodes::All => {
-                (all_nodes.len(), all_nodes.iter().map(to_status).take(MAX_ROUTED_NODES).collect())
-            }
+            ServingNodes::All => (
+                all_nodes.len(),
+                all_nodes.iter().map(routed_node_status).take(MAX_ROUTED_NODES).collect(),
+            ),
             ServingNodes::Only(names) => {
                 let mut nodes: Vec<&Node> =
                     names.iter().filter_map(|name| state.cluster.node(name)).collect();
                 sort_by_health(&mut nodes);
-                (nodes.len(), nodes.iter().map(to_status).take(MAX_ROUTED_NODES).collect())
+                (nodes.len(), nodes.iter().map(routed_node_status).take(MAX_ROUTED_NODES).collect())
             }
         };
         RoutedAddressStatus {
@@ -116,7 +117,7 @@ fn sort_by_health(nodes: &mut [&Node]) {
     nodes.sort_by_key(|node| (node.health, &node.name));
 }
 
-fn to_status(node: &&Node) -> RoutedNodeStatus {
+fn routed_node_status(node: &&Node) -> RoutedNodeStatus {
     RoutedNodeStatus {
         node: node.name.0.clone(),
         health: Role::Services.health_word(node.health).to_owned(),
@@ -140,8 +141,9 @@ fn not_announced_reasons<'a>(
     }
     let resolver = InterfaceResolver::new(state, config);
     let classified =
-        service_eligibility::classified(state.cluster.services(), &resolver, all, config);
-    let without_interface = groups::without_interface(&classified, &resolver, config).into_iter();
+        service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
+    let without_interface =
+        groups::interface_errors_by_service(&classified, &resolver, config).into_iter();
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
     let without_endpoints = classified

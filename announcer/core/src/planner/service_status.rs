@@ -28,7 +28,7 @@ pub(super) fn status_updates(
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
     let rule = ProbeRule::new(classified, resolver, planner_state, config);
     let mut after_probes = |eligible: &EligibleService<'_>| {
-        let wanted = rule.probes(eligible);
+        let wanted = rule.wanted_probes(eligible);
         let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
         let is_in_use = wanted.keys().any(|vip| state.ownership.probe_result(*vip) == Some(true));
         probes.extend(wanted);
@@ -39,12 +39,17 @@ pub(super) fn status_updates(
         let update = update.filter(|update| *update != StatusUpdate::unchanged(service));
         updates.extend(update.map(|update| (service.key.clone(), update)));
     };
-    let by_group =
-        ownerless::by_group(&classified.announced, owns_default_group, resolver, state, config);
+    let by_group = ownerless::reasons_by_group(
+        &classified.announced,
+        owns_default_group,
+        resolver,
+        state,
+        config,
+    );
     for eligible in &classified.announced {
         let update = if config.ownership_mode == OwnershipMode::AllNodes {
             owns_default_group.then(|| announced_status(eligible))
-        } else if let Some(vip_host) = vip_host(eligible, state, config) {
+        } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
             owner_update(eligible, vip_host, state, config)
         } else {
             // An owner that has found a conflict leaves its name and no address.
@@ -67,7 +72,7 @@ pub(super) fn status_updates(
         for (service, reason) in &classified.not_announced {
             let is_empty = is_refusal(service, reason, config)
                 || matches!(reason, NotAnnouncedReason::AddressMissing(missing) if missing.empties_status);
-            add(service, is_empty.then(|| with_ingress(service, Vec::new(), None)));
+            add(service, is_empty.then(|| status_update_with_ingress(service, Vec::new(), None)));
         }
         for (service, update) in superseded_updates(classified) {
             updates.entry(service.key.clone()).or_insert(update);
@@ -100,7 +105,7 @@ fn superseded_updates<'a>(classified: &ClassifiedServices<'a>) -> Vec<(&'a Servi
             namespace_of.get(vip).is_some_and(|namespace| **namespace != service.key.namespace)
         };
         let in_status = service.ingress.iter().flat_map(|ingress| Vip::new(ingress.ip));
-        let taken = in_status.filter(|vip| service.had_first(*vip) && is_taken(vip));
+        let taken = in_status.filter(|vip| service.is_first_holder_of(*vip) && is_taken(vip));
         let shared = service.shared_addresses().iter().copied().chain(taken).collect();
         let conditions = Some(changed_conditions(service, shared, None)?);
         Some((service, StatusUpdate { conditions, ..StatusUpdate::unchanged(service) }))
@@ -124,7 +129,7 @@ pub(super) fn is_refusal(service: &Service, reason: &NotAnnouncedReason, config:
 
 /// Returns `None` unless this node owns the group of the Service; inside, the node if that has to be written. It is written
 /// once per epoch: two owners on two segments would otherwise overwrite each other forever.
-fn vip_host(
+fn vip_host_update_if_owner(
     eligible: &EligibleService<'_>,
     state: &State,
     config: &Config,
@@ -165,36 +170,36 @@ fn owner_update(
 fn kept_status(eligible: &EligibleService<'_>, is_usable: impl Fn(Vip) -> bool) -> StatusUpdate {
     let service = eligible.service;
     let kept = eligible.vips().filter(|vip| service.has_in_status(*vip) && is_usable(*vip));
-    with_ingress(service, ingress(kept, service), Some(&eligible.placement))
+    status_update_with_ingress(service, ingress_entries(kept, service), Some(&eligible.placement))
 }
 
 /// Returns the status with what features add to it.
 fn announced_status(eligible: &EligibleService<'_>) -> StatusUpdate {
-    let mut ingress = ingress(eligible.vips(), eligible.service);
+    let mut ingress = ingress_entries(eligible.vips(), eligible.service);
     ingress.extend(eligible.contribution.ingress.iter().cloned());
     StatusUpdate {
         annotations: eligible.contribution.annotations.clone(),
-        ..with_ingress(eligible.service, ingress, Some(&eligible.placement))
+        ..status_update_with_ingress(eligible.service, ingress, Some(&eligible.placement))
     }
 }
 
 /// Returns the status of a Service without an owner. The address of a router stays as long as its own do.
 fn unannounced_status(eligible: &EligibleService<'_>) -> StatusUpdate {
     let service = eligible.service;
-    let mut ingress = ingress(eligible.vips(), service);
+    let mut ingress = ingress_entries(eligible.vips(), service);
     if ingress == service.ingress {
         ingress.extend(service.proxy_ingress.iter().cloned());
     }
-    with_ingress(service, ingress, Some(&eligible.placement))
+    status_update_with_ingress(service, ingress, Some(&eligible.placement))
 }
 
-fn ingress(vips: impl Iterator<Item = Vip>, service: &Service) -> Vec<Ingress> {
+fn ingress_entries(vips: impl Iterator<Item = Vip>, service: &Service) -> Vec<Ingress> {
     vips.map(|vip| Ingress { ip: vip.ip(), is_vip: true, ports: service.ports.clone() }).collect()
 }
 
 /// Returns the update to `ingress`, which is replaced as a whole, so that an edited address never leaves it empty. The same
 /// write says who was first.
-fn with_ingress(
+fn status_update_with_ingress(
     service: &Service,
     ingress: Vec<Ingress>,
     placement: Option<&Placement>,

@@ -30,7 +30,7 @@ pub(super) fn warnings(
     };
     if owns_default_group {
         for (service, reason) in &classified.not_announced {
-            add(service, &mut not_announced(service, reason, config).into_iter());
+            add(service, &mut not_announced_warning(service, reason, config).into_iter());
         }
         let probe_rule = ProbeRule::new(classified, resolver, planner_state, config);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
@@ -46,26 +46,31 @@ pub(super) fn warnings(
             add(service, &mut std::iter::once(ServiceWarning::NoEndpoints(service.traffic_policy)));
         }
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
-            add(eligible.service, &mut ignored_requests(eligible).into_iter());
+            add(eligible.service, &mut ignored_request_warnings(eligible).into_iter());
         }
     } else {
         // Other nodes may not know that address, and leave the Service to the nodes of its pods.
         for (service, reason) in &classified.not_announced {
             let is_needed_here = || matches!(eligible_nodes(service, state), Some(EligibleNodes::Only(nodes)) if nodes.contains_key(&config.node));
             if matches!(reason, NotAnnouncedReason::HostAddress(_)) && is_needed_here() {
-                add(service, &mut not_announced(service, reason, config).into_iter());
+                add(service, &mut not_announced_warning(service, reason, config).into_iter());
             }
         }
     }
-    let by_group =
-        ownerless::by_group(&classified.announced, owns_default_group, resolver, state, config);
+    let by_group = ownerless::reasons_by_group(
+        &classified.announced,
+        owns_default_group,
+        resolver,
+        state,
+        config,
+    );
     for eligible in &classified.announced {
         let is_owner = eligible
             .group
             .as_ref()
             .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
         let unreachable = match is_owner {
-            true => unreachable_here(eligible, state, config),
+            true => local_unreachable_reason(eligible, state, config),
             false => ownerless::reason(eligible, owns_default_group, resolver, state, config)
                 .or_else(|| by_group.get(&eligible.placement.group).cloned()),
         };
@@ -87,7 +92,7 @@ pub(super) fn warnings(
 }
 
 /// Returns the warning about a Service that has no address, or may not have it.
-fn not_announced(
+fn not_announced_warning(
     service: &Service,
     reason: &NotAnnouncedReason,
     config: &Config,
@@ -115,7 +120,7 @@ fn not_announced(
 }
 
 /// Returns what a Service asks for and does not get, although it has an address.
-fn ignored_requests(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
+fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
     let unsupported = &eligible.service.options.unsupported;
     let warnings = [
         (!unsupported.is_empty()).then(|| ServiceWarning::FeatureUnsupported(unsupported.clone())),
@@ -130,7 +135,7 @@ fn ignored_requests(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
 }
 
 /// Returns why clients do not reach a Service that this node owns.
-fn unreachable_here(
+fn local_unreachable_reason(
     eligible: &EligibleService<'_>,
     state: &State,
     config: &Config,

@@ -50,7 +50,7 @@ impl<'a> Requester<'a> {
     fn rank(&self, vip: Vip) -> impl Ord + use<'a> {
         let service = self.service;
         (
-            !service.had_first(vip),
+            !service.is_first_holder_of(vip),
             !service.shared_addresses().is_empty(),
             service.created,
             self.key(),
@@ -192,11 +192,14 @@ pub(super) fn placements(
     for requester in requesters {
         let unit = units.entry(sharing.unit_of.find(&requester.key())).or_default();
         unit.members.push(requester);
-        unit.host = unit
-            .host
-            .or_else(|| sharing.hosts(requester).next().map(|(_, first)| first.requester.key()));
+        unit.host = unit.host.or_else(|| {
+            sharing
+                .firsts_in_other_namespaces(requester)
+                .next()
+                .map(|(_, first)| first.requester.key())
+        });
     }
-    let mut groups = sharing.own_groups(&units, resolver, config);
+    let mut groups = sharing.group_keys_by_unit(&units, resolver, config);
     for _ in 0..MAX_CHAIN_LEN {
         for (key, host) in units.iter().filter_map(|(key, unit)| Some((*key, unit.host?))) {
             let of_host = groups.get(sharing.unit_of.find(&host)).cloned();
@@ -209,13 +212,15 @@ pub(super) fn placements(
         let is_elsewhere = |host: &First<'_, '_>| {
             groups.get(sharing.unit_of.root(host.requester.key())) != Some(&group)
         };
-        if let Some((vip, host)) = sharing.hosts(requester).find(|(_, host)| is_elsewhere(host)) {
+        if let Some((vip, host)) =
+            sharing.firsts_in_other_namespaces(requester).find(|(_, host)| is_elsewhere(host))
+        {
             return Err(format!(
                 "{vip} of Service {} is announced apart from its other addresses, use another address",
                 host.requester.key()
             ));
         }
-        let mut shared = sharing.shared(requester).peekable();
+        let mut shared = sharing.vips_others_had_first(requester).peekable();
         let ignored = shared.peek().and_then(|(vip, first)| {
             let annotation = ignored_annotation(requester, &group, resolver, config)?;
             Some(format!(
@@ -223,7 +228,8 @@ pub(super) fn placements(
                 first.requester.key()
             ))
         });
-        let announced_for_others = sharing.hosts(requester).filter(|(_, host)| host.is_announced);
+        let announced_for_others =
+            sharing.firsts_in_other_namespaces(requester).filter(|(_, host)| host.is_announced);
         Ok(Placement {
             restricts_nodes: units.get(unit).is_some_and(|unit| unit.host.is_none()),
             shared: shared.map(|(vip, _)| vip).collect(),
@@ -251,19 +257,25 @@ impl<'a, 'b> Sharing<'a, 'b> {
     }
 
     /// Returns the addresses of `requester` that another Service had first.
-    fn shared(&self, requester: &Requester<'_>) -> impl Iterator<Item = (Vip, &First<'a, 'b>)> {
+    fn vips_others_had_first(
+        &self,
+        requester: &Requester<'_>,
+    ) -> impl Iterator<Item = (Vip, &First<'a, 'b>)> {
         let firsts = requester.vips.iter().filter_map(|vip| Some((*vip, self.firsts.get(vip)?)));
         firsts.filter(|(_, first)| first.requester.key() != requester.key())
     }
 
     /// Returns those of them that belong to another namespace.
-    fn hosts(&self, requester: &Requester<'_>) -> impl Iterator<Item = (Vip, &First<'a, 'b>)> {
-        self.shared(requester)
+    fn firsts_in_other_namespaces(
+        &self,
+        requester: &Requester<'_>,
+    ) -> impl Iterator<Item = (Vip, &First<'a, 'b>)> {
+        self.vips_others_had_first(requester)
             .filter(|(_, first)| first.requester.key().namespace != requester.key().namespace)
     }
 
     /// Returns the group that each unit asks for.
-    fn own_groups(
+    fn group_keys_by_unit(
         &self,
         units: &BTreeMap<&'a ServiceKey, Unit<'a, 'b>>,
         resolver: &InterfaceResolver<'_>,
@@ -271,7 +283,11 @@ impl<'a, 'b> Sharing<'a, 'b> {
     ) -> BTreeMap<&'a ServiceKey, GroupKey> {
         let led = units.iter().filter_map(|(key, unit)| {
             let rank = |member: &&&Requester<'a>| {
-                (self.shared(member).next().is_some(), member.service.created, member.key())
+                (
+                    self.vips_others_had_first(member).next().is_some(),
+                    member.service.created,
+                    member.key(),
+                )
             };
             Some((*key, unit, *unit.members.iter().min_by_key(rank)?))
         });

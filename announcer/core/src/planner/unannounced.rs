@@ -38,7 +38,7 @@ impl<'a> ProbeRule<'a> {
     }
 
     /// Returns the addresses of `eligible` that need a probe.
-    pub(super) fn probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
+    pub(super) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
         let new = eligible.vips().filter(|vip| self.uses_arp && !self.reported.contains(vip));
         let is_leased = |vip: &Vip| self.features.is_leased(&eligible.service.key, *vip);
         let probe = |vip| {
@@ -52,7 +52,7 @@ impl<'a> ProbeRule<'a> {
 
     /// Returns an address of `eligible` for which another host answers.
     pub(super) fn address_in_use(&self, eligible: &EligibleService<'_>) -> Option<Vip> {
-        self.probes(eligible)
+        self.wanted_probes(eligible)
             .into_keys()
             .find(|vip| self.state.ownership.probe_result(*vip) == Some(true))
     }

@@ -8,7 +8,7 @@ fn name() -> TableName {
 }
 
 fn batches(guarded: &AllowedPorts) -> Vec<Batch> {
-    install(&name(), guarded, None).collect()
+    install_batches(&name(), guarded, None).collect()
 }
 
 fn ports(all: &[(Protocol, u16)]) -> Arc<BTreeSet<ServicePort>> {

@@ -123,7 +123,7 @@ impl Client {
         searches.min()
     }
 
-    fn discovery(&self, key: MappingKey, method: Method) -> Job {
+    fn discovery_job(&self, key: MappingKey, method: Method) -> Job {
         Job {
             key,
             method,
@@ -143,17 +143,17 @@ impl Client {
             let server = if removes { router.last_server() } else { router.server() };
             let is_urgent = removes && mapping.failed_rounds == 0 && server.is_some();
             if router.search_at <= now && !is_urgent {
-                return Some(self.discovery(key, method));
+                return Some(self.discovery_job(key, method));
             }
             if let Some(server) = server {
                 let task = mapping.start_attempt(method);
                 let kind = JobKind::Attempt(task.clone(), attempt::start(task, server));
                 return Some(Job { key, method, kind });
             }
-            mapping.skip(method);
+            mapping.skip_method(method);
         }
         let (_, method, key) = self.next_search().filter(|(at, ..)| *at <= now)?;
-        Some(self.discovery(key, method))
+        Some(self.discovery_job(key, method))
     }
 
     /// Returns the next request of the job, or of the next job that is due. No request may be open.
@@ -176,7 +176,8 @@ impl Client {
     }
 
     fn finish_discovery(&mut self, method: Method, discovery: &mut Discovery, now: Time) {
-        if self.routers.entry(method).or_default().set_found(discovery.found.take(), now) {
+        if self.routers.entry(method).or_default().record_search_result(discovery.found.take(), now)
+        {
             // Those that have failed keep their delay, or a router whose epoch never advances would be asked without pause.
             let granted =
                 self.mappings.values_mut().filter(|mapping| mapping.is_granted_by(method));
@@ -219,7 +220,7 @@ impl Client {
                     .for_each(|mapping| mapping.is_confirmed = false);
             }
             Finished::Failed(problem) => {
-                router.set_failed();
+                router.schedule_early_search();
                 // Such a router says no more than "action failed".
                 if matches!(problem, Problem::Refused(..))
                     && router.external_address.is_some_and(|ip| !is_public(ip))

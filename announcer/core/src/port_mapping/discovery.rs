@@ -106,7 +106,7 @@ impl Discovery {
         };
         Some(match &self.step {
             &Step::Announce(server) => {
-                Request::Datagram { source, server, payload: pcp::announce(source) }
+                Request::Datagram { source, server, payload: pcp::encode_announce_request(source) }
             }
             &Step::NatPmpAddress(server) => {
                 Request::Datagram { source, server, payload: nat_pmp::ADDRESS_REQUEST.to_vec() }
@@ -132,11 +132,11 @@ impl Discovery {
                     epoch: Some(response.epoch),
                     ..Router::new(Server::Pcp(gateway))
                 });
-                self.neighbor()
+                self.neighbor_step()
             }
             Step::NatPmpAddress(gateway) => {
                 self.found = nat_pmp_router(gateway, reply);
-                self.neighbor()
+                self.neighbor_step()
             }
             Step::Search(count) => match reply {
                 Reply::Devices(devices) if !devices.is_empty() => {
@@ -148,7 +148,8 @@ impl Discovery {
             },
             Step::Description(device) => {
                 self.services =
-                    igd::services(reply.data(), &device.location, self.vip.family()).into();
+                    igd::parse_control_services(reply.data(), &device.location, self.vip.family())
+                        .into();
                 self.boot_id = device.boot_id;
                 self.next_candidate()
             }
@@ -160,7 +161,7 @@ impl Discovery {
                     router.external_address =
                         text.map(|text| text.parse().unwrap_or(Ipv4Addr::UNSPECIFIED));
                 }
-                self.neighbor()
+                self.neighbor_step()
             }
             Step::Neighbor(_) | Step::Done => {
                 if let Some(router) = &mut self.found {
@@ -180,27 +181,27 @@ impl Discovery {
                 ..Router::new(Server::Upnp(service))
             });
         }
-        if is_connected { self.external_address() } else { self.next_candidate() }
+        if is_connected { self.external_address_step() } else { self.next_candidate() }
     }
 
     fn next_candidate(&mut self) -> Step {
         let service = self.services.pop_front().map(Step::Status);
         service
             .or_else(|| self.devices.pop_front().map(Step::Description))
-            .unwrap_or_else(|| self.external_address())
+            .unwrap_or_else(|| self.external_address_step())
     }
 
-    fn external_address(&self) -> Step {
+    fn external_address_step(&self) -> Step {
         match (&self.found, self.vip.family()) {
             (Some(Router { server: Server::Upnp(service), .. }), Family::V4) => {
                 Step::ExternalAddress(service.clone())
             }
-            _ => self.neighbor(),
+            _ => self.neighbor_step(),
         }
     }
 
     /// Comes last, because the kernel knows the hardware address after an exchange.
-    fn neighbor(&self) -> Step {
+    fn neighbor_step(&self) -> Step {
         self.found.as_ref().map_or(Step::Done, |router| Step::Neighbor(router.address()))
     }
 }

@@ -68,7 +68,11 @@ pub struct ControlService {
 
 /// Returns the services for `family` in the description from `location`, the preferred first.
 #[must_use]
-pub fn services(description: &[u8], location: &Url, family: Family) -> Vec<ControlService> {
+pub fn parse_control_services(
+    description: &[u8],
+    location: &Url,
+    family: Family,
+) -> Vec<ControlService> {
     let text = String::from_utf8_lossy(description);
     let Some(document) = parse_xml(&text) else { return Vec::new() };
     let base = text_of(document.root(), "URLBase").and_then(Url::parse);

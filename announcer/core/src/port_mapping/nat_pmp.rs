@@ -17,7 +17,7 @@ pub(super) const NETWORK_FAILURE: u16 = 3;
 pub(super) const OUT_OF_RESOURCES: u16 = 4;
 
 /// Encodes a mapping request (section 3.3) for TCP or UDP. Lifetime 0 removes the mapping.
-pub(super) fn map(port: ServicePort, external_port: u16, lifetime: u32) -> Vec<u8> {
+pub(super) fn encode_map_request(port: ServicePort, external_port: u16, lifetime: u32) -> Vec<u8> {
     let opcode = if port.protocol == Protocol::Udp { 1 } else { 2 };
     [
         &[VERSION, opcode, 0, 0][..],

@@ -24,12 +24,12 @@ pub(super) const USER_EX_QUOTA: u8 = 10;
 pub(super) const CANNOT_PROVIDE_EXTERNAL: u8 = 11;
 
 /// Section 7.1.
-fn header(opcode: u8, lifetime: u32, client: IpAddr) -> Vec<u8> {
-    [&[VERSION, opcode, 0, 0][..], &lifetime.to_be_bytes(), &address(client)].concat()
+fn encode_header(opcode: u8, lifetime: u32, client: IpAddr) -> Vec<u8> {
+    [&[VERSION, opcode, 0, 0][..], &lifetime.to_be_bytes(), &encode_address(client)].concat()
 }
 
 /// Section 5.
-const fn address(ip: IpAddr) -> [u8; 16] {
+const fn encode_address(ip: IpAddr) -> [u8; 16] {
     match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
         IpAddr::V6(ip) => ip.octets(),
@@ -37,12 +37,12 @@ const fn address(ip: IpAddr) -> [u8; 16] {
 }
 
 /// Encodes a request that changes nothing (section 14.1).
-pub(super) fn announce(client: IpAddr) -> Vec<u8> {
-    header(ANNOUNCE, 0, client)
+pub(super) fn encode_announce_request(client: IpAddr) -> Vec<u8> {
+    encode_header(ANNOUNCE, 0, client)
 }
 
 /// Encodes a MAP request (section 11.1). Lifetime 0 removes the mapping.
-pub(super) fn map(
+pub(super) fn encode_map_request(
     cluster: &str,
     key: MappingKey,
     external_port: u16,
@@ -52,13 +52,13 @@ pub(super) fn map(
     let client = key.vip.ip();
     let any =
         if client.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let mut message = header(MAP, lifetime, client);
+    let mut message = encode_header(MAP, lifetime, client);
     // Only the same nonce may renew or remove a mapping, so all nodes and all versions have to derive the same.
     message.extend(Sha256::digest(format!("{cluster} {key}")).iter().take(12));
     message.extend([protocol_number(key.port.protocol), 0, 0, 0]);
     message.extend(key.port.port.to_be_bytes());
     message.extend(external_port.to_be_bytes());
-    message.extend(address(any));
+    message.extend(encode_address(any));
     if prefer_failure {
         message.extend(PREFER_FAILURE);
     }

@@ -18,23 +18,23 @@ use types::annotations::{FORWARD_UPNP, PORT_MAPPINGS, UPNP_LEASE_DURATION};
 use types::kubernetes::{Ingress, Protocol, ServicePort};
 
 /// Returns all ports of a Service that a router could forward. An external port leads to one IPv4 address only.
-fn forwardable(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKey> {
+fn forwardable_keys(eligible: &EligibleService<'_>) -> impl Iterator<Item = MappingKey> {
     let ipv4 = eligible.vips().find(|vip| vip.ip().is_ipv4());
     let vips = ipv4.into_iter().chain(eligible.vips().filter(|vip| vip.ip().is_ipv6()));
     vips.flat_map(|vip| eligible.service.ports.iter().map(move |&port| MappingKey { vip, port }))
 }
 
-fn wanted(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
+fn wanted_keys(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
     let requested =
         eligible.service.options.port_mapping.as_ref().is_some_and(|options| options.requested);
     if !(requested && config.port_mapping && config.arp) {
         return BTreeSet::new();
     }
-    forwardable(eligible).take(MAX_MAPPINGS_PER_SERVICE).collect()
+    forwardable_keys(eligible).take(MAX_MAPPINGS_PER_SERVICE).collect()
 }
 
 /// Returns the record of a Service without entries for other addresses, as in a copied manifest.
-fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
+fn recorded_grants(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
     let options = eligible.service.options.port_mapping.as_ref().filter(|_| config.arp);
     let mut recorded = options.map(|options| parse_record(&options.record)).unwrap_or_default();
     recorded.retain(|key, _| eligible.vips().any(|vip| vip == key.vip));
@@ -42,7 +42,7 @@ fn recorded(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<Mapping
 }
 
 /// Returns the mappings that the `announced` Services want, and the removal of others that they record.
-pub(crate) fn planned(
+pub(crate) fn plan_mappings(
     announced: &[EligibleService<'_>],
     state: &State,
     config: &Config,
@@ -50,8 +50,9 @@ pub(crate) fn planned(
     let mut planned = PlannedMappings::new();
     for eligible in announced {
         let Some(options) = &eligible.service.options.port_mapping else { continue };
-        let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
-        let is_owner = !state.shutting_down && eligible.owned_group(state, config).is_some();
+        let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
+        let is_owner =
+            !state.shutting_down && eligible.fully_announced_group(state, config).is_some();
         let mapping = |key: &MappingKey| PlannedMapping {
             spec: MappingSpec {
                 cluster: state.cluster.uid().unwrap_or_default().to_owned(),
@@ -73,7 +74,7 @@ pub(crate) fn planned(
 }
 
 /// Replaces the mappings of `vips` by `new`. Keeps the allocation if they are the same.
-pub(crate) fn replace(
+pub(crate) fn replace_mappings_of_vips(
     known: &mut Arc<PlannedMappings>,
     vips: &BTreeSet<Vip>,
     new: PlannedMappings,
@@ -101,7 +102,7 @@ pub(crate) fn open_client_ports(rules: &mut TrafficRules, vips: impl IntoIterato
 }
 
 /// Replaces what routers have answered.
-pub(crate) fn apply(known: &mut Outcomes, outcomes: Outcomes) -> Affected {
+pub(crate) fn apply_outcomes(known: &mut Outcomes, outcomes: Outcomes) -> Affected {
     Affected::by_replacing(known, outcomes, |known, new| {
         Affected::vips(changed_keys(known, new).map(|key| key.vip))
     })
@@ -116,12 +117,12 @@ pub(crate) fn contribution(
     if eligible.service.options.port_mapping.is_none() {
         return Contribution::default();
     }
-    let (public, record) = status(eligible, outcomes, config);
+    let (public, record) = ingress_and_record(eligible, outcomes, config);
     let warning = |reason, message| ServiceWarning::OfFeature { reason, message };
-    let ignored = ignored(eligible, config)
+    let ignored = ignored_option_message(eligible, config)
         .map(|detail| warning("PortMappingIgnored", format!("ignoring {detail}")));
-    let failed =
-        failure(eligible, outcomes, config).map(|detail| warning("PortMappingFailed", detail));
+    let failed = failure_message(eligible, outcomes, config)
+        .map(|detail| warning("PortMappingFailed", detail));
     Contribution {
         ingress: public.into_iter().collect(),
         annotations: record
@@ -136,13 +137,13 @@ pub(crate) fn contribution(
 
 /// Returns the status entry for the public address, and the new record if it differs. What the Service says stays until
 /// the router has answered this process, so a move or a restart changes neither.
-fn status(
+fn ingress_and_record(
     eligible: &EligibleService<'_>,
     outcomes: &Outcomes,
     config: &Config,
 ) -> (Option<Ingress>, Option<String>) {
     let Some(options) = &eligible.service.options.port_mapping else { return (None, None) };
-    let (wanted, mut grants) = (wanted(eligible, config), recorded(eligible, config));
+    let (wanted, mut grants) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
     grants.retain(|key, _| outcomes.get(key).is_none_or(|outcome| outcome.grant.is_some()));
     grants.extend(wanted.iter().filter_map(|key| Some((*key, outcomes.get(key)?.grant?))));
     let mut address = eligible.service.proxy_ingress.first().map(|entry| entry.ip);
@@ -167,8 +168,12 @@ fn status(
 }
 
 /// Describes the first port with a problem. Naming all would make one Event for each answer.
-fn failure(eligible: &EligibleService<'_>, outcomes: &Outcomes, config: &Config) -> Option<String> {
-    let (wanted, recorded) = (wanted(eligible, config), recorded(eligible, config));
+fn failure_message(
+    eligible: &EligibleService<'_>,
+    outcomes: &Outcomes,
+    config: &Config,
+) -> Option<String> {
+    let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
     wanted.iter().chain(recorded.keys()).find_map(|key| {
         let outcome = outcomes.get(key)?;
         let problem = outcome.problem?;
@@ -183,7 +188,7 @@ fn failure(eligible: &EligibleService<'_>, outcomes: &Outcomes, config: &Config)
 }
 
 /// Describes what is wrong with the request for port mappings.
-fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
+fn ignored_option_message(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
     let options =
         eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
     if !config.port_mapping {
@@ -197,7 +202,7 @@ fn ignored(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
             "{UPNP_LEASE_DURATION} and using 1h: set a duration of up to 10 years, such as 30m, or 0"
         ))
     } else {
-        let first = forwardable(eligible).nth(MAX_MAPPINGS_PER_SERVICE)?;
+        let first = forwardable_keys(eligible).nth(MAX_MAPPINGS_PER_SERVICE)?;
         Some(format!(
             "{FORWARD_UPNP} from {first} on: a Service has at most {MAX_MAPPINGS_PER_SERVICE} port mappings"
         ))

@@ -18,7 +18,7 @@ const DEVICE_TYPES: [&str; 2] = [
 
 /// Returns the destination of searches.
 #[must_use]
-pub fn group(family: Family) -> SocketAddr {
+pub fn multicast_address(family: Family) -> SocketAddr {
     match family {
         Family::V4 => (Ipv4Addr::new(239, 255, 255, 250), 1900).into(),
         Family::V6 => (Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 0xc), 1900).into(),
@@ -30,8 +30,8 @@ fn targets() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the datagrams of one search.
-pub fn messages(family: Family) -> impl Iterator<Item = String> {
-    let host = group(family);
+pub fn search_requests(family: Family) -> impl Iterator<Item = String> {
+    let host = multicast_address(family);
     targets().map(move |target| {
         format!("M-SEARCH * HTTP/1.1\r\nHOST: {host}\r\nMAN: \"ssdp:discover\"\r\nMX: 1\r\nST: {target}\r\n\r\n")
     })
@@ -56,7 +56,7 @@ pub struct Search {
 impl Search {
     /// Takes a datagram from `sender`. Returns `true` if the search is complete, because the default gateway has answered:
     /// replies of a Service leave through it, so no other device is of use.
-    pub fn add(&mut self, sender: IpAddr, datagram: &[u8], link: &Link) -> bool {
+    pub fn add_response(&mut self, sender: IpAddr, datagram: &[u8], link: &Link) -> bool {
         let Some(device) = decode(sender, datagram, link) else { return false };
         if link.gateway == Some(sender) {
             self.devices = vec![device];

@@ -181,7 +181,7 @@ impl AnnounceSchedule {
     }
 
     /// Returns all frames that are due, as far as the rate limit permits.
-    fn send(&mut self, now: Time) -> Vec<Output> {
+    fn send_due_frames(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
         let interval = self.periodic_interval();
         while let Some(number) = self.queues.next_due(now) {
@@ -285,11 +285,11 @@ impl StateMachine for AnnounceSchedule {
                 self.add(announced_vip, now);
             }
         }
-        self.send(now)
+        self.send_due_frames(now)
     }
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
-        self.send(now)
+        self.send_due_frames(now)
     }
 
     fn next_timeout(&self) -> Option<Time> {

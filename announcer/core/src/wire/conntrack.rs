@@ -137,7 +137,7 @@ impl Iterator for ConntrackMessages<'_> {
             Err(offset) => Err(DecodeConntrackError { offset }),
         };
         if parsed.is_err() {
-            self.0.end();
+            self.0.skip_to_end();
         }
         Some(parsed)
     }
@@ -164,11 +164,11 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
         let (kind, value) = attribute.ok()?;
         match kind {
             CTA_TUPLE_ORIG => {
-                original = addresses(value);
-                udp_port = udp_destination(value);
+                original = parse_tuple_addresses(value);
+                udp_port = parse_udp_destination_port(value);
                 id_attributes = id_attributes.nested_bytes(kind, value);
             }
-            CTA_TUPLE_REPLY => reply = addresses(value),
+            CTA_TUPLE_REPLY => reply = parse_tuple_addresses(value),
             CTA_PROTOINFO => {
                 let state = nested_attribute(value, &[CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE]);
                 is_open_tcp = state
@@ -190,14 +190,14 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     })
 }
 
-fn udp_destination(tuple: &[u8]) -> Option<u16> {
+fn parse_udp_destination_port(tuple: &[u8]) -> Option<u16> {
     let protocol = nested_attribute(tuple, &[CTA_TUPLE_PROTO])?;
     nested_attribute(protocol, &[CTA_PROTO_NUM]).filter(|number| *number == [IPPROTO_UDP])?;
     Some(u16::from_be_bytes(nested_attribute(protocol, &[CTA_PROTO_DST_PORT])?.try_into().ok()?))
 }
 
 /// Parses source and destination of a tuple.
-fn addresses(tuple: &[u8]) -> Option<[IpAddr; 2]> {
+fn parse_tuple_addresses(tuple: &[u8]) -> Option<[IpAddr; 2]> {
     let ip_attributes = nested_attribute(tuple, &[CTA_TUPLE_IP])?;
     let (mut source, mut destination) = (None, None);
     for (kind, value) in AttributeIter::new(ip_attributes).flatten() {

@@ -158,7 +158,7 @@ impl NeighborAdvertisement {
             router: flags & ROUTER_FLAG != 0,
             solicited,
             overrides: flags & OVERRIDE_FLAG != 0,
-            target_mac: received.link_layer(TARGET_LINK_LAYER_ADDRESS)?,
+            target_mac: received.link_layer_address(TARGET_LINK_LAYER_ADDRESS)?,
         })
     }
 }
@@ -233,7 +233,7 @@ impl<'a> ParsedPacket<'a> {
     fn decode(packet: &'a [u8]) -> Result<Self, DecodeNdpError> {
         let (source, destination, message) = split_ipv6(packet)?;
         let Some((fixed, options)) = message.split_first_chunk::<NDP_MESSAGE_LENGTH>() else {
-            return Err(truncated("ICMPv6 message", packet.len()));
+            return Err(truncated_error("ICMPv6 message", packet.len()));
         };
         let [icmpv6_type, code, _, _, flags, _, _, _, target @ ..] = *fixed;
         if icmpv6_type != NEIGHBOR_SOLICITATION {
@@ -254,7 +254,7 @@ impl<'a> ParsedPacket<'a> {
 
     /// Validates all options and returns the link-layer address in the first option of `wanted_type` that has the
     /// length of an Ethernet address.
-    fn link_layer(&self, wanted_type: u8) -> Result<Option<MacAddress>, DecodeNdpError> {
+    fn link_layer_address(&self, wanted_type: u8) -> Result<Option<MacAddress>, DecodeNdpError> {
         let mut found = None;
         let mut rest = self.options;
         while !rest.is_empty() {
@@ -308,7 +308,7 @@ fn encode_packet(
 /// Splits off the IPv6 header and returns source, destination and the payload, cut to the length in the header.
 fn split_ipv6(packet: &[u8]) -> Result<(Ipv6Addr, Ipv6Addr, &[u8]), DecodeNdpError> {
     let length = packet.len();
-    let header_short = || truncated("IPv6 header", length);
+    let header_short = || truncated_error("IPv6 header", length);
     let (start, rest) = packet.split_first_chunk::<8>().ok_or_else(header_short)?;
     let (source, rest) = rest.split_first_chunk::<16>().ok_or_else(header_short)?;
     let (destination, rest) = rest.split_first_chunk::<16>().ok_or_else(header_short)?;
@@ -317,7 +317,7 @@ fn split_ipv6(packet: &[u8]) -> Result<(Ipv6Addr, Ipv6Addr, &[u8]), DecodeNdpErr
     expect_field("next header", 6, next, ICMPV6)?;
     expect_field("hop limit", 7, hops, HOP_LIMIT)?;
     let payload_length = usize::from(u16::from_be_bytes([length_high, length_low]));
-    let payload = rest.get(..payload_length).ok_or_else(|| truncated("payload", length))?;
+    let payload = rest.get(..payload_length).ok_or_else(|| truncated_error("payload", length))?;
     Ok((Ipv6Addr::from(*source), Ipv6Addr::from(*destination), payload))
 }
 
@@ -329,7 +329,7 @@ fn icmpv6_checksum(source: Ipv6Addr, destination: Ipv6Addr, length: u32, parts: 
     checksum::internet_checksum(&[&pseudo, parts].concat())
 }
 
-const fn truncated(part: &'static str, length: usize) -> DecodeNdpError {
+const fn truncated_error(part: &'static str, length: usize) -> DecodeNdpError {
     DecodeNdpError::Short { part, length }
 }
 
@@ -437,7 +437,7 @@ impl NeighborSolicitation {
 
     fn from_packet(received: &ParsedPacket<'_>) -> Result<Self, DecodeNdpError> {
         let ParsedPacket { source, destination, target, .. } = *received;
-        let source_mac = received.link_layer(SOURCE_LINK_LAYER_ADDRESS)?;
+        let source_mac = received.link_layer_address(SOURCE_LINK_LAYER_ADDRESS)?;
         if source.is_unspecified() {
             if destination != solicited_node_address(destination) {
                 return Err(DecodeNdpError::ProbeDestination(destination));

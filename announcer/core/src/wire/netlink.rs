@@ -226,7 +226,7 @@ impl<'a> RawMessages<'a> {
     }
 
     /// Ends the iteration.
-    pub(crate) const fn end(&mut self) {
+    pub(crate) const fn skip_to_end(&mut self) {
         self.offset = self.datagram.len();
     }
 }
@@ -238,7 +238,7 @@ impl<'a> Iterator for RawMessages<'a> {
         let rest = self.datagram.get(self.offset..).filter(|rest| !rest.is_empty())?;
         let offset = self.offset;
         let Some((length, message)) = parse_message(rest, offset) else {
-            self.end();
+            self.skip_to_end();
             return Some(Err(offset));
         };
         self.offset = offset.saturating_add(length.next_multiple_of(4));

@@ -20,7 +20,7 @@ const OTHER_PROGRAMS: [(&str, &str); 2] =
 const KERNEL_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Asks the process of the same instance whether it is ready, and for its status.
-pub(super) async fn process_state(
+pub(super) async fn query_process_state(
     daemon_config: &DaemonConfig,
     is_running: bool,
 ) -> (ProcessState, Option<Status>) {

@@ -9,7 +9,7 @@ use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::cluster_watches;
 use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
-use crate::standalone::follow_config;
+use crate::standalone::report_peers_and_vips;
 use announcer_core::doctor::{ApiFacts, Permission};
 use announcer_core::manifest::rbac;
 use announcer_core::model::host_network::NetworkEvent;
@@ -101,7 +101,7 @@ pub(super) async fn read_cluster(
         ));
     } else {
         let config_rx = watch::channel(Arc::new(daemon_config.clone())).1;
-        tasks.push(("peers and VIPs", follow_config(config_rx, clock, events_tx).boxed()));
+        tasks.push(("peers and VIPs", report_peers_and_vips(config_rx, clock, events_tx).boxed()));
     }
     let _tasks: Vec<_> =
         tasks.into_iter().map(|(name, task)| AbortOnDrop::spawn(name, task)).collect();
@@ -139,7 +139,7 @@ fn is_complete(planner: &Planner, daemon_config: &DaemonConfig) -> bool {
 }
 
 /// Asks for each right that the manifest for these settings grants, and for other programs.
-pub(super) async fn api_facts(daemon_config: &DaemonConfig, client: &Client) -> ApiFacts {
+pub(super) async fn request_api_facts(daemon_config: &DaemonConfig, client: &Client) -> ApiFacts {
     let answer = timeout(READ_TIMEOUT, ask_api_server(daemon_config, client)).await;
     let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {READ_TIMEOUT:?}")));
     answer.unwrap_or_else(|error| ApiFacts { error: Some(error), ..ApiFacts::default() })
@@ -150,9 +150,10 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
     let has_metallb = groups.groups.iter().any(|group| group.name == METALLB_GROUP);
     let reviews: Api<SelfSubjectAccessReview> = Api::all(client.clone());
     let needed = needed_permissions(daemon_config).into_iter();
-    let answers = join_all(needed.map(|permission| is_denied(&reviews, permission))).await;
+    let answers =
+        join_all(needed.map(|permission| permission_if_denied(&reviews, permission))).await;
     let denied: Vec<Option<Permission>> = answers.into_iter().collect::<Result<_, String>>()?;
-    let node_addresses = node_addresses(client, &daemon_config.planner.node).await;
+    let node_addresses = read_node_addresses(client, &daemon_config.planner.node).await;
     Ok(ApiFacts {
         error: None,
         denied: denied.into_iter().flatten().collect(),
@@ -162,7 +163,7 @@ async fn ask_api_server(daemon_config: &DaemonConfig, client: &Client) -> Result
 }
 
 /// Returns the addresses that the kubelet and network plugins use for `node`; none if it cannot be read.
-async fn node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, String> {
+async fn read_node_addresses(client: &Client, node: &NodeName) -> BTreeMap<IpAddr, String> {
     let own = ListParams::default().fields(&format!("metadata.name={node}"));
     let listed = Api::<Node>::all(client.clone()).list(&own).await;
     let Some(node) = listed.ok().and_then(|nodes| nodes.items.into_iter().next()) else {
@@ -236,7 +237,7 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
 }
 
 /// Returns `permission` if this identity does not have it.
-async fn is_denied(
+async fn permission_if_denied(
     reviews: &Api<SelfSubjectAccessReview>,
     permission: Permission,
 ) -> Result<Option<Permission>, String> {

@@ -151,7 +151,7 @@ fn manifests_mount_cloud_files_and_hide_the_key() {
 }
 
 #[test]
-fn a_token_in_the_place_of_the_file_is_not_printed() {
+fn token_in_the_place_of_the_file_is_not_printed() {
     let errors = read("--services --cloudAPIFile=/etc/api.yaml", "s3cret\n").unwrap_err();
     assert!(errors.contains("expected a mapping") && !errors.contains("s3cret"), "{errors}");
 }

@@ -62,7 +62,7 @@ fn flags_override_variables_and_both_override_the_file() {
 }
 
 #[test]
-fn an_invalid_configuration_file_is_an_error() {
+fn invalid_configuration_file_is_an_error() {
     let errors = |name: &str, text: &str| with_file(name, text, &["--services"]).unwrap_err().0;
     let yaml = "svcenable: true\nport: {a: b}\n";
     let found = errors("f.yaml", yaml);
@@ -83,7 +83,7 @@ fn an_invalid_configuration_file_is_an_error() {
 }
 
 #[test]
-fn an_unreadable_file_is_the_only_error() {
+fn unreadable_file_is_the_only_error() {
     let flags = ["--config-file=/nowhere/f.yaml".to_owned()];
     let missing = ConfigFile::load(&flags, &[]).unwrap();
     let env = Environment { config_file: Some(missing), ..Environment::default() };
@@ -121,14 +121,14 @@ fn every_key_of_kube_vip_is_known_and_may_be_empty() {
 }
 
 #[test]
-fn an_unsupported_feature_in_a_file_is_a_warning() {
+fn unsupported_feature_in_a_file_is_a_warning() {
     let text = "etcd: {endpoints: '192.0.2.1:2379'}";
     let warnings = with_file("f.yaml", text, &["--services"]).unwrap().warnings;
     assert!(warnings.iter().any(|warning| warning.contains("election by etcd")), "{warnings:?}");
 }
 
 #[test]
-fn an_address_has_an_old_and_a_new_name() {
+fn address_has_an_old_and_a_new_name() {
     let text = "vip: 192.0.2.1\naddress: 192.0.2.2\n";
     let daemon_config = with_file("f.yaml", text, &[]).unwrap();
     let vip = Vip::new("192.0.2.2".parse().unwrap()).unwrap();

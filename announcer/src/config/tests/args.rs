@@ -142,7 +142,7 @@ fn per_service_election_and_auto_interface_can_be_set() {
 }
 
 #[test]
-fn an_invalid_interface_is_reported_once() {
+fn invalid_interface_is_reported_once() {
     for flags in [&["--interface", "--arp"][..], &["--serviceInterface=eth0,eth1"]] {
         let error = read(&[flags, &["--services"]].concat(), &[]).unwrap_err();
         assert_eq!(error.0.len(), 1, "{error}");
@@ -183,7 +183,7 @@ fn hello_defaults_can_be_overridden() {
 }
 
 #[test]
-fn an_empty_flag_turns_the_http_server_off() {
+fn empty_flag_turns_the_http_server_off() {
     assert_eq!(read(&["--services", "--prometheusHTTPServer="], &[]).unwrap().http_address, None);
 }
 
@@ -252,7 +252,7 @@ fn control_plane_and_address_need_each_other() {
 }
 
 #[test]
-fn the_subnet_of_a_vip_is_validated_without_effect() {
+fn subnet_of_a_vip_is_validated_without_effect() {
     let bgp = ["--bgp", "--bgppeers=192.0.2.1:65000"];
     for mode in [&[][..], &bgp] {
         let read = |subnet: &str| {

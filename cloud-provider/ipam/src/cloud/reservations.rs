@@ -130,7 +130,7 @@ struct PendingReserve {
 
 impl Job {
     /// Stops waiting for the requested reservation if `listing` has it.
-    fn find_requested(&mut self, listing: &Listing) {
+    fn clear_pending_if_listed(&mut self, listing: &Listing) {
         let has_new = |pending: &mut PendingReserve| {
             listing
                 .of_service(&self.tag)
@@ -196,7 +196,7 @@ impl Reservations {
     }
 
     /// Takes the UID of the namespace `kube-system`, or why it cannot be read. No request is sent without it.
-    pub fn set_cluster(&mut self, uid: Result<String, String>) {
+    pub fn set_cluster_uid(&mut self, uid: Result<String, String>) {
         (self.cluster, self.problem) = (uid.clone().ok(), uid.err());
     }
 
@@ -213,7 +213,7 @@ impl Reservations {
 
     /// Returns the numbers of all reservations of this cluster and of the unused ones.
     #[must_use]
-    pub fn counts(&self) -> (usize, usize) {
+    pub fn total_and_unused_counts(&self) -> (usize, usize) {
         (
             self.listing.iter().flat_map(|listing| listing.by_service.values()).map(Vec::len).sum(),
             self.unused.len(),
@@ -226,7 +226,7 @@ impl Reservations {
         ipam.plan();
         self.next_timeout = None;
         // Until the watches are synced and old writes are fenced off, a Service may have an address that is not known here.
-        if !ipam.ready() || !ipam.is_fenced() {
+        if !ipam.is_synced() || !ipam.is_fenced() {
             return None;
         }
         self.update_jobs(now, ipam);
@@ -236,7 +236,7 @@ impl Reservations {
         }
         ipam.plan();
         self.audit(now, ipam);
-        steps.extend(self.unused.values().map(|job| self.step_of_unused(now, job)));
+        steps.extend(self.unused.values().map(|job| self.next_step_for_unused(now, job)));
         if self.open.is_some() || self.cluster.is_none() {
             return None;
         }
@@ -266,7 +266,7 @@ impl Reservations {
             return None;
         }
         let page = self.partial.get_or_insert_with(|| Listing::starting_at(now)).pages + 1;
-        match self.config.api.reservations(&self.config.project, page) {
+        match self.config.api.list_reservations_request(&self.config.project, page) {
             Ok(request) => Some((Purpose::List, request)),
             Err(problem) => {
                 self.fail_listing(now, problem);
@@ -322,9 +322,11 @@ impl Reservations {
             // The Service needs nothing any more. List once more, so that the audit finds a reservation that was created late.
             None => return Step::List(job.late_reserve_until.max(job.attempts.ended_at)),
             Some(Need::Address(location)) => {
-                self.step_of_address(now, key, job, location.as_ref(), ipam)
+                self.next_step_for_address(now, key, job, location.as_ref(), ipam)
             }
-            Some(Need::Release(release)) => self.step_of_release(now, key, job, *release, ipam),
+            Some(Need::Release(release)) => {
+                self.next_step_for_release(now, key, job, *release, ipam)
+            }
         };
         let problem = step
             .as_ref()
@@ -359,7 +361,7 @@ impl Reservations {
         (!is_fresh || now < attempts.retry_at).then(|| Step::List(since.max(attempts.retry_at)))
     }
 
-    fn step_of_address(
+    fn next_step_for_address(
         &self,
         now: Time,
         key: &ServiceKey,
@@ -411,7 +413,7 @@ impl Reservations {
         let ReservationConfig { api, project, metadata_url, .. } = &self.config;
         match (location.or(self.config.location.as_ref()), metadata_url, &self.cluster) {
             (Some(location), _, Some(cluster)) => {
-                let request = api.reserve(
+                let request = api.reserve_request(
                     project,
                     location,
                     &tags(cluster, key),
@@ -419,16 +421,17 @@ impl Reservations {
                 )?;
                 Ok(Step::Send(Purpose::Reserve(key.clone()), request.into()))
             }
-            (None, Some(url), _) => {
-                Ok(Step::Send(Purpose::Metadata(key.clone()), metal::metadata(url).into()))
-            }
+            (None, Some(url), _) => Ok(Step::Send(
+                Purpose::Metadata(key.clone()),
+                metal::get_metadata_request(url).into(),
+            )),
             _ => Err(format!(
                 "no metro is configured; set metro in the file of --provider-config, or the annotation {METAL_METRO}"
             )),
         }
     }
 
-    fn step_of_release(
+    fn next_step_for_release(
         &self,
         now: Time,
         key: &ServiceKey,
@@ -462,9 +465,13 @@ impl Reservations {
         };
         match to_release {
             Some(_) if release.is_named => Ok(Step::Wait),
-            Some(reservation) => {
-                self.step_to_release(now, Some(key), reservation, &job.attempts, job.need_since)
-            }
+            Some(reservation) => self.release_request_step(
+                now,
+                Some(key),
+                reservation,
+                &job.attempts,
+                job.need_since,
+            ),
             None if listing.started_at < job.late_reserve_until => {
                 Ok(Step::List(job.late_reserve_until.min(listing.started_at + POLL_INTERVAL)))
             }
@@ -472,15 +479,15 @@ impl Reservations {
         }
     }
 
-    fn step_of_unused(&self, now: Time, job: &UnusedJob) -> Step {
+    fn next_step_for_unused(&self, now: Time, job: &UnusedJob) -> Step {
         let step = job
             .free_at
-            .map(|at| self.step_to_release(now, None, &job.reservation, &job.attempts, at));
+            .map(|at| self.release_request_step(now, None, &job.reservation, &job.attempts, at));
         step.and_then(Result::ok).unwrap_or(Step::Wait)
     }
 
     /// Returns the next step that gives `reservation` back. The API does not delete one that is assigned.
-    fn step_to_release(
+    fn release_request_step(
         &self,
         now: Time,
         service: Option<&ServiceKey>,
@@ -492,8 +499,8 @@ impl Reservations {
             return Ok(step);
         }
         let request = match reservation.assignments.first() {
-            Some(assignment) => self.config.api.unassign(reservation, assignment)?,
-            None => self.config.api.release(reservation)?,
+            Some(assignment) => self.config.api.unassign_request(reservation, assignment)?,
+            None => self.config.api.release_request(reservation)?,
         };
         Ok(Step::Send(
             Purpose::Release(
@@ -537,7 +544,7 @@ impl Reservations {
         }
         if is_scheduled {
             self.audit_at = listing.started_at + AUDIT_INTERVAL;
-            let (all, unused) = self.counts();
+            let (all, unused) = self.total_and_unused_counts();
             self.reports.push(Report::Audited(all, unused));
         }
     }
@@ -545,7 +552,7 @@ impl Reservations {
     /// Handles the reply to the request that [`Self::advance`] has returned.
     pub fn handle_reply(&mut self, now: Time, reply: &Reply) {
         let Some((purpose, request)) = self.open.take() else { return };
-        let result = request.read(reply);
+        let result = request.parse_reply(reply);
         if let Err(Failure { retry_after: Some(pause), .. }) = &result {
             self.paused_until = now + (*pause).max(LIST_BACKOFF.first);
         }
@@ -608,7 +615,7 @@ impl Reservations {
             Ok(false) => self.partial = Some(listing),
             Ok(true) => {
                 listing.ended_at = now;
-                self.jobs.values_mut().for_each(|job| job.find_requested(&listing));
+                self.jobs.values_mut().for_each(|job| job.clear_pending_if_listed(&listing));
                 (self.listing, self.problem, self.list_failures, self.needs_audit) =
                     (Some(listing), None, 0, true);
             }

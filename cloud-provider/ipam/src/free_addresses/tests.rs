@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 fn free_addresses(value: &str) -> FreeAddresses {
     let data = [("cidr-global".to_owned(), value.to_owned())];
-    FreeAddresses::of(&Pools::parse(&BTreeMap::from(data)))
+    FreeAddresses::from_pools(&Pools::parse(&BTreeMap::from(data)))
 }
 
 fn take_all(free_addresses: &mut FreeAddresses, order: SearchOrder) -> Vec<String> {
@@ -48,10 +48,10 @@ fn pool_state_counts_only_assignable_addresses() {
 }
 
 #[test]
-fn an_address_of_two_pools_is_taken_from_both() {
+fn address_of_two_pools_is_taken_from_both() {
     let data = [("cidr-global", "10.0.0.0/29"), ("range-shop", "10.0.0.2-10.0.0.3")];
     let data = data.map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let mut free_addresses = FreeAddresses::of(&Pools::parse(&BTreeMap::from(data)));
+    let mut free_addresses = FreeAddresses::from_pools(&Pools::parse(&BTreeMap::from(data)));
     let overlaps: Vec<_> = free_addresses.overlaps().collect();
     assert_eq!(overlaps, [("cidr-global", "range-shop", "10.0.0.2".parse().unwrap())]);
     free_addresses.mark_used("10.0.0.2".parse().unwrap());

@@ -25,7 +25,7 @@ fn expected(rule: Rule, sentence: &str) -> Vec<(Rule, String)> {
 }
 
 #[test]
-fn a_valid_configmap_has_no_findings() {
+fn valid_configmap_has_no_findings() {
     let everything = [
         ("cidr-global", "192.0.2.0/24, 2001:db8::/64"),
         ("range-shop", "198.51.100.10-198.51.100.20\n"),
@@ -68,7 +68,7 @@ fn invalid_entries_are_reported_with_a_remedy() {
 }
 
 #[test]
-fn a_pool_without_assignable_addresses_is_an_error() {
+fn pool_without_assignable_addresses_is_an_error() {
     assert_eq!(
         findings_without_cluster(&[("cidr-global", "192.0.2.255-192.0.3.0,2001:db8::1")]),
         expected(
@@ -84,7 +84,7 @@ fn a_pool_without_assignable_addresses_is_an_error() {
 }
 
 #[test]
-fn a_dhcp_marker_beside_addresses_of_its_family_is_ignored() {
+fn dhcp_marker_beside_addresses_of_its_family_is_ignored() {
     assert_eq!(
         findings_without_cluster(&[("cidr-global", "0.0.0.0/32,192.0.2.1,::/128")]),
         expected(
@@ -95,7 +95,7 @@ fn a_dhcp_marker_beside_addresses_of_its_family_is_ignored() {
 }
 
 #[test]
-fn an_invalid_option_value_is_an_error() {
+fn invalid_option_value_is_an_error() {
     for (key, value, instead) in [
         ("search-order", "descending", "asc"),
         ("search-order", "", "desc"),
@@ -115,7 +115,7 @@ fn an_invalid_option_value_is_an_error() {
 }
 
 #[test]
-fn a_misspelt_key_is_reported_with_a_suggestion() {
+fn misspelt_key_is_reported_with_a_suggestion() {
     for (key, meant) in [
         ("cird-global", "cidr-global"),
         ("range_shop", "range-shop"),
@@ -137,7 +137,7 @@ fn a_misspelt_key_is_reported_with_a_suggestion() {
 }
 
 #[test]
-fn an_unknown_key_without_a_suggestion_lists_the_valid_keys() {
+fn unknown_key_without_a_suggestion_lists_the_valid_keys() {
     for key in ["pools", "cidr", "pool-global", "comment"] {
         assert_eq!(
             findings_without_cluster(&[("cidr-lab", "192.0.2.1"), (key, "x")]),
@@ -168,7 +168,7 @@ fn key_without_a_valid_namespace_is_reported() {
 }
 
 #[test]
-fn a_range_beside_a_cidr_of_the_same_namespace_is_never_used() {
+fn range_beside_a_cidr_of_the_same_namespace_is_never_used() {
     let pools =
         [("cidr-global", "192.0.2.1"), ("range-global", "192.0.2.9"), ("range-shop", "192.0.2.10")];
     assert_eq!(
@@ -189,7 +189,7 @@ fn shadowed_pool_is_not_reported_as_overlapping() {
 }
 
 #[test]
-fn a_configmap_without_any_pool_is_a_warning() {
+fn configmap_without_any_pool_is_a_warning() {
     let sentence = "the ConfigMap has no address pool, so no Service would get an address: add one, for example cidr-global";
     assert_eq!(findings_without_cluster(&[]), expected(Rule::NoPools, sentence));
 }
@@ -231,7 +231,7 @@ proptest! {
         let is_faulty = |rule| matches!(rule, Rule::PoolSyntax | Rule::PoolEmpty);
         let faulty = validate(&pools, None).into_iter().filter(|finding| is_faulty(finding.rule));
         let named: BTreeSet<_> = faulty.filter_map(|finding| finding.key).collect();
-        let report = Report::of(Snapshot { events: vec![Event::PoolsChanged(Some(pools))], ..Snapshot::default() });
+        let report = Report::from_snapshot(Snapshot { events: vec![Event::PoolsChanged(Some(pools))], ..Snapshot::default() });
         prop_assert_eq!(named, report.faults.into_iter().map(|fault| fault.pool).collect::<BTreeSet<_>>());
     }
 

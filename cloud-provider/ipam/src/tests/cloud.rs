@@ -42,7 +42,7 @@ impl Cloud {
             free_unused,
         };
         let mut reservations = Reservations::new(config, Time::START);
-        reservations.set_cluster(Ok("c".to_owned()));
+        reservations.set_cluster_uid(Ok("c".to_owned()));
         Self {
             fixture,
             reservations,
@@ -127,7 +127,7 @@ fn many_new_services_share_their_lists() {
 }
 
 #[test]
-fn a_replaced_service_gets_its_address_again() {
+fn replaced_service_gets_its_address_again() {
     let mut cloud = Cloud::new(Api::Works, true);
     let web = cloud.create(service("shop", "web"));
     cloud.fixture.edit(&web, |stored| {
@@ -147,7 +147,7 @@ fn share_address(cloud: &mut Cloud) -> [ServiceKey; 2] {
 }
 
 #[test]
-fn a_shared_address_is_given_back_with_the_last_service() {
+fn shared_address_is_given_back_with_the_last_service() {
     for [first, last] in [[0, 1], [1, 0]] {
         let mut cloud = Cloud::new(Api::Works, false);
         let keys = share_address(&mut cloud);
@@ -193,11 +193,11 @@ fn unused_reservation_is_reported_hourly() {
         2,
         "{reports:?}"
     );
-    assert_eq!((cloud.count("release"), cloud.reservations.counts()), (0, (1, 1)));
+    assert_eq!((cloud.count("release"), cloud.reservations.total_and_unused_counts()), (0, (1, 1)));
 }
 
 #[test]
-fn unused_reservation_of_replaced_service_is_reported_at_once() {
+fn reservation_is_unused_at_once_when_overwritten_service_asks_for_another_address() {
     let mut cloud = Cloud::new(Api::Works, false);
     let web = cloud.create(service("shop", "web"));
     cloud.fixture.edit(&web, |stored| {
@@ -206,11 +206,11 @@ fn unused_reservation_of_replaced_service_is_reported_at_once() {
     cloud.reservations.advance(cloud.now, &mut cloud.fixture.ipam);
     cloud.fixture.edit(&web, |service| service.loadbalancer_ips = Some("198.51.100.1".to_owned()));
     cloud.run(1);
-    assert_eq!(cloud.reservations.counts(), (1, 1));
+    assert_eq!(cloud.reservations.total_and_unused_counts(), (1, 1));
 }
 
 #[test]
-fn an_api_that_drops_tags_costs_one_address_in_a_term() {
+fn api_that_drops_tags_costs_one_reservation_per_leadership_term() {
     let mut cloud = Cloud::new(Api::DropsTags, false);
     let web = cloud.create(service("shop", "web"));
     cloud.run(7200);

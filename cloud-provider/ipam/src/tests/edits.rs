@@ -36,7 +36,7 @@ fn edited_spec_moves_service_and_frees_old_address() {
 }
 
 #[test]
-fn an_edited_spec_moves_one_address_of_a_list_only() {
+fn edited_spec_moves_one_address_of_a_list_only() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(Service {
         families: vec![Family::V4, Family::V6],
@@ -79,7 +79,7 @@ fn fields_that_always_differed_stay_unchanged() {
 }
 
 #[test]
-fn a_service_that_becomes_dual_stack_is_given_the_other_family() {
+fn service_that_becomes_dual_stack_is_given_the_other_family() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(Service { families: vec![Family::V4], ..service("shop", "web") });
     fixture.settle();

@@ -136,7 +136,7 @@ fn waiting_service_is_reconciled_again_when_pools_arrive() {
 }
 
 #[test]
-fn a_write_says_which_pool_it_takes_from() {
+fn write_says_which_pool_it_takes_from() {
     let mut fixture =
         IpamFixture::with_pools(&[("cidr-shop", "10.0.0.0/24"), ("cidr-global", "10.9.0.0/24")]);
     let given = fixture.store(service("shop", "given"));

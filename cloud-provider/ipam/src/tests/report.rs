@@ -7,7 +7,7 @@ use types::kubernetes::{Ingress, Service};
 
 fn report(services: Vec<Service>, others: Vec<Event>) -> Report {
     let seen = services.into_iter().map(Event::ServiceUpdated);
-    Report::of(Snapshot { events: seen.chain(others).collect(), ..Snapshot::default() })
+    Report::from_snapshot(Snapshot { events: seen.chain(others).collect(), ..Snapshot::default() })
 }
 
 fn reserved(reserver: Reserver, addresses: &[&str]) -> Event {
@@ -55,7 +55,7 @@ fn shadowed_pool_names_the_pool_that_hides_it() {
 }
 
 #[test]
-fn a_pool_that_cannot_be_used_says_why() {
+fn pool_that_cannot_be_used_says_why() {
     let found =
         report(vec![], vec![pools_seen(&[("cidr-lab", ","), ("cidr-shop", "192.0.2.1,x/8")])]);
     let faults: Vec<_> =

@@ -114,7 +114,7 @@ fn refused_service_gets_the_address_once_it_is_free() {
 }
 
 #[test]
-fn a_copy_with_our_label_does_not_take_over() {
+fn copy_with_our_label_does_not_take_over() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(annotated("shop", "web", "192.0.2.7"));
     fixture.settle();
@@ -124,7 +124,7 @@ fn a_copy_with_our_label_does_not_take_over() {
 }
 
 #[test]
-fn an_edit_to_the_address_of_another_does_not_take_over() {
+fn edit_to_the_address_of_another_does_not_take_over() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let thief = fixture.store(annotated("shop", "a", "192.0.2.6"));
     let holder = fixture.store(annotated("shop", "b", "192.0.2.7"));
@@ -158,7 +158,7 @@ fn refused_request_reserves_no_address() {
 }
 
 #[test]
-fn a_service_without_ports_has_its_address_to_itself() {
+fn service_without_ports_has_its_address_to_itself() {
     let mut fixture = IpamFixture::with_pools(POOL);
     fixture.store(Service { ports: Vec::new(), ..annotated("shop", "a", "192.0.2.7") });
     fixture.store(Service { ports: vec![port(443)], ..annotated("shop", "b", "192.0.2.7") });
@@ -242,7 +242,7 @@ fn preferred_dual_stack_restores_one_family() {
 // DNS names, which the announcer resolves.
 
 #[test]
-fn a_service_with_a_dns_name_is_left_alone() {
+fn service_with_a_dns_name_is_left_alone() {
     let mut fixture = IpamFixture::with_pools(POOL);
     for (name, list) in [("one", "lb.example"), ("both", "LB.example., 192.0.2.7")] {
         let key = fixture.store(dual(annotated("shop", name, list)));
@@ -259,7 +259,7 @@ fn a_service_with_a_dns_name_is_left_alone() {
 }
 
 #[test]
-fn an_address_beside_a_dns_name_and_one_in_the_status_are_in_use() {
+fn address_beside_a_dns_name_and_one_in_the_status_are_in_use() {
     let mut fixture = IpamFixture::with_pools(&[("cidr-global", "10.0.0.1-10.0.0.3")]);
     let resolved = Ingress { ip: "10.0.0.2".parse().unwrap(), is_vip: true, ports: Vec::new() };
     let ports = vec![port(80)];
@@ -277,7 +277,7 @@ fn an_address_beside_a_dns_name_and_one_in_the_status_are_in_use() {
 }
 
 #[test]
-fn a_service_may_change_between_the_pool_and_a_dns_name() {
+fn service_may_change_between_the_pool_and_a_dns_name() {
     let mut fixture = IpamFixture::with_pools(POOL);
     let key = fixture.store(service("shop", "web"));
     fixture.settle();

@@ -38,15 +38,15 @@ async fn recorded_events(server: &mut MockApiServer) -> Vec<String> {
 async fn problem_is_reported_once_and_again_if_it_returns() {
     let (mut events, mut server, _writer) = fixture();
     let changes = [
-        events.set(&key("web"), Some(event_request("web", "full"))),
-        events.set(&key("web"), Some(event_request("web", "full"))),
+        events.record_if_changed(&key("web"), Some(event_request("web", "full"))),
+        events.record_if_changed(&key("web"), Some(event_request("web", "full"))),
     ];
     assert_eq!(changes, [true, false]);
     assert_eq!(recorded_events(&mut server).await, ["web full"]);
-    assert!(events.set(&key("web"), Some(event_request("web", "fuller"))));
+    assert!(events.record_if_changed(&key("web"), Some(event_request("web", "fuller"))));
     assert_eq!(recorded_events(&mut server).await, ["web fuller"]);
-    assert!(!events.set(&key("web"), None));
-    assert!(events.set(&key("web"), Some(event_request("web", "fuller"))));
+    assert!(!events.record_if_changed(&key("web"), None));
+    assert!(events.record_if_changed(&key("web"), Some(event_request("web", "fuller"))));
     assert_eq!(recorded_events(&mut server).await, ["web fuller"]);
 }
 

@@ -64,7 +64,7 @@ const ALWAYS_REFRESH: RefreshIntervals = RefreshIntervals {
 fn connection_with(options: KubeClientOptions, intervals: RefreshIntervals) -> KubeConnection {
     let credentials =
         CredentialStore::with_intervals(options, ClusterEnvironment::default(), intervals);
-    connection(&Arc::new(credentials), &ApiRequestMetrics::default())
+    build_connection(&Arc::new(credentials), &ApiRequestMetrics::default())
 }
 
 /// Sends a request and returns the error message if it fails.

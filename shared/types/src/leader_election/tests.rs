@@ -105,7 +105,7 @@ fn leader_without_response_steps_down_at_the_deadline() {
 }
 
 #[test]
-fn a_paused_leader_steps_down_before_it_does_anything_else() {
+fn paused_leader_steps_down_before_it_does_anything_else() {
     let mut us = leader();
     let outputs = us.handle_timeout(at(60_000));
     assert_eq!(outputs.first(), Some(&LeaseOutput::StepDown));
@@ -130,7 +130,7 @@ fn refused_write_is_followed_by_a_read() {
 }
 
 #[test]
-fn a_lost_answer_to_an_accepted_renewal_costs_nothing() {
+fn lost_answer_to_an_accepted_renewal_costs_nothing() {
     let mut us = leader();
     us.handle_timeout(at(1010));
     assert_eq!(us.handle_input(at(1500), LeaseInput::Failed), []);
@@ -158,7 +158,7 @@ fn leader_releases_the_lease_at_shutdown() {
 }
 
 #[test]
-fn a_candidate_leaves_without_writing() {
+fn candidate_leaves_without_writing() {
     let mut us = election("n1");
     us.handle_timeout(at(0));
     us.handle_input(at(0), held_by(Some("n2"), 7));

@@ -148,7 +148,7 @@ mod tests {
         \"base-url\": \"https://api.example.com/v1/\", \"facility\": \"da11\", \"eipTag\": \"cp\", \"loadbalancer\": \"\"}";
 
     #[test]
-    fn the_file_of_equinixs_controller_is_read() {
+    fn file_of_equinixs_controller_is_read() {
         let settings = MetalSettings::parse(Some(FILE), &[]).unwrap();
         assert_eq!(settings.api_key.as_ref().map(Password::clear_text), Some("s3cret"));
         assert_eq!(settings.project_id.as_deref(), Some("p1"));

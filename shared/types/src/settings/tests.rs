@@ -20,7 +20,7 @@ fn read(arguments: &[&str], environment: &[(&str, &str)]) -> ParsedSettings {
 }
 
 #[test]
-fn an_explicit_flag_beats_the_environment() {
+fn explicit_flag_beats_the_environment() {
     let mut parsed =
         read(&["manager", "--arp=false", "--port", "7"], &[("vip_arp", "T"), ("port", "8")]);
     assert_eq!(parsed.bool_value(&ARP), Some(false));
@@ -44,14 +44,14 @@ fn all_errors_are_found_in_one_pass() {
 }
 
 #[test]
-fn an_empty_variable_is_unset_and_an_old_name_warns() {
+fn empty_variable_is_unset_and_an_old_name_warns() {
     let parsed = read(&["--oldPort=9"], &[("vip_arp", "")]);
     assert_eq!((parsed.text(&ARP), parsed.text(&PORT)), (None, Some("9")));
     assert_eq!(parsed.warnings, ["--oldPort is deprecated, use --port"]);
 }
 
 #[test]
-fn a_letter_is_short_for_its_flag_and_may_be_repeated() {
+fn letter_is_short_for_its_flag_and_may_be_repeated() {
     let file = Setting { flag: "filename", aliases: &["f"], ..Setting::EMPTY };
     let arguments = ["-f", "a", "--filename=b", "-f=c", "-f"].map(str::to_owned);
     let parsed = ParsedSettings::parse(&[file], &arguments, &[]);
@@ -123,7 +123,7 @@ fn file_errors_name_their_key() {
 }
 
 #[test]
-fn an_old_name_warns_in_a_file_too_and_never_beats_the_new_flag() {
+fn old_name_warns_in_a_file_too_and_never_beats_the_new_flag() {
     let mut parsed = read(&[], &[]);
     parsed.merge_file(SETTINGS, "f.yaml", [plain("OldPort", "8")]);
     assert_eq!(parsed.text(&PORT), Some("8"));
@@ -168,7 +168,7 @@ fn parse_error_says_what_is_expected() {
 }
 
 #[test]
-fn the_documentation_has_every_name() {
+fn documentation_has_every_name() {
     let two = Setting { keys: &["enableARP", "gratuitousARP"], ..SETTINGS[0] };
     let row = setting_names_markdown([(&two, "ARP")]);
     let expected = "| `--arp` | `vip_arp` | `enableARP`, `gratuitousARP` |  | ARP |";

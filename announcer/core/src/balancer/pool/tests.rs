@@ -45,7 +45,7 @@ impl Harness {
     fn connect(&mut self, now: Time, count: usize) {
         for _ in 0..count {
             self.pool.admit(CLIENT).unwrap();
-            self.open.push((self.pool.choose(now, &[]).unwrap(), now));
+            self.open.push((self.pool.acquire_backend(now, &[]).unwrap(), now));
         }
     }
 
@@ -53,7 +53,7 @@ impl Harness {
     fn drain(&mut self, now: Time) -> usize {
         let before = self.open.len();
         let Self { pool, open } = self;
-        pool.continue_drains(now);
+        pool.expire_drains(now);
         open.retain(|(address, opened_at)| {
             let close = pool.should_close(now, *address, *opened_at);
             if close {
@@ -73,7 +73,7 @@ impl Harness {
     fn short_connections(&mut self, now: Time, count: usize) -> Vec<usize> {
         let mut got = vec![0; self.counts().len()];
         for _ in 0..count {
-            let address = self.pool.choose(now, &[]).unwrap();
+            let address = self.pool.acquire_backend(now, &[]).unwrap();
             self.pool.release_backend(address);
             let number = (0..got.len()).find(|index| backend(*index) == address).unwrap();
             got[number] += 1;
@@ -119,7 +119,10 @@ fn first_check_decides_then_rise_and_fall_apply() {
     let changed: Vec<_> =
         (0..).zip(changes).filter_map(|(at, change)| Some((at, change?))).collect();
     assert_eq!(changed, [(0, BackendState::Down), (6, BackendState::Up), (10, BackendState::Down)]);
-    assert_eq!((harness.pool.has_usable_backend(), harness.pool.choose(at(1), &[])), (false, None));
+    assert_eq!(
+        (harness.pool.has_usable_backend(), harness.pool.acquire_backend(at(1), &[])),
+        (false, None)
+    );
 }
 
 #[test]
@@ -129,9 +132,9 @@ fn unchecked_or_just_failed_backend_is_chosen_last() {
     harness.pool.record_connect_failure(at(1), backend(0));
     assert_eq!(harness.short_connections(at(1), 10), [0, 10, 0]);
     assert_eq!(harness.short_connections(at(2), 10), [5, 5, 0]);
-    assert_eq!(harness.pool.choose(at(1), &[backend(1)]), Some(backend(2)));
-    assert_eq!(harness.pool.choose(at(1), &[backend(1), backend(2)]), Some(backend(0)));
-    assert_eq!(harness.pool.choose(at(1), &[0, 1, 2].map(backend)), None);
+    assert_eq!(harness.pool.acquire_backend(at(1), &[backend(1)]), Some(backend(2)));
+    assert_eq!(harness.pool.acquire_backend(at(1), &[backend(1), backend(2)]), Some(backend(0)));
+    assert_eq!(harness.pool.acquire_backend(at(1), &[0, 1, 2].map(backend)), None);
 }
 
 #[test]
@@ -184,7 +187,7 @@ fn leaving_backend_is_drained_evenly() {
         }
         assert_eq!(harness.counts()[..2], [45, 45]);
         assert_eq!(harness.counts().len(), if remove { 2 } else { 3 });
-        assert!(!harness.pool.continue_drains(at(30)));
+        assert!(!harness.pool.expire_drains(at(30)));
     }
 }
 

@@ -262,17 +262,20 @@ fn from_json(peer: Map<String, Value>) -> Result<PeerFields, String> {
             Value::Null => String::new(),
             Value::Array(parts) => {
                 let texts = parts.iter().map(|part| part.as_str());
-                texts.collect::<Option<Vec<_>>>().ok_or_else(|| invalid_field(&name))?.join(" ")
+                texts
+                    .collect::<Option<Vec<_>>>()
+                    .ok_or_else(|| invalid_field_message(&name))?
+                    .join(" ")
             }
             Value::Bool(_) | Value::Number(_) => value.to_string(),
-            Value::Object(_) => return Err(invalid_field(&name)),
+            Value::Object(_) => return Err(invalid_field_message(&name)),
         };
         Ok((normalize_key(&name), text))
     };
     peer.into_iter().map(text).collect()
 }
 
-fn invalid_field(name: &str) -> String {
+fn invalid_field_message(name: &str) -> String {
     format!("{name}: expected a string, a number or a list of strings")
 }
 

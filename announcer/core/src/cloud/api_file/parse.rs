@@ -87,7 +87,7 @@ enum Usage {
 }
 
 impl Parser {
-    fn error<T>(&mut self, path: &str, message: &str) -> Option<T> {
+    fn record_error<T>(&mut self, path: &str, message: &str) -> Option<T> {
         self.errors.push(if path.is_empty() {
             message.to_owned()
         } else {
@@ -114,7 +114,7 @@ impl Parser {
         read: fn(&mut Self, Entry<'_>) -> Option<T>,
     ) -> Option<T> {
         if object.fields.get(key).is_none_or(Value::is_null) {
-            return self.error(&object.path_of(key), "a value is required");
+            return self.record_error(&object.path_of(key), "a value is required");
         }
         self.optional(object, key, read)
     }
@@ -122,11 +122,11 @@ impl Parser {
     /// Reads an object. Unless `keys` is empty, it may have only those.
     fn object<'a>(&mut self, entry: Entry<'a>, keys: &[&str]) -> Option<Object<'a>> {
         let Some(fields) = entry.value.as_object() else {
-            return self.error(entry.path, "expected keys with values");
+            return self.record_error(entry.path, "expected keys with values");
         };
         let object = Object { path: entry.path, fields };
         for key in fields.keys().filter(|key| !keys.is_empty() && !keys.contains(&key.as_str())) {
-            self.error::<()>(
+            self.record_error::<()>(
                 &object.path_of(key),
                 &format!("there is no such key; use {}", keys.join(", ")),
             );
@@ -136,7 +136,7 @@ impl Parser {
 
     fn file(&mut self, entry: Entry<'_>) -> Option<ApiFile> {
         if entry.value.is_null() {
-            return self.error("", "the file is empty");
+            return self.record_error("", "the file is empty");
         }
         let file = self.object(entry, FILE_KEYS)?;
         self.allows_http = self.optional(&file, "allowHTTP", Self::boolean).unwrap_or(false);
@@ -158,7 +158,7 @@ impl Parser {
         let prepare =
             self.optional(&file, "prepare", |parser, entry| parser.requests(entry, PREPARE_KEYS));
         self.known.push("address".to_owned());
-        let look = self.required(&file, "look", Self::look);
+        let look = self.required(&file, "look", Self::parse_look_request);
         let moves = self.required(&file, "move", |parser, entry| parser.requests(entry, MOVE_KEYS));
         let (look, done, moving) = look?;
         Some(ApiFile {
@@ -173,7 +173,7 @@ impl Parser {
         })
     }
 
-    fn look(
+    fn parse_look_request(
         &mut self,
         entry: Entry<'_>,
     ) -> Option<(RequestTemplate, Condition, Option<Condition>)> {
@@ -188,7 +188,7 @@ impl Parser {
         let Some(items) =
             entry.value.as_array().filter(|items| (1..=MAX_REQUESTS).contains(&items.len()))
         else {
-            return self.error(
+            return self.record_error(
                 entry.path,
                 &format!(
                     "expected a list of 1 to {MAX_REQUESTS} requests, with a hyphen before each"
@@ -212,7 +212,7 @@ impl Parser {
             Some(self.optional(object, "method", Self::method).unwrap_or(Method::Get))
         };
         if !is_move && !matches!(method, None | Some(Method::Get | Method::Post)) {
-            self.error::<()>(
+            self.record_error::<()>(
                 &object.path_of("method"),
                 "this request must not change anything; use GET or POST",
             );
@@ -226,11 +226,14 @@ impl Parser {
             self.optional(object, "when", Self::condition),
             self.optional(object, "unless", Self::condition),
         );
-        let save = self.optional(object, "save", Self::save).unwrap_or_default();
+        let save = self.optional(object, "save", Self::parse_saved_variables).unwrap_or_default();
         let (url, is_below_base) = url?;
         let has_page = template::placeholders(&url).any(|name| name == "page");
         if has_page != select.as_ref().is_some_and(|select| select.page_size.is_some()) {
-            self.error::<()>(object.path, "{page} in url and select.pageSize need each other");
+            self.record_error::<()>(
+                object.path,
+                "{page} in url and select.pageSize need each other",
+            );
         }
         // A request with a URL of its own may go to another host, which must not get the key of the API.
         let common_headers = if is_below_base { self.common_headers.clone() } else { Vec::new() };
@@ -257,10 +260,11 @@ impl Parser {
             Value::String(text) => Some(text.trim().to_owned()),
             Value::Null => Some(String::new()),
             Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-            Value::Object(_) => {
-                self.error(path, "expected a text; one that begins with a placeholder needs quotes")
-            }
-            Value::Array(_) => self.error(path, "expected a text, not a list"),
+            Value::Object(_) => self.record_error(
+                path,
+                "expected a text; one that begins with a placeholder needs quotes",
+            ),
+            Value::Array(_) => self.record_error(path, "expected a text, not a list"),
         }
     }
 
@@ -292,20 +296,23 @@ impl Parser {
                     self.known.join(", ")
                 ),
             };
-            self.error::<()>(entry.path, &format!("{{{name}}}: {error}"));
+            self.record_error::<()>(entry.path, &format!("{{{name}}}: {error}"));
         }
         Some(text)
     }
 
     fn boolean(&mut self, entry: Entry<'_>) -> Option<bool> {
-        self.text(entry)?.parse().ok().or_else(|| self.error(entry.path, "expected true or false"))
+        self.text(entry)?
+            .parse()
+            .ok()
+            .or_else(|| self.record_error(entry.path, "expected true or false"))
     }
 
     fn duration(&mut self, entry: Entry<'_>) -> Option<Duration> {
         match parse_go_duration(&self.text(entry)?) {
             Ok(duration) if (1..=86_400).contains(&duration.as_secs()) => Some(duration),
-            Ok(_) => self.error(entry.path, "expected a duration from 1s to 24h"),
-            Err(error) => self.error(entry.path, &error.to_string()),
+            Ok(_) => self.record_error(entry.path, "expected a duration from 1s to 24h"),
+            Err(error) => self.record_error(entry.path, &error.to_string()),
         }
     }
 
@@ -318,7 +325,7 @@ impl Parser {
         if is_valid {
             Some(name)
         } else {
-            self.error(entry.path, "use up to 63 letters, digits, spaces, '-', '_' and '.'")
+            self.record_error(entry.path, "use up to 63 letters, digits, spaces, '-', '_' and '.'")
         }
     }
 
@@ -327,7 +334,7 @@ impl Parser {
         let method =
             Method::ALL.into_iter().find(|method| method.name().eq_ignore_ascii_case(&text));
         method.or_else(|| {
-            self.error(
+            self.record_error(
                 entry.path,
                 &format!("{text:?} is not one of GET, POST, PUT, PATCH and DELETE"),
             )
@@ -342,7 +349,7 @@ impl Parser {
             Ok(_) => return,
             Err(error) => error,
         };
-        self.error::<()>(path, &error);
+        self.record_error::<()>(path, &error);
     }
 
     fn base_url(&mut self, entry: Entry<'_>) -> Option<String> {
@@ -362,7 +369,7 @@ impl Parser {
                 Some((complete, true))
             }
             (None, true) => {
-                self.error(entry.path, "a path needs the key url at the top of the file")
+                self.record_error(entry.path, "a path needs the key url at the top of the file")
             }
             (_, false) => {
                 self.check_url(entry.path, &url);
@@ -386,14 +393,14 @@ impl Parser {
             if !is_name
                 || !text.chars().all(|character| character.is_ascii_graphic() || character == ' ')
             {
-                self.error::<()>(
+                self.record_error::<()>(
                     &path,
                     "the name or the value has a character that a header cannot have",
                 );
             } else if text.matches('{').count() != template::placeholders(&text).count()
                 && text.contains("secret")
             {
-                self.error::<()>(
+                self.record_error::<()>(
                     &path,
                     "write a secret as {secret:FILE}, without spaces or slashes",
                 );
@@ -409,7 +416,7 @@ impl Parser {
             other => other.clone(),
         };
         if !body.is_object() && !body.is_array() {
-            return self.error(
+            return self.record_error(
                 entry.path,
                 "expected keys with values, or JSON with its placeholders inside strings",
             );
@@ -432,7 +439,10 @@ impl Parser {
                         && value.is_null()
                         && self.known.iter().any(|known| known == name)
                     {
-                        self.error::<()>(path, &format!("put the placeholder {{{key}}} in quotes"));
+                        self.record_error::<()>(
+                            path,
+                            &format!("put the placeholder {{{key}}} in quotes"),
+                        );
                     }
                     self.check_body(Entry {
                         path: &format!("{path}.{}", key.escape_debug()),
@@ -450,7 +460,8 @@ impl Parser {
             match self.text(Entry { value, ..entry })?.parse() {
                 Ok(status @ 400..500) if status != 429 => statuses.push(status),
                 _ => {
-                    return self.error(entry.path, "expected statuses from 400 to 499, except 429");
+                    return self
+                        .record_error(entry.path, "expected statuses from 400 to 499, except 429");
                 }
             }
         }
@@ -465,7 +476,7 @@ impl Parser {
 
     fn check_pointer(&mut self, path: &str, pointer: &str) {
         if !pointer.is_empty() && !pointer.starts_with('/') {
-            self.error::<()>(
+            self.record_error::<()>(
                 path,
                 &format!("{pointer:?} is not a JSON pointer, such as /server/id"),
             );
@@ -475,14 +486,15 @@ impl Parser {
     fn condition(&mut self, entry: Entry<'_>) -> Option<Condition> {
         let object = self.object(entry, &[])?;
         if object.fields.is_empty() {
-            return self.error(entry.path, "expected at least one JSON pointer with a value");
+            return self
+                .record_error(entry.path, "expected at least one JSON pointer with a value");
         }
         let mut condition = Condition::default();
         for (pointer, values) in object.fields {
             self.check_pointer(entry.path, pointer);
             let path = object.path_of(pointer);
             if one_or_many(values).is_empty() {
-                return self.error(&path, "expected at least one value");
+                return self.record_error(&path, "expected at least one value");
             }
             let values = one_or_many(values)
                 .iter()
@@ -500,7 +512,7 @@ impl Parser {
         );
         let page_size = self.optional(&object, "pageSize", |parser, entry| {
             let size = parser.text(entry)?.parse().ok().filter(|size| *size > 0);
-            size.or_else(|| parser.error(entry.path, "expected a positive number"))
+            size.or_else(|| parser.record_error(entry.path, "expected a positive number"))
         });
         Some(Selection {
             list: list.unwrap_or_default(),
@@ -509,7 +521,7 @@ impl Parser {
         })
     }
 
-    fn save(&mut self, entry: Entry<'_>) -> Option<Vec<(String, String)>> {
+    fn parse_saved_variables(&mut self, entry: Entry<'_>) -> Option<Vec<(String, String)>> {
         let object = self.object(entry, &[])?;
         let mut saved = Vec::new();
         for (name, value) in object.fields {
@@ -519,7 +531,7 @@ impl Parser {
                     .chars()
                     .all(|character| character.is_ascii_alphanumeric() || character == '_');
             if !is_name || name == "address" || self.known.contains(name) {
-                self.error::<()>(
+                self.record_error::<()>(
                     &path,
                     "use a name of letters and digits that no other placeholder has",
                 );

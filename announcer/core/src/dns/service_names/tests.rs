@@ -103,7 +103,7 @@ fn first_unresolved_name_is_reported_with_reason() {
     let mut unresolved = |list: &str, families: &[Family]| {
         let service = Service { families: families.to_vec(), ..requesting(list, &[]) };
         names.update_service(&service.key, Some(&service));
-        names.unresolved(&service).map(|name| name.to_string())
+        names.first_unresolved_name(&service).map(|name| name.to_string())
     };
     assert_eq!(unresolved("web.example,192.0.2.9", &[]), None);
     let gone = "cannot resolve gone.example: no such name";
@@ -116,7 +116,7 @@ fn first_unresolved_name_is_reported_with_reason() {
     names.update_service(&service.key, Some(&service));
     let family = "cannot resolve web.example: no IPv6 address, as required by spec.ipFamilies";
     assert_eq!(
-        names.unresolved(&service).map(|reason| reason.to_string()).as_deref(),
+        names.first_unresolved_name(&service).map(|reason| reason.to_string()).as_deref(),
         Some(family)
     );
 }

@@ -155,7 +155,7 @@ impl HelloFrame {
         expect_field("destination port", 36, u16::from_be_bytes([d0, d1]), port)?;
         let length = u16::from_be_bytes([l0, l1]);
         if usize::from(length) != datagram.len() {
-            return Err(field("UDP length", 38, length));
+            return Err(invalid_field_error("UDP length", 38, length));
         }
         // Zero means that there is no checksum, but hellos always have one.
         let pseudo =
@@ -166,7 +166,7 @@ impl HelloFrame {
         let source_port = u16::from_be_bytes([s0, s1]);
         let is_owner = source_port == port;
         if !is_owner && source_port != non_owner_port(port) {
-            return Err(field("source port", 34, source_port));
+            return Err(invalid_field_error("source port", 34, source_port));
         }
         Ok((
             Self {
@@ -214,7 +214,11 @@ fn pseudo_header(addresses: &[u8], length: [u8; 2]) -> Vec<u8> {
     pseudo
 }
 
-fn field(field: &'static str, offset: usize, found: impl Into<u32>) -> DecodeHelloFrameError {
+fn invalid_field_error(
+    field: &'static str,
+    offset: usize,
+    found: impl Into<u32>,
+) -> DecodeHelloFrameError {
     DecodeHelloFrameError::Field { field, offset, found: found.into() }
 }
 
@@ -224,7 +228,7 @@ fn expect_field<T: Copy + PartialEq + Into<u32>>(
     found: T,
     valid: T,
 ) -> Result<(), DecodeHelloFrameError> {
-    if found == valid { Ok(()) } else { Err(field(name, offset, found)) }
+    if found == valid { Ok(()) } else { Err(invalid_field_error(name, offset, found)) }
 }
 
 #[cfg(test)]

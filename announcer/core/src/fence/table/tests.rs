@@ -19,8 +19,14 @@ fn both() -> [IpAddr; 2] {
 #[test]
 #[cfg(target_endian = "little")]
 fn install_batch_equals_nft_recording() {
-    let batch =
-        install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &both(), LIFETIME);
+    let batch = install_batch(
+        &name(),
+        &Layout::default(),
+        &HELLO,
+        Duration::from_millis(500),
+        &both(),
+        LIFETIME,
+    );
     let nft = parse_recording(include_str!(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/testdata/nft_fence_install.hex"
@@ -60,8 +66,14 @@ fn batch_without_addresses_is_empty() {
 
 #[test]
 fn only_last_request_asks_for_ack() {
-    let batch =
-        install(&name(), &Layout::default(), &HELLO, Duration::from_millis(500), &[], LIFETIME);
+    let batch = install_batch(
+        &name(),
+        &Layout::default(),
+        &HELLO,
+        Duration::from_millis(500),
+        &[],
+        LIFETIME,
+    );
     let octets = batch.encode(u32::MAX);
     let mut rest = octets.as_slice();
     let mut asking = Vec::new();

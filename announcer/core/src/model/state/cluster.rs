@@ -142,7 +142,7 @@ impl Cluster {
                 }
                 Affected::services([key])
             }
-            ClusterEvent::ServicesSynced => self.complete(InitialList::Services),
+            ClusterEvent::ServicesSynced => self.mark_list_synced(InitialList::Services),
             ClusterEvent::EndpointSliceUpdated(slice) => {
                 let affected = self.affected_by_slice(&slice.key, Some(&slice));
                 self.endpoint_slices.insert(slice);
@@ -155,13 +155,13 @@ impl Cluster {
             }
             ClusterEvent::EndpointSlicesSynced => {
                 self.endpoints_forbidden = false;
-                self.complete(InitialList::EndpointSlices)
+                self.mark_list_synced(InitialList::EndpointSlices)
             }
             // Keep what is known: an API server that starts also rejects requests for a moment.
             ClusterEvent::EndpointSlicesForbidden => {
                 self.endpoints_forbidden |=
                     self.pending_lists.contains(&InitialList::EndpointSlices);
-                self.complete(InitialList::EndpointSlices)
+                self.mark_list_synced(InitialList::EndpointSlices)
             }
             ClusterEvent::NodeUpdated(node) => {
                 match self.nodes.insert(node.name.clone(), node.clone()) {
@@ -175,7 +175,7 @@ impl Cluster {
             }
             ClusterEvent::NodesSynced => {
                 self.nodes_synced = true;
-                self.complete(InitialList::Nodes)
+                self.mark_list_synced(InitialList::Nodes)
             }
             ClusterEvent::PeersConfigured(peers) => {
                 let node = |(name, addresses): (NodeName, _)| {
@@ -190,9 +190,9 @@ impl Cluster {
                     )
                 };
                 (self.nodes, self.nodes_synced) = (peers.into_iter().map(node).collect(), true);
-                self.complete(InitialList::Nodes)
+                self.mark_list_synced(InitialList::Nodes)
             }
-            ClusterEvent::NodesForbidden => self.complete(InitialList::Nodes),
+            ClusterEvent::NodesForbidden => self.mark_list_synced(InitialList::Nodes),
             ClusterEvent::HeardNodesChanged(nodes) => {
                 let needs_node = |service: &Service| {
                     service.traffic_policy == TrafficPolicy::Local || service.interface.is_some()
@@ -204,14 +204,14 @@ impl Cluster {
             }
             ClusterEvent::TenantPoolsChanged(data) => {
                 self.tenant_rules = TenantRules::parse(data.as_ref());
-                self.complete(InitialList::Pools)
+                self.mark_list_synced(InitialList::Pools)
             }
-            ClusterEvent::TenantPoolsForbidden => self.complete(InitialList::Pools),
+            ClusterEvent::TenantPoolsForbidden => self.mark_list_synced(InitialList::Pools),
             ClusterEvent::Reserved(event) => self.addresses.apply(event, self.follows_status),
         }
     }
 
-    fn complete(&mut self, list: InitialList) -> Affected {
+    fn mark_list_synced(&mut self, list: InitialList) -> Affected {
         self.pending_lists.remove(&list);
         Affected::Everything
     }
@@ -237,7 +237,7 @@ impl Cluster {
     }
 
     /// Returns `true` if `service` differs from the known one only in its status, or in an annotation that is not read here.
-    pub(crate) fn shows_only_reports(&self, service: &Service) -> bool {
+    pub(crate) fn is_status_only_change(&self, service: &Service) -> bool {
         self.service(&service.key).is_some_and(|known| {
             let (version, ingress) = (service.version.clone(), service.ingress.clone());
             Service { version, ingress, ..known.clone() } == *service

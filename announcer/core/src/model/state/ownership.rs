@@ -97,7 +97,7 @@ impl NodeOwnership {
 
     /// Returns the number of VIPs that are installed and announced.
     #[must_use]
-    pub fn announced_vips(&self) -> usize {
+    pub fn announced_vip_count(&self) -> usize {
         self.announced_vips.len()
     }
 

@@ -36,10 +36,14 @@ impl Attempt for DatagramAttempt {
         let (port, lifetime) =
             if removes { (0, 0) } else { (self.task.external_port(), self.task.limited_lease()) };
         let payload = match self.method {
-            Method::Pcp => {
-                pcp::map(&spec.cluster, *key, port, lifetime, self.prefer_failure && !removes)
-            }
-            _ => nat_pmp::map(key.port, port, lifetime),
+            Method::Pcp => pcp::encode_map_request(
+                &spec.cluster,
+                *key,
+                port,
+                lifetime,
+                self.prefer_failure && !removes,
+            ),
+            _ => nat_pmp::encode_map_request(key.port, port, lifetime),
         };
         Request::Datagram { source: key.vip.ip(), server: self.gateway, payload }
     }

@@ -37,7 +37,7 @@ impl PinholeCalls {
         self.task.limited_lease().min(MAX_LEASE)
     }
 
-    fn open(&self, pinhole: Option<u16>) -> Finished {
+    fn mapped_result(&self, pinhole: Option<u16>) -> Finished {
         let grant = Grant { pinhole, ..Grant::new(Method::Upnp, self.task.key.port.port) };
         Finished::Mapped { grant, lease: self.lease(), external_address: None }
     }
@@ -46,7 +46,7 @@ impl PinholeCalls {
         self.step = match (self.task.goal, self.task.previous.and_then(|grant| grant.pinhole)) {
             (Goal::Remove, Some(id)) => Step::Delete(id),
             (Goal::Remove, None) => return Some(Finished::Removed),
-            _ if status.is_false("FirewallEnabled") => return Some(self.open(None)),
+            _ if status.is_false("FirewallEnabled") => return Some(self.mapped_result(None)),
             _ if status.is_false("InboundPinholeAllowed") => {
                 return Some(Finished::Failed(Problem::PinholesDisabled));
             }
@@ -100,9 +100,9 @@ impl Calls for PinholeCalls {
             (_, Answer::Missing) => Finished::Failed(Problem::NoAnswer),
             (Step::FirewallStatus, _) => return self.handle_status(answer),
             (Step::Add, Answer::Values(_) | Answer::Error(FIREWALL_DISABLED)) => {
-                self.open(answer.get("UniqueID"))
+                self.mapped_result(answer.get("UniqueID"))
             }
-            (Step::Update(id), Answer::Values(_)) => self.open(Some(id)),
+            (Step::Update(id), Answer::Values(_)) => self.mapped_result(Some(id)),
             (Step::Update(_), Answer::Error(_)) => {
                 self.step = Step::Add;
                 return None;

@@ -65,7 +65,7 @@ impl MappingCalls {
     }
 
     /// Starts again with `lease`, or fails with `problem` if that was tried.
-    fn try_lease(&mut self, lease: u32, problem: Problem) -> Option<Finished> {
+    fn retry_with_lease(&mut self, lease: u32, problem: Problem) -> Option<Finished> {
         self.failed_leases.push(std::mem::replace(&mut self.lease, lease));
         if self.failed_leases.contains(&lease) {
             Some(Finished::Failed(problem))
@@ -74,13 +74,13 @@ impl MappingCalls {
         }
     }
 
-    fn is_own(&self, entry: &Answer) -> bool {
+    fn is_own_entry(&self, entry: &Answer) -> bool {
         entry.get("NewInternalClient") == Some(self.task.key.vip.ip())
             && entry.get("NewInternalPort") == Some(self.task.key.port.port)
     }
 
     /// The router may have shortened the lease, or not renewed it.
-    fn mapped(&self, entry: &Answer) -> Option<Finished> {
+    fn mapped_result(&self, entry: &Answer) -> Option<Finished> {
         let leases = entry.get("NewLeaseDuration").into_iter().chain([self.lease]);
         let lease = leases.filter(|seconds| *seconds != 0).min().unwrap_or_default();
         let permanent = self.lease == 0 && self.task.spec.lease_seconds != 0;
@@ -97,9 +97,9 @@ impl MappingCalls {
                 self.external_port = reserved.unwrap_or(self.external_port);
                 self.go_to(Step::ReadBack)
             }
-            Answer::Error(ONLY_PERMANENT_LEASES) => self.try_lease(0, problem(answer)),
+            Answer::Error(ONLY_PERMANENT_LEASES) => self.retry_with_lease(0, problem(answer)),
             Answer::Error(INVALID_ARGS) if !(1..=LONGEST_LEASE).contains(&self.lease) => {
-                self.try_lease(LONGEST_LEASE, problem(answer))
+                self.retry_with_lease(LONGEST_LEASE, problem(answer))
             }
             Answer::Error(CONFLICT) if self.step == Step::Add => self.go_to(Step::ReadConflict),
             Answer::Error(CONFLICT_WITH_OTHER_MECHANISM) if self.step == Step::Add => {
@@ -111,30 +111,30 @@ impl MappingCalls {
 
     fn handle_read_back(&mut self, entry: &Answer) -> Option<Finished> {
         match entry {
-            Answer::Values(_) if !self.is_own(entry) => {
+            Answer::Values(_) if !self.is_own_entry(entry) => {
                 Some(Finished::Failed(Problem::PortTaken(entry.get("NewInternalClient"))))
             }
             // DD-WRT reports success and drops every mapping that is not permanent.
             _ if *entry == Answer::Error(NO_SUCH_ENTRY) || entry.is_false("NewEnabled") => {
-                self.try_lease(0, Problem::NotKept)
+                self.retry_with_lease(0, Problem::NotKept)
             }
             _ if self.step == Step::Check => Some(Finished::Unchanged),
             // Also if the router cannot read entries: it has reported success.
-            _ => self.mapped(entry),
+            _ => self.mapped_result(entry),
         }
     }
 
     fn handle_conflict(&mut self, entry: &Answer) -> Option<Finished> {
-        let is_same_service = entry
-            .text("NewPortMappingDescription")
-            .is_some_and(|description| description.starts_with(&identity(&self.task.spec)));
+        let is_same_service = entry.text("NewPortMappingDescription").is_some_and(|description| {
+            description.starts_with(&description_prefix(&self.task.spec))
+        });
         match entry {
             Answer::Missing => Some(Finished::Failed(Problem::NoAnswer)),
             Answer::Error(NO_SUCH_ENTRY) => Some(Finished::Failed(Problem::NotAllowed)),
-            _ if self.is_own(entry) && entry.is_false("NewEnabled") => {
+            _ if self.is_own_entry(entry) && entry.is_false("NewEnabled") => {
                 Some(Finished::Failed(Problem::NotAllowed))
             }
-            _ if self.is_own(entry) => self.mapped(entry),
+            _ if self.is_own_entry(entry) => self.mapped_result(entry),
             // With the same VIP, it is another port of this Service that has got this external port.
             _ if is_same_service
                 && !self.has_deleted_former_vip
@@ -158,7 +158,7 @@ impl MappingCalls {
     fn handle_read_before_delete(&mut self, entry: &Answer) -> Option<Finished> {
         match entry {
             Answer::Missing => Some(Finished::Failed(Problem::NoAnswer)),
-            Answer::Values(_) if self.is_own(entry) => self.go_to(Step::Delete),
+            Answer::Values(_) if self.is_own_entry(entry) => self.go_to(Step::Delete),
             // Not every router finds the entries that it has.
             Answer::Error(_) if self.task.is_confirmed && self.task.previous.is_some() => {
                 self.go_to(Step::Delete)
@@ -221,13 +221,13 @@ const fn problem(answer: &Answer) -> Problem {
 }
 
 /// Identifies cluster and Service at the start of a description, because routers cut long ones.
-fn identity(spec: &MappingSpec) -> String {
+fn description_prefix(spec: &MappingSpec) -> String {
     let hash = |text: &str| hash64(text.as_bytes()) >> 32;
     format!("kube-vip {:08x}-{:08x}", hash(&spec.cluster), hash(&spec.service.to_string()))
 }
 
 fn description(spec: &MappingSpec) -> String {
-    let text = format!("{} {}", identity(spec), spec.service);
+    let text = format!("{} {}", description_prefix(spec), spec.service);
     text.chars()
         .filter(|character| (' '..='~').contains(character))
         .take(MAX_DESCRIPTION_LEN)

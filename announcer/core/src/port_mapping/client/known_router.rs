@@ -35,7 +35,7 @@ impl KnownRouter {
     }
 
     /// Takes the result of a search. Returns `true` if the router may have lost mappings.
-    pub(super) fn set_found(&mut self, found: Option<Router>, now: Time) -> bool {
+    pub(super) fn record_search_result(&mut self, found: Option<Router>, now: Time) -> bool {
         let Some(router) = found else {
             self.search_at = now + SEARCH_RETRY.delay(self.failed_searches);
             self.failed_searches = self.failed_searches.saturating_add(1);
@@ -61,7 +61,7 @@ impl KnownRouter {
     }
 
     /// Takes note of a failed call: a router that has restarted may listen elsewhere.
-    pub(super) fn set_failed(&mut self) {
+    pub(super) fn schedule_early_search(&mut self) {
         if let Some((_, found_at)) = self.last
             && self.failed_searches == 0
         {

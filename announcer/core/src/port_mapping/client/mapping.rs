@@ -56,7 +56,7 @@ impl Mapping {
             check_at: None,
             spec,
         };
-        mapping.schedule(now);
+        mapping.schedule_round(now);
         mapping
     }
 
@@ -67,7 +67,7 @@ impl Mapping {
             self.spec = spec;
             self.outcome.take_if(|outcome| outcome.removed);
             self.failed_rounds = 0;
-            self.schedule(now);
+            self.schedule_round(now);
         }
     }
 
@@ -79,7 +79,7 @@ impl Mapping {
     }
 
     /// Prepares a round that starts `at`. The method that has worked comes first.
-    fn schedule(&mut self, at: Time) {
+    fn schedule_round(&mut self, at: Time) {
         let (is_ipv6, is_sctp) =
             (self.key.vip.ip().is_ipv6(), self.key.port.protocol == Protocol::Sctp);
         let mut methods = Method::ALL.to_vec();
@@ -144,7 +144,7 @@ impl Mapping {
     }
 
     /// Passes over a method for which no router answers.
-    pub(super) fn skip(&mut self, method: Method) {
+    pub(super) fn skip_method(&mut self, method: Method) {
         if self.check_at.take().is_some() {
             return;
         }
@@ -170,7 +170,7 @@ impl Mapping {
             Finished::Failed(problem) => self.set_failed(method, problem, now),
         }
         if task.spec != self.spec {
-            self.schedule(now);
+            self.schedule_round(now);
         }
     }
 
@@ -183,7 +183,7 @@ impl Mapping {
         let half = half.clamp(MIN_RENEWAL_INTERVAL, MAX_RENEWAL_INTERVAL);
         // From 1/2 to 5/8 of the lease (RFC 6887 section 11.2.1).
         let interval = half + half / 1024 * u32::from(random);
-        self.schedule(now + interval);
+        self.schedule_round(now + interval);
         if grant.method == Method::Upnp && self.key.vip.ip().is_ipv4() && interval > CHECK_DELAY {
             self.check_at = Some(now + CHECK_DELAY);
         }
@@ -221,7 +221,7 @@ impl Mapping {
                 ..Outcome::default()
             });
             if !self.spec.remove {
-                self.schedule(now);
+                self.schedule_round(now);
             }
             return;
         }
@@ -238,7 +238,7 @@ impl Mapping {
         });
         let retry_at = now + RETRY.delay(self.failed_rounds);
         self.failed_rounds = self.failed_rounds.saturating_add(1);
-        self.schedule(
+        self.schedule_round(
             self.expires_at.filter(|at| *at > now).map_or(retry_at, |at| at.min(retry_at)),
         );
     }

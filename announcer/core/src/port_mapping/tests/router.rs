@@ -91,7 +91,7 @@ impl Router {
             Request::Search => {
                 self.log.push("search".to_owned());
                 let mut search = ssdp::Search::default();
-                search.add(
+                search.add_response(
                     GATEWAY,
                     &search_answer("http://192.0.2.1/", "1", self.booted_at),
                     &link(),

@@ -8,7 +8,13 @@ use types::address::Family;
 
 #[test]
 fn pcp_answer_must_repeat_stable_nonce() {
-    let request = pcp::map("uid", MappingKey::parse("192.0.2.10:80/TCP").unwrap(), 81, 3600, true);
+    let request = pcp::encode_map_request(
+        "uid",
+        MappingKey::parse("192.0.2.10:80/TCP").unwrap(),
+        81,
+        3600,
+        true,
+    );
     let hex: String = request.iter().map(|octet| format!("{octet:02x}")).collect();
     let expected = "0201000000000e1000000000000000000000ffffc000020a\
                     4b0e00779518b1f96f50742c060000000050005100000000000000000000ffff00000000\
@@ -26,7 +32,7 @@ fn pcp_answer_must_repeat_stable_nonce() {
 fn found(answers: &[(&str, &str, &str)]) -> Vec<String> {
     let mut search = ssdp::Search::default();
     for (sender, location, uuid) in answers {
-        search.add(sender.parse().unwrap(), &search_answer(location, uuid, 1), &link());
+        search.add_response(sender.parse().unwrap(), &search_answer(location, uuid, 1), &link());
     }
     search.finish().iter().map(|device| device.location.server.to_string()).collect()
 }
@@ -54,13 +60,13 @@ fn device_counts_once_and_default_gateway_wins() {
 #[test]
 fn answer_to_a_search_may_lack_the_empty_line() {
     let answer = search_answer("http://192.0.2.1/", "a", 1);
-    assert!(ssdp::Search::default().add(GATEWAY, &answer[..answer.len() - 2], &link()));
+    assert!(ssdp::Search::default().add_response(GATEWAY, &answer[..answer.len() - 2], &link()));
 }
 
 fn control_urls(content: &str) -> Vec<String> {
     let location = Url::parse("http://192.0.2.1:5000/igd/root.xml").unwrap();
     let description = format!("<root xmlns=\"urn:schemas-upnp-org:device-1-0\">{content}</root>");
-    let services = igd::services(description.as_bytes(), &location, Family::V4);
+    let services = igd::parse_control_services(description.as_bytes(), &location, Family::V4);
     services.iter().map(|service| format!("{}{}", service.url.server, service.url.path)).collect()
 }
 

@@ -256,7 +256,7 @@ impl Batch {
     /// asks for an acknowledgement; errors are reported for every request.
     #[must_use]
     pub fn encode(&self, first_sequence: u32) -> Vec<u8> {
-        let mut octets = self.encode_check(first_sequence);
+        let mut octets = self.encode_without_commit(first_sequence);
         let sequence = self.last_sequence(first_sequence).wrapping_add(1);
         octets.extend(batch_marker(NFNL_MSG_BATCH_END, sequence));
         octets
@@ -264,7 +264,7 @@ impl Batch {
 
     /// The same without BATCH_END, as `nft --check` sends it: the kernel answers every request, and applies none.
     #[must_use]
-    pub fn encode_check(&self, first_sequence: u32) -> Vec<u8> {
+    pub fn encode_without_commit(&self, first_sequence: u32) -> Vec<u8> {
         let mut octets = batch_marker(NFNL_MSG_BATCH_BEGIN, first_sequence);
         let last = self.last_sequence(first_sequence);
         let mut sequence = first_sequence;

@@ -152,7 +152,7 @@ impl Iterator for NftResponses<'_> {
         let response = message
             .and_then(|raw| Ok(NftResponse { sequence: raw.sequence, body: parse_body(&raw)? }));
         if response.is_err() {
-            self.0.end();
+            self.0.skip_to_end();
         }
         Some(response)
     }
@@ -161,7 +161,7 @@ impl Iterator for NftResponses<'_> {
 fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> {
     let RawMessage { message_type: kind, body, offset, .. } = *message;
     let required = |path: &[u16], what| {
-        nested_attribute(attributes(body, offset)?, path)
+        nested_attribute(validated_attributes(body, offset)?, path)
             .ok_or(DecodeNftError::MissingAttribute { offset, what })
     };
     Ok(match kind {
@@ -180,7 +180,10 @@ fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> 
             ResponseBody::Chain { rules: u32::from_be_bytes(fixed_size(rules, offset)?) }
         }
         _ if kind == message_type(NFT_MSG_NEWSETELEM) => {
-            let list = nested_attribute(attributes(body, offset)?, &[NFTA_SET_ELEM_LIST_ELEMENTS]);
+            let list = nested_attribute(
+                validated_attributes(body, offset)?,
+                &[NFTA_SET_ELEM_LIST_ELEMENTS],
+            );
             let keys = AttributeIter::new(list.unwrap_or_default()).flatten().filter_map(
                 |(_, element)| nested_attribute(element, &[NFTA_SET_ELEM_KEY, NFTA_DATA_VALUE]),
             );
@@ -197,7 +200,7 @@ fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> 
 }
 
 /// Returns the attributes behind `nfgenmsg`, if none of them is truncated.
-fn attributes(body: &[u8], offset: usize) -> Result<&[u8], DecodeNftError> {
+fn validated_attributes(body: &[u8], offset: usize) -> Result<&[u8], DecodeNftError> {
     let attributes = body.get(NFGENMSG_LENGTH..).ok_or(DecodeNftError::Length { offset })?;
     let is_valid = AttributeIter::new(attributes).all(|attribute| attribute.is_ok());
     is_valid.then_some(attributes).ok_or(DecodeNftError::Attribute { offset })

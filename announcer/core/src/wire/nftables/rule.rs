@@ -254,12 +254,12 @@ impl Rule {
     }
 
     /// `update @<set> { <key> }`: adds the element, or restarts its lifetime.
-    pub(crate) fn update(self, set: &Set, key: Field) -> Self {
+    pub(crate) fn update_set(self, set: &Set, key: Field) -> Self {
         self.load(key).dynset(NFT_DYNSET_OP_UPDATE, set)
     }
 
     /// `delete @<set> { <key> }`
-    pub(crate) fn delete(self, set: &Set, key: Field) -> Self {
+    pub(crate) fn delete_from_set(self, set: &Set, key: Field) -> Self {
         self.load(key).dynset(NFT_DYNSET_OP_DELETE, set)
     }
 

@@ -104,10 +104,10 @@ impl KeyType {
             Self::Mac | Self::Ipv4 | Self::Ipv6 => (BYTEORDER_BIG_ENDIAN, Vec::new()),
             Self::RawIpv6 => (
                 BYTEORDER_BIG_ENDIAN,
-                type_of(UDATA_SET_KEY_TYPEOF, EXPR_PAYLOAD, TYPEOF_TH_64_128),
+                typeof_userdata(UDATA_SET_KEY_TYPEOF, EXPR_PAYLOAD, TYPEOF_TH_64_128),
             ),
             Self::Ipv4Port | Self::Ipv6Port => {
-                (BYTEORDER_INVALID, type_of(UDATA_SET_KEY_TYPEOF, EXPR_CONCAT, &[]))
+                (BYTEORDER_INVALID, typeof_userdata(UDATA_SET_KEY_TYPEOF, EXPR_CONCAT, &[]))
             }
         };
         [userdata_numbers(&[byte_order]), key].concat()
@@ -117,8 +117,8 @@ impl KeyType {
     /// written to, and would not read its own listing again with the type `ether_addr`.
     pub(super) fn mac_map_userdata(self) -> Vec<u8> {
         let source = if self == Self::Ipv4 { TYPEOF_IP_SADDR } else { TYPEOF_IP6_SADDR };
-        let key = type_of(UDATA_SET_KEY_TYPEOF, EXPR_PAYLOAD, source);
-        let value = type_of(UDATA_SET_DATA_TYPEOF, EXPR_PAYLOAD, TYPEOF_LL_48_48);
+        let key = typeof_userdata(UDATA_SET_KEY_TYPEOF, EXPR_PAYLOAD, source);
+        let value = typeof_userdata(UDATA_SET_DATA_TYPEOF, EXPR_PAYLOAD, TYPEOF_LL_48_48);
         [userdata_numbers(&[BYTEORDER_BIG_ENDIAN; 2]), key, value].concat()
     }
 }
@@ -134,7 +134,7 @@ fn userdata_numbers(values: &[u32]) -> Vec<u8> {
 }
 
 /// Encodes `typeof` for the key or the value of a set.
-fn type_of(kind: u8, expression: u32, fields: &[u32]) -> Vec<u8> {
+fn typeof_userdata(kind: u8, expression: u32, fields: &[u32]) -> Vec<u8> {
     let data = userdata_entry(UDATA_SET_TYPEOF_DATA, &userdata_numbers(fields));
     userdata_entry(kind, &[userdata_numbers(&[expression]), data].concat())
 }

@@ -96,7 +96,7 @@ fn default_password_is_for_the_single_peer_or_all() {
 }
 
 #[test]
-fn a_password_may_be_in_a_file() {
+fn password_may_be_in_a_file() {
     let flags = "--services --bgp --bgppeers=192.0.2.1:65000 --peerPassFile=/run/bgp/password";
     let arguments: Vec<_> = flags.split(' ').map(str::to_owned).collect();
     let read = |peer_password| {

@@ -71,7 +71,7 @@ fn flag_variable_and_key_have_the_same_effect() {
 }
 
 #[test]
-fn an_explicit_default_is_the_same_as_no_value() {
+fn explicit_default_is_the_same_as_no_value() {
     // A default that is a description cannot be set; one is the name of another option.
     let is_literal = |setting: &&Setting| {
         !setting.default.contains([' ', '\'']) && setting.default != "vip_interface"

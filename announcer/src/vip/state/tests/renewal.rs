@@ -15,7 +15,7 @@ fn address_is_due_after_interval_or_at_once_if_unknown() {
     let at = |seconds| Time::at(Duration::from_secs(seconds));
     tracker.mark_renewed(&address(1), at(5), Lifetime::FENCED);
     let due = |tracker: &mut LifetimeTracker, seconds| {
-        tracker.due(vec![address(1), address(2)], at(seconds), |_| Lifetime::FENCED)
+        tracker.select_due_renewals(vec![address(1), address(2)], at(seconds), |_| Lifetime::FENCED)
     };
     assert_eq!(due(&mut tracker, 10), [address(2)]);
     assert_eq!(due(&mut tracker, 25), [address(2), address(1)]);
@@ -29,7 +29,10 @@ fn only_long_lifetimes_are_renewed_over_several_rounds() {
         let mut tracker = LifetimeTracker::default();
         all.iter().for_each(|address| tracker.mark_renewed(address, Time::START, lifetime));
         let a_little_early = Time::at(lifetime.renew_interval - Duration::from_millis(5));
-        assert_eq!(tracker.due(all.clone(), a_little_early, |_| lifetime).len(), expected);
+        assert_eq!(
+            tracker.select_due_renewals(all.clone(), a_little_early, |_| lifetime).len(),
+            expected
+        );
     }
 }
 
@@ -41,7 +44,7 @@ fn address_is_due_soon_if_old_or_new_lifetime_is_short() {
         let mut tracker = LifetimeTracker::default();
         tracker.mark_renewed(&address(1), Time::START, given);
         assert_eq!(
-            tracker.due(vec![address(1)], Time::at(ROUND_INTERVAL), |_| wanted),
+            tracker.select_due_renewals(vec![address(1)], Time::at(ROUND_INTERVAL), |_| wanted),
             [address(1)]
         );
     }

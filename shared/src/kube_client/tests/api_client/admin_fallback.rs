@@ -86,7 +86,7 @@ async fn explicit_kubeconfig_has_no_fallback() {
         CredentialStore::with_intervals(named, ClusterEnvironment::default(), ALWAYS_REFRESH),
         CredentialStore::with_intervals(KubeClientOptions::default(), environment, ALWAYS_REFRESH),
     ] {
-        let client = connection(&Arc::new(identities), &ApiRequestMetrics::default()).client;
+        let client = build_connection(&Arc::new(identities), &ApiRequestMetrics::default()).client;
         get_version(&client).await.unwrap_err();
         assert_eq!(tokens(&mut server), ["admin"]);
         dir.remove("admin.conf");

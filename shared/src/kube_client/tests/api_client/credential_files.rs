@@ -131,7 +131,7 @@ async fn kubeconfigs_in_environment_are_merged_like_kubectl() {
     let client = |environment| {
         let options = KubeClientOptions::default();
         let store = CredentialStore::with_intervals(options, environment, ALWAYS_REFRESH);
-        connection(&Arc::new(store), &ApiRequestMetrics::default()).client
+        build_connection(&Arc::new(store), &ApiRequestMetrics::default()).client
     };
     let client = client(environment);
     let error = get_version(&client).await.unwrap_err();

@@ -53,7 +53,7 @@ fn bfd_and_next_hops_are_read_from_their_fields() {
 }
 
 #[test]
-fn a_peer_may_have_its_own_options() {
+fn peer_may_have_its_own_options() {
     let options = "communities=[65000:100,no-export];med=10;prepend=2;ttl_security=1;\
                        graceful_notification=true;role=customer;next_hop=[192.0.2.9 2001:db8::9]";
     let peer = one(&format!("192.0.2.1:65000::::{options}"));

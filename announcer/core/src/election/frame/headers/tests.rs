@@ -118,7 +118,7 @@ fn unknown_source_port_is_refused() {
     let adjusted = !u16::try_from((adjusted & 0xffff) + (adjusted >> 16)).unwrap();
     frame[40..42].copy_from_slice(&adjusted.to_be_bytes());
     let refused = decode(&frame);
-    assert_eq!(refused, Err(field("source port", 34, 53_u16)));
+    assert_eq!(refused, Err(invalid_field_error("source port", 34, 53_u16)));
 }
 
 #[test]
