@@ -125,12 +125,12 @@ fn cycles(mut uses: BTreeMap<String, BTreeSet<String>>) -> BTreeMap<String, BTre
 
 #[test]
 fn modules_have_no_import_cycle() -> Result<()> {
-    let packages = files(&root(), "toml")?.into_iter().filter(|path| path.ends_with("Cargo.toml"));
-    let sources: Vec<_> = packages
-        .map(|manifest| manifest.with_file_name("src"))
-        .filter(|folder| folder.is_dir())
-        .collect();
-    ensure!(sources.len() >= 7, "found only {sources:?}");
+    let is_crate_root = |path: &PathBuf| {
+        (path.ends_with("lib.rs") || path.ends_with("main.rs")) && shown(path).contains("/src/")
+    };
+    let crate_roots = files(&root(), "rs")?.into_iter().filter(is_crate_root);
+    let sources: BTreeSet<_> = crate_roots.map(|path| path.with_file_name("")).collect();
+    ensure!(sources.len() >= 9, "found only {sources:?}");
     let libraries = ["tests/support", "tests/simulation"].map(|folder| root().join(folder));
     for folder in sources.iter().chain(&libraries) {
         let uses = uses_of_modules(folder)?;

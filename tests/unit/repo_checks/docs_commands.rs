@@ -59,8 +59,8 @@ fn verb_of(command: &str) -> &str {
     subcommand.map_or(first, |(_, word)| word)
 }
 
-/// What is wrong with `place`, where `page` has `command`.
-fn fault(page: &str, command: &Command, place: &str) -> Result<Option<String>> {
+/// What is wrong with `place`, where `pages` have `command`.
+fn fault(pages: &[&str], command: &Command, place: &str) -> Result<Option<String>> {
     if let Some(reason) = place.strip_prefix(NOT_RUN) {
         ensure!(!reason.trim().is_empty(), "no reason why {:?} is not run", command.text);
         return Ok((!command.not_run).then(|| "does not say that it is not run".to_owned()));
@@ -74,7 +74,8 @@ fn fault(page: &str, command: &Command, place: &str) -> Result<Option<String>> {
         }
         Some((file, name)) => {
             let text = read(&root().join(file))?;
-            let types_the_page = text.contains(page.rsplit('/').next().unwrap_or(page));
+            let types_the_page =
+                pages.iter().any(|page| text.contains(page.rsplit('/').next().unwrap_or(page)));
             body_of(name, &text)
                 .is_some_and(|body| types_the_page || body.contains(verb_of(&command.text)))
         }
@@ -87,18 +88,22 @@ fn fault(page: &str, command: &Command, place: &str) -> Result<Option<String>> {
 fn documented_command_is_run_by_its_place_or_marked_not_run() -> Result<()> {
     let table = table()?;
     let (mut faults, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut documented = Vec::new();
     for page in pages()? {
-        for command in commands(&page)? {
-            let fault = match table.get(&command.text) {
-                Some(place) => fault(&page, &command, place)?,
-                None => Some(format!("is not in {TABLE}")),
-            };
-            faults.extend(fault.map(|fault| format!("{page}: {:?} {fault}", command.text)));
-            seen.insert(command.text);
-        }
+        documented.extend(commands(&page)?.into_iter().map(|command| (page.clone(), command)));
+    }
+    for (page, command) in &documented {
+        let same = documented.iter().filter(|(_, other)| other.text == command.text);
+        let pages: Vec<_> = same.map(|(page, _)| page.as_str()).collect();
+        let fault = match table.get(&command.text) {
+            Some(place) => fault(&pages, command, place)?,
+            None => Some(format!("is not in {TABLE}")),
+        };
+        faults.extend(fault.map(|fault| format!("{page}: {:?} {fault}", command.text)));
+        seen.insert(&command.text);
     }
     ensure!(seen.len() > 40, "{} commands: the pages are not where they were", seen.len());
-    let stale = table.keys().filter(|command| !seen.contains(*command));
+    let stale = table.keys().filter(|command| !seen.contains(command));
     faults.extend(stale.map(|command| format!("{TABLE}: {command:?} is in no document")));
     assert_eq!(faults, super::NONE);
     Ok(())
