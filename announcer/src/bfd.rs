@@ -10,7 +10,6 @@
 pub mod socket;
 
 use crate::bfd::socket::{ReceivedPacket, RxSockets, TxSocket};
-use crate::renamed_metrics::register_renamed;
 use crate::timer::OneShotTimer;
 use announcer_core::bfd::packet::{BfdPacket, Discriminator, MULTIHOP_PORT, SINGLE_HOP_PORT, TTL};
 use announcer_core::bfd::session::{BfdFsm, BfdInput, BfdOutput, PathState};
@@ -19,6 +18,7 @@ use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use shared::clock::Clock;
+use shared::renamed_metrics::register_renamed;
 use shared::tasks::{ThreadEnd, spawn_thread};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, Hasher, RandomState};

@@ -153,7 +153,7 @@ impl Driver {
         self.read_provider_id(&mut channels);
         self.read_claims(&mut channels);
         while !is_shutting_down
-            || self.command.as_ref().is_some_and(|(notifier, _)| notifier.is_busy())
+            || self.command.as_ref().is_some_and(|(notifier, _)| notifier.has_unfinished_commands())
         {
             let timeouts = [
                 self.api.as_ref().and_then(|(mover, _)| mover.next_timeout()),

@@ -157,7 +157,7 @@ impl LeaseSyncTask {
         let mut shutting_down = false;
         let mut outputs = self.state_machine.handle_timeout(self.clock.now());
         loop {
-            self.execute(outputs);
+            self.queue_requests(outputs);
             self.publish();
             if self.state_machine.is_finished() {
                 return;
@@ -206,7 +206,7 @@ impl LeaseSyncTask {
         });
     }
 
-    fn execute(&mut self, outputs: Vec<Output>) {
+    fn queue_requests(&mut self, outputs: Vec<Output>) {
         for output in outputs {
             let (key, request) = match output {
                 Output::Read(key) => {

@@ -31,7 +31,6 @@ pub mod port_mapping;
 pub mod raft;
 pub mod receive_time;
 pub mod reload;
-mod renamed_metrics;
 pub mod routing_table;
 pub(crate) mod standalone;
 pub mod timer;

@@ -99,7 +99,7 @@ pub async fn connect(
 ) -> Result<KubeConnection, ConnectError> {
     let credentials = Arc::new(CredentialStore::new(options.clone()));
     let connection = build_connection(&credentials, requests);
-    credentials.load_first().await?;
+    credentials.load_initial().await?;
     Ok(connection)
 }
 

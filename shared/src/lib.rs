@@ -14,6 +14,7 @@ pub mod leader_election;
 pub mod log;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod metrics_docs;
+pub mod renamed_metrics;
 pub mod resolver;
 pub mod retry;
 pub mod service_writer;

@@ -3,7 +3,7 @@
 use prometheus_client::registry::{Metric, Registry};
 
 /// Registers `metric` as `name`, and as `former_name` with a help text that points to `name`.
-pub(crate) fn register_renamed(
+pub fn register_renamed(
     registry: &mut Registry,
     name: &str,
     former_name: &str,
@@ -16,6 +16,6 @@ pub(crate) fn register_renamed(
 
 /// Returns the help text of a metric that is now called `name`.
 #[must_use]
-pub(crate) fn deprecation_help(name: &str) -> String {
+pub fn deprecation_help(name: &str) -> String {
     format!("Deprecated: former name of {name}")
 }

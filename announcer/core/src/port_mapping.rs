@@ -45,7 +45,7 @@ impl Link {
 /// An exchange that the driver makes. It ends with one [`Reply`], within a bounded time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// Send a datagram to [`SERVER_PORT`], and repeat it until an answer passes [`is_answer`].
+    /// Send a datagram to [`SERVER_PORT`], and repeat it until an answer passes [`is_pcp_or_nat_pmp_answer`].
     Datagram {
         /// The VIP to send from.
         source: IpAddr,
@@ -88,7 +88,7 @@ impl Reply {
 
 /// Returns whether the datagram `answer` belongs to `request`, and not to an earlier one from the same port.
 #[must_use]
-pub fn is_answer(request: &[u8], answer: &[u8]) -> bool {
+pub fn is_pcp_or_nat_pmp_answer(request: &[u8], answer: &[u8]) -> bool {
     // Both protocols have "unsupported version" in the same place (RFC 6887 section 9).
     matches!(answer, [_, 128..=255, _, 1, ..])
         || pcp::is_answer(request, answer)

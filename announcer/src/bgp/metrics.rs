@@ -1,6 +1,5 @@
 //! Metrics of BGP sessions. The label `peer` has the format of kube-vip: `192.0.2.1:179`.
 
-use crate::renamed_metrics::register_renamed;
 use announcer_core::bgp::session_status::{
     CloseReason, MessageCounts, SessionState, SessionStatus,
 };
@@ -10,6 +9,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Registry, Unit};
+use shared::renamed_metrics::register_renamed;
 use std::net::SocketAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -170,7 +170,7 @@ fn new_balancer(
 fn read_balancer(fields: &mut Fields<'_>, overrides: Overrides) -> Option<LoadBalancerConfig> {
     let errors_before = fields.options.errors.len();
     let listed = fields
-        .take_nested("backends")
+        .take_value_with_place("backends")
         .map(|(value, place)| place.read_list(fields.options, value, read_backend));
     let backends = overrides.backends.or(listed).unwrap_or_default();
     // Older versions printed such an entry where no load balancer was wanted.
@@ -216,7 +216,7 @@ fn read_settings(fields: &mut Fields<'_>, config: &mut LoadBalancerConfig) {
         fields.take_parsed("maxConnectionsPerClient", parse_positive);
     fields.update(&mut config.splice, "splice", parse_go_bool);
     let is_udp = config.frontend.protocol == Protocol::Udp;
-    if let Some((value, place)) = fields.take_nested("healthCheck") {
+    if let Some((value, place)) = fields.take_value_with_place("healthCheck") {
         let check =
             place.read(fields.options, value, |check| Some(read_health_check(check, is_udp)));
         config.health_check = check.unwrap_or_else(|| config.health_check.clone());

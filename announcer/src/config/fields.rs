@@ -156,7 +156,7 @@ impl Fields<'_> {
     }
 
     /// Returns the nested value of `key` with its place.
-    pub(super) fn take_nested(&mut self, key: &str) -> Option<(Value, Place)> {
+    pub(super) fn take_value_with_place(&mut self, key: &str) -> Option<(Value, Place)> {
         let (key, value) = self.take(key).filter(|(_, value)| is_set(value))?;
         Some((value, Place { path: format!("{}.{key}", self.path), file: self.file.clone() }))
     }

@@ -1,10 +1,10 @@
 //! Metrics of the controller loop.
 
-use crate::renamed_metrics::register_renamed;
 use announcer_core::model::state::State;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use shared::renamed_metrics::register_renamed;
 
 /// Counters and gauges of the controller loop.
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,5 @@
 //! Metrics of the hello election.
 
-use crate::renamed_metrics::{deprecation_help, register_renamed};
 use announcer_core::election::{ElectionEvent, Input, Output, ReleaseReason};
 use announcer_core::model::vip_groups::TakeoverReason;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -8,6 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
+use shared::renamed_metrics::{deprecation_help, register_renamed};
 
 /// Histogram buckets for `takeover_time`, in seconds.
 const TAKEOVER_BUCKETS: [f64; 10] = [0.02, 0.035, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 1.0, 2.0];

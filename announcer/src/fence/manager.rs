@@ -1,6 +1,6 @@
 //! Fences of all interfaces: installed before the first address, renewed, and installed again when somebody removes them.
 //!
-//! No code opens a fence: each hello that leaves does, by a rule in [`announcer_core::fence::table`].
+//! Each hello that leaves opens the fence, by a rule in [`announcer_core::fence::table`].
 
 use crate::fence::{ChangeFenceError, Fence, InstallFenceError, Opening, split_addresses};
 use crate::kernel_features;

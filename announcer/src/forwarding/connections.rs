@@ -90,7 +90,7 @@ fn find_connections(mut connections: Connections) -> io::Result<Connections> {
                 && let Some(ids) =
                     Vip::new(destination).ok().and_then(|vip| connections.get_mut(&vip))
             {
-                ids.insert(entry.id());
+                ids.insert(entry.identity_hash());
             }
         };
         for_each_entry(&socket, family, deadline, add)?;

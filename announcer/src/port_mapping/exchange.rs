@@ -2,7 +2,9 @@
 
 use announcer_core::port_mapping::igd::{Call, MAX_DOCUMENT_LEN, Url};
 use announcer_core::port_mapping::plan::CLIENT_PORTS;
-use announcer_core::port_mapping::{Link, Reply, Request, SERVER_PORT, is_answer, ssdp};
+use announcer_core::port_mapping::{
+    Link, Reply, Request, SERVER_PORT, is_pcp_or_nat_pmp_answer, ssdp,
+};
 use anyhow::{Context, Result, anyhow, bail};
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, Full, Limited};
@@ -212,7 +214,9 @@ async fn receive_answer(socket: &UdpSocket, request: &[u8]) -> io::Result<Vec<u8
     let mut buffer = [0; MAX_DATAGRAM_LEN];
     loop {
         let length = socket.recv(&mut buffer).await?;
-        if let Some(answer) = buffer.get(..length).filter(|datagram| is_answer(request, datagram)) {
+        if let Some(answer) =
+            buffer.get(..length).filter(|datagram| is_pcp_or_nat_pmp_answer(request, datagram))
+        {
             return Ok(answer.to_vec());
         }
     }

@@ -127,7 +127,7 @@ impl CredentialStore {
     ///
     /// # Errors
     /// [`ConnectError`] when there are none, or they cannot be used.
-    pub(super) async fn load_first(&self) -> Result<(), ConnectError> {
+    pub(super) async fn load_initial(&self) -> Result<(), ConnectError> {
         let credentials = self.load(select_source(&self.options, &self.environment)?).await?;
         let mut state = self.state.lock().await;
         state.checked_at = Some(Instant::now());

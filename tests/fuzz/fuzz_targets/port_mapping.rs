@@ -5,7 +5,7 @@
 
 use announcer_core::port_mapping::client::{Client, Input, Output};
 use announcer_core::port_mapping::record::{MappingKey, MappingSpec, parse_record};
-use announcer_core::port_mapping::{Link, Reply, Request, igd, is_answer, ssdp};
+use announcer_core::port_mapping::{Link, Reply, Request, igd, is_pcp_or_nat_pmp_answer, ssdp};
 use libfuzzer_sys::fuzz_target;
 use std::net::{IpAddr, Ipv4Addr};
 use types::kubernetes::ServiceKey;
@@ -47,7 +47,7 @@ fuzz_target!(|input: (u32, bool, bool, String, Vec<&[u8]>)| {
                 Reply::Data(answer.to_vec())
             }
             Some(Output::Send(Request::Datagram { payload, .. }))
-                if !is_answer(&payload, answer) =>
+                if !is_pcp_or_nat_pmp_answer(&payload, answer) =>
             {
                 Reply::None
             }

@@ -198,7 +198,7 @@ fn open<const N: usize>(ports: [(&str, OpenPorts); N]) -> TrafficRules {
 }
 
 #[test]
-fn only_owned_vips_are_port_filtered() {
+fn port_filter_follows_owned_vips_and_their_ports() {
     let mut fixture = Fixture::start(Segment::make());
     let ports = || [("192.0.2.7", only(80)), ("fd00::7", only(53)), ("192.0.2.8", only(90))];
     fixture.set_port_rules(open(ports()));

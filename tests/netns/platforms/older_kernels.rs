@@ -89,7 +89,7 @@ async fn a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(
 }
 
 #[tokio::test]
-async fn rhel_8_fences_a_dead_owner() -> Result<()> {
+async fn rhel_8_fences_a_dead_owner_and_next_process_removes_its_addresses() -> Result<()> {
     a_dead_owner_is_fenced_and_the_next_process_removes_its_addresses(RHEL_8).await
 }
 

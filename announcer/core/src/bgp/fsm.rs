@@ -443,7 +443,7 @@ impl PeerFsm {
             all.into_iter()
                 .for_each(|connection| self.close_for_shutdown(now, connection, &shutdown.reason));
         } else if now >= shutdown.withdraw_at {
-            self.replace_routes(DesiredRoutes { routes: Arc::default(), complete: true });
+            self.set_desired_routes(DesiredRoutes { routes: Arc::default(), complete: true });
         }
     }
 
@@ -457,13 +457,13 @@ impl PeerFsm {
     /// Replaces the routes to be advertised.
     fn set_routes(&mut self, now: Time, desired_routes: DesiredRoutes) {
         match &self.shutdown {
-            None => self.replace_routes(desired_routes),
+            None => self.set_desired_routes(desired_routes),
             Some(shutdown) if now < shutdown.withdraw_at => {
                 let draining = desired_routes
                     .routes
                     .iter()
                     .map(|(prefix, attributes)| (*prefix, attributes.with_graceful_shutdown()));
-                self.replace_routes(DesiredRoutes {
+                self.set_desired_routes(DesiredRoutes {
                     routes: Arc::new(collect_routes(draining)),
                     ..desired_routes
                 });
@@ -472,7 +472,7 @@ impl PeerFsm {
         }
     }
 
-    fn replace_routes(&mut self, desired_routes: DesiredRoutes) {
+    fn set_desired_routes(&mut self, desired_routes: DesiredRoutes) {
         if !Arc::ptr_eq(&self.desired_routes.routes, &desired_routes.routes) {
             for peer_connection in self.connections.values_mut() {
                 peer_connection.mark_changed();

@@ -80,7 +80,7 @@ impl Notifier {
 
     /// Returns whether a command is running or still has to.
     #[must_use]
-    pub fn is_busy(&self) -> bool {
+    pub fn has_unfinished_commands(&self) -> bool {
         self.addresses.values().any(|address| !address.is_done)
     }
 

@@ -61,7 +61,7 @@ impl Features {
     pub(super) fn new(config: &Config, cluster: &Cluster) -> Self {
         let (names, dhcp) = (ServiceNames::new(config.dns_mode), DhcpServices::new(config));
         let mut features = Self { names, dhcp, ..Self::default() };
-        features.update_tenant_rules(cluster);
+        features.apply_tenant_rules(cluster);
         features
     }
 
@@ -87,7 +87,7 @@ impl Features {
         self.dhcp.update_service(key, service)
     }
 
-    pub(super) fn update_tenant_rules(&mut self, cluster: &Cluster) {
+    pub(super) fn apply_tenant_rules(&mut self, cluster: &Cluster) {
         self.dhcp.set_tenant_rules(cluster.tenant_rules.clone(), cluster.services());
     }
 

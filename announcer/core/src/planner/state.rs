@@ -88,7 +88,7 @@ impl PlannerState {
         };
         let affected = cluster.apply(event);
         if has_new_rules {
-            self.features.update_tenant_rules(cluster);
+            self.features.apply_tenant_rules(cluster);
         }
         match service.filter(|_| affected != Affected::Nothing) {
             Some(key) => affected.and(self.features.update_service(&key, cluster.service(&key))),

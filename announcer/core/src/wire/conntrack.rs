@@ -58,7 +58,7 @@ pub struct ConntrackEntry {
 impl ConntrackEntry {
     /// Returns a number that tells this entry from others, and is the same in each dump.
     #[must_use]
-    pub fn id(&self) -> u64 {
+    pub fn identity_hash(&self) -> u64 {
         hash64(self.id_attributes.as_bytes())
     }
 }

@@ -235,7 +235,7 @@ impl Reservations {
             steps.push(self.advance_job(now, &key, ipam));
         }
         ipam.plan();
-        self.audit(now, ipam);
+        self.report_and_schedule_unused(now, ipam);
         steps.extend(self.unused.values().map(|job| self.next_step_for_unused(now, job)));
         if self.open.is_some() || self.cluster.is_none() {
             return None;
@@ -513,7 +513,7 @@ impl Reservations {
     }
 
     /// Finds the unused reservations again if they may have changed, or one is about to be given back.
-    fn audit(&mut self, now: Time, ipam: &mut IpamState) {
+    fn report_and_schedule_unused(&mut self, now: Time, ipam: &mut IpamState) {
         let has_changed_addresses = ipam
             .cloud
             .as_mut()

@@ -20,7 +20,7 @@ fn commands_for_one_address_are_serial_and_end_current() {
     assert_eq!(notifier.handle_input(at(4), Input::Ended(vip(1), Ok(()))), [(vip(1), MASTER)]);
     assert!(!notifier.assignments()[&vip(1)].is_assigned);
     assert_eq!(notifier.handle_input(at(5), Input::Ended(vip(1), Ok(()))), []);
-    assert!(notifier.assignments()[&vip(1)].is_assigned && !notifier.is_busy());
+    assert!(notifier.assignments()[&vip(1)].is_assigned && !notifier.has_unfinished_commands());
 }
 
 #[test]
@@ -46,5 +46,5 @@ fn master_is_retried_forever_and_backup_twice() {
     };
     assert_eq!(count_runs(&mut notifier, claims_of([1])), 20);
     assert_eq!(count_runs(&mut notifier, claims_of([])), 3);
-    assert!(!notifier.is_busy());
+    assert!(!notifier.has_unfinished_commands());
 }

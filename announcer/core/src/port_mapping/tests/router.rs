@@ -7,7 +7,7 @@
 
 use crate::port_mapping::igd::{Call, FIREWALL_SERVICE, IP_CONNECTION_2};
 use crate::port_mapping::record::Method;
-use crate::port_mapping::{Link, Reply, Request, is_answer, octets, ssdp};
+use crate::port_mapping::{Link, Reply, Request, is_pcp_or_nat_pmp_answer, octets, ssdp};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -85,7 +85,7 @@ impl Router {
                     0 => self.nat_pmp(*source, payload),
                     _ => vec![0, 128, 0, 1, 0, 0, 0, 0],
                 };
-                assert!(is_answer(payload, &answer));
+                assert!(is_pcp_or_nat_pmp_answer(payload, &answer));
                 Reply::Data(answer)
             }
             Request::Search => {

@@ -3,7 +3,7 @@
 use super::router::{GATEWAY, link, search_answer, service};
 use crate::port_mapping::igd::{self, Answer, CONNECTION_SERVICES, Call, IP_CONNECTION_2, Url};
 use crate::port_mapping::record::MappingKey;
-use crate::port_mapping::{is_answer, pcp, ssdp};
+use crate::port_mapping::{is_pcp_or_nat_pmp_answer, pcp, ssdp};
 use types::address::Family;
 
 #[test]
@@ -21,12 +21,12 @@ fn pcp_answer_must_repeat_stable_nonce() {
                     02000000";
     assert_eq!(hex, expected);
     let mut answer = request.clone();
-    assert!(!is_answer(&request, &answer));
+    assert!(!is_pcp_or_nat_pmp_answer(&request, &answer));
     answer[1] |= 128;
-    assert!(is_answer(&request, &answer));
-    assert!((0..42).all(|length| !is_answer(&request, &answer[..length])));
+    assert!(is_pcp_or_nat_pmp_answer(&request, &answer));
+    assert!((0..42).all(|length| !is_pcp_or_nat_pmp_answer(&request, &answer[..length])));
     answer[30] ^= 1;
-    assert!(!is_answer(&request, &answer));
+    assert!(!is_pcp_or_nat_pmp_answer(&request, &answer));
 }
 
 fn found(answers: &[(&str, &str, &str)]) -> Vec<String> {
