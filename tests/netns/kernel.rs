@@ -1,4 +1,4 @@
-//! What the announcer does to a real kernel, and what it sees there, judged by tcpdump, `ip` and a neighbour's tables.
+//! What the announcer does to a real kernel, and what it sees there, judged by tcpdump, `ip` and a neighbor's tables.
 //!
 //! Every test makes two hosts of its own (network namespaces) on one cable, and needs root for that, and the Debian
 //! packages busybox-static, conntrack, iproute2, nftables and tcpdump. Where one of them is missing the test fails and says which.

@@ -63,7 +63,7 @@ fn ask(socket: &Socket, kind: &Kind, own: u16, period: Duration, seen_tx: &Sende
         thread::sleep(next.saturating_duration_since(Instant::now()));
         // After a pause nothing is made up for.
         next = Instant::now().max(next + period);
-        // Told before it is sent: no answer is faster. What cannot be sent (no route, no neighbour) is not answered.
+        // Told before it is sent: no answer is faster. What cannot be sent (no route, no neighbor) is not answered.
         if seen_tx.send(Seen::Asked(number, now())).is_err() {
             return;
         }

@@ -182,7 +182,7 @@ impl<T> Drop for Inside<T> {
 pub struct Segment {
     /// The host under test; its `eth0` is 02:00:00:00:00:01.
     pub node: Namespace,
-    /// Its neighbour; its `eth0` is 02:00:00:00:00:02.
+    /// Its neighbor; its `eth0` is 02:00:00:00:00:02.
     pub peer: Namespace,
 }
 

@@ -2,7 +2,7 @@
 //! what they have learned as values.
 //!
 //! ```text
-//!   zebra, bgpd, bfdd    bird    gobgpd       with a configuration made from a PeerConfig for each neighbour
+//!   zebra, bgpd, bfdd    bird    gobgpd       with a configuration made from a PeerConfig for each neighbor
 //!         |               |        |
 //!       vtysh           birdc    gobgp        asked through sockets in a folder of the router's own
 //! ```

@@ -2,8 +2,8 @@
 
 use crate::net::packet_socket::bpf::{
     ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, LOAD_HALF, LOAD_OCTET, LOAD_WORD,
-    NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_OUTGOING, PACKET_TYPE, RETURN,
-    SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
+    NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_OUTGOING, PACKET_TYPE, RETURN, SNAP_LEN,
+    UDP, VLAN_ID_MASK, VLAN_TAG,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
 use announcer_core::dhcp::frames::{
@@ -182,8 +182,8 @@ fn bpf_program() -> [SockFilter; 22] {
         instruction(JUMP_IF_EQUAL, 4, 5, CLIENT_PORT_V6.into()),
         instruction(JUMP_IF_EQUAL, 0, 4, ICMPV6),
         instruction(LOAD_OCTET, 0, 0, 54),
-        instruction(JUMP_IF_EQUAL, 1, 0, NEIGHBOUR_SOLICITATION),
-        instruction(JUMP_IF_EQUAL, 0, 1, NEIGHBOUR_ADVERTISEMENT),
+        instruction(JUMP_IF_EQUAL, 1, 0, NEIGHBOR_SOLICITATION),
+        instruction(JUMP_IF_EQUAL, 0, 1, NEIGHBOR_ADVERTISEMENT),
         instruction(RETURN, 0, 0, SNAP_LEN),
         instruction(RETURN, 0, 0, 0),
     ]

@@ -127,12 +127,12 @@ impl HelloMetrics {
             registry,
             "segment_probes",
             "segment_questions",
-            "ARP probes and neighbour solicitations sent to find out who answers for an address",
+            "ARP probes and neighbor solicitations sent to find out who answers for an address",
             self.probes.clone(),
         );
         registry.register(
             "segment_frames_malformed",
-            "Malformed ARP and neighbour discovery messages received",
+            "Malformed ARP and neighbor discovery messages received",
             self.invalid_messages.clone(),
         );
         registry.register(

@@ -3,7 +3,7 @@
 use crate::kernel_features;
 use crate::net::packet_socket::bpf::{
     FRAGMENT_MASK, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET,
-    LOAD_WORD, NEIGHBOUR_ADVERTISEMENT, NEIGHBOUR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
+    LOAD_WORD, NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
     RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
 };
 use crate::net::packet_socket::{
@@ -141,8 +141,8 @@ fn bpf_program(port: u16) -> [SockFilter; 23] {
         instruction(LOAD_OCTET, 0, 0, 20),
         instruction(JUMP_IF_EQUAL, 0, 4, ICMPV6),
         instruction(LOAD_OCTET, 0, 0, 54),
-        instruction(JUMP_IF_EQUAL, 1, 0, NEIGHBOUR_SOLICITATION),
-        instruction(JUMP_IF_EQUAL, 0, 1, NEIGHBOUR_ADVERTISEMENT),
+        instruction(JUMP_IF_EQUAL, 1, 0, NEIGHBOR_SOLICITATION),
+        instruction(JUMP_IF_EQUAL, 0, 1, NEIGHBOR_ADVERTISEMENT),
         instruction(RETURN, 0, 0, SNAP_LEN),
         instruction(RETURN, 0, 0, 0),
     ]

@@ -62,7 +62,7 @@ impl AnnounceMetrics {
         }
         registry.register(
             "announcement_frames",
-            "Gratuitous ARP messages and unsolicited neighbour advertisements sent",
+            "Gratuitous ARP messages and unsolicited neighbor advertisements sent",
             metrics.frames_sent.clone(),
         );
         registry.register(

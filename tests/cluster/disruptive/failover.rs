@@ -61,7 +61,7 @@ async fn one_node_announces_and_no_other_answers() -> Result<()> {
         if let Message::Advertisement { overrides, .. } = frame.message {
             assert!(
                 overrides,
-                "the advertisement of {address} would not replace what neighbours know"
+                "the advertisement of {address} would not replace what neighbors know"
             );
         }
         assert_eq!(

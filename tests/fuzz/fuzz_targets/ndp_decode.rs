@@ -1,4 +1,4 @@
-//! Whatever comes in as a neighbour solicitation or advertisement is refused, or written again and read as the same.
+//! Whatever comes in as a neighbor solicitation or advertisement is refused, or written again and read as the same.
 //!
 //! The checksum is set right before reading, or nothing would ever get past it.
 

@@ -1,4 +1,4 @@
-//! Announcements as a neighbour sees them.
+//! Announcements as a neighbor sees them.
 
 use announcer::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
@@ -12,7 +12,7 @@ use tests::netns::{Capture, Frame, Inside, Segment, eventually};
 use tokio::sync::watch;
 use types::address::MacAddress;
 
-/// ARP, and neighbour advertisements (ICMPv6 type 136).
+/// ARP, and neighbor advertisements (ICMPv6 type 136).
 const FILTER: &str = "arp or (icmp6 and ip6[40] == 136)";
 const PERIOD: Duration = Duration::from_millis(200);
 
@@ -97,7 +97,7 @@ fn is_advertisement(frame: &Frame, vip: &str) -> bool {
     .all(|part| frame.text.contains(part))
 }
 
-/// The neighbour's entry for `vip`: hardware address, or nothing.
+/// The neighbor's entry for `vip`: hardware address, or nothing.
 fn cached(stage: &Fixture, vip: &str) -> Option<String> {
     let listed = stage.segment.peer.ip_json("neigh show dev eth0");
     let entry = listed.into_iter().find(|entry| entry["dst"] == vip)?;

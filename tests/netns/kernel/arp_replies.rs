@@ -1,4 +1,4 @@
-//! A node and its neighbour who asks it for addresses, frame by frame: which of its addresses does the node answer for?
+//! A node and its neighbor who asks it for addresses, frame by frame: which of its addresses does the node answer for?
 //!
 //! Nobody has to wait to learn that a question stays without an answer: behind it goes a question for an address that
 //! is always answered, and frames keep their order.
@@ -70,7 +70,7 @@ impl Questions {
         self.peer_socket.send(frame).unwrap();
     }
 
-    /// Asks for [`VIPS`] by ARP and by neighbour discovery; the ones that the node answers for.
+    /// Asks for [`VIPS`] by ARP and by neighbor discovery; the ones that the node answers for.
     pub(crate) fn answered(&mut self) -> BTreeSet<IpAddr> {
         for ip in VIPS.iter().chain(&NODE) {
             self.send_from_peer(&question(*ip));
@@ -194,7 +194,7 @@ fn question(ip: IpAddr) -> Vec<u8> {
     }
 }
 
-/// A neighbour solicitation (RFC 4861 section 4.3) for `target` with the link-layer address of its sender.
+/// A neighbor solicitation (RFC 4861 section 4.3) for `target` with the link-layer address of its sender.
 pub(crate) fn solicitation(mac: MacAddress, source: Ipv6Addr, target: Ipv6Addr) -> Vec<u8> {
     let [.., a, b, c] = target.octets();
     let group =

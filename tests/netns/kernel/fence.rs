@@ -1,4 +1,4 @@
-//! The fence, as a neighbour sees it who asks for addresses, and as `nft` shows it.
+//! The fence, as a neighbor sees it who asks for addresses, and as `nft` shows it.
 
 use crate::kernel::arp_replies::{
     Datagram, NODE_MAC, OURS, PEER_MAC, Questions, SecondInterface, VIPS, socket, solicitation,

@@ -27,7 +27,7 @@ const SILENCE: Duration = Duration::from_millis(300);
 const OPEN: u16 = 80;
 const SHUT: u16 = 81;
 
-/// A node with [`VIPS`] and its neighbour; both know each other's hardware address.
+/// A node with [`VIPS`] and its neighbor; both know each other's hardware address.
 fn segment() -> Segment {
     let segment = Segment::make();
     segment.node.ip_batch("addr add 192.0.2.1/24 dev eth0\naddr add fd00::1/64 dev eth0");

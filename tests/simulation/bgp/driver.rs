@@ -104,7 +104,7 @@ impl Run {
         self.cable.names.remove(&end);
     }
 
-    /// People at `side` are told something: what it means for the routes that its neighbour has told.
+    /// People at `side` are told something: what it means for the routes that its neighbor has told.
     fn hear(&mut self, side: Side, about: Option<ConnectionId>, news: &SessionEvent) {
         self.note(format!("{side:?}: {news:?}"));
         let speaker = &mut self.speakers[side];
@@ -129,7 +129,7 @@ impl Run {
                 let cause = said.map(|notification| notification.error_code);
                 let unsaid = cause.is_none_or(|code| code == ErrorCode::OTHER_CONFIGURATION_CHANGE);
                 speaker.table.ended(self.graceful && unsaid);
-                // A neighbour that is silent for so long is taken for dead, and its routes are not missed.
+                // A neighbor that is silent for so long is taken for dead, and its routes are not missed.
                 speaker.was_whole &= cause != Some(ErrorCode::HOLD_TIMER_EXPIRED);
             }
             _ => {}

@@ -1,4 +1,4 @@
-//! What a router keeps of what its neighbour tells it: the receiving half of BGP, which the product does not have.
+//! What a router keeps of what its neighbor tells it: the receiving half of BGP, which the product does not have.
 
 use announcer_core::bgp::message::{BgpMessage, MessageReader, RefreshSubtype, RouteRefresh};
 use announcer_core::bgp::open::{ForwardingState, Open};
@@ -13,7 +13,7 @@ const MED: u8 = 4;
 /// Octets before the body of a message.
 const HEADER: usize = 19;
 
-/// Routes of one neighbour.
+/// Routes of one neighbor.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Table {
     routes: BTreeMap<IpNet, Route>,
@@ -35,7 +35,7 @@ struct Route {
 pub(super) struct Reader {
     held: Vec<u8>,
     framer: MessageReader,
-    /// What the neighbour has said of itself.
+    /// What the neighbor has said of itself.
     pub(super) open: Option<Open>,
 }
 
@@ -57,7 +57,7 @@ impl Table {
     /// Takes in what has arrived.
     ///
     /// # Errors
-    /// What the neighbour did wrong.
+    /// What the neighbor did wrong.
     pub(super) fn read(&mut self, reader: &mut Reader, octets: &[u8]) -> Result<(), String> {
         reader.held.extend(octets);
         while let Some(message) = reader.next()? {
@@ -128,7 +128,7 @@ impl Table {
         }
     }
 
-    /// A session stands, with a neighbour that said `open` (RFC 4724 section 4.2).
+    /// A session stands, with a neighbor that said `open` (RFC 4724 section 4.2).
     pub(super) fn established(&mut self, open: &Open) {
         for family in [Family::V4, Family::V6] {
             let restart = open.graceful_restart.as_ref();

@@ -1,4 +1,4 @@
-//! Who answers for an address, and when: a host that asks the segment all the time, as a client without a neighbour entry
+//! Who answers for an address, and when: a host that asks the segment all the time, as a client without a neighbor entry
 //! would (`probe ask`), and writes down whose hardware address it hears.
 
 use super::capture::Capture;

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::process::Child;
 use tokio::sync::watch;
 
-/// All of ARP, and neighbour advertisements.
+/// All of ARP, and neighbor advertisements.
 const FILTER: &str = "arp or (ip6 and ip6[6] == 58 and ip6[40] == 136)";
 /// First four bytes of a capture with nanoseconds, on a little-endian machine (pcap-savefile(5)).
 const NANOSECONDS: u32 = 0xa1b2_3c4d;

@@ -1,4 +1,4 @@
-//! Frames that say where an address is: ARP (RFC 826) and neighbour advertisements (RFC 4861, section 4.4). Read here
+//! Frames that say where an address is: ARP (RFC 826) and neighbor advertisements (RFC 4861, section 4.4). Read here
 //! from bytes, with no line of the announcer's own encoder.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -31,11 +31,11 @@ pub enum Message {
         /// Who is asked, or told.
         target: Ipv4Addr,
     },
-    /// A neighbour advertisement.
+    /// A neighbor advertisement.
     Advertisement {
         /// The address that is advertised.
         target: Ipv6Addr,
-        /// Whether it is to replace what neighbours know.
+        /// Whether it is to replace what neighbors know.
         overrides: bool,
     },
 }

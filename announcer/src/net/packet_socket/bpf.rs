@@ -5,8 +5,8 @@ pub(crate) const SNAP_LEN: u32 = 2_048;
 
 pub(crate) const UDP: u32 = 17;
 pub(crate) const ICMPV6: u32 = 58;
-pub(crate) const NEIGHBOUR_SOLICITATION: u32 = 135;
-pub(crate) const NEIGHBOUR_ADVERTISEMENT: u32 = 136;
+pub(crate) const NEIGHBOR_SOLICITATION: u32 = 135;
+pub(crate) const NEIGHBOR_ADVERTISEMENT: u32 = 136;
 /// The last of host, broadcast and multicast (`PACKET_*`); frames to other hosts and outgoing ones have higher values.
 pub(crate) const PACKET_MULTICAST: u32 = 2;
 /// Type of a frame that this host sends.
