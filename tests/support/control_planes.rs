@@ -12,6 +12,7 @@ use crate::failover::client_probes::Watch;
 use crate::footprint::{PodProcess, running};
 use crate::process::run;
 use anyhow::{Context, Result, bail, ensure};
+use k8s_openapi::api::core::v1::Pod;
 use std::path::PathBuf;
 use std::time::Duration;
 use tokio::process::Command;
@@ -118,7 +119,7 @@ impl ControlPlanes {
         .await
     }
 
-    /// Waits until kube-vip's static pod on `node` is ready.
+    /// Waits until kube-vip's static pod on `node` is ready, and is the one of the manifest that the node has now.
     ///
     /// # Errors
     /// It is not in time.
@@ -126,6 +127,12 @@ impl ControlPlanes {
         let name = format!("{POD}-{node}");
         wait::answer(&format!("the ready pod {name}"), LONG, || async {
             let found = tokio::time::timeout(SOON, self.cluster.pods().get(&name)).await??;
+            let manifest = std::fs::read_to_string(self.manifest(node)?)?;
+            let wanted: Pod = serde_saphyr::from_str(&manifest)?;
+            ensure!(
+                settings_of(&found) == settings_of(&wanted),
+                "it has other settings than its manifest"
+            );
             let conditions = found.status.and_then(|status| status.conditions).unwrap_or_default();
             let ready = conditions
                 .iter()
@@ -154,4 +161,16 @@ impl ControlPlanes {
         let folder = PathBuf::from(state).join(node).join("etc/kubernetes/manifests");
         Ok(folder.join(format!("{POD}.yaml")))
     }
+}
+
+/// Returns the arguments and variables of `pod`.
+fn settings_of(pod: &Pod) -> Vec<String> {
+    let mut settings = Vec::new();
+    for container in pod.spec.iter().flat_map(|spec| &spec.containers) {
+        settings.extend(container.args.iter().flatten().cloned());
+        settings.extend(container.env.iter().flatten().map(|variable| {
+            format!("{}={}", variable.name, variable.value.as_deref().unwrap_or_default())
+        }));
+    }
+    settings
 }

@@ -1,7 +1,8 @@
 //! The other ways to run it: with Services in the same pod, and as a DaemonSet.
 
 use anyhow::{Context, Result, ensure};
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::PodStatus;
+use kube::ResourceExt;
 use kube::api::ListParams;
 use std::net::IpAddr;
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
@@ -118,11 +119,13 @@ async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     let _at_first = as_at_first(&members);
     apply(file.path()).await?;
     apply_as_for_k3s(&vips).await?;
+    // Kubelets get these pods through the VIP, so the static pods have to stay until then.
+    await_set(&control_planes, members.len(), is_running).await?;
     for node in &members {
         std::fs::remove_file(control_planes.manifest(node)?)?;
     }
     await_one_owner(&control_planes, VIPS[0]).await?;
-    let on = await_set(&control_planes, members.len()).await?;
+    let on = await_set(&control_planes, members.len(), is_ready).await?;
     ensure!(members.iter().all(|node| on.contains(node)), "pods are on {on:?}");
     // The one for Services comes beside it: on each control plane are two processes.
     let services = root().join("manifests/announcer.yaml");
@@ -132,7 +135,7 @@ async fn daemon_set_holds_vip_only_on_tainted_control_planes() -> Result<()> {
     apply(&services).await?;
     let ready = ["-n", SYSTEM, "rollout", "status", &format!("daemonset/{ANNOUNCER}")];
     output(kubectl(&[&ready[..], &["--timeout=60s"]].concat())).await?;
-    await_set(&control_planes, members.len()).await?;
+    await_set(&control_planes, members.len(), is_ready).await?;
     await_one_owner(&control_planes, VIPS[0]).await
 }
 
@@ -147,23 +150,29 @@ async fn apply_as_for_k3s(vips: &str) -> Result<()> {
     Ok(())
 }
 
-/// The nodes of the DaemonSet's pods, once so many are ready.
-async fn await_set(control_planes: &ControlPlanes, count: usize) -> Result<Vec<String>> {
+/// The nodes of the DaemonSet's pods, once so many are in the wanted state.
+async fn await_set(
+    control_planes: &ControlPlanes,
+    count: usize,
+    is_wanted: fn(&PodStatus) -> bool,
+) -> Result<Vec<String>> {
     wait::answer(&format!("{count} pods of {DAEMON_SET}"), LATER, || async {
-        let all = control_planes.cluster.pods().list(&ListParams::default()).await?.items;
-        let on: Vec<_> = all.iter().filter_map(node_of_ready).collect();
-        ensure!(on.len() == count, "{on:?} have one");
+        let mut pods = control_planes.cluster.pods().list(&ListParams::default()).await?.items;
+        pods.retain(|pod| pod.owner_references().iter().any(|owner| owner.name == DAEMON_SET));
+        let statuses: Vec<_> = pods.iter().map(|pod| &pod.status).collect();
+        let wanted = pods.iter().filter(|pod| pod.status.as_ref().is_some_and(is_wanted));
+        let on: Vec<_> = wanted.filter_map(|pod| pod.spec.as_ref()?.node_name.clone()).collect();
+        ensure!(on.len() == count, "{on:?} have one; all: {statuses:?}");
         Ok(on)
     })
     .await
 }
 
-/// The node of a ready pod of the DaemonSet.
-fn node_of_ready(pod: &Pod) -> Option<String> {
-    let owners = pod.metadata.owner_references.as_deref()?;
-    let status = pod.status.as_ref()?.conditions.as_deref()?;
-    let ready =
-        status.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
-    let ours = owners.iter().any(|owner| owner.name == DAEMON_SET);
-    (ours && ready).then(|| pod.spec.as_ref()?.node_name.clone())?
+fn is_running(status: &PodStatus) -> bool {
+    status.phase.as_deref() == Some("Running")
+}
+
+fn is_ready(status: &PodStatus) -> bool {
+    let mut conditions = status.conditions.iter().flatten();
+    conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
