@@ -31,7 +31,7 @@ impl RecordedAddress {
     }
 }
 
-/// Value of [`DHCP_LEASE`]: `KEY=VALUE` separated by spaces. Unknown keys are ignored.
+/// Value of [`DHCP_LEASE`](types::annotations::DHCP_LEASE): `KEY=VALUE` separated by spaces. Unknown keys are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DhcpLeaseRecord {
     /// Number of changes; tells which of two records is newer without a common clock.
