@@ -157,7 +157,7 @@ impl NftablesTable {
         default_if_not_found(self.change(&delete.and(also)))
     }
 
-    /// Removes the table of this name, whoever has installed it.
+    /// Removes the table of this name, also if another process installed it.
     pub(crate) fn remove_by_name(&self) -> Result<(), NetfilterError> {
         self.change(&Batch::new(self.family, self.name.table()).delete_table_if_present())
     }

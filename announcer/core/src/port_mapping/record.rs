@@ -31,7 +31,7 @@ pub fn lease_seconds(options: &PortMappingOptions) -> Option<u32> {
     Some(if lease.is_zero() { 0 } else { seconds.max(MIN_LEASE_SECONDS) })
 }
 
-/// Returns the valid entries of the record. Whoever may edit the Service may have written them.
+/// Returns the valid entries of the record. Any user who can edit the Service can write them.
 #[must_use]
 pub fn parse_record(record: &str) -> BTreeMap<MappingKey, Grant> {
     // Mappings that are being removed are recorded beside those that replace them.
