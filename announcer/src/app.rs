@@ -9,7 +9,7 @@ use crate::daemon::Daemon;
 use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
-    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, election, health, leases,
+    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, election, health, leases,
     port_mapping, raft, routing_table, standalone, vip,
 };
 use anyhow::Context as _;
@@ -56,6 +56,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     routing_table::start(context, daemon);
     bgp::start(context, daemon)?;
     dhcp::start(context, daemon)?;
+    dsr::start(context, daemon);
     port_mapping::start(context, daemon);
     balancer::start(context, daemon)?;
     cloud::start(context, daemon)?;

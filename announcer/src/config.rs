@@ -42,12 +42,12 @@ use announcer_core::election::frame::HelloKey;
 use announcer_core::election::options::{
     HELLO_KEY_FILE, LEADER_ELECTION, LOSE_LEADERSHIP, LOSE_LEADERSHIP_TIMEOUT,
 };
-use announcer_core::forwarding::JOIN_TIME;
 use announcer_core::health::options::HEALTH_CHECK_CA_FILE;
 use announcer_core::leases::options::SERVICES_LEASE_NAME;
 use announcer_core::model::config::{
     ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
 };
+use announcer_core::model::forwarding_advert::JOIN_TIME;
 use announcer_core::raft::options::DISABLE_VIP;
 use announcer_core::vip::options::{
     ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, INTERFACE, LO_GLOBAL_SCOPE,

@@ -7,6 +7,7 @@ use crate::heartbeat::Heartbeat;
 use crate::k8s::cluster_id::ClusterIdState;
 use announcer_core::balancer::Frontend;
 use announcer_core::election::ElectionEvent;
+use announcer_core::model::forwarding_advert::{RingRequest, RingState};
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::BootId;
 use announcer_core::model::host_network::HostNetwork;
@@ -19,7 +20,7 @@ use announcer_core::status::ServiceReport;
 use shared::clock::Clock;
 use shared::events::{EventMetrics, EventRecorder};
 use shared::kube_client::KubeConnection;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -84,10 +85,20 @@ pub(crate) struct Context {
     pub(crate) installed: watch::Sender<Arc<InstalledByInterface>>,
     /// From the VIP thread: interfaces, addresses and default routes.
     pub(crate) network: watch::Sender<Arc<HostNetwork>>,
+    pub(crate) rings: RingChannels,
     /// From the load balancer: those that take no connections.
     pub(crate) refusing: watch::Sender<BTreeSet<Frontend>>,
     /// From the watch of Services: the identity of the cluster.
     pub(crate) cluster_id: watch::Sender<ClusterIdState>,
+}
+
+/// Channels between direct server return and the rings that keep connections, which the hello thread runs.
+#[derive(Debug, Clone, Default)]
+pub struct RingChannels {
+    /// From the former.
+    pub(crate) requests: watch::Sender<BTreeMap<InterfaceName, Arc<RingRequest>>>,
+    /// From the latter, for the interfaces with a request.
+    pub(crate) states: watch::Sender<BTreeMap<InterfaceName, RingState>>,
 }
 
 /// The controller's ends of the queues.
@@ -148,6 +159,7 @@ impl Context {
             records: watch::Sender::default(),
             installed: watch::Sender::default(),
             network: watch::Sender::default(),
+            rings: RingChannels::default(),
             refusing: watch::Sender::default(),
             cluster_id: watch::Sender::default(),
         };

@@ -238,7 +238,8 @@ impl HelloThread {
                 return tracing::error!(%error, "cannot create the timer for hellos, stopping");
             }
         };
-        let mut forwarding_changes = forwarder::KernelChanges::new(self.config.forwarding.as_ref());
+        let mut forwarding_changes =
+            forwarder::ForwarderInputs::new(self.config.forwarding.as_ref());
         loop {
             let next_timeout = self.next_timeout();
             if let Err(error) = timer.set(next_timeout) {

@@ -10,13 +10,13 @@
 mod connections;
 pub(crate) mod ipvs;
 
+use crate::context::RingChannels;
 use crate::net::netfilter::NetfilterError;
 use crate::net::nftables::{InstanceTables, NftablesTable};
 use announcer_core::forwarding::rules::ForwardingRules;
-use announcer_core::forwarding::table::{
-    self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER, next_hop_name,
-};
+use announcer_core::forwarding::table::{self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER};
 use announcer_core::forwarding::{MAX_SILENCE, TableState};
+use announcer_core::model::forwarding_advert::next_hop_name;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::wire::nftables::TableKind;
 use prometheus_client::metrics::counter::Counter;
@@ -55,6 +55,7 @@ pub struct ForwarderChannels {
     /// Notifies of all changes but those of [`TableState::counted_at`].
     pub(crate) tables_rx: watch::Receiver<BTreeMap<InterfaceName, TableState>>,
     pub(crate) connections_rx: watch::Receiver<Arc<BTreeMap<Vip, u32>>>,
+    pub(crate) rings: RingChannels,
 }
 
 /// Metrics of forwarding.
@@ -125,6 +126,7 @@ impl ForwardingTables {
         is_enabled: bool,
         clock: Clock,
         metrics: ForwardingMetrics,
+        rings: RingChannels,
     ) -> Option<(Self, ForwarderChannels)> {
         let mut kinds = TABLE_KINDS.map(|kind| InstanceTables::new(kind, instance.to_owned()));
         let found = match find_tables(&mut kinds) {
@@ -168,7 +170,7 @@ impl ForwardingTables {
             tables_tx,
             _connection_counter: AbortOnDrop::spawn("connection counter", counter),
         };
-        Some((tables, ForwarderChannels { inherited, rules_tx, tables_rx, connections_rx }))
+        Some((tables, ForwarderChannels { inherited, rules_tx, tables_rx, connections_rx, rings }))
     }
 
     /// Returns a receiver of the rules.

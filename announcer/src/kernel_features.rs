@@ -78,6 +78,7 @@ fn feature_test_batch(feature: KernelFeature) -> Batch {
         KernelFeature::SetDeletion => checks::set_deletion(),
         KernelFeature::PortFilter => checks::device_chain(Hook::Ingress),
         KernelFeature::Duplication => checks::duplication(),
+        KernelFeature::Steering => checks::steering(),
         KernelFeature::Redirects => checks::redirects(),
         KernelFeature::RouteTypes => checks::route_types(),
         KernelFeature::Counters => checks::counters(),

@@ -16,6 +16,7 @@ pub mod controller;
 pub mod daemon;
 pub mod dhcp;
 pub mod dns;
+pub mod dsr;
 pub mod election;
 pub mod fence;
 pub mod forwarding;

@@ -49,6 +49,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         config.keeps_connections(),
         context.clock,
         forwarding_metrics,
+        context.rings.clone(),
     )
     .unzip();
     let own_hello =

@@ -8,6 +8,7 @@ use announcer::cloud::CloudMetrics;
 use announcer::config::{self, Environment};
 use announcer::controller::metrics::ControllerMetrics;
 use announcer::daemon::Daemon;
+use announcer::dsr::tables::DsrMetrics;
 use announcer::election::metrics::HelloMetrics;
 use announcer::forwarding::ForwardingMetrics;
 use announcer::leases::LeaseMetrics;
@@ -58,6 +59,7 @@ fn documentation_has_every_metric() {
     let addresses = AddressMetrics::register(registry);
     let vips = VipMetrics::register(registry, links);
     let _ = ForwardingMetrics::register(registry);
+    DsrMetrics::register(registry).count_packets(&daemon_config.planner.node, 1);
     let _ = EventMetrics::register(registry);
     let _ = HelloMetrics::register(registry);
     let mut lease_sync = LeaseMetrics::register(registry, "n1");

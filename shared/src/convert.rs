@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
 use types::annotations::{
-    CLEANUP_FINALIZER, EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
+    CLEANUP_FINALIZER, DSR, EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
     FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION,
     IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO,
     METALLB_DISABLED_POOL, METALLB_POOL, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN,
@@ -27,12 +27,13 @@ use types::annotations::{
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
 use types::kubernetes::{
-    AppliedFields, EndpointSlice, FamilyPolicy, Ingress, Node, NodeHealth, NodeName, ObjectKey,
-    Protocol, ResourceVersion, Service, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
-    UnsupportedFeature,
+    AppliedFields, DsrOptions, DsrRequest, EndpointSlice, FamilyPolicy, Ingress, Node, NodeHealth,
+    NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions, ServicePort,
+    ServiceType, TrafficPolicy, UnsupportedFeature,
 };
 use types::metal::Location;
 use types::port_mapping::PortMappingOptions;
+use types::settings::parse_go_bool;
 use types::status_conditions::StatusConditions;
 
 /// Namespace and name of an object.
@@ -69,6 +70,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let has_vip = entries.iter().any(|entry| entry.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| has_vip && entry.ip_mode.as_deref() == Some("Proxy"));
+    let options = service_options(&annotations, &spec, applied);
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -82,7 +84,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
         },
         load_balancer_class: spec.load_balancer_class,
         interface: annotations.get(SERVICE_INTERFACE).cloned(),
-        options: service_options(&annotations, applied),
+        options,
         ignored: is_true(&annotations, IGNORE),
         loadbalancer_ips: annotations.get(LOADBALANCER_IPS).cloned(),
         load_balancer_ip: spec.load_balancer_ip.filter(|text| !text.is_empty()),
@@ -124,6 +126,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
 
 fn service_options(
     annotations: &BTreeMap<String, String>,
+    spec: &core::ServiceSpec,
     applied: AppliedFields,
 ) -> ServiceOptions {
     let text = |name| annotations.get(name).filter(|text| !text.is_empty()).cloned();
@@ -146,6 +149,16 @@ fn service_options(
             .is_some_and(|pool| pool == METALLB_DISABLED_POOL),
         location: location.map(Box::new),
         applied,
+        dsr: DsrOptions {
+            request: match annotations.get(DSR).map(|text| parse_go_bool(text.trim())) {
+                None => DsrRequest::Unset,
+                Some(Ok(true)) => DsrRequest::On,
+                Some(Ok(false)) => DsrRequest::Off,
+                Some(Err(_)) => DsrRequest::Invalid,
+            },
+            has_affinity: spec.session_affinity.as_deref() == Some("ClientIP"),
+            health_check_port: spec.health_check_node_port.and_then(|port| port.try_into().ok()),
+        },
     }
 }
 
@@ -215,7 +228,7 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
     let slice_key = object_key(&object.metadata);
     let service_name = object.metadata.labels.as_ref()?.get("kubernetes.io/service-name")?;
     let mut serving_on = BTreeSet::new();
-    let mut ready_on = BTreeSet::new();
+    let mut ready_on: BTreeMap<&String, u16> = BTreeMap::new();
     for endpoint in &object.endpoints {
         let Some(node) = &endpoint.node_name else { continue };
         let conditions = endpoint.conditions.as_ref();
@@ -224,7 +237,10 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
         let serving =
             conditions.and_then(|conditions| conditions.serving).or(ready).unwrap_or(true);
         serving_on.extend(serving.then_some(node));
-        ready_on.extend(ready.unwrap_or(true).then_some(node));
+        if ready.unwrap_or(true) {
+            let count = ready_on.entry(node).or_default();
+            *count = count.saturating_add(1);
+        }
     }
     let endpoints = u32::try_from(object.endpoints.len()).unwrap_or(u32::MAX);
     Some(EndpointSlice {
@@ -232,7 +248,11 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
         key: slice_key,
         endpoint_count: endpoints,
         serving_nodes: serving_on.into_iter().cloned().collect(),
-        ready_nodes: ready_on.into_iter().cloned().collect(),
+        ready_counts: match ready_on.values().all(|count| *count == 1) {
+            true => Box::default(),
+            false => ready_on.values().copied().collect(),
+        },
+        ready_nodes: ready_on.into_keys().cloned().collect(),
     })
 }
 

@@ -98,7 +98,7 @@ enum SimEvent {
     User,
     KillProvider(ProcessId),
     StartProvider,
-    Watched(ProcessId, Event),
+    Watched(ProcessId, Box<Event>),
     Written(ServiceKey, ServiceWrite),
     /// The owner of this role changes, with or without the knowledge of the old one.
     Takeover(usize),
@@ -280,7 +280,7 @@ impl World {
             }
             SimEvent::StartProvider => self.start_provider(),
             SimEvent::Watched(id, event) => {
-                self.drive_provider(id, |provider| provider.ipam.apply(event))
+                self.drive_provider(id, |provider| provider.ipam.apply(*event))
             }
             SimEvent::Written(key, write) => {
                 let event = self.services.write(&key, write);
@@ -347,7 +347,8 @@ impl World {
         self.plan(longest, SimEvent::ServicesSeen);
         if let Some(provider) = &mut self.provider {
             provider.last_event_at = provider.last_event_at.max(self.now + self.rng.time(longest));
-            self.queue.plan(provider.last_event_at, SimEvent::Watched(provider.id, event));
+            self.queue
+                .plan(provider.last_event_at, SimEvent::Watched(provider.id, Box::new(event)));
         }
     }
 

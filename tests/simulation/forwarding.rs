@@ -25,10 +25,10 @@ use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::{NodeHealthByRole, NodeName, Role};
 use types::state_machine::{StateMachine, Time};
 
-const GROUP: GroupId = GroupId(1);
+pub(crate) const GROUP: GroupId = GroupId(1);
 const STEP: Duration = Duration::from_millis(10);
-const HELLO_INTERVAL: Duration = Duration::from_millis(50);
-const IDLE_HELLO_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const HELLO_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const IDLE_HELLO_INTERVAL: Duration = Duration::from_secs(1);
 const COUNTER_INTERVAL: Duration = Duration::from_millis(80);
 /// Time in which a process that starts has listened.
 const SETTLE_TIME: Duration = Duration::from_millis(150);
@@ -121,8 +121,51 @@ pub fn run(seed: u64, ending: Ending) -> Result<u64, Violation> {
     run.ensure(is_clean, "a table is left").map(|()| run.forwarded)
 }
 
-fn sender(ip: Ipv4Addr) -> Sender {
+pub(crate) fn sender(ip: Ipv4Addr) -> Sender {
     Sender { node: NodeName(ip.to_string()), instance: "svc".to_owned() }
+}
+
+/// Returns the plan of the node with the address `ip`, which may own `vip`.
+pub(crate) fn forwarding_plan(ip: Ipv4Addr, vip: Vip) -> ForwardingPlan {
+    let group = VipGroup {
+        name: GroupName("services".to_owned()),
+        vips: [vip].into(),
+        nodes: EligibleNodes::All,
+        services: BTreeSet::new(),
+        role: Role::Services,
+        routed: false,
+    };
+    ForwardingPlan {
+        addresses: NodeAddresses { v4: Some(ip), v6: None },
+        default_group: Some(GROUP),
+        groups: Arc::new([(GROUP, Arc::new(group))].into()),
+        ..ForwardingPlan::default()
+    }
+}
+
+/// Returns a hello of that node without statements.
+pub(crate) fn plain_hello(
+    ip: Ipv4Addr,
+    started_at: Duration,
+    sequence: u64,
+    interval: Duration,
+) -> Hello {
+    Hello {
+        sender: sender(ip),
+        process_start: BootId(u64::try_from(started_at.as_millis()).unwrap_or_default()),
+        sequence,
+        interval,
+        health: NodeHealthByRole::default(),
+        candidate_groups: CandidateGroups { services: Some(GROUP), control_plane: None },
+        kind: HelloKind::Regular,
+        macs: Vec::new(),
+        recent_senders: Vec::new(),
+        owned_count: 0,
+        statements: Vec::new(),
+        answer_time: None,
+        forwarding: None,
+        candidacies: Vec::new(),
+    }
 }
 
 impl Run {
@@ -164,20 +207,7 @@ impl Run {
     fn start(&mut self, ip: Ipv4Addr) {
         let before = self.nodes.remove(&ip).map(|node| (node.table, node.has_connections));
         let (table, has_connections) = before.unwrap_or_default();
-        let group = VipGroup {
-            name: GroupName("services".to_owned()),
-            vips: [self.vip].into(),
-            nodes: EligibleNodes::All,
-            services: BTreeSet::new(),
-            role: Role::Services,
-            routed: false,
-        };
-        let plan = ForwardingPlan {
-            addresses: NodeAddresses { v4: Some(ip), v6: None },
-            default_group: Some(GROUP),
-            groups: Arc::new([(GROUP, Arc::new(group))].into()),
-            ..ForwardingPlan::default()
-        };
+        let plan = forwarding_plan(ip, self.vip);
         let mut forwarder = Forwarder::new(Time::at(self.now), sender(ip), HELLO_INTERVAL, &table);
         forwarder.handle_input(Time::at(self.now), Input::PlanChanged(plan));
         let (process, state) = (Some(forwarder), TableState::default());
@@ -326,27 +356,8 @@ impl Run {
             epoch: Epoch(1),
             state: ReportedState::HandingOver(sender(to).id()),
         };
-        let mut hello = Hello {
-            sender: sender(ip),
-            process_start: BootId(u64::try_from(node.started_at.as_millis()).unwrap_or_default()),
-            sequence: node.sequence,
-            interval,
-            health: NodeHealthByRole::default(),
-            candidate_groups: CandidateGroups { services: Some(GROUP), control_plane: None },
-            kind: HelloKind::Regular,
-            macs: Vec::new(),
-            recent_senders: Vec::new(),
-            owned_count: 0,
-            statements: self
-                .successor
-                .filter(|_| self.owner == ip)
-                .map(offer)
-                .into_iter()
-                .collect(),
-            answer_time: None,
-            forwarding: None,
-            candidacies: Vec::new(),
-        };
+        let mut hello = plain_hello(ip, node.started_at, node.sequence, interval);
+        hello.statements.extend(self.successor.filter(|_| self.owner == ip).map(offer));
         process.add_advert_to_hello(Time::at(self.now), &mut hello, true);
         for to in self.nodes.keys().filter(|to| **to != ip) {
             if !self.rng.one_in(self.loss) {

@@ -10,7 +10,7 @@
 //! [`segment`]: nodes that agree who answers for what. [`cluster_id`]: nodes that agree in which cluster they are. [`bgp`]:
 //! two speakers that tell each other routes. [`forwarding`]: nodes that keep connections while their address moves.
 //! [`dhcp`]: leases that move between nodes. [`cloud`]: addresses that are reserved and moved by the API of a cloud.
-//! [`edits`]: static, leased, shared and mapped Services that are edited.
+//! [`edits`]: static, leased, shared and mapped Services that are edited. [`dsr`]: nodes that share one address.
 
 pub mod allocation;
 pub mod bgp;
@@ -18,6 +18,7 @@ pub mod candidate;
 pub mod cloud;
 pub mod cluster_id;
 pub mod dhcp;
+pub mod dsr;
 pub mod edits;
 pub mod election;
 pub mod event_queue;

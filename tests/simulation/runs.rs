@@ -10,6 +10,7 @@ use simulation::bgp;
 use simulation::cloud;
 use simulation::cluster_id;
 use simulation::dhcp::{self, Defect};
+use simulation::dsr;
 use simulation::edits;
 use simulation::election::run;
 use simulation::forwarding::{self, Ending};
@@ -237,6 +238,40 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
         assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");
     }
     Ok(())
+}
+
+/// Of so many seeds one is played with direct server return.
+const DSR_SHARE: u64 = 5;
+/// Seeds of those runs that have shown a fault.
+const DSR_REGRESSIONS: &[u64] = &[];
+
+#[test]
+fn dsr_has_no_loop_no_reset_and_no_share_on_a_lost_node() -> Result<()> {
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / DSR_SHARE;
+    let all = DSR_REGRESSIONS.iter().copied().chain(0..runs).collect();
+    let seeds: Vec<u64> = number("SEED")?.map_or(all, |seed| vec![seed]);
+    let results = seeds.iter().map(|seed| dsr::run(*seed, None));
+    let (passed, failed): (Vec<_>, Vec<_>) = results.partition(Result::is_ok);
+    let failures: Vec<_> =
+        failed.into_iter().flat_map(Result::err).map(|failure| failure.to_string()).collect();
+    assert!(failures.is_empty(), "{} failed:\n{}", failures.len(), failures.join("\n"));
+    assert!(
+        seeds.len() == 1 || passed.into_iter().flatten().sum::<u64>() > 0,
+        "nothing was passed on"
+    );
+    Ok(())
+}
+
+#[test]
+fn checker_notices_defects_of_dsr() {
+    for (defect, sentence) in [
+        (dsr::Defect::NoHold, "was reset"),
+        (dsr::Defect::DeadKernelsAnswer, "still has a share"),
+        (dsr::Defect::NoProxyCheck, "before its kube-proxy"),
+    ] {
+        let mut violations = (0..300).filter_map(|seed| dsr::run(seed, Some(defect)).err());
+        assert!(violations.any(|violation| violation.sentence.contains(sentence)), "{defect:?}");
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@
 #![allow(clippy::print_stdout, reason = "it reports its progress")]
 
 use anyhow::{Context, Result, anyhow, ensure};
-use simulation::{Violation, allocation, cloud, edits, election, segment};
+use simulation::{Violation, allocation, cloud, dsr, edits, election, segment};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZero;
@@ -22,13 +22,14 @@ const BATCH_SIZE: u64 = 2_000;
 /// Plays one seed.
 type Simulation = fn(u64) -> Result<(), Violation>;
 
-const SIMULATIONS: [(&str, Simulation); 8] = [
+const SIMULATIONS: [(&str, Simulation); 9] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
     ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
+    ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),
     ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
 ];

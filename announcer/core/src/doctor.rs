@@ -3,6 +3,7 @@
 
 mod cloud;
 mod cluster;
+mod dsr;
 mod host;
 mod kernel;
 mod other_programs;
@@ -249,6 +250,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     findings.extend(kernel::findings(facts));
     findings.extend(cloud::findings(facts));
     findings.extend(process::findings(facts));
+    findings.extend(dsr::findings(facts));
     findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api)));
     findings.extend(other_programs::findings(facts, &plan));
     findings.extend(segment::findings(facts, &plan));
@@ -263,19 +265,6 @@ pub fn announced_vips(plan: &Plan) -> BTreeMap<&InterfaceName, BTreeSet<Vip>> {
         (interface, groups.values().flat_map(|group| group.l2_vips()).copied().collect())
     });
     vips.collect()
-}
-
-/// Longest list in a message; `kube-vip status` has all.
-const MAX_LISTED: usize = 5;
-
-/// Joins the first `items`, and says how many are left out.
-fn format_short_list<T: fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
-    let mut items = items.into_iter();
-    let first: Vec<_> = items.by_ref().take(MAX_LISTED).map(|item| item.to_string()).collect();
-    match items.count() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
-    }
 }
 
 #[cfg(test)]

@@ -10,7 +10,8 @@
 //! The nodes that may have connections of a VIP say so in their hellos and form a ring, ordered by their addresses. The
 //! order does not depend on who owns the VIP, so a move inside a ring changes no next hop. In layer 2 mode a ring exists
 //! only while there is a former owner. Where routers spread connections over the nodes it always exists, because any
-//! change of their next hops moves connections.
+//! change of their next hops moves connections. So it does with direct server return, whose nodes call themselves former owners: an
+//! owner of any version joins those.
 //!
 //! One packet that reaches a node without rules resets its connection. So a node installs its rules before it joins a
 //! ring, and keeps them for a while after it has left. Nothing here has an influence on who owns a VIP.
@@ -23,7 +24,8 @@ pub mod table;
 use crate::forwarding::peers::Peers;
 use crate::forwarding::rules::ForwardingRules;
 use crate::model::forwarding_advert::{
-    ForwardingAdvert, ForwardingFailure, ForwardingReport, VipBuckets,
+    ForwardingAdvert, ForwardingFailure, ForwardingReport, JOIN_TIME, RingRequest, RingState,
+    VipBuckets,
 };
 use crate::model::hello::{GroupId, Hello, ReportedState, Sender};
 use crate::model::interface_input::ForwardingPlan;
@@ -32,6 +34,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
+use types::hash::mix64;
 use types::state_machine::{StateMachine, Time};
 
 /// Longest time for which a former owner serves connections: conntrack remembers vanished clients for days.
@@ -40,9 +43,7 @@ const MAX_FORMER_TIME: Duration = Duration::from_hours(24);
 pub const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// Time for which a node stays in its rings without a process. Its rules have to last as long.
 pub const MAX_SILENCE: Duration = Duration::from_secs(60);
-/// Time in which a process that starts learns the rings and installs its rules, before it attracts traffic by routes.
-pub const JOIN_TIME: Duration = Duration::from_millis(300);
-/// Part of that time in which the other nodes answer.
+/// Time in which the other nodes answer a process that starts.
 const DISCOVERY_TIME: Duration = Duration::from_millis(100);
 /// Time in which a handover has succeeded or failed.
 const HANDOVER_TIME: Duration = Duration::from_secs(1);
@@ -50,6 +51,8 @@ const HANDOVER_TIME: Duration = Duration::from_secs(1);
 const LEAVE_TIME: Duration = MAX_SILENCE;
 /// Time for which forwarding stays off after it has failed.
 const RETRY_DELAY: Duration = Duration::from_hours(1);
+/// The same with direct server return, which is off meanwhile, too. Its probes keep it off while the network drops packets.
+const STEERED_RETRY_DELAY: Duration = Duration::from_secs(30);
 /// Interval of the check for everything that expires.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after the last forwarded packet in which hellos confirm it at the short interval.
@@ -87,6 +90,8 @@ pub enum Input {
     TableChanged(TableState),
     /// Open connections of the VIPs that this node has given away were counted.
     ConnectionsCounted(Arc<BTreeMap<Vip, u32>>),
+    /// Direct server return asks for something else.
+    RequestChanged(Arc<RingRequest>),
 }
 
 /// Action requested by [`Forwarder`]. Rules are no output but a set: [`Forwarder::rules`].
@@ -122,6 +127,13 @@ pub struct Forwarder {
     former_buckets: VipBuckets,
     /// VIPs that routers send to this node.
     routed_here: BTreeSet<Vip>,
+    request: Arc<RingRequest>,
+    /// The served VIPs of `request` whose rings have room for this node.
+    steered_here: Arc<BTreeSet<Vip>>,
+    /// Those that it cannot have connections of yet, and since when it is in their rings.
+    joining: BTreeMap<Vip, Time>,
+    /// Buckets of `steered_here`.
+    steered_buckets: VipBuckets,
     /// VIPs that this node serves and that have a ring.
     serving: VipBuckets,
     /// Rings that this node has left, and until when it keeps their rules.
@@ -146,6 +158,10 @@ struct Timers {
     pause_until: Time,
     expiry_at: Time,
     last_hello_at: Time,
+    /// End of the short interval after this node has joined a ring; a single hello may be lost.
+    repeat_until: Time,
+    /// Next attempt to join a ring that was full.
+    join_at: Option<Time>,
 }
 
 impl Forwarder {
@@ -167,6 +183,10 @@ impl Forwarder {
             former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
             former_buckets: VipBuckets::from_vips(inherited.former.keys()),
             routed_here: BTreeSet::new(),
+            request: Arc::default(),
+            steered_here: Arc::default(),
+            joining: BTreeMap::new(),
+            steered_buckets: VipBuckets::NONE,
             serving: buckets,
             left: Default::default(),
             connections: Arc::default(),
@@ -247,6 +267,17 @@ impl Forwarder {
         }
     }
 
+    /// Returns what has become of the request of direct server return.
+    #[must_use]
+    pub fn ring_state(&self) -> RingState {
+        RingState {
+            admitted: Arc::clone(&self.steered_here),
+            installed: self.table.buckets,
+            has_former: !self.former.is_empty(),
+            failure: self.failure.as_ref().map(|(failure, _)| failure.clone()),
+        }
+    }
+
     fn former_connections(&self) -> impl Iterator<Item = (Vip, u32)> {
         let open = self.connections.iter().map(|(vip, count)| (*vip, *count));
         open.filter(|(vip, count)| *count > 0 && self.former.contains_key(vip))
@@ -254,7 +285,10 @@ impl Forwarder {
 
     /// Returns the VIPs whose packets this node asks for: those it has given away, and those it serves.
     fn wanted_buckets(&self) -> (VipBuckets, VipBuckets) {
-        (self.former_buckets, self.serving & self.table.buckets)
+        (
+            self.former_buckets | self.steered_buckets & self.table.buckets,
+            self.serving & self.table.buckets,
+        )
     }
 
     fn schedule_update(&mut self, at: Time) {
@@ -303,7 +337,9 @@ impl Forwarder {
             self.plan.l2_vips(self.owned.iter().flatten()).copied().collect();
         let forwarded = self.peers.all_buckets();
         self.remove_former_vips(now, |this, vip, age| {
-            let is_back = owned.contains(&vip) || this.routed_here.contains(&vip);
+            let is_back = owned.contains(&vip)
+                || this.routed_here.contains(&vip)
+                || this.steered_here.contains(&vip);
             is_back && age >= HANDOVER_TIME * 2
                 || !forwarded.contains(vip) && age >= CONVERGENCE_TIME
                 || !this.plan.keeps_connections_of(vip)
@@ -315,7 +351,8 @@ impl Forwarder {
         if self.failure.is_some() {
             return None;
         }
-        self.failure = Some((failure.clone(), now + RETRY_DELAY));
+        let delay = if self.request.vips.is_empty() { RETRY_DELAY } else { STEERED_RETRY_DELAY };
+        self.failure = Some((failure.clone(), now + delay));
         self.former.clear();
         self.schedule_update(now);
         Some(Output::Report(failure))
@@ -331,6 +368,36 @@ impl Forwarder {
         }
     }
 
+    /// Joins the rings of direct server return that have room, and stays in those that it leaves as a former owner. Nodes that have
+    /// taken the same place step back before they get connections, and try again at different times.
+    fn update_steered(&mut self, now: Time) {
+        let may_join =
+            self.timers.join_at.take_if(|at| now >= *at).is_some() || self.timers.join_at.is_none();
+        self.joining.retain(|_, since| now < *since + JOIN_TIME / 2);
+        let is_admitted = |vip: &&Vip| match self.steered_here.contains(vip) {
+            true => !self.joining.contains_key(vip) || self.peers.has_room(**vip),
+            false => self.former.contains_key(vip) || may_join && self.peers.has_room(**vip),
+        };
+        let wanted = self.request.served.iter().filter(|_| self.failure.is_none());
+        let admitted: BTreeSet<Vip> = wanted.clone().filter(is_admitted).copied().collect();
+        if admitted.len() < wanted.count() {
+            let random = mix64(self.sender.id().0 ^ u64::from(now.since_start().subsec_nanos()));
+            self.timers.join_at.get_or_insert(now + Duration::from_millis(200 + random % 800));
+        }
+        if admitted == *self.steered_here {
+            return;
+        }
+        let left =
+            self.steered_here.difference(&admitted).filter(|vip| !self.joining.contains_key(vip));
+        self.add_former_vips(now, &Vec::from_iter(left.copied()));
+        let new =
+            admitted.difference(&self.steered_here).filter(|vip| !self.former.contains_key(vip));
+        self.joining.extend(new.map(|vip| (*vip, now)));
+        self.steered_buckets = VipBuckets::from_vips(&admitted);
+        self.steered_here = Arc::new(admitted);
+        self.timers.repeat_until = now + CONFIRM_TIME;
+    }
+
     /// Updates which rings this node is in. Returns the VIPs that it needs rules for.
     fn update_membership(&mut self, now: Time) -> VipBuckets {
         let routed_here =
@@ -339,7 +406,8 @@ impl Forwarder {
         self.add_former_vips(now, &withdrawn);
         self.routed_here = routed_here;
 
-        let before = self.former_buckets | self.serving;
+        let before = self.former_buckets | self.serving | self.steered_buckets;
+        self.update_steered(now);
         self.former_buckets = VipBuckets::from_vips(self.former.keys());
         let moved = self.peers.former_buckets();
         self.serving = VipBuckets::NONE;
@@ -355,7 +423,7 @@ impl Forwarder {
             self.serving =
                 moved & VipBuckets::from_vips(self.plan.l2_vips(self.owned.iter().flatten()));
         }
-        let member = self.former_buckets | self.serving;
+        let member = self.former_buckets | self.serving | self.steered_buckets;
         if before & member != before {
             self.left = (self.left.0 | before & VipBuckets(!member.0), now + LEAVE_TIME);
         }
@@ -366,7 +434,13 @@ impl Forwarder {
         let buckets = self.update_membership(now);
         let vips = (!buckets.is_empty()).then(|| self.plan.all_vips()).into_iter().flatten();
         let vips: Vec<Vip> = vips.copied().filter(|vip| buckets.contains(*vip)).collect();
-        let next_hops = self.peers.choose_next_hops(self.plan.addresses, &vips);
+        let steered = self.request.vips.iter().copied().filter(|vip| buckets.contains(*vip));
+        let steered: BTreeSet<Vip> = steered.collect();
+        let next_hops = self.peers.choose_next_hops(
+            self.plan.addresses,
+            &vips,
+            VipBuckets::from_vips(&steered),
+        );
         let rules = ForwardingRules {
             interface_index: self.plan.interface_index,
             own_addresses: self.plan.addresses,
@@ -374,6 +448,9 @@ impl Forwarder {
             buckets,
             former: self.former.clone(),
             routed_here: self.plan.is_routed().then(|| self.routed_here.clone()),
+            holds_resets: self.request.holds_until.is_some() && !steered.is_empty(),
+            steered,
+            steered_here: (*self.steered_here).clone(),
         };
         let count = u32::try_from(vips.len()).unwrap_or(u32::MAX);
         self.timers.pause_until = now + UPDATE_PAUSE_PER_VIP.saturating_mul(count);
@@ -392,7 +469,8 @@ impl Forwarder {
         let is_receiving = self.table.received_at.values().any(|at| last < *at + CONFIRM_TIME);
         // As with owners, all together send at most 1,000 hellos a second.
         let interval = self.hello_interval.max(Duration::from_millis(self.peers.count()));
-        (is_receiving || !self.former.is_empty()).then_some(last + interval)
+        (is_receiving || !self.former.is_empty() || last < self.timers.repeat_until)
+            .then_some(last + interval)
     }
 }
 
@@ -430,6 +508,16 @@ impl StateMachine for Forwarder {
                 });
                 self.connections = connections;
             }
+            Input::RequestChanged(request) => {
+                // This node may have been cut off itself, and have missed who is in the rings.
+                if request.holds_until > self.request.holds_until
+                    || !request.served.is_subset(&self.request.served)
+                {
+                    outputs.push(Output::RequestHellos);
+                }
+                self.request = request;
+                self.schedule_update(now);
+            }
         }
         outputs
     }
@@ -448,7 +536,7 @@ impl StateMachine for Forwarder {
         if let Some(next_hop) = self.peers.unreachable_next_hop() {
             outputs.extend(self.turn_off(now, ForwardingFailure::PacketsDropped(next_hop)));
         }
-        if self.timers.update_at.is_some_and(|at| now >= at) {
+        if self.timers.update_at.into_iter().chain(self.timers.join_at).any(|at| now >= at) {
             let was_oversized = self.peers.has_oversized_ring;
             self.update_rules(now);
             if self.peers.has_oversized_ring && !was_oversized {
@@ -470,8 +558,13 @@ impl StateMachine for Forwarder {
             && self.left.0.is_empty()
             && self.failure.is_none();
         let expiry_at = (!is_idle).then_some(self.timers.expiry_at);
-        let timeouts =
-            [self.timers.update_at, expiry_at, self.next_hello_at(), self.peers.next_check_at()];
+        let timeouts = [
+            self.timers.update_at,
+            self.timers.join_at,
+            expiry_at,
+            self.next_hello_at(),
+            self.peers.next_check_at(),
+        ];
         Some(timeouts.into_iter().flatten().min()?.max(self.ready_at()?))
     }
 }

@@ -19,6 +19,8 @@ pub enum KernelFeature {
     PortFilter,
     /// What keeps connections when their VIP moves.
     Duplication,
+    /// What passes connections on for direct server return.
+    Steering,
     /// What leads the port of a VIP to the load balancer.
     Redirects,
     /// The expression `fib`.
@@ -53,6 +55,9 @@ impl KernelFeature {
             Self::Duplication => {
                 "nftables rules that copy packets (modules nft_dup_ipv4, nft_dup_ipv6, nft_ct, nft_limit, nft_reject)"
             }
+            Self::Steering => {
+                "nftables rules that hash and forward packets (modules nft_hash, nft_fwd_netdev)"
+            }
             Self::Redirects => "NAT in nftables (modules nft_nat, nft_chain_nat, nft_ct)",
             Self::RouteTypes => "the nftables expression fib (modules nft_fib_ipv4, nft_fib_ipv6)",
             Self::Counters => "named counters of nftables (modules nft_objref, nft_counter)",
@@ -74,6 +79,7 @@ impl KernelFeature {
             }
             Self::PortFilter => Cost("enable_service_security has no effect, all ports are open"),
             Self::Duplication => Cost("open connections end when their address moves"),
+            Self::Steering => Cost("this node takes no part in direct server return"),
             Self::Redirects => Cost(
                 "a load balancer on the port of a server of this host gets no connections, that server gets them all",
             ),

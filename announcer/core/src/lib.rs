@@ -14,6 +14,7 @@ pub mod cluster_id;
 pub mod dhcp;
 pub mod dns;
 pub mod doctor;
+pub mod dsr;
 pub mod election;
 pub mod fence;
 pub mod forwarding;

@@ -32,6 +32,7 @@ pub mod warning_schedule;
 
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
+use crate::dsr::plan::DsrServices;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
@@ -276,6 +277,8 @@ pub struct Plan {
     pub port_mappings: Arc<PlannedMappings>,
     /// DHCP leases, and which of them this node holds.
     pub dhcp: Arc<DhcpPlan>,
+    /// Services with direct server return. Kept during shutdown: the kernel goes on until the next process is there.
+    pub dsr: Arc<DsrServices>,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.

@@ -32,9 +32,7 @@ use crate::wire::ethernet::EtherType;
 use crate::wire::nftables::rule::{
     FRAG_FRAG_OFF, IP_FRAG_OFF, META_L4PROTO, Rule, TH_DPORT, daddr,
 };
-use crate::wire::nftables::uapi::{
-    IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP,
-};
+use crate::wire::nftables::uapi::{IPPROTO_ICMP, IPPROTO_ICMPV6};
 use crate::wire::nftables::{
     Batch, Element, ElementLifetime, Hook, KeyType, Set, TableFamily, TableName,
 };
@@ -146,7 +144,7 @@ fn add_chunk(batch: Batch, chunk: &Chunk<'_>, lifetime: Option<Duration>) -> Bat
         for (ip, ports) in chunk.iter().filter(|(ip, _)| Family::of(**ip) == *family) {
             guarded.push(Element::from_address(**ip));
             let open: BTreeSet<_> = ports.iter().chain([&DHCP_CLIENT_PORT]).collect();
-            allowed.extend(open.into_iter().map(|port| port_element(**ip, port)));
+            allowed.extend(open.into_iter().map(|port| Element::with_service_port(**ip, *port)));
         }
         batch.add_elements(guarded_set, &guarded, lifetime).add_elements(
             allowed_set,
@@ -154,15 +152,6 @@ fn add_chunk(batch: Batch, chunk: &Chunk<'_>, lifetime: Option<Duration>) -> Bat
             None,
         )
     })
-}
-
-fn port_element(ip: IpAddr, port: &ServicePort) -> Element {
-    let protocol = match port.protocol {
-        Protocol::Tcp => IPPROTO_TCP,
-        Protocol::Udp => IPPROTO_UDP,
-        Protocol::Sctp => IPPROTO_SCTP,
-    };
-    Element::with_port(ip, protocol, port.port)
 }
 
 #[cfg(test)]

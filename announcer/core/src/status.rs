@@ -6,6 +6,7 @@ mod former_names;
 
 use crate::balancer::LoadBalancerStatus;
 use crate::dhcp::plan::DhcpLeaseStatus;
+use crate::dsr::report::DsrStatus;
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
@@ -44,6 +45,9 @@ pub struct Status {
     /// Connections that are still served through former owners of their VIPs.
     #[serde(default)]
     pub kept_connections: Vec<KeptConnections>,
+    /// Addresses with direct server return.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dsr: Vec<DsrStatus>,
     /// DHCP leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
@@ -296,6 +300,7 @@ impl Status {
             routed: context.services.routed,
             kept_connections: kept.collect(),
             dhcp_leases: context.services.dhcp_leases,
+            dsr: Vec::new(),
             load_balancers: Vec::new(),
             raft: None,
             notes: [context.notes, context.services.notes, failures.collect()].concat(),

@@ -9,3 +9,4 @@ pub mod ethernet;
 pub mod ndp;
 pub mod netlink;
 pub mod nftables;
+pub mod udp;

@@ -5,7 +5,7 @@
 
 use crate::config::{control_plane, process, services};
 use announcer_core::{
-    balancer, bgp, cloud, dhcp, dns, election, forwarding, health, leases, port_filter,
+    balancer, bgp, cloud, dhcp, dns, dsr, election, forwarding, health, leases, port_filter,
     port_mapping, raft, vip,
 };
 use types::join_settings;
@@ -25,6 +25,7 @@ pub const SETTINGS: &[Setting] = join_settings![
     port_filter::options::SETTINGS,
     port_mapping::options::SETTINGS,
     forwarding::options::SETTINGS,
+    dsr::options::SETTINGS,
     bgp::options::SETTINGS,
     cloud::options::SETTINGS,
     services::ROUTING_TABLE_SETTINGS,

@@ -1,6 +1,7 @@
 //! Options of Services.
 
 use crate::net::addresses::AddressMark;
+use announcer_core::dsr::options::DSR;
 use announcer_core::election::options::{PER_SERVICE_ELECTION_ON_DEMAND, SERVICES_ELECTION};
 use announcer_core::forwarding::options::KEEP_CONNECTIONS;
 use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
@@ -104,6 +105,7 @@ pub(super) fn config(
         port_filter: options.get(&ENABLE_SERVICE_SECURITY),
         port_mapping: options.get(&ENABLE_UPNP),
         keep_connections: options.get(&KEEP_CONNECTIONS),
+        dsr: options.get(&DSR),
         ..Config::new(node)
     }
 }

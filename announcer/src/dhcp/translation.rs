@@ -2,7 +2,7 @@
 //! hardware address of the node.
 
 use crate::kernel_features;
-use crate::net::nftables::{InstanceTables, NftablesTable};
+use crate::net::nftables::{InstanceTables, NftablesTable, is_bridge};
 use crate::net::packet_socket::PacketSocket;
 use announcer_core::dhcp::frames::announcement;
 use announcer_core::dhcp::leases::Leases;
@@ -15,7 +15,6 @@ use announcer_core::wire::nftables::{Batch, TableFamily, TableKind, TableName};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 use types::address::Vip;
 use types::log_once::LogOnce;
@@ -129,7 +128,7 @@ impl TranslationTables {
         let batch =
             mac_translation::install_batch(&name, translations, ENTRY_LIFETIME, has_egress_hook);
         self.install_table(TableFamily::Netdev, &name, batch)?;
-        if Path::new("/sys/class/net").join(&parent.name).join("bridge").exists() {
+        if is_bridge(&parent.name) {
             let batch = mac_translation::install_bridge_batch(
                 &name,
                 translations,

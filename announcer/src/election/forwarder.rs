@@ -4,6 +4,7 @@ use crate::election::HelloThreadConfig;
 use crate::forwarding::{ForwarderChannels, RulesByInterface};
 use announcer_core::election::{self, HelloElection};
 use announcer_core::forwarding::{Forwarder, Input, Output, TableState};
+use announcer_core::model::forwarding_advert::{RingRequest, RingState};
 use announcer_core::model::interface::InterfaceName;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,24 +12,27 @@ use tokio::sync::watch;
 use types::address::Vip;
 use types::state_machine::{StateMachine, Time};
 
-/// What the kernel reports.
+/// What the kernel reports, and what direct server return asks for.
 #[derive(Clone)]
-pub(super) struct KernelChanges {
+pub(super) struct ForwarderInputs {
     tables_rx: watch::Receiver<BTreeMap<InterfaceName, TableState>>,
     connections_rx: watch::Receiver<Arc<BTreeMap<Vip, u32>>>,
+    requests_rx: watch::Receiver<BTreeMap<InterfaceName, Arc<RingRequest>>>,
 }
 
-impl KernelChanges {
+impl ForwarderInputs {
     /// Without `channels` nothing ever changes.
     pub(super) fn new(channels: Option<&ForwarderChannels>) -> Self {
         match channels {
             Some(channels) => Self {
                 tables_rx: channels.tables_rx.clone(),
                 connections_rx: channels.connections_rx.clone(),
+                requests_rx: channels.rings.requests.subscribe(),
             },
             None => Self {
                 tables_rx: watch::channel(BTreeMap::new()).1,
                 connections_rx: watch::channel(Arc::default()).1,
+                requests_rx: watch::channel(BTreeMap::new()).1,
             },
         }
     }
@@ -38,6 +42,7 @@ impl KernelChanges {
         tokio::select! {
             Ok(()) = self.tables_rx.changed() => {}
             Ok(()) = self.connections_rx.changed() => {}
+            Ok(()) = self.requests_rx.changed() => {}
             else => std::future::pending().await,
         }
     }
@@ -48,7 +53,10 @@ pub(super) struct ForwarderDriver {
     pub(super) forwarder: Forwarder,
     interface: InterfaceName,
     rules_tx: watch::Sender<RulesByInterface>,
-    kernel: KernelChanges,
+    ring_states_tx: watch::Sender<BTreeMap<InterfaceName, RingState>>,
+    inputs: ForwarderInputs,
+    /// The request that the state machine knows.
+    request: Option<Arc<RingRequest>>,
     /// Revision of the ownership that the state machine knows.
     revision: Option<u64>,
     outputs: Vec<Output>,
@@ -68,7 +76,9 @@ impl ForwarderDriver {
             ),
             interface: interface.clone(),
             rules_tx: channels.rules_tx.clone(),
-            kernel: KernelChanges::new(Some(channels)),
+            ring_states_tx: channels.rings.states.clone(),
+            request: None,
+            inputs: ForwarderInputs::new(Some(channels)),
             revision: None,
             outputs: Vec::new(),
         })
@@ -107,6 +117,7 @@ impl ForwarderDriver {
                 })
             });
         }
+        self.publish_ring_state();
         let mut probes = Vec::new();
         for output in self.outputs.drain(..) {
             match output {
@@ -127,7 +138,24 @@ impl ForwarderDriver {
         self.rules_tx.send_if_modified(|published| published.remove(&self.interface).is_some());
     }
 
+    fn publish_ring_state(&self) {
+        let state = self.request.as_ref().map(|_| self.forwarder.ring_state());
+        self.ring_states_tx.send_if_modified(|published| {
+            if published.get(&self.interface) == state.as_ref() {
+                return false;
+            }
+            published.remove(&self.interface);
+            published.extend(state.map(|state| (self.interface.clone(), state)));
+            true
+        });
+    }
+
     fn read_inputs(&mut self, now: Time, election: &HelloElection) {
+        let request = self.inputs.requests_rx.borrow().get(&self.interface).cloned();
+        if request != self.request {
+            self.handle_input(now, Input::RequestChanged(request.clone().unwrap_or_default()));
+        }
+        self.request = request;
         let ownership = election.ownership();
         if ownership.settled
             && self.revision.replace(election.revision()) != Some(election.revision())
@@ -137,12 +165,12 @@ impl ForwarderDriver {
                 Input::OwnershipChanged(ownership.groups.keys().copied().collect()),
             );
         }
-        let table = self.kernel.tables_rx.borrow().get(&self.interface).cloned();
+        let table = self.inputs.tables_rx.borrow().get(&self.interface).cloned();
         if let Some(table) = table {
             self.handle_input(now, Input::TableChanged(table));
         }
-        if self.kernel.connections_rx.has_changed().unwrap_or(false) {
-            let connections = Arc::clone(&self.kernel.connections_rx.borrow_and_update());
+        if self.inputs.connections_rx.has_changed().unwrap_or(false) {
+            let connections = Arc::clone(&self.inputs.connections_rx.borrow_and_update());
             self.handle_input(now, Input::ConnectionsCounted(connections));
         }
     }

@@ -33,7 +33,7 @@ impl LoopbackVips {
         Self { client, renew_at: BTreeMap::new(), logged_errors: LogOnce::new() }
     }
 
-    /// Adds or renews the VIPs that this node has offered or given away. Call it before they leave their interface.
+    /// Adds or renews the VIPs that this node has offered or given away, or has a share of. Call it before they leave their interface.
     pub(crate) async fn sync(
         &mut self,
         rules_rx: &watch::Receiver<RulesByInterface>,
@@ -45,10 +45,11 @@ impl LoopbackVips {
         // Without strictARP the node would answer for an address on `lo`.
         let in_layer2 = rules.iter().filter(|(interface, rules)| {
             rules.routed_here.is_none()
-                && !rules.former.is_empty()
+                && !(rules.former.is_empty() && rules.steered_here.is_empty())
                 && has_ipvs_with_strict_arp(interface, network)
         });
-        let former = in_layer2.flat_map(|(_, rules)| rules.former.keys().copied());
+        let former = in_layer2
+            .flat_map(|(_, rules)| rules.former.keys().chain(&rules.steered_here).copied());
         let due: Vec<Vip> = former.filter(|vip| !self.renew_at.contains_key(vip)).collect();
         if due.is_empty() {
             return;

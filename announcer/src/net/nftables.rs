@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 /// A table of this program. Dropping the value leaves it in the kernel.
@@ -59,6 +60,10 @@ impl NftablesTable {
 
     pub(crate) const fn name(&self) -> &TableName {
         &self.name
+    }
+
+    pub(crate) const fn family(&self) -> TableFamily {
+        self.family
     }
 
     /// Applies `batches`, each in one transaction, up to the first error. The first replaces the table, and has the rules that
@@ -375,4 +380,9 @@ pub(crate) fn interface_exists(interface: &str) -> bool {
     let probe = Socket::new(Domain::IPV4, Type::DGRAM, None)
         .and_then(|socket| socket.bind_device(Some(interface.as_bytes())));
     probe.err().and_then(|error| error.raw_os_error()) != Some(libc::ENODEV)
+}
+
+/// Returns whether `interface` is a bridge, whose packets pass other hooks.
+pub(crate) fn is_bridge(interface: &str) -> bool {
+    Path::new("/sys/class/net").join(interface).join("bridge").exists()
 }

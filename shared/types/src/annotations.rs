@@ -25,6 +25,8 @@ pub const UPNP_LEASE_DURATION: &str = "kube-vip.io/upnp-lease-duration";
 pub const UPNP_ALLOW_OTHER_PORT: &str = "kube-vip.io/upnp-allow-other-port";
 /// Port mappings that the router has granted, written by the announcer for the next owner.
 pub const PORT_MAPPINGS: &str = "kube-vip.io/port-mappings";
+/// `true` or `false`: whether it has direct server return, whatever `svc_dsr` says.
+pub const DSR: &str = "kube-vip.io/dsr";
 /// `true`: delete the conntrack entries of the address when a node takes it over.
 pub const FLUSH_CONNTRACK: &str = "kube-vip.io/flush-conntrack";
 /// `true`: do not filter traffic to ports that the Service does not have.

@@ -149,6 +149,34 @@ pub struct ServiceOptions {
     /// Which of its fields are from an applied manifest.
     #[serde(default)]
     pub applied: AppliedFields,
+    /// What direct server return depends on.
+    #[serde(default)]
+    pub dsr: DsrOptions,
+}
+
+/// The annotation and the fields of a Service that only direct server return reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct DsrOptions {
+    /// [`crate::annotations::DSR`].
+    pub request: DsrRequest,
+    /// Whether `spec.sessionAffinity` is `ClientIP`.
+    pub has_affinity: bool,
+    /// `spec.healthCheckNodePort`.
+    pub health_check_port: Option<u16>,
+}
+
+/// Value of [`crate::annotations::DSR`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub enum DsrRequest {
+    /// There is none.
+    #[default]
+    Unset,
+    /// `true`.
+    On,
+    /// `false`.
+    Off,
+    /// Anything else.
+    Invalid,
 }
 
 /// The fields that the cloud provider writes, as far as an applied manifest has them, too. Changing such a field would make the
@@ -300,6 +328,16 @@ impl Service {
         Ok(self.address_sources()?.iter().filter_map(AddressSource::request).collect())
     }
 
+    /// Returns whether it asks for direct server return. `by_default` is `svc_dsr`.
+    #[must_use]
+    pub fn wants_dsr(&self, by_default: bool) -> bool {
+        match self.options.dsr.request {
+            DsrRequest::Unset => by_default && self.traffic_policy == TrafficPolicy::Local,
+            DsrRequest::On => true,
+            DsrRequest::Off | DsrRequest::Invalid => false,
+        }
+    }
+
     /// Returns whether its DNS name gets addresses by DHCP, instead of being looked up.
     #[must_use]
     pub fn uses_ddns(&self) -> bool {
@@ -340,6 +378,16 @@ pub struct EndpointSlice {
     #[serde(default)]
     #[serde(rename = "ready_on")]
     pub ready_nodes: Box<[String]>,
+    /// Number of ready endpoints on each of `ready_nodes`; empty if each has one.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    pub ready_counts: Box<[u16]>,
+}
+
+impl EndpointSlice {
+    /// Returns the nodes with ready endpoints, and their number.
+    pub fn ready_endpoints(&self) -> impl Iterator<Item = (&String, u16)> {
+        self.ready_nodes.iter().zip(self.ready_counts.iter().copied().chain(std::iter::repeat(1)))
+    }
 }
 
 // Metadata common to all Kubernetes objects.

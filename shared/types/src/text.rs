@@ -66,6 +66,19 @@ pub fn without_url_passwords(text: &str) -> String {
     hidden
 }
 
+/// Longest list in a message.
+const MAX_LISTED: usize = 5;
+
+/// Joins the first `items`, and says how many are left out.
+pub fn short_list<T: std::fmt::Display>(items: impl IntoIterator<Item = T>) -> String {
+    let mut items = items.into_iter();
+    let first: Vec<_> = items.by_ref().take(MAX_LISTED).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -116,6 +116,7 @@ fn announce(service: &Service) {
         endpoint_count: 1,
         serving_nodes: ["n1".to_owned()].into(),
         ready_nodes: ["n1".to_owned()].into(),
+        ready_counts: Box::default(),
     };
     let mut state = PlannerState::default();
     for event in [

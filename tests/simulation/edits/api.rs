@@ -135,6 +135,7 @@ impl Api {
                     endpoint_count,
                     serving_nodes: nodes.clone(),
                     ready_nodes: nodes,
+                    ready_counts: Box::default(),
                 };
                 self.slices.insert(name.clone(), slice.clone());
                 ClusterEvent::EndpointSliceUpdated(slice)

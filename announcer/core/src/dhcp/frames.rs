@@ -4,9 +4,9 @@
 use crate::dhcp::plan::ClientSpec;
 use crate::dhcp::{ClientMessage, MessageKind, ServerMessage, v4, v6};
 use crate::wire::arp::ArpMessage;
-use crate::wire::checksum::internet_checksum;
 use crate::wire::ethernet::{EtherType, Header};
 use crate::wire::ndp::{self, NdpMessage, NeighborAdvertisement};
+use crate::wire::udp;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use types::address::{Family, MacAddress};
 
@@ -18,7 +18,6 @@ const SERVER_PORT_V4: u16 = 67;
 const SERVER_PORT_V6: u16 = 547;
 /// All_DHCP_Relay_Agents_and_Servers (RFC 8415 section 7.1).
 const ALL_SERVERS: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 1, 2);
-const UDP: u8 = 17;
 const TTL: u8 = 64;
 
 /// A frame to send.
@@ -102,8 +101,10 @@ impl Outgoing {
                 (*mac, EtherType::IPV6, advertisement.encode())
             }
             Self::Message(message) if message.family == Family::V6 => {
-                let packet = ipv6_packet(link_local, &v6::encode(message, spec)?)?;
-                (ndp::multicast_mac(ALL_SERVERS), EtherType::IPV6, packet)
+                let (from, to) = ((link_local, CLIENT_PORT_V6), (ALL_SERVERS, SERVER_PORT_V6));
+                let (ether_type, packet) =
+                    udp::encode(from.into(), to.into(), 1, &v6::encode(message, spec)?)?;
+                (ndp::multicast_mac(ALL_SERVERS), ether_type, packet)
             }
             Self::Message(message) => {
                 let is_unicast = matches!(message.kind, MessageKind::Renew | MessageKind::Release);
@@ -112,43 +113,14 @@ impl Outgoing {
                     server.and_then(|server| Some((v4::server_address(server)?, server.next_hop)));
                 let (to, next_hop) = server.unwrap_or((Ipv4Addr::BROADCAST, MacAddress::BROADCAST));
                 let payload = v4::encode(message, spec, source)?;
-                (next_hop, EtherType::IPV4, ipv4_packet(v4::client_address(message), to, &payload)?)
+                let (from, to) =
+                    ((v4::client_address(message), CLIENT_PORT_V4), (to, SERVER_PORT_V4));
+                let (ether_type, packet) = udp::encode(from.into(), to.into(), TTL, &payload)?;
+                (next_hop, ether_type, packet)
             }
         };
         Some([Header { destination, source, ether_type }.encode().as_slice(), &packet].concat())
     }
-}
-
-fn ipv4_packet(from: Ipv4Addr, to: Ipv4Addr, payload: &[u8]) -> Option<Vec<u8>> {
-    let addresses = [from.octets(), to.octets()].concat();
-    let datagram = udp_datagram(&addresses, [CLIENT_PORT_V4, SERVER_PORT_V4], payload)?;
-    let [high, low] = u16::try_from(datagram.len() + 20).ok()?.to_be_bytes();
-    let header = [0x45, 0, high, low, 0, 0, 0, 0, TTL, UDP];
-    let checksum = !internet_checksum(&[&header, &addresses]);
-    Some([header.as_slice(), &checksum.to_be_bytes(), &addresses, &datagram].concat())
-}
-
-fn ipv6_packet(from: Ipv6Addr, payload: &[u8]) -> Option<Vec<u8>> {
-    let addresses = [from.octets(), ALL_SERVERS.octets()].concat();
-    let datagram = udp_datagram(&addresses, [CLIENT_PORT_V6, SERVER_PORT_V6], payload)?;
-    let [high, low] = u16::try_from(datagram.len()).ok()?.to_be_bytes();
-    Some([[0x60, 0, 0, 0, high, low, UDP, 1].as_slice(), &addresses, &datagram].concat())
-}
-
-/// The pseudo-headers of both families have the same sum, apart from `addresses`.
-fn udp_datagram(addresses: &[u8], ports: [u16; 2], payload: &[u8]) -> Option<Vec<u8>> {
-    let length = u16::try_from(payload.len() + 8).ok()?.to_be_bytes();
-    let ports = ports.map(u16::to_be_bytes).concat();
-    let sum = internet_checksum(&[addresses, &[0, UDP], &length, &ports, &length, payload]);
-    let checksum = if sum == u16::MAX { sum } else { !sum };
-    Some([ports.as_slice(), &length, &checksum.to_be_bytes(), payload].concat())
-}
-
-/// Returns the payload of a datagram to `port`. The checksum is not verified: frames from virtual machines and containers on
-/// the same host arrive with an unfinished one.
-fn udp_payload(datagram: &[u8], port: u16) -> Option<&[u8]> {
-    let &[_, _, p0, p1, l0, l1] = datagram.first_chunk()?;
-    datagram.get(8..u16::from_be_bytes([l0, l1]).into()).filter(|_| [p0, p1] == port.to_be_bytes())
 }
 
 impl Incoming {
@@ -163,14 +135,14 @@ impl Incoming {
                     .filter(|message| !message.sender_ip.is_unspecified())?;
                 Some(Self::Neighbor(message.sender_ip.into(), message.sender_mac))
             }
-            // Version 4 with the length of the header, and no fragment.
-            (EtherType::IPV4, [first @ 0x45..=0x4f, _, _, _, _, _, 0 | 0x40, 0, _, UDP, ..]) => {
-                let datagram = packet.get(usize::from(first & 0xf) * 4..)?;
-                v4::decode(udp_payload(datagram, CLIENT_PORT_V4)?, source).map(Self::Message)
-            }
-            (EtherType::IPV6, [_, _, _, _, _, _, UDP, ..]) => {
-                v6::decode(udp_payload(packet.get(40..)?, CLIENT_PORT_V6)?, source)
+            (EtherType::IPV4, _) => {
+                v4::decode(udp::payload(ether_type, packet, CLIENT_PORT_V4)?, source)
                     .map(Self::Message)
+            }
+            (EtherType::IPV6, _)
+                if let Some(payload) = udp::payload(ether_type, packet, CLIENT_PORT_V6) =>
+            {
+                v6::decode(payload, source).map(Self::Message)
             }
             (EtherType::IPV6, _) => match NdpMessage::decode(packet).ok()? {
                 NdpMessage::Advertisement(advertisement) => Some(Self::Neighbor(

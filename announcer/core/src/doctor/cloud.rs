@@ -1,9 +1,10 @@
 //! The cloud: whether its API knows this node and the addresses, and what it has refused to the running process.
 
-use super::{CloudFacts, Facts, Finding, format_short_list};
+use super::{CloudFacts, Facts, Finding};
 use crate::cloud::{Observation, PROBLEM_NOTE_PREFIX};
 use std::collections::BTreeMap;
 use types::address::Vip;
+use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings: Vec<_> = facts.cloud.iter().flat_map(check_api).collect();
@@ -50,7 +51,7 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
     let failed = failed.into_iter().map(|(error, vips)| {
         Finding::fails(
             "cloud",
-            format!("the cloud API cannot move {}: {error}", format_short_list(vips)),
+            format!("the cloud API cannot move {}: {error}", short_list(vips)),
             "clients cannot reach these addresses, or lose them at the next failover",
             "create them in the project of the API key, or correct the pool or the Service",
         )
@@ -58,7 +59,7 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
     let impossible = impossible.into_iter().map(|(reason, vips)| {
         Finding::warning(
             "cloud",
-            format!("the cloud cannot assign {} to this node: {reason}", format_short_list(vips)),
+            format!("the cloud cannot assign {} to this node: {reason}", short_list(vips)),
             "this node cannot replace their owner, and a failover takes longer when it tries",
             "run kube-vip only on nodes in the region of the addresses",
         )
@@ -86,7 +87,7 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
         ));
     }
     if !known.is_empty() {
-        let message = format!("the cloud API knows this node, and {}", format_short_list(known));
+        let message = format!("the cloud API knows this node, and {}", short_list(known));
         findings.push(Finding::ok("cloud", message));
     } else if findings.is_empty() {
         let message = if cloud.was_asked {

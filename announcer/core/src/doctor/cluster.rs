@@ -1,9 +1,10 @@
 //! The cluster: API server, rights, this Node and Services.
 
-use super::{ApiFacts, Facts, Finding, format_short_list};
+use super::{ApiFacts, Facts, Finding};
 use crate::model::problems::NotAnnouncedReason;
 use std::collections::BTreeMap;
 use types::kubernetes::NodeHealth;
+use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -19,10 +20,7 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
     if api.denied.is_empty() && !facts.unread_lists.is_empty() {
         findings.push(Finding::warning(
             "apiServer",
-            format!(
-                "the API server did not list {} in time",
-                format_short_list(&facts.unread_lists)
-            ),
+            format!("the API server did not list {} in time", short_list(&facts.unread_lists)),
             "kube-vip waits for them before it announces a Service; doctor knows less of them",
             "try again, and look at the load of the API server",
         ));
@@ -51,7 +49,7 @@ fn check_permissions(api: &ApiFacts) -> Finding {
     if denied.is_empty() {
         return Finding::ok("permissions", "it grants all rights that kube-vip needs");
     }
-    let message = format!("these rights are missing: {}", format_short_list(denied));
+    let message = format!("these rights are missing: {}", short_list(denied));
     if denied.iter().all(|permission| permission.resource == "events") {
         return Finding::warning(
             "permissions",
@@ -76,7 +74,7 @@ fn check_node(facts: &Facts) -> Option<Finding> {
             "Services with externalTrafficPolicy Local are not announced here, and a cordon is not noticed",
             format!(
                 "set vip_nodename to one of: {}",
-                format_short_list(state.cluster.nodes().map(|node| &node.name))
+                short_list(state.cluster.nodes().map(|node| &node.name))
             ),
         ));
     };
@@ -118,7 +116,7 @@ fn check_services(facts: &Facts) -> Vec<Finding> {
     let findings = by_reason.into_iter().map(|(why, services)| {
         let (problem, remedy) =
             why.split_once(": ").unwrap_or((why.as_str(), "see \"kube-vip status\""));
-        let message = format!("not announced: {} ({problem})", format_short_list(services));
+        let message = format!("not announced: {} ({problem})", short_list(services));
         Finding::warning("service", message, "no node answers for their addresses", remedy)
     });
     findings.collect()

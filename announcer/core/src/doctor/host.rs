@@ -1,6 +1,6 @@
 //! This host: settings, rights of the process, interfaces and kernel parameters.
 
-use super::{Facts, Finding, announced_vips, format_short_list};
+use super::{Facts, Finding, announced_vips};
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::NodeError;
 use crate::model::state::State;
@@ -8,6 +8,7 @@ use crate::planner::Plan;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use types::address::{Family, Vip};
+use types::text::short_list;
 
 /// Interface on which kube-proxy has the addresses of all Services in its mode `ipvs`.
 const IPVS_INTERFACE: &str = "kube-ipvs0";
@@ -31,7 +32,7 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     for (interface, vips) in announced_vips(plan) {
         let is_down = state.network.interface(interface).is_none_or(|interface| !interface.carrier);
         if facts.config.arp && !is_down {
-            let addresses = format_short_list(own_addresses(state, interface).map(|address| {
+            let addresses = short_list(own_addresses(state, interface).map(|address| {
                 let HostAddress { ip, prefix_len, .. } = address;
                 format!("{ip}/{prefix_len}")
             }));
@@ -165,13 +166,13 @@ fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>)
                 format!(
                     "{interface} has no {family} address, and this node no {family} default route"
                 ),
-                format!("this node cannot answer clients of {}", format_short_list(outside)),
+                format!("this node cannot answer clients of {}", short_list(outside)),
                 format!("give {interface} an {family} address of the network"),
             ));
         } else {
             findings.push(Finding::warning(
                 "subnet",
-                format!("no subnet of {interface} contains {}", format_short_list(outside)),
+                format!("no subnet of {interface} contains {}", short_list(outside)),
                 "hosts of the network ask their router for it, and not this node",
                 remedy,
             ));
@@ -205,7 +206,7 @@ fn check_foreign_vips(
         "address",
         format!(
             "another program has added addresses that kube-vip announces on {interface}: {}",
-            format_short_list(&foreign)
+            short_list(&foreign)
         ),
         "this host answers for them beside their owner",
         format!(
@@ -334,7 +335,7 @@ fn check_ipv6_enabled(
     Some(Finding::fails(
         "ipv6",
         format!("IPv6 is disabled on {interface}"),
-        format!("this node cannot have {}", format_short_list(vips)),
+        format!("this node cannot have {}", short_list(vips)),
         format!(
             "sysctl -w net.ipv6.conf.{interface}.disable_ipv6=0, or boot without ipv6.disable=1"
         ),

@@ -1,9 +1,10 @@
 //! Other programs of the node and the cluster: those that announce addresses, network plugins and network managers.
 
-use super::{Facts, Finding, announced_vips, format_short_list};
+use super::{Facts, Finding, announced_vips};
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::net::IpAddr;
+use types::text::short_list;
 
 /// Interface that Cilium has on every node.
 const CILIUM_INTERFACE: &str = "cilium_host";
@@ -87,7 +88,7 @@ fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (!managed.is_empty()).then(|| {
         Finding::warning(
             "networkManager",
-            format!("another program configures the interfaces of DHCP leases: {}", format_short_list(managed)),
+            format!("another program configures the interfaces of DHCP leases: {}", short_list(managed)),
             "its DHCP client asks with the MAC address of the lease, and gets no answer",
             "let it leave them alone: Unmanaged=yes for systemd-networkd, unmanaged-devices for NetworkManager",
         )
@@ -109,7 +110,7 @@ fn check_masquerading_to_vip(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (has_interface(facts, CILIUM_INTERFACE) && !vips.is_empty()).then(|| {
         Finding::warning(
             "networkPlugin",
-            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", format_short_list(vips)),
+            format!("Cilium runs here, and an interface with private addresses gets public VIPs: {}", short_list(vips)),
             "with bpf.masquerade, pods connect from the VIP, and lose those connections when it moves",
             "set bpf.masquerade=false, or announce these addresses by BGP",
         )

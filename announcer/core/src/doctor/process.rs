@@ -1,8 +1,9 @@
 //! The process on this host: whether it runs, and what it reports of its load balancers and raft peers.
 
-use super::{Facts, Finding, ProcessState, format_short_list};
+use super::{Facts, Finding, ProcessState};
 use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
 use crate::raft::RaftStatus;
+use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings = vec![check_process(facts)];
@@ -94,7 +95,7 @@ fn check_raft(status: &RaftStatus) -> Finding {
             return Finding::ok("raft", format!("the raft peers follow {leader}"));
         }
         (None, []) => "the raft peers have no leader".to_owned(),
-        (_, problems) => format!("problems with raft peers: {}", format_short_list(problems)),
+        (_, problems) => format!("problems with raft peers: {}", short_list(problems)),
     };
     Finding::warning(
         "raft",
@@ -102,7 +103,7 @@ fn check_raft(status: &RaftStatus) -> Finding {
         "without a majority, hellos alone decide who has the VIP",
         format!(
             "start all peers, and allow TCP to them in their firewalls: {}",
-            format_short_list(&status.peers)
+            short_list(&status.peers)
         ),
     )
 }

@@ -1,12 +1,13 @@
 //! The network: who sends hellos, and who answers for the addresses.
 
-use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips, format_short_list};
+use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::NodeName;
+use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -49,7 +50,7 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
     findings.extend(own_name.map(|(sender, macs)| {
         Finding::fails(
             "nodeName",
-            format!("another host ({}) sends hellos as {sender}", format_short_list(macs)),
+            format!("another host ({}) sends hellos as {sender}", short_list(macs)),
             "both give up their addresses again and again",
             "give each node its own name (vip_nodename), and each cluster its own instance_name",
         )
@@ -66,7 +67,7 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
         .filter(|name| **name != facts.config.node)
         .collect();
     if !heard.is_empty() {
-        let message = format!("hellos arrive on {interface} from {}", format_short_list(heard));
+        let message = format!("hellos arrive on {interface} from {}", short_list(heard));
         findings.push(Finding::ok("hellos", message));
     } else if facts.config.routed_by_cloud {
         let message = format!(
@@ -78,7 +79,7 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
             "hellos",
             format!(
                 "no hello of another node arrives on {interface}, and the cluster has {}",
-                format_short_list(other_nodes)
+                short_list(other_nodes)
             ),
             "if kube-vip runs there, addresses move after five seconds instead of a fifth of one, or answer twice",
             "let the switch, hypervisor or cloud pass UDP to 224.0.0.190 port 2119 (helloPort), or set helloInterval to 0",
@@ -141,7 +142,7 @@ fn check_vip_owners(
     findings.extend(shared.iter().map(|(who, vips)| several_owners_finding(interface, who, vips)));
     if !answered.is_empty() {
         let message =
-            format!("one node answers on {interface} for each of {}", format_short_list(answered));
+            format!("one node answers on {interface} for each of {}", short_list(answered));
         findings.push(Finding::ok("owner", message));
     }
     // Before kube-vip runs anywhere, nobody should answer.
@@ -149,7 +150,7 @@ fn check_vip_owners(
     if is_expected && !silent.is_empty() {
         findings.push(Finding::fails(
             "owner",
-            format!("no host answers on {interface} for {}", format_short_list(silent)),
+            format!("no host answers on {interface} for {}", short_list(silent)),
             "clients cannot reach these addresses",
             "\"kube-vip status\" shows who should; its log says why it does not",
         ));
@@ -171,7 +172,7 @@ fn foreign_host_finding(
         "conflict",
         format!(
             "{who} answers on {interface} for {}, and is no node of this cluster that sends hellos",
-            format_short_list(vips)
+            short_list(vips)
         ),
         "clients reach that host; kube-vip does not use an address that somebody else has",
         format!(
@@ -184,7 +185,7 @@ fn foreign_host_finding(
 fn several_owners_finding(interface: &InterfaceName, who: &str, vips: &[&Vip]) -> Finding {
     Finding::fails(
         "conflict",
-        format!("{who} answer on {interface} for {}", format_short_list(vips)),
+        format!("{who} answer on {interface} for {}", short_list(vips)),
         "clients reach one or the other, and connections break",
         "with kube-proxy in mode ipvs set strictARP on all nodes; else remove the addresses where \"kube-vip status\" does \
          not show the owner",

@@ -115,8 +115,15 @@ impl NextHop {
         if self.expects_confirmation() { earliest } else { earliest.max(self.probe_at(peer)) }
     }
 
+    /// Packets that were sent while it was away say nothing about the network.
+    fn on_answer(&mut self) {
+        if std::mem::take(&mut self.unanswered_probes) > 1 {
+            self.unconfirmed = None;
+        }
+    }
+
     fn on_advert(&mut self, now: Time, family: Family, advert: &ForwardingAdvert) {
-        self.unanswered_probes = 0;
+        self.on_answer();
         let received_ago = match family {
             Family::V4 => advert.received_v4_ago,
             Family::V6 => advert.received_v6_ago,
@@ -229,7 +236,8 @@ impl Peers {
     pub(super) fn on_neighbor(&mut self, now: Time, sender: IpAddr) {
         for (ip, next_hop) in &mut self.next_hops {
             if self.by_address.get(ip).is_some_and(|peer| peer.probed_address(*ip) == sender) {
-                (next_hop.answered_at, next_hop.unanswered_probes) = (now, 0);
+                next_hop.answered_at = now;
+                next_hop.on_answer();
             }
         }
     }
@@ -268,18 +276,22 @@ impl Peers {
         has_heard_all || self.by_address.len() < before
     }
 
-    /// Returns `vips` by the node that follows the one with the addresses `own` in their ring, and watches those nodes.
+    /// Returns `vips` by the node that follows the one with the addresses `own` in their ring, and watches those nodes. The
+    /// `steered` rings may have one node more, for an owner without a share.
     pub(super) fn choose_next_hops(
         &mut self,
         own: NodeAddresses,
         vips: &[Vip],
+        steered: VipBuckets,
     ) -> BTreeMap<IpAddr, BTreeSet<Vip>> {
         self.has_oversized_ring = false;
         let mut by_bucket = BTreeMap::new();
         let mut chosen: BTreeMap<IpAddr, BTreeSet<Vip>> = BTreeMap::new();
         for vip in vips {
             let bucket = by_bucket.entry((vip.family(), VipBuckets::index(*vip)));
-            if let Some(ip) = bucket.or_insert_with(|| self.next_in_ring(own, *vip)) {
+            if let Some(ip) =
+                bucket.or_insert_with(|| self.next_in_ring(own, *vip, steered.contains(*vip)))
+            {
                 chosen.entry(*ip).or_default().insert(*vip);
             }
         }
@@ -288,15 +300,25 @@ impl Peers {
         chosen
     }
 
-    fn next_in_ring(&mut self, own: NodeAddresses, vip: Vip) -> Option<IpAddr> {
+    fn members(&self, vip: Vip) -> impl Iterator<Item = IpAddr> {
+        let members = self.by_address.iter().filter(move |(_, peer)| peer.buckets().contains(vip));
+        members.map(|(ip, _)| *ip).filter(move |ip| Family::of(*ip) == vip.family())
+    }
+
+    /// Returns whether this node can join the ring of a `vip` with direct server return.
+    pub(super) fn has_room(&self, vip: Vip) -> bool {
+        self.members(vip).nth(MAX_RING_NODES.into()).is_none()
+    }
+
+    fn next_in_ring(&mut self, own: NodeAddresses, vip: Vip, is_steered: bool) -> Option<IpAddr> {
         let own = own.of_family(vip.family())?;
-        let members = self.by_address.iter().filter(|(_, peer)| peer.buckets().contains(vip));
-        let others =
-            members.map(|(ip, _)| *ip).filter(|ip| Family::of(*ip) == vip.family() && *ip != own);
-        let others: Vec<IpAddr> = others.take(MAX_RING_NODES.into()).collect();
-        if others.len() >= MAX_RING_NODES.into() {
+        let others: Vec<IpAddr> = self.members(vip).filter(|ip| *ip != own).collect();
+        if others.len() >= usize::from(MAX_RING_NODES) + usize::from(is_steered) {
             self.has_oversized_ring = true;
-            return None;
+            // The TTL still suffices for most pairs of nodes, and without a ring each change of shares would break connections.
+            if !is_steered {
+                return None;
+            }
         }
         others.iter().find(|ip| **ip > own).or(others.first()).copied()
     }

@@ -21,6 +21,12 @@ pub struct ForwardingRules {
     pub former: BTreeMap<Vip, Time>,
     /// VIPs that routers send to this node; `None` in layer 2 mode. They leave the node when the process ends.
     pub routed_here: Option<BTreeSet<Vip>>,
+    /// The VIPs of `buckets` that have direct server return.
+    pub steered: BTreeSet<Vip>,
+    /// Those that this node takes connections of.
+    pub steered_here: BTreeSet<Vip>,
+    /// Segments to `steered` that nobody knows are dropped, and not reset.
+    pub holds_resets: bool,
 }
 
 impl ForwardingRules {
@@ -28,7 +34,7 @@ impl ForwardingRules {
     #[must_use]
     pub fn has_family(&self, family: Family) -> bool {
         self.next_hops.keys().any(|ip| Family::of(*ip) == family)
-            || self.former.keys().any(|vip| vip.family() == family)
+            || self.former.keys().chain(&self.steered).any(|vip| vip.family() == family)
     }
 
     /// Returns whether packets to `next_hop` go from the last node of a ring to the first.

@@ -31,8 +31,8 @@
 //! seen it. No rule raises a TTL, so no packet circles, whatever the tables of other nodes say.
 
 use crate::forwarding::rules::ForwardingRules;
-use crate::model::forwarding_advert::MAX_RING_NODES;
-use crate::wire::nftables::rule::{Field, ICMP_TYPE, IP_TTL, IP6_HOPLIMIT, Rule, TCP_FLAGS, daddr};
+use crate::model::forwarding_advert::{FIRST_ROUND_TTL, MIN_TTL, SECOND_ROUND_TTL, next_hop_name};
+use crate::wire::nftables::rule::{ICMP_TYPE, Rule, TCP_FLAGS, daddr, ttl};
 use crate::wire::nftables::uapi::{
     IPPROTO_ICMP, IPPROTO_ICMPV6, IPPROTO_TCP, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT,
     NF_INET_PRE_ROUTING, TCPHDR_FIN, TCPHDR_RST, TCPHDR_SYN,
@@ -49,28 +49,18 @@ pub const FORMER_SET: &str = "former";
 /// Name of the counter of TCP segments that other nodes have forwarded to this one.
 pub const RECEIVED_COUNTER: &str = "received";
 
+/// Set of the VIPs with direct server return.
+const STEERED_SET: &str = "steered";
 const PREROUTING_CHAIN: &str = "prerouting";
 const UNKNOWN_CHAIN: &str = "unknown";
 const NOT_FOUND_CHAIN: &str = "not_found";
 /// `NF_IP_PRI_MANGLE`.
 const PRIORITY: i32 = -150;
 
-/// Lowest TTL of a forwarded packet: enough for the way from a node to a pod.
-const MIN_TTL: u8 = 6;
-/// Packets that have passed the last node of the ring have a TTL below this.
-const SECOND_ROUND_TTL: u8 = MIN_TTL + MAX_RING_NODES;
-/// All forwarded packets have a TTL below this, and hardly any packet of a client has.
-const FIRST_ROUND_TTL: u8 = SECOND_ROUND_TTL + MAX_RING_NODES;
 /// Limit of the packets a second to one next hop, so that a flood of forged segments is not multiplied without bound.
 const MAX_RATE: u32 = 200_000;
 /// Limit of elements in one transaction: each has up to 40 bytes, and the batch must fit into the socket buffer.
 const MAX_ELEMENTS_PER_BATCH: usize = 4_000;
-
-/// Returns the name of the set, the counter and the chain of `next_hop`; `nft` reads no names with colons.
-#[must_use]
-pub fn next_hop_name(next_hop: IpAddr) -> String {
-    format!("to_{next_hop}").replace(':', "_")
-}
 
 /// Returns the lowest TTL of packets that a node forwards, and the value that it lowers a higher TTL to.
 #[must_use]
@@ -105,12 +95,17 @@ pub fn install_batches(
 /// Returns name and elements of each set.
 fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
     let next_hops = rules.next_hops.iter().filter(|(ip, _)| Family::of(**ip) == family);
-    let former = rules.former.keys().chain(rules.routed_here.iter().flatten());
+    let former =
+        rules.former.keys().chain(rules.routed_here.iter().flatten()).chain(&rules.steered_here);
     let former = former.filter(|vip| vip.family() == family).map(|vip| vip.ip());
     let mut sets = vec![
         (NEXT_HOPS_SET.to_owned(), next_hops.clone().map(|(ip, _)| *ip).collect()),
         (FORMER_SET.to_owned(), former.collect()),
     ];
+    if !rules.steered.is_empty() {
+        let steered = rules.steered.iter().filter(|vip| vip.family() == family);
+        sets.push((STEERED_SET.to_owned(), steered.map(|vip| vip.ip()).collect()));
+    }
     sets.extend(
         next_hops.map(|(ip, vips)| (next_hop_name(*ip), vips.iter().map(|vip| vip.ip()).collect())),
     );
@@ -118,15 +113,27 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
 }
 
 fn add_chains(batch: Batch, family: Family, rules: &ForwardingRules, tcp_loose: bool) -> Batch {
+    let steered = || Rule::new().in_named_set(daddr(family), STEERED_SET);
+    let has_steered = !rules.steered.is_empty();
+    let hold =
+        || (has_steered && rules.holds_resets).then(|| steered().l4proto(IPPROTO_TCP).drop());
+    // An invalid segment may be of a live connection. Only the owner has the VIP, so any other node would route it there.
+    let drops_invalid = has_steered && tcp_loose;
     let mut batch = batch
         .add_counter(RECEIVED_COUNTER)
         .add_base_chain(PREROUTING_CHAIN, "filter", NF_INET_PRE_ROUTING, PRIORITY)
         .add_chain(UNKNOWN_CHAIN)
         .add_chain(NOT_FOUND_CHAIN)
+        .add_rules(NOT_FOUND_CHAIN, hold())
+        .add_rules(
+            NOT_FOUND_CHAIN,
+            drops_invalid.then(|| steered().ct_state(NF_CT_STATE_INVALID_BIT).drop()),
+        )
         .add_rules(NOT_FOUND_CHAIN, [reset_rule(rules)])
+        .add_rules(UNKNOWN_CHAIN, drops_invalid.then(|| out_of_window(steered()).drop()))
         .add_rules(PREROUTING_CHAIN, prerouting_rules(family));
     if tcp_loose && rules.routed_here.is_some() {
-        batch = batch.add_rules(UNKNOWN_CHAIN, [out_of_window_rule()]);
+        batch = batch.add_rules(UNKNOWN_CHAIN, [out_of_window(Rule::new()).accept()]);
     }
     for next_hop in rules.next_hops.keys().filter(|ip| Family::of(**ip) == family) {
         let name = next_hop_name(*next_hop);
@@ -136,7 +143,7 @@ fn add_chains(batch: Batch, family: Family, rules: &ForwardingRules, tcp_loose: 
             .add_rules(&name, next_hop_rules(*next_hop, rules))
             .add_rules(UNKNOWN_CHAIN, [Rule::new().in_named_set(daddr(family), &name).goto(&name)]);
     }
-    batch
+    batch.add_rules(UNKNOWN_CHAIN, hold())
 }
 
 fn prerouting_rules(family: Family) -> Vec<Rule> {
@@ -174,11 +181,11 @@ fn next_hop_rules(next_hop: IpAddr, rules: &ForwardingRules) -> [Rule; 5] {
     ]
 }
 
-/// Leaves segments alone that are outside of the window of a connection that this node knows: no other node knows it, and
+/// Matches segments that are outside of the window of a connection that this node knows: no other node knows it, and
 /// the last one would reset it. With `nf_conntrack_tcp_loose`, those of unknown connections are new unless they end it.
-fn out_of_window_rule() -> Rule {
-    let invalid = Rule::new().ct_state(NF_CT_STATE_INVALID_BIT).l4proto(IPPROTO_TCP);
-    invalid.eq(TCP_FLAGS.and(&[TCPHDR_FIN | TCPHDR_RST]), [0]).accept()
+fn out_of_window(rule: Rule) -> Rule {
+    let invalid = rule.ct_state(NF_CT_STATE_INVALID_BIT).l4proto(IPPROTO_TCP);
+    invalid.eq(TCP_FLAGS.and(&[TCPHDR_FIN | TCPHDR_RST]), [0])
 }
 
 /// Resets connections that no node knows. An invalid segment may belong to a live connection; it gets a reset only in
@@ -187,11 +194,4 @@ fn reset_rule(rules: &ForwardingRules) -> Rule {
     let is_routed = rules.routed_here.is_some();
     let rule = if is_routed { Rule::new().ct_state(NF_CT_STATE_NEW_BIT) } else { Rule::new() };
     rule.l4proto(IPPROTO_TCP).reject_with_tcp_reset()
-}
-
-const fn ttl(family: Family) -> Field {
-    match family {
-        Family::V4 => IP_TTL,
-        Family::V6 => IP6_HOPLIMIT,
-    }
 }

@@ -6,9 +6,9 @@ use crate::balancer::redirect::{self, Redirect};
 use crate::fence::table::{IIF_AND_0, LIVE_SET, WithoutEgress, sender_tables};
 use crate::forwarding::rules::ForwardingRules;
 use crate::forwarding::table;
-use crate::wire::nftables::rule::{FIB_DADDR_TYPE, Rule};
+use crate::wire::nftables::rule::{FIB_DADDR_TYPE, Rule, saddr};
 use crate::wire::nftables::uapi::{IPPROTO_TCP, NF_INET_PRE_ROUTING};
-use crate::wire::nftables::{Batch, Hook, TableFamily, TableName};
+use crate::wire::nftables::{Batch, ElementLifetime, Hook, KeyType, Set, TableFamily, TableName};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
@@ -84,6 +84,16 @@ pub fn duplication() -> Batch {
     let install =
         |family| table::install_batches(&test_table_name(), family, &rules, LIFETIME, true);
     [Family::V4, Family::V6].into_iter().flat_map(install).fold(Batch::default(), Batch::and)
+}
+
+/// The expressions of [`crate::dsr::table`] that no other table has.
+#[must_use]
+pub fn steering() -> Batch {
+    let buckets =
+        Set { name: CHAIN, id: 1, key: KeyType::Bucket, lifetime: ElementLifetime::Permanent };
+    let rule = Rule::new().jhash_in_set(&[saddr(Family::V4)], 2, 1, &buckets);
+    let rule = rule.fwd_to(Ipv4Addr::LOCALHOST.into(), 1);
+    device_chain(Hook::Ingress).add_set(&buckets, None).add_rules(CHAIN, [rule])
 }
 
 fn test_table_name() -> TableName {

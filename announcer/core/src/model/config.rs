@@ -58,6 +58,8 @@ pub struct Config {
     pub port_mapping: bool,
     /// Forwards established connections to the former owner of a VIP (`vip_keep_connections`).
     pub keep_connections: bool,
+    /// Services with policy Local have direct server return, unless they say otherwise (`svc_dsr`).
+    pub dsr: bool,
     /// Nodes send hellos; otherwise the holder of the Lease owns everything (`vip_hello_interval=0`).
     pub hellos: bool,
     /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
@@ -89,6 +91,7 @@ impl Config {
             port_filter: false,
             port_mapping: false,
             keep_connections: true,
+            dsr: false,
             hellos: true,
             tenant_pools: None,
         }

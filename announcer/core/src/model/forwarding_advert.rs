@@ -1,12 +1,14 @@
-//! What a hello and `kube-vip status` say about kept connections.
+//! What hellos, `kube-vip status` and direct server return know of the rings that keep connections.
 
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::{BitAnd, BitOr};
+use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, Vip};
 use types::kubernetes::NodeName;
+use types::state_machine::Time;
 
 /// Set of hash buckets of VIPs; the bucket of a VIP is its lowest seven bits. So any number of VIPs fits into each
 /// hello, and VIPs that share a bucket only cost additional hops.
@@ -72,6 +74,19 @@ pub struct NodeAddresses {
 }
 
 impl NodeAddresses {
+    /// Returns those of the addresses in a message that are of one host: packets that are sent to a group would multiply.
+    pub(crate) fn received(v4: Ipv4Addr, v6: Ipv6Addr) -> Self {
+        let is_unicast_v4 = !(v4.is_unspecified() || v4.is_multicast() || v4.is_broadcast());
+        let is_unicast_v6 = !(v6.is_unspecified() || v6.is_multicast());
+        Self { v4: is_unicast_v4.then_some(v4), v6: is_unicast_v6.then_some(v6) }
+    }
+
+    /// Returns the 20 bytes that a message has for them; zero stands for none.
+    pub(crate) fn encode(self) -> impl Iterator<Item = u8> {
+        let v4 = self.v4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets();
+        v4.into_iter().chain(self.v6.unwrap_or(Ipv6Addr::UNSPECIFIED).octets())
+    }
+
     /// Returns the addresses, IPv4 first.
     pub fn iter(self) -> impl Iterator<Item = IpAddr> {
         self.v4.map(IpAddr::V4).into_iter().chain(self.v6.map(IpAddr::V6))
@@ -108,12 +123,12 @@ pub struct ForwardingAdvert {
 pub enum ForwardingFailure {
     /// Packets do not arrive at this next hop.
     #[error(
-        "forwarded packets do not arrive at {0}, forwarding is off for an hour; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
+        "forwarded packets do not arrive at {0}, forwarding is off for up to an hour; let nodes send packets with the source addresses of clients (port security, IP source guard), or set vip_keep_connections=false"
     )]
     PacketsDropped(IpAddr),
     /// The kernel has rejected the rules, with this error.
     #[error(
-        "cannot install the nftables table ({0}), forwarding is off for an hour; load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
+        "cannot install the nftables table ({0}), forwarding is off for up to an hour; load the kernel modules nft_dup_ipv4 and nft_dup_ipv6, or set vip_keep_connections=false"
     )]
     RulesRejected(String),
     /// The ring of some VIPs is too long; those of others still work.
@@ -136,3 +151,46 @@ pub struct ForwardingReport {
 
 /// Limit of the nodes that a packet is offered to, one after the other.
 pub const MAX_RING_NODES: u8 = 12;
+/// Lowest TTL of a forwarded packet: enough for the way from a node to a pod.
+pub(crate) const MIN_TTL: u8 = 6;
+/// Packets that have passed the last node of the ring have a TTL below this.
+pub(crate) const SECOND_ROUND_TTL: u8 = MIN_TTL + MAX_RING_NODES;
+/// All forwarded packets have a TTL below this, and hardly any packet of a client has.
+pub(crate) const FIRST_ROUND_TTL: u8 = SECOND_ROUND_TTL + MAX_RING_NODES;
+/// Time in which a node learns the rings, installs its rules and becomes known to their members, before it attracts traffic.
+pub const JOIN_TIME: Duration = Duration::from_millis(300);
+
+/// Returns the name of the set, the counter and the chain of `next_hop`; `nft` reads no names with colons.
+#[must_use]
+pub fn next_hop_name(next_hop: IpAddr) -> String {
+    format!("to_{next_hop}").replace(':', "_")
+}
+
+/// What direct server return asks of the rings on one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RingRequest {
+    /// The VIPs whose connections are divided among nodes.
+    pub vips: BTreeSet<Vip>,
+    /// Those that this node wants to take connections of.
+    pub served: BTreeSet<Vip>,
+    /// Set for a while after a node was lost or has come back: segments that nobody knows are dropped, and not reset.
+    pub holds_until: Option<Time>,
+}
+
+/// What has become of a [`RingRequest`].
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RingState {
+    /// The served VIPs whose rings have room for this node.
+    pub(crate) admitted: Arc<BTreeSet<Vip>>,
+    /// The rings that the kernel has rules for.
+    pub(crate) installed: VipBuckets,
+    /// This node may have connections of VIPs that it does not serve any more.
+    pub(crate) has_former: bool,
+    pub(crate) failure: Option<ForwardingFailure>,
+}
+
+impl RingState {
+    pub(crate) fn has_joined(&self, vip: Vip) -> bool {
+        self.admitted.contains(&vip) && self.installed.contains(vip)
+    }
+}

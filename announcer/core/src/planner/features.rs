@@ -8,6 +8,8 @@ use crate::dhcp::planning::{Groups, KeptLeases};
 use crate::dhcp::services::DhcpServices;
 use crate::dns::ResolvedNames;
 use crate::dns::service_names::ServiceNames;
+use crate::dsr::plan::DsrServices;
+use crate::dsr::report::Problems;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::NodePeers;
 use crate::model::config::Config;
@@ -20,12 +22,12 @@ use crate::model::traffic_rules::{OpenPorts, TrafficRules};
 use crate::planner::Plan;
 use crate::planner::admission::check_scope;
 use crate::planner::groups::{PlannedGroups, default_group};
-use crate::planner::service_plan::ServicePlan;
+use crate::planner::service_plan::{ConnectedServices, ServicePlan};
 use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
 use crate::status::{ServiceReport, ServiceStatus};
-use crate::{bgp, dhcp, port_mapping};
+use crate::{bgp, dhcp, dsr, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
@@ -41,6 +43,8 @@ pub enum FeatureEvent {
     Dhcp(LeaseStatuses),
     /// What routers have answered to the port mappings of this node.
     PortMapping(Outcomes),
+    /// What keeps Services from direct server return, as far as this node reports that.
+    Dsr(Problems),
     /// The assignments of owned addresses, and the state of the cloud API.
     Cloud(CloudState),
     /// BGP peers in the annotations of this Node or in the API of its cloud, or why there are no valid ones.
@@ -53,6 +57,7 @@ pub(super) struct Features {
     pub(super) names: ServiceNames,
     dhcp: DhcpServices,
     port_mappings: Outcomes,
+    dsr_problems: Problems,
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
 }
@@ -71,6 +76,9 @@ impl Features {
             FeatureEvent::Dhcp(statuses) => self.dhcp.apply(statuses),
             FeatureEvent::PortMapping(outcomes) => {
                 port_mapping::planning::apply_outcomes(&mut self.port_mappings, outcomes)
+            }
+            FeatureEvent::Dsr(problems) => {
+                dsr::planning::apply_problems(&mut self.dsr_problems, problems)
             }
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
@@ -180,12 +188,14 @@ impl Features {
     pub(super) fn contribution(
         &self,
         eligible: &EligibleService<'_>,
+        rules: &TrafficRules,
         config: &Config,
     ) -> Contribution {
         self.names
             .contribution(eligible.service)
             .and(dhcp::planning::contribution(&self.dhcp, eligible.service))
             .and(port_mapping::planning::contribution(eligible, &self.port_mappings, config))
+            .and(dsr::planning::contribution(eligible, &self.dsr_problems, rules, config))
             .and(bgp::routes::contribution(eligible.service, config))
             .and(self.cloud.contribution(eligible, config))
     }
@@ -214,6 +224,7 @@ impl Features {
             plan.dns_names = self.dns_names(state, config);
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
+        plan.dsr = Arc::clone(&services.features.dsr);
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
         if !state.shutting_down {
@@ -281,18 +292,21 @@ impl Features {
 pub(super) struct ServiceParts {
     port_mappings: Arc<PlannedMappings>,
     routes: ServiceRoutes,
+    dsr: Arc<DsrServices>,
 }
 
 impl ServiceParts {
-    /// Replaces what is planned for `vips` by that for the `announced` Services, whose traffic `rules` it completes.
+    /// Replaces what is planned for the `connected` Services by that for the `announced` Services, whose traffic `rules` it completes.
     pub(super) fn replace(
         &mut self,
-        vips: &BTreeSet<Vip>,
+        connected: &ConnectedServices,
         announced: &[EligibleService<'_>],
         rules: &mut TrafficRules,
         state: &State,
         config: &Config,
     ) {
+        let ConnectedServices { services, vips } = connected;
+        dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
         let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
         port_mapping::planning::replace_mappings_of_vips(&mut self.port_mappings, vips, mappings);

@@ -100,7 +100,7 @@ impl ServicePlan {
         self.no_longer_owned
             .extend(unowned.filter(|key| state.cluster.written_host_epoch(key).is_some()).cloned());
         let mut traffic_rules = traffic_rules(announced, state, config);
-        self.features.replace(&connected.vips, announced, &mut traffic_rules, state, config);
+        self.features.replace(connected, announced, &mut traffic_rules, state, config);
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
         {
@@ -116,7 +116,8 @@ impl ServicePlan {
         if !state.shutting_down {
             for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints)
             {
-                eligible.contribution = all.features.contribution(eligible, config);
+                eligible.contribution =
+                    all.features.contribution(eligible, &self.traffic_rules, config);
             }
             let owns_default_group =
                 default_group(&resolver, state, config).is_some_and(|(interface, id)| {
@@ -155,9 +156,9 @@ fn replace<K: Ord, V>(known: &mut BTreeMap<K, V>, keys: &BTreeSet<K>, new: BTree
 
 /// Services that are connected by common addresses, and all their addresses. Some of them may not exist any more.
 #[derive(Debug, Default)]
-struct ConnectedServices {
-    services: BTreeSet<ServiceKey>,
-    vips: BTreeSet<Vip>,
+pub(super) struct ConnectedServices {
+    pub(super) services: BTreeSet<ServiceKey>,
+    pub(super) vips: BTreeSet<Vip>,
 }
 
 /// What connects Services: an address, or the DNS name that a group may be named after.

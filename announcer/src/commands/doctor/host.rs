@@ -101,6 +101,7 @@ pub(super) async fn missing_features(
         (plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac), &[MacTranslation][..]),
         (config.port_filter, &[PortFilter]),
         (daemon_config.keeps_connections(), &[Duplication]),
+        (config.dsr || !plan.dsr.is_empty(), &[KernelFeature::Steering]),
         (has_balancer, &[Redirects, KernelFeature::RouteTypes, Counters]),
     ];
     let used: Vec<_> = used

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 70] = [
+const EXAMPLE_VALUES: [(&str, &str); 71] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -50,6 +50,7 @@ const EXAMPLE_VALUES: [(&str, &str); 70] = [
     ("poolsNamespace", "pools"),
     ("poolsConfigMap", "addresses"),
     ("keepConnections", "false"),
+    ("servicesDSR", "true"),
     ("log", "4"),
     ("k8sConfigPath", "/etc/other/admin.conf"),
     ("kubernetes_addr", "https://192.0.2.1:6443"),

@@ -70,7 +70,11 @@ fn dual_stack_service_is_converted_field_by_field() {
         loadbalancer_ips: Some("192.0.2.53,2001:db8::53".to_owned()),
         load_balancer_ip: Some("192.0.2.53".to_owned()),
         interface: None,
-        options: ServiceOptions { vip_host: Some("n2".to_owned()), ..ServiceOptions::default() },
+        options: ServiceOptions {
+            vip_host: Some("n2".to_owned()),
+            dsr: DsrOptions { health_check_port: Some(30999), ..Default::default() },
+            ..ServiceOptions::default()
+        },
         ignored: false,
         is_managed: true,
         has_fence: false,
@@ -137,10 +141,11 @@ fn announcer_annotations_are_kept() {
         "kube-vip.io/ignore-service-security": "true", "kube-vip.io/vipHost": "n1",
         "kube-vip.io/egress": "true", "kube-vip.io/serviceVLAN": "eth0.100", "kube-vip.io/forwardUPNP": "true",
         "metallb.universe.tf/address-pool": "disabled-metallb-do-not-use-any-address-pool",
-        "metal.equinix.com/eip-facility": "da11", "metal.equinix.com/eip-metro": "fr",
+        "metal.equinix.com/eip-facility": "da11", "metal.equinix.com/eip-metro": "fr", "kube-vip.io/dsr": " True",
     });
     let expected = ServiceOptions {
         applied: Default::default(),
+        dsr: DsrOptions { request: DsrRequest::On, ..DsrOptions::default() },
         is_cloud_control_plane: true,
         location: Some(Box::new(types::metal::Location::Metro("fr".to_owned()))),
         dhcp: None,
@@ -271,6 +276,7 @@ fn slice_keeps_serving_nodes_and_endpoint_count() {
         endpoint_count: 4,
         serving_nodes: ["n1".to_owned(), "n2".to_owned()].into(),
         ready_nodes: ["n1".to_owned(), "n2".to_owned()].into(),
+        ready_counts: [2, 1].into(),
     };
     assert_eq!(read_slice(web_slice(endpoints)), Some(expected));
 }

@@ -13,8 +13,7 @@ const PART: &str = "forwarding";
 /// Encodes type, length and value. Times beyond 65,535 ms are sent as that.
 pub(super) fn encode(advert: &ForwardingAdvert) -> Vec<u8> {
     let mut octets = vec![TYPE, LENGTH];
-    octets.extend(advert.addresses.v4.unwrap_or(Ipv4Addr::UNSPECIFIED).octets());
-    octets.extend(advert.addresses.v6.unwrap_or(Ipv6Addr::UNSPECIFIED).octets());
+    octets.extend(advert.addresses.encode());
     octets.extend(advert.former.0.to_be_bytes());
     octets.extend(advert.serving.0.to_be_bytes());
     octets.extend(advert.connections.to_be_bytes());
@@ -29,14 +28,8 @@ pub(super) fn decode(reader: &mut ByteReader<'_>) -> Result<ForwardingAdvert, De
     let age = |octets| Duration::from_millis(u16::from_be_bytes(octets).into());
     let v4 = Ipv4Addr::from(reader.take::<4>(PART)?);
     let v6 = Ipv6Addr::from(reader.take::<16>(PART)?);
-    // Packets that are forwarded to a group of hosts would multiply.
-    let is_unicast_v4 = !(v4.is_unspecified() || v4.is_multicast() || v4.is_broadcast());
-    let is_unicast_v6 = !(v6.is_unspecified() || v6.is_multicast());
     Ok(ForwardingAdvert {
-        addresses: NodeAddresses {
-            v4: is_unicast_v4.then_some(v4),
-            v6: is_unicast_v6.then_some(v6),
-        },
+        addresses: NodeAddresses::received(v4, v6),
         former: VipBuckets(u128::from_be_bytes(reader.take(PART)?)),
         serving: VipBuckets(u128::from_be_bytes(reader.take(PART)?)),
         connections: u32::from_be_bytes(reader.take(PART)?),

@@ -90,6 +90,7 @@ impl ClusterEvent {
 
 /// What is known of the cluster.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub struct Cluster {
     uid: Option<String>,
     // A B-tree node stores eleven values inline, so large values are boxed.
@@ -106,6 +107,8 @@ pub struct Cluster {
     pub(crate) tenant_rules: TenantRules,
     /// Other controllers write the status of Services (`disable_service_updates`).
     follows_status: bool,
+    /// [`Config::dsr`].
+    dsr_by_default: bool,
     pending_lists: BTreeSet<InitialList>,
 }
 
@@ -132,6 +135,7 @@ impl Default for Cluster {
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
             follows_status: false,
+            dsr_by_default: false,
             pending_lists: [InitialList::Services, InitialList::EndpointSlices, InitialList::Nodes]
                 .into(),
         }
@@ -141,7 +145,11 @@ impl Default for Cluster {
 impl Cluster {
     /// Creates an empty state. It waits for initial lists only if Services are announced.
     pub(crate) fn new(config: &Config) -> Self {
-        let mut cluster = Self { follows_status: !config.update_status, ..Self::default() };
+        let mut cluster = Self {
+            follows_status: !config.update_status,
+            dsr_by_default: config.dsr,
+            ..Self::default()
+        };
         if !config.services {
             cluster.pending_lists.clear();
         } else if let Some(key) = &config.tenant_pools {
@@ -280,11 +288,9 @@ impl Cluster {
             .into_iter()
             .chain(slice.map(|slice| &slice.service));
         let changed = owners.filter_map(|owner| self.service(owner)).filter(|service| {
-            self.endpoint_slices.changes_announcers(
-                service,
-                key,
-                slice.filter(|slice| slice.service == service.key),
-            )
+            let slice = slice.filter(|slice| slice.service == service.key);
+            service.wants_dsr(self.dsr_by_default)
+                || self.endpoint_slices.changes_announcers(service, key, slice)
         });
         changed
             .map(|service| Affected::services([service.key.clone()]))
@@ -351,6 +357,17 @@ impl Cluster {
     /// Returns the EndpointSlices of `service`.
     pub fn endpoint_slices(&self, service: &ServiceKey) -> impl Iterator<Item = &EndpointSlice> {
         self.endpoint_slices.by_service(service)
+    }
+
+    /// Returns the nodes with ready endpoints of `service`, and their number. A pod has one for each family.
+    pub(crate) fn ready_endpoints(&self, service: &ServiceKey) -> BTreeMap<NodeName, u16> {
+        let mut counts: BTreeMap<NodeName, u16> = BTreeMap::new();
+        for (node, count) in self.endpoint_slices(service).flat_map(EndpointSlice::ready_endpoints)
+        {
+            let sum = counts.entry(NodeName(node.clone())).or_default();
+            *sum = sum.saturating_add(count);
+        }
+        counts
     }
 
     /// Returns `true` if EndpointSlices cannot be read. Endpoints are then ignored, everything else works as usual.

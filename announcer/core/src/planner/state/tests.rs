@@ -170,6 +170,7 @@ fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
         endpoint_count: u32::try_from(nodes.len()).unwrap(),
         serving_nodes: nodes.clone(),
         ready_nodes: nodes,
+        ready_counts: Box::default(),
     }))
 }
 

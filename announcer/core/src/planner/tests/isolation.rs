@@ -75,6 +75,7 @@ impl Node {
             endpoint_count: u32::try_from(nodes.len()).unwrap(),
             serving_nodes: nodes.clone(),
             ready_nodes: nodes,
+            ready_counts: Box::default(),
         })));
         self.state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(Service {
             ingress,

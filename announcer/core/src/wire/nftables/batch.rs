@@ -3,7 +3,7 @@
 use crate::wire::netlink::{
     Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message, nested_attribute, nfgenmsg, parse_string,
 };
-use crate::wire::nftables::rule::{Rule, data_value};
+use crate::wire::nftables::rule::{Rule, data_value, goto_verdict};
 use crate::wire::nftables::set::{Element, ElementLifetime, Set, TYPE_INTEGER};
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
@@ -95,11 +95,25 @@ impl Batch {
 
     /// `chain <name> { type filter hook <hook> device <device> priority 0; policy accept; }`
     pub(crate) fn add_device_chain(self, name: &str, hook: Hook, device: &str) -> Self {
-        self.add_hooked_chain(
-            name,
-            "filter",
-            hook_attributes(hook as u32, 0).string(NFTA_HOOK_DEV, device),
-        )
+        self.add_ordered_device_chain(name, hook, device, 0)
+    }
+
+    /// The same with another priority.
+    pub(crate) fn add_ordered_device_chain(
+        self,
+        name: &str,
+        hook: Hook,
+        device: &str,
+        priority: i32,
+    ) -> Self {
+        let hook = hook_attributes(hook as u32, priority).string(NFTA_HOOK_DEV, device);
+        self.add_hooked_chain(name, "filter", hook)
+    }
+
+    /// Deletes a chain that nothing goes to, with its rules.
+    pub(crate) fn delete_chain(self, name: &str) -> Self {
+        let attributes = self.chain_attributes(name);
+        self.push(NFT_MSG_DELCHAIN, 0, attributes)
     }
 
     fn add_hooked_chain(self, name: &str, kind: &str, hook: Attributes) -> Self {
@@ -124,11 +138,49 @@ impl Batch {
 
     /// Adds a named counter.
     pub(crate) fn add_counter(self, name: &str) -> Self {
-        let named =
-            Attributes::new().string(NFTA_OBJ_TABLE, &self.table).string(NFTA_OBJ_NAME, name);
-        let counter =
-            named.be32(NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER).nested(NFTA_OBJ_DATA, Attributes::new());
+        let counter = self.counter_attributes(name).nested(NFTA_OBJ_DATA, Attributes::new());
         self.push(NFT_MSG_NEWOBJ, NLM_F_CREATE, counter)
+    }
+
+    /// Deletes a named counter that no rule uses.
+    pub(crate) fn delete_counter(self, name: &str) -> Self {
+        let counter = self.counter_attributes(name);
+        self.push(NFT_MSG_DELOBJ, 0, counter)
+    }
+
+    fn counter_attributes(&self, name: &str) -> Attributes {
+        let table = Attributes::new().string(NFTA_OBJ_TABLE, &self.table);
+        table.string(NFTA_OBJ_NAME, name).be32(NFTA_OBJ_TYPE, NFT_OBJECT_COUNTER)
+    }
+
+    /// Deletes a set that no rule uses.
+    pub(crate) fn delete_set(self, name: &str) -> Self {
+        let set = Attributes::new().string(NFTA_SET_TABLE, &self.table).string(NFTA_SET_NAME, name);
+        self.push(NFT_MSG_DELSET, 0, set)
+    }
+
+    /// Adds `map`, whose values are verdicts.
+    pub(crate) fn add_verdict_map(self, map: &Set) -> Self {
+        let attributes = self
+            .set_attributes(map, NFT_SET_MAP)
+            .be32(NFTA_SET_DATA_TYPE, NFT_DATA_VERDICT)
+            .be32(NFTA_SET_ID, map.id)
+            .bytes(NFTA_SET_USERDATA, &map.key.userdata());
+        self.push(NFT_MSG_NEWSET, NLM_F_CREATE, attributes)
+    }
+
+    /// Adds keys to such a map, each with the chain to go to.
+    pub(crate) fn add_gotos(self, map: &Set, entries: &[(Element, &str)]) -> Self {
+        entries.chunks(MAX_ELEMENTS_PER_MESSAGE / 2).fold(self, |batch, chunk| {
+            let list = chunk.iter().fold(Attributes::new(), |list, (key, chain)| {
+                let verdict = Attributes::new().nested(NFTA_DATA_VERDICT, goto_verdict(chain));
+                list.nested(
+                    NFTA_LIST_ELEM,
+                    element_attributes(key, None).nested(NFTA_SET_ELEM_DATA, verdict),
+                )
+            });
+            batch.add_element_list(map, list)
+        })
     }
 
     /// Adds `set`. `lifetime` is that of elements that rules add; other sets ignore it.
@@ -205,7 +257,12 @@ impl Batch {
 
     /// Deletes `elements` from `set`. Deleting a missing element fails, so they are added first.
     pub(crate) fn delete_elements_if_present(self, set: &Set, elements: &[Element]) -> Self {
-        element_lists(elements, None).fold(self.add_elements(set, elements, None), |batch, list| {
+        self.add_elements(set, elements, None).delete_elements(set, elements)
+    }
+
+    /// Deletes `elements`, all of which `set` has.
+    pub(crate) fn delete_elements(self, set: &Set, elements: &[Element]) -> Self {
+        element_lists(elements, None).fold(self, |batch, list| {
             let attributes = batch.list_attributes(set).nested(NFTA_SET_ELEM_LIST_ELEMENTS, list);
             batch.push(NFT_MSG_DELSETELEM, 0, attributes)
         })

@@ -21,6 +21,7 @@ use types::address::Family;
 // Offsets: see `ethernet.rs`, `arp.rs` and `ndp.rs`; RFC 791 section 3.1, RFC 8200 sections 3 and 4.5, RFC 9293 section 3.1.
 pub(crate) const ETHER_DADDR: Field = payload(NFT_PAYLOAD_LL_HEADER, 0, 6, Checksum::None);
 pub(crate) const ETHER_SADDR: Field = payload(NFT_PAYLOAD_LL_HEADER, 6, 6, Checksum::None);
+pub(crate) const ETHER_TYPE: Field = payload(NFT_PAYLOAD_LL_HEADER, 12, 2, Checksum::None);
 pub(crate) const ARP_OPERATION: Field = nh(6, 2);
 pub(crate) const ARP_SADDR_ETHER: Field = nh(8, 6);
 pub(crate) const ARP_SADDR_IP: Field =
@@ -28,9 +29,11 @@ pub(crate) const ARP_SADDR_IP: Field =
 pub(crate) const ARP_DADDR_IP: Field = nh(24, 4);
 pub(crate) const IP_FRAG_OFF: Field = nh(6, 2);
 pub(crate) const IP_TTL: Field = payload(NFT_PAYLOAD_NETWORK_HEADER, 8, 1, Checksum::At(10));
-pub(crate) const IP6_HOPLIMIT: Field = nh(7, 1);
+const IP6_HOPLIMIT: Field = nh(7, 1);
 pub(crate) const IP6_SADDR: Field =
     payload(NFT_PAYLOAD_NETWORK_HEADER, 8, 16, Checksum::Flags(NFT_PAYLOAD_L4CSUM_PSEUDOHDR));
+pub(crate) const FRAG_NEXTHDR: Field =
+    field(Source::Exthdr { header: IPPROTO_FRAGMENT, offset: 0, length: 1 });
 pub(crate) const FRAG_FRAG_OFF: Field =
     field(Source::Exthdr { header: IPPROTO_FRAGMENT, offset: 2, length: 2 }).and(&[0xff, 0xf8]);
 /// Setting it leaves the checksum alone.
@@ -61,6 +64,22 @@ pub(crate) const fn daddr(family: Family) -> Field {
     match family {
         Family::V4 => nh(16, 4),
         Family::V6 => nh(24, 16),
+    }
+}
+
+/// `ip saddr` or `ip6 saddr`.
+pub(crate) const fn saddr(family: Family) -> Field {
+    match family {
+        Family::V4 => nh(12, 4),
+        Family::V6 => IP6_SADDR,
+    }
+}
+
+/// `ip ttl` or `ip6 hoplimit`.
+pub(crate) const fn ttl(family: Family) -> Field {
+    match family {
+        Family::V4 => IP_TTL,
+        Family::V6 => IP6_HOPLIMIT,
     }
 }
 
@@ -170,25 +189,21 @@ impl Rule {
         self.load(field).expression("lookup", lookup_by_name(name))
     }
 
-    /// `<field> . <field> ... @<set>`, for fields without a mask. Each takes a multiple of four bytes.
-    pub(crate) fn concat_in_set(mut self, fields: &[Field], set: &Set) -> Self {
-        let mut used = 0_u32;
-        for Field { source, .. } in fields {
-            // Registers are numbered in units of 16 bytes and of 4 bytes; `nft` prefers the first.
-            let register = if used.is_multiple_of(16) {
-                NFT_REG_1 + used / 16
-            } else {
-                NFT_REG32_00 + used / 4
-            };
-            self = self.load_into(register, *source);
-            used += match *source {
-                Source::Payload { length, .. } | Source::Exthdr { length, .. } => {
-                    u32::from(length).next_multiple_of(4)
-                }
-                Source::Meta(_) | Source::Ct(..) | Source::FibDaddrType => 4,
-            };
-        }
-        self.expression("lookup", lookup(set))
+    /// `<field> . <field> ... @<set>`
+    pub(crate) fn concat_in_set(self, fields: &[Field], set: &Set) -> Self {
+        self.load_concat(fields, 0).0.expression("lookup", lookup(set))
+    }
+
+    /// `jhash <field> . <field> ... mod <modulus> seed <seed> @<set>`
+    pub(crate) fn jhash_in_set(self, fields: &[Field], modulus: u32, seed: u32, set: &Set) -> Self {
+        let (rule, end) = self.load_concat(fields, 16);
+        let hash = Attributes::new()
+            .be32(NFTA_HASH_SREG, NFT_REG_2)
+            .be32(NFTA_HASH_DREG, NFT_REG_1)
+            .be32(NFTA_HASH_LEN, end - 16)
+            .be32(NFTA_HASH_MODULUS, modulus)
+            .be32(NFTA_HASH_SEED, seed);
+        rule.expression("hash", hash).expression("lookup", lookup(set))
     }
 
     /// `meta protocol <protocol>`
@@ -277,6 +292,23 @@ impl Rule {
             .expression("dup", dup.be32(NFTA_DUP_SREG_DEV, NFT_REG_2))
     }
 
+    /// `fwd ip to <address> device <interface>`, or the same for IPv6.
+    pub(crate) fn fwd_to(self, address: IpAddr, interface_index: u32) -> Self {
+        let fwd = Attributes::new()
+            .be32(NFTA_FWD_SREG_DEV, NFT_REG_1)
+            .be32(NFTA_FWD_SREG_ADDR, NFT_REG_2)
+            .be32(NFTA_FWD_NFPROTO, TableFamily::from(Family::of(address)) as u32);
+        self.immediate(NFT_REG_1, &interface_index.to_ne_bytes())
+            .immediate(NFT_REG_2, &Element::from_address(address).0)
+            .expression("fwd", fwd)
+    }
+
+    /// `<field> . <field> ... vmap @<map>`
+    pub(crate) fn concat_verdict_map(self, fields: &[Field], map: &Set) -> Self {
+        let (rule, _) = self.load_concat(fields, 0);
+        rule.expression("lookup", lookup(map).be32(NFTA_LOOKUP_DREG, NFT_REG_VERDICT))
+    }
+
     /// `dnat to <address>:<port>`
     pub(crate) fn dnat_to(self, to: SocketAddr) -> Self {
         let nat = Attributes::new()
@@ -303,8 +335,7 @@ impl Rule {
     }
 
     pub(crate) fn goto(self, chain: &str) -> Self {
-        let goto = Attributes::new().be32(NFTA_VERDICT_CODE, NFT_GOTO);
-        self.verdict(goto.string(NFTA_VERDICT_CHAIN, chain))
+        self.verdict(goto_verdict(chain))
     }
 }
 
@@ -312,6 +343,26 @@ impl Rule {
 impl Rule {
     pub(crate) fn load(self, field: Field) -> Self {
         field.mask.into_iter().fold(self.load_into(NFT_REG_1, field.source), Self::bitwise)
+    }
+
+    /// Loads fields without a mask behind the bytes that are `used`, and returns where they end. Each takes a multiple of four bytes.
+    fn load_concat(mut self, fields: &[Field], mut used: u32) -> (Self, u32) {
+        for Field { source, .. } in fields {
+            // Registers are numbered in units of 16 bytes and of 4 bytes; `nft` prefers the first.
+            let register = if used.is_multiple_of(16) {
+                NFT_REG_1 + used / 16
+            } else {
+                NFT_REG32_00 + used / 4
+            };
+            self = self.load_into(register, *source);
+            used += match *source {
+                Source::Payload { length, .. } | Source::Exthdr { length, .. } => {
+                    u32::from(length).next_multiple_of(4)
+                }
+                Source::Meta(_) | Source::Ct(..) | Source::FibDaddrType => 4,
+            };
+        }
+        (self, used)
     }
 
     fn load_into(self, register: u32, source: Source) -> Self {
@@ -415,6 +466,10 @@ impl Rule {
             Attributes::new().string(NFTA_EXPR_NAME, name).nested(NFTA_EXPR_DATA, data);
         Self(self.0.nested(NFTA_LIST_ELEM, expression))
     }
+}
+
+pub(super) fn goto_verdict(chain: &str) -> Attributes {
+    Attributes::new().be32(NFTA_VERDICT_CODE, NFT_GOTO).string(NFTA_VERDICT_CHAIN, chain)
 }
 
 fn with_position(data: Attributes, base: u32, offset: u8, length: u8) -> Attributes {

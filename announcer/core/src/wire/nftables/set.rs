@@ -1,7 +1,9 @@
 //! Sets, which rules look up and update, and their elements.
 
+use crate::wire::nftables::uapi::{IPPROTO_SCTP, IPPROTO_TCP, IPPROTO_UDP};
 use std::net::IpAddr;
 use types::address::Family;
+use types::kubernetes::{Protocol, ServicePort};
 
 // Numbers of data types in `nft` (its datatype.h); the kernel only stores them.
 pub(super) const TYPE_INTEGER: u32 = 4;
@@ -18,6 +20,7 @@ const UDATA_SET_DATA_TYPEOF: u8 = 4;
 const UDATA_SET_TYPEOF_DATA: u8 = 1;
 const EXPR_PAYLOAD: u32 = 7;
 const EXPR_CONCAT: u32 = 13;
+const EXPR_NUMGEN: u32 = 23;
 const BYTEORDER_INVALID: u32 = 0;
 const BYTEORDER_HOST_ENDIAN: u32 = 1;
 const BYTEORDER_BIG_ENDIAN: u32 = 2;
@@ -26,6 +29,8 @@ const TYPEOF_IP_SADDR: &[u32] = &[12, 11];
 const TYPEOF_IP6_SADDR: &[u32] = &[13, 8];
 const TYPEOF_LL_48_48: &[u32] = &[0, 0, 1, 48, 48];
 const TYPEOF_TH_64_128: &[u32] = &[0, 0, 3, 64, 128];
+/// `numgen inc mod 1024`: type, modulus and offset.
+const TYPEOF_NUMGEN: &[u32] = &[0, 1_024, 0];
 
 /// Set of a table.
 #[derive(Debug)]
@@ -60,6 +65,8 @@ pub(crate) enum ElementLifetime {
 pub(crate) enum KeyType {
     /// Interface indexes, in host order.
     InterfaceIndex,
+    /// Results of a hash, in host order.
+    Bucket,
     /// Hardware addresses.
     Mac,
     /// IPv4 addresses.
@@ -88,6 +95,7 @@ impl KeyType {
         let protocol_and_port = TYPE_INET_PROTOCOL << 6 | TYPE_INET_SERVICE;
         match self {
             Self::InterfaceIndex => (TYPE_IFINDEX, 4),
+            Self::Bucket => (TYPE_INTEGER, 4),
             Self::Mac => (TYPE_ETHERADDR, 6),
             Self::Ipv4 => (TYPE_IPADDR, 4),
             Self::Ipv6 => (TYPE_IP6ADDR, 16),
@@ -101,6 +109,10 @@ impl KeyType {
     pub(super) fn userdata(self) -> Vec<u8> {
         let (byte_order, key) = match self {
             Self::InterfaceIndex => (BYTEORDER_HOST_ENDIAN, Vec::new()),
+            Self::Bucket => (
+                BYTEORDER_HOST_ENDIAN,
+                typeof_userdata(UDATA_SET_KEY_TYPEOF, EXPR_NUMGEN, TYPEOF_NUMGEN),
+            ),
             Self::Mac | Self::Ipv4 | Self::Ipv6 => (BYTEORDER_BIG_ENDIAN, Vec::new()),
             Self::RawIpv6 => (
                 BYTEORDER_BIG_ENDIAN,
@@ -149,6 +161,16 @@ impl Element {
             IpAddr::V4(ip) => ip.octets().to_vec(),
             IpAddr::V6(ip) => ip.octets().to_vec(),
         })
+    }
+
+    /// Creates an element from an address and a port of a Service.
+    pub(crate) fn with_service_port(ip: IpAddr, port: ServicePort) -> Self {
+        let protocol = match port.protocol {
+            Protocol::Tcp => IPPROTO_TCP,
+            Protocol::Udp => IPPROTO_UDP,
+            Protocol::Sctp => IPPROTO_SCTP,
+        };
+        Self::with_port(ip, protocol, port.port)
     }
 
     /// Creates an element from address, protocol number and port, each padded to a multiple of four bytes.

@@ -39,6 +39,10 @@ pub enum TableKind {
     ForwardingA,
     /// The same; the two replace each other in turns.
     ForwardingB,
+    /// [`crate::dsr::table`].
+    SteeringA,
+    /// The same; the two replace each other in turns.
+    SteeringB,
     /// [`crate::dhcp::mac_translation`].
     MacTranslation,
     /// [`crate::balancer::redirect`].
@@ -54,6 +58,9 @@ impl TableKind {
         match self {
             Self::Fence => &[TableFamily::Netdev, TableFamily::Arp, TableFamily::Ip6],
             Self::PortFilter => &[TableFamily::Netdev],
+            Self::SteeringA | Self::SteeringB => {
+                &[TableFamily::Netdev, TableFamily::Ip, TableFamily::Ip6]
+            }
             Self::MacTranslation => &[TableFamily::Netdev, TableFamily::Bridge],
             Self::ForwardingA | Self::ForwardingB | Self::Redirect | Self::ConnectionCounters => {
                 &[TableFamily::Ip, TableFamily::Ip6]
@@ -70,6 +77,8 @@ impl TableKind {
             // 0.2.0 has "kube-vip.redirect-", and cannot replace a table that has no owner.
             Self::Redirect => "kube-vip.nat-",
             Self::ConnectionCounters => "kube-vip.counters-",
+            Self::SteeringA => "kube-vip.dsr.a-",
+            Self::SteeringB => "kube-vip.dsr.b-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

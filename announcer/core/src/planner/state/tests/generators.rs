@@ -21,8 +21,9 @@ use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::{
-    EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion,
-    Service, ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
+    DsrOptions, DsrRequest, EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey,
+    Protocol, ResourceVersion, Service, ServiceKey, ServiceOptions, ServicePort, ServiceType,
+    TrafficPolicy,
 };
 use types::port_mapping::PortMappingOptions;
 use types::state_machine::Time;
@@ -74,6 +75,7 @@ pub(crate) enum Subject {
     Peers,
     Proxy,
     PortMappings,
+    DsrProblems,
     CloudAssignments,
     DhcpLeases,
     /// An initial list that is complete, or the shutdown: never reverted.
@@ -112,6 +114,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::ServiceNames(_) => Subject::ServiceNames,
             FeatureEvent::Dhcp(_) => Subject::DhcpLeases,
             FeatureEvent::PortMapping(_) => Subject::PortMappings,
+            FeatureEvent::Dsr(_) => Subject::DsrProblems,
             FeatureEvent::Cloud(_) => Subject::CloudAssignments,
             FeatureEvent::BgpPeers(_) => Subject::Peers,
         },
@@ -395,25 +398,30 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
     let lease = proptest::option::weighted(0.2, lease);
     let rare = || proptest::bool::weighted(0.1);
     let host = proptest::option::of(select(vec!["n1".to_owned(), "n2".to_owned()]));
-    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>());
-    options.prop_map(|(lease, alone, without_endpoints, flush, ignore, vip_host, forward)| {
-        ServiceOptions {
-            lease_name: lease,
-            dedicated_owner: alone,
-            without_endpoints,
-            flush_conntrack: flush,
-            ignore_service_security: ignore,
-            vip_host,
-            unsupported: Box::default(),
-            bgp_attributes: None,
-            dhcp: None,
-            is_cloud_control_plane: false,
-            applied: Default::default(),
-            location: None,
-            port_mapping: forward
-                .then(|| Box::new(PortMappingOptions { requested: true, ..Default::default() })),
-        }
-    })
+    let dsr = select(vec![DsrRequest::Unset, DsrRequest::On, DsrRequest::Invalid]);
+    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>(), dsr);
+    options.prop_map(
+        |(lease, alone, without_endpoints, flush, ignore, vip_host, forward, request)| {
+            ServiceOptions {
+                lease_name: lease,
+                dedicated_owner: alone,
+                without_endpoints,
+                flush_conntrack: flush,
+                ignore_service_security: ignore,
+                vip_host,
+                unsupported: Box::default(),
+                bgp_attributes: None,
+                dhcp: None,
+                is_cloud_control_plane: false,
+                applied: Default::default(),
+                location: None,
+                dsr: DsrOptions { request, ..DsrOptions::default() },
+                port_mapping: forward.then(|| {
+                    Box::new(PortMappingOptions { requested: true, ..Default::default() })
+                }),
+            }
+        },
+    )
 }
 
 fn slice() -> impl Strategy<Value = EndpointSlice> {
@@ -432,6 +440,7 @@ fn slice() -> impl Strategy<Value = EndpointSlice> {
             endpoint_count: endpoints,
             serving_nodes: serving_on,
             ready_nodes: ready_on,
+            ready_counts: Box::default(),
         }
     })
 }

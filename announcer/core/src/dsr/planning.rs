@@ -1,0 +1,126 @@
+//! Direct server return in the plan: which Services have it, and the warnings about those that do not.
+
+use crate::dsr::plan::{DsrService, DsrServices};
+use crate::dsr::report::Problems;
+use crate::model::affected::{Affected, changed_keys};
+use crate::model::config::Config;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::problems::ServiceWarning;
+use crate::model::state::State;
+use crate::model::traffic_rules::TrafficRules;
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use types::annotations::{DSR, FLUSH_CONNTRACK};
+use types::kubernetes::{DsrRequest, NodeName, Protocol, ServiceKey, TrafficPolicy};
+
+/// `reason` of all Events about this feature.
+const EVENT_REASON: &str = "DSRUnavailable";
+
+/// Returns why no Service can have direct server return with these settings.
+#[must_use]
+pub const fn unmet_requirement(config: &Config) -> Option<&'static str> {
+    if !config.arp || config.routed_by_cloud {
+        Some("it needs layer 2 mode (vip_arp), without a cloud API")
+    } else if !config.hellos {
+        Some("it needs hellos, and vip_hello_interval is 0")
+    } else if !config.keep_connections {
+        Some("it needs vip_keep_connections")
+    } else {
+        None
+    }
+}
+
+/// Replaces what is `planned` for `services` by the plan for those of them that are `announced`, and have these traffic `rules`.
+pub(crate) fn replace_services(
+    planned: &mut Arc<DsrServices>,
+    services: &BTreeSet<ServiceKey>,
+    announced: &[EligibleService<'_>],
+    rules: &TrafficRules,
+    state: &State,
+    config: &Config,
+) {
+    let plan = |eligible: &EligibleService<'_>| {
+        Some((
+            eligible.service.key.clone(),
+            Arc::new(plan_service(eligible, rules, state, config)?),
+        ))
+    };
+    let new: DsrServices = announced.iter().filter_map(plan).collect();
+    if services.iter().filter_map(|key| planned.get_key_value(key)).ne(&new) {
+        let planned = Arc::make_mut(planned);
+        services.iter().for_each(|key| drop(planned.remove(key)));
+        planned.extend(new);
+    }
+}
+
+fn plan_service(
+    eligible: &EligibleService<'_>,
+    rules: &TrafficRules,
+    state: &State,
+    config: &Config,
+) -> Option<DsrService> {
+    let service = eligible.service;
+    if !service.wants_dsr(config.dsr) || unmet_requirement(config).is_some() {
+        return None;
+    }
+    let (interface, group) = eligible.group.as_ref()?;
+    let has_ring = |vip: &_| !rules.flush_conntrack.contains(vip);
+    let vips: Vec<_> =
+        eligible.vips().filter(|vip| service.has_in_status(*vip)).filter(has_ring).collect();
+    let ports = service.ports.iter().filter(|port| port.protocol != Protocol::Sctp);
+    // kube-proxy listens on the addresses of the Node in mode nftables, and on all in the others.
+    let own = state.cluster.node(&config.node).into_iter().flat_map(|node| &node.addresses);
+    let listeners = own.copied().chain([Ipv4Addr::LOCALHOST.into()]);
+    let is_local = service.traffic_policy == TrafficPolicy::Local;
+    let port = service.options.dsr.health_check_port.filter(|_| is_local);
+    let recorded_owner = service.options.vip_host.clone().map(NodeName);
+    (!vips.is_empty()).then(|| DsrService {
+        uid: service.uid.clone(),
+        created: service.created,
+        interface: interface.clone(),
+        vips,
+        ports: ports.copied().collect(),
+        has_affinity: service.options.dsr.has_affinity,
+        health_checks: listeners.filter_map(|ip| Some(SocketAddr::new(ip, port?))).collect(),
+        endpoints: state.cluster.ready_endpoints(&service.key),
+        owner: match state.ownership.owned_group(interface, *group) {
+            Some(_) => Some(config.node.clone()),
+            None => recorded_owner.filter(|node| *node != config.node),
+        },
+    })
+}
+
+/// Replaces the `known` problems that this node has to report.
+pub(crate) fn apply_problems(known: &mut Problems, problems: Problems) -> Affected {
+    Affected::by_replacing(known, problems, |before, after| {
+        Affected::services(changed_keys(before, after).cloned())
+    })
+}
+
+/// Returns the warnings about a Service whose traffic does not go to all its nodes.
+pub(crate) fn contribution(
+    eligible: &EligibleService<'_>,
+    problems: &Problems,
+    rules: &TrafficRules,
+    config: &Config,
+) -> Contribution {
+    let service = eligible.service;
+    let is_flushed = || eligible.vips().any(|vip| rules.flush_conntrack.contains(&vip));
+    let refusal = match unmet_requirement(config) {
+        _ if service.options.dsr.request == DsrRequest::Invalid => {
+            Some(format!("{DSR} is neither \"true\" nor \"false\""))
+        }
+        _ if !service.wants_dsr(config.dsr) => None,
+        Some(requirement) => Some(requirement.to_owned()),
+        None => is_flushed().then(|| format!("a Service with its address has {FLUSH_CONNTRACK}")),
+    };
+    let warning = |message| ServiceWarning::OfFeature { reason: EVENT_REASON, message };
+    let refusal = refusal.map(|reason| format!("no direct server return: {reason}"));
+    let problems = problems.get(&service.key).into_iter().flatten();
+    Contribution {
+        request_warnings: refusal.into_iter().map(warning).collect(),
+        local_warnings: problems.map(ToString::to_string).map(warning).collect(),
+        ..Contribution::default()
+    }
+}
