@@ -21,6 +21,7 @@ PARTS=(
   'kubeadm        a cluster that kubeadm makes through raft peers'
   'upgrade        a cluster is rolled from 0.1.0 and back'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
+  'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
   'networks       kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
   'kubernetes     whole clusters of the oldest and of the newest version'
@@ -81,6 +82,11 @@ run() {
     e2e)
       build images
       tests/e2e/e2e.sh
+      ;;
+    e2e-dsr)
+      build images
+      DSR=true tests/e2e/e2e.sh 4
+      DSR=true BED_PROXY=iptables tests/e2e/e2e.sh 4
       ;;
     linux-5.10)
       "$BED" need

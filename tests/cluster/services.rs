@@ -1,6 +1,7 @@
 //! The two programs in a real cluster: from a Service to an address that answers. Each test has a namespace, a pool and addresses
 //! of its own, and leaves the programs alone; so several run at once.
 
+mod dsr;
 mod expose;
 mod lifecycle;
 mod pools;

@@ -9,6 +9,7 @@ prepare_cluster() {
   load_images
   sed "s/@DNS@/$(of_family 10.96.0.10 fd96::a)/" tests/e2e/dns.yaml | kubectl apply --filename -
   kubectl apply --kustomize manifests
+  [[ ${DSR:-} != true ]] || kubectl --namespace kube-system set env daemonset/kube-vip-ds svc_dsr=true
   kubectl --namespace kube-system create configmap kubevip --from-literal "range-global=$POOL"
   kubectl --namespace kube-system rollout status daemonset,statefulset --timeout=3m
   kubectl --namespace kube-system wait --for=condition=Ready pod/coredns --timeout=3m

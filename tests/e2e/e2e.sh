@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # e2e.sh [4] [6]: the end-to-end specs of Kubernetes for load balancers, on a cluster of IPv4 and then on one of IPv6; or for one family.
-# SPECS=PATTERN runs those whose names match. The images are those in $KUBE_VIP_IMAGES (default target/test/images). Needs root.
+# DSR=true sets svc_dsr. SPECS=PATTERN runs those whose names match.
+# The images are those in $KUBE_VIP_IMAGES (default target/test/images). Needs root.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . packaging/common.sh

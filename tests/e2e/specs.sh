@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 SPECS_EXPECTED=17
 # These two want answers of pods on several nodes from one address with the policy Local. One node has the address, and kube-proxy keeps
-# its traffic there; that takes direct server return. The first passes if two of its three pods happen to run on that node. The second
+# its traffic there; that takes DSR=true. The first passes if two of its three pods happen to run on that node. The second
 # passes and proves nothing: it takes answers that differ for several pods, and its pods answer with the time of day.
 NEED_SEVERAL_NODES=(
   'should be able to switch session affinity for LoadBalancer service with Local traffic policy'
@@ -41,7 +41,7 @@ report() {
   read -r state seconds message < <(sed -n 's/^RESULT //p' "$OUTPUT/$1.log") || state=ended message="no result, exit status $3"
   if [[ $state == passed && $3 == 0 ]]; then
     result=ok PASSED=$((PASSED + 1))
-  elif [[ $state == failed && $message == "$ONE_POD_ANSWERS" ]] && needs_several_nodes "$2"; then
+  elif [[ ${DSR:-} != true && $state == failed && $message == "$ONE_POD_ANSWERS" ]] && needs_several_nodes "$2"; then
     result='fails as known: one address does not reach pods on several nodes' KNOWN=$((KNOWN + 1))
   else
     result="FAILED ($state: ${message:0:200}; see $OUTPUT/$1.log)" FAILED=$((FAILED + 1))

@@ -4,6 +4,7 @@ mod bgp;
 mod booted;
 mod cloud;
 mod dhcp;
+mod dsr;
 mod kernel;
 mod l2_failover;
 mod monitoring;

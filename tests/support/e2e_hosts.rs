@@ -98,6 +98,15 @@ pub fn number_of(node: &str) -> Result<u8> {
     Ok(10 + number)
 }
 
+/// Each node with its own addresses.
+///
+/// # Errors
+/// There is no such node.
+pub fn with_addresses<'a>(nodes: &[&'a str]) -> Result<Vec<(&'a str, [IpAddr; 2])>> {
+    let addresses = |node| number_of(node).map(|number| [ipv4(number), ipv6(number.into())]);
+    nodes.iter().map(|node| Ok((*node, addresses(node)?))).collect()
+}
+
 /// The node whose own address `address` is.
 #[must_use]
 pub fn node_of(address: IpAddr) -> Option<&'static str> {

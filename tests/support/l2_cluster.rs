@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
 use tokio::process::Command;
 use web::Web;
 
@@ -36,6 +37,8 @@ pub struct BareSegment {
     pub api: Bare,
     /// Words before the announcers that are started from now on.
     pub wrapper: Vec<OsString>,
+    /// Their program, if it is not the one under test.
+    pub program: Option<PathBuf>,
     announcers: BTreeMap<String, Running>,
     seats: BTreeMap<String, LabNode>,
     lan: MadeLan,
@@ -93,7 +96,14 @@ impl BareSegment {
             };
             seats.insert(node.clone(), seat);
         }
-        let segment = Self { api, wrapper: Vec::new(), announcers: BTreeMap::new(), seats, lan };
+        let segment = Self {
+            api,
+            wrapper: Vec::new(),
+            program: None,
+            announcers: BTreeMap::new(),
+            seats,
+            lan,
+        };
         for node in segment.nodes() {
             segment.add_node_object(node).await?;
         }
@@ -141,7 +151,7 @@ impl BareSegment {
             .args(["setpriv", "--pdeathsig", "KILL", "--", "sh", "-c", script])
             .arg(seat.run.path())
             .args(&self.wrapper)
-            .arg(binary("kube-vip")?)
+            .arg(self.program.clone().map_or_else(|| binary("kube-vip"), Ok)?)
             .arg(name)
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())

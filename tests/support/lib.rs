@@ -23,6 +23,7 @@ pub mod control_planes;
 pub mod demo_output;
 pub mod dhcp_servers;
 pub mod documents;
+pub mod dsr;
 pub mod e2e_hosts;
 pub mod failover;
 pub mod footprint;

@@ -68,7 +68,8 @@ impl Monitored {
         command.env("KUBECONFIG", segment.api.provider());
         let provider = Running::start(command)?;
         let nodes = ["n1", "n2"].map(str::to_owned);
-        segment.expose("web", &[VIP.parse()?], &nodes).await?;
+        let dsr = json!({"metadata": {"annotations": {"kube-vip.io/dsr": "true"}}});
+        segment.expose_with("web", &[VIP.parse()?], &nodes, &dsr).await?;
         add_pods(&segment).await?;
         let prometheus = Prometheus::start(&segment).await?;
         Ok(Self { prometheus, router: Some(router), _owner_of_fence: None, provider, segment })

@@ -11,9 +11,9 @@ use std::time::Duration;
 use types::annotations::LOADBALANCER_IPS;
 
 /// The port on which backends answer with a web page.
-pub(super) const BACKEND_PORT: u16 = 8080;
+pub(crate) const BACKEND_PORT: u16 = 8080;
 /// The port on which they repeat what they are told.
-pub(super) const ECHO_PORT: u16 = 8081;
+pub(crate) const ECHO_PORT: u16 = 8081;
 
 /// The echo port of Services (RFC 862).
 pub const ECHO: u16 = 7;

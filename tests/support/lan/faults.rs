@@ -130,6 +130,28 @@ impl Lan {
         self.drop_frames(&format!("iifname \"p-n*\" {family} saddr {foreign} drop\n")).await
     }
 
+    /// These nodes can send IP packets only from their own addresses and from those that are `allowed`, as with port security.
+    ///
+    /// # Errors
+    /// nft refuses.
+    pub async fn guard_sources(
+        &self,
+        nodes: &[(&str, [IpAddr; 2])],
+        allowed: &[IpAddr],
+    ) -> Result<Fault> {
+        let mut rules = String::new();
+        for ip in allowed {
+            rules += &format!("{} saddr {ip} accept\n", if ip.is_ipv4() { "ip" } else { "ip6" });
+        }
+        for (node, [v4, v6]) in nodes {
+            rules += &format!(
+                "iifname \"p-{node}\" ip saddr != {v4} drop\n\
+                 iifname \"p-{node}\" ip6 saddr != {{ ::, fe80::/10, {v6} }} drop\n"
+            );
+        }
+        self.drop_frames(&rules).await
+    }
+
     /// What is sent to this TCP port of `host` is lost, by itself, too.
     ///
     /// # Errors
