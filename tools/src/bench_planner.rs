@@ -83,6 +83,7 @@ fn measure(title: &str, config: Config, services: u32, events: u32) -> Result<()
                 endpoint_count: 0,
                 serving_nodes: Box::default(),
                 ready_nodes: Box::default(),
+                ready_counts: Box::default(),
                 ..endpoint_slice("web", number % services, number)
             }))
         }),
@@ -165,6 +166,7 @@ fn endpoint_slice(kind: &str, number: u32, node: u32) -> EndpointSlice {
         endpoint_count: 1,
         serving_nodes: nodes(),
         ready_nodes: nodes(),
+        ready_counts: Box::default(),
     }
 }
 

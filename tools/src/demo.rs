@@ -1,14 +1,19 @@
-//! `make demo`: from `kubectl expose --type=LoadBalancer` to an address that answers, and the address outlives a cable.
+//! `make demo`: from `kubectl expose --type=LoadBalancer` to an address that answers, and address and connections outlive a cable.
 
 #![allow(clippy::print_stdout, reason = "a story is told on standard output")]
 
 use anyhow::{Context, Result};
+use futures::future::try_join_all;
 use std::net::IpAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 use tests::cluster::programs::MANIFESTS;
+use tests::cluster::service::NewService;
+use tests::cluster::workspace::Workspace;
 use tests::cluster::{ANNOUNCER_LEASE, Cluster};
 use tests::demo_output::{Story, told};
+use tests::dsr::{NAMED_ECHO, await_shares, count, ensure_kept, local_service, open};
+use tests::e2e_hosts::{CLIENT, NODES};
 use tests::local::root;
 use tests::segment::capture::Capture;
 use tests::segment::reachability::Reach;
@@ -34,6 +39,7 @@ async fn tell() -> Result<()> {
     install(&story, &cluster).await?;
     let address = expose(&story, &cluster).await?;
     pull_the_cable(&story, &cluster, address).await?;
+    share_the_address(&story, &cluster).await?;
     say_goodbye(&story, &cluster, address).await?;
     println!("\nThat was {}. The cluster is taken down now.", written(story.length()));
     Ok(())
@@ -126,6 +132,35 @@ async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Re
     println!("The cable is back in {owner}. Who answers for {address} on the network?");
     let nodes = answering(&cluster.bed, address).await?;
     println!("Only {}.", nodes.into_iter().collect::<Vec<_>>().join(" and "));
+    Ok(())
+}
+
+async fn share_the_address(story: &Story, cluster: &Cluster) -> Result<()> {
+    story.chapter("One address on all nodes: direct server return");
+    let (workspace, bed) = (Workspace::empty(cluster, "shop").await?, &cluster.bed);
+    try_join_all(NODES.map(|node| workspace.place_pods(node, 1, 0))).await?;
+    println!(
+        "A Service with a pod on each node, externalTrafficPolicy Local, and kube-vip.io/dsr: \"true\"."
+    );
+    let wanted =
+        NewService::called(NAME).annotated("kube-vip.io/dsr", "true").with(&local_service());
+    let address = workspace.create(wanted).await?.address().await?;
+    let service = format!("{}/{NAME}", workspace.name);
+    try_join_all(NODES.map(|node| await_shares(bed, node, &service, &NODES))).await?;
+    let connections = open(bed, CLIENT, (address, NAMED_ECHO).into(), 90).await?;
+    println!("A client opens {} connections to {address}:", connections.len());
+    for (node, count) in count(connections.iter().map(|connection| &connection.node)) {
+        println!("  {count:>3} are served by the pod on {node}");
+    }
+    let owner = answering(bed, address).await?.into_iter().next().context("no owner")?;
+    let lost = if owner == "n1" { "n2" } else { &owner };
+    println!("{owner} answers for the address. The cable of {lost} is pulled now.");
+    let cable = bed.cut(lost).await?;
+    let mut others: Vec<_> =
+        connections.into_iter().filter(|connection| connection.node != lost).collect();
+    ensure_kept(&mut others, "the cable was pulled").await?;
+    println!("All {} connections to the pods on the other two nodes go on.", others.len());
+    cable.mend();
     Ok(())
 }
 

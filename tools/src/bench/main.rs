@@ -1,7 +1,7 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services` or `segment`, or
+//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr` or `segment`, or
 //! of that `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
@@ -14,6 +14,7 @@ mod bulk_create;
 mod cloud;
 mod control_plane;
 mod dhcp;
+mod dsr;
 mod idle_footprint;
 mod large_cluster;
 mod peers;
@@ -21,6 +22,7 @@ mod report;
 mod scale;
 mod segment;
 mod service_latency;
+mod speaker;
 
 use anyhow::{Context, Result, bail};
 use bulk_create::{BulkServices, Room};
@@ -80,6 +82,9 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("services") {
         services(&Cluster::ready().await?, wanted.services, &mut report).await?;
+    }
+    if wanted.part("dsr") {
+        dsr::measure(&Cluster::ready().await?, &mut report).await?;
     }
     let is_wanted = |part: &str| wanted.part("segment") || wanted.part(part);
     if segment::PARTS.into_iter().any(is_wanted) {
