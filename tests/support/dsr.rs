@@ -5,7 +5,7 @@ use crate::cluster::workspace::{GREETING, Workspace};
 use crate::cluster::{LATER, SOON, wait};
 use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
-use crate::process::output;
+use crate::process::{kubectl, output};
 use crate::segment::echo_clients::round_trip;
 use announcer_core::dsr::report::DsrStatus;
 use announcer_core::status::Status;
@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use types::annotations::EXCLUDE_NODE_LABEL;
 
 /// Port of the Service where a server sends a line with its node and one more word, and then repeats what it is told.
 pub const NAMED_ECHO: u16 = 8;
@@ -126,6 +127,15 @@ pub async fn await_shares(
         Ok(all)
     })
     .await
+}
+
+/// Lets n1 serve like a worker, or not: kubeadm excludes control planes from load balancers.
+///
+/// # Errors
+/// The API server refuses.
+pub async fn include_control_plane(is_included: bool) -> Result<()> {
+    let label = format!("{EXCLUDE_NODE_LABEL}{}", if is_included { '-' } else { '=' });
+    output(kubectl(&["label", "--overwrite", "node", "n1", &label])).await.map(drop)
 }
 
 /// Returns the ports of a Service for the pods of [`Workspace::place_pods`], and its policy.

@@ -12,7 +12,9 @@ use tests::cluster::service::NewService;
 use tests::cluster::workspace::Workspace;
 use tests::cluster::{ANNOUNCER_LEASE, Cluster};
 use tests::demo_output::{Story, told};
-use tests::dsr::{NAMED_ECHO, await_shares, count, ensure_kept, local_service, open};
+use tests::dsr::{
+    NAMED_ECHO, await_shares, count, ensure_kept, include_control_plane, local_service, open,
+};
 use tests::e2e_hosts::{CLIENT, NODES};
 use tests::local::root;
 use tests::segment::capture::Capture;
@@ -138,6 +140,7 @@ async fn pull_the_cable(story: &Story, cluster: &Cluster, address: IpAddr) -> Re
 async fn share_the_address(story: &Story, cluster: &Cluster) -> Result<()> {
     story.chapter("One address on all nodes: direct server return");
     let (workspace, bed) = (Workspace::empty(cluster, "shop").await?, &cluster.bed);
+    include_control_plane(true).await?;
     try_join_all(NODES.map(|node| workspace.place_pods(node, 1, 0))).await?;
     println!(
         "A Service with a pod on each node, externalTrafficPolicy Local, and kube-vip.io/dsr: \"true\"."
@@ -161,7 +164,7 @@ async fn share_the_address(story: &Story, cluster: &Cluster) -> Result<()> {
     ensure_kept(&mut others, "the cable was pulled").await?;
     println!("All {} connections to the pods on the other two nodes go on.", others.len());
     cable.mend();
-    Ok(())
+    include_control_plane(false).await
 }
 
 async fn say_goodbye(story: &Story, cluster: &Cluster, address: IpAddr) -> Result<()> {

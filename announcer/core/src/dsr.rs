@@ -373,9 +373,13 @@ impl Steering {
         }
         ready.sort_by_key(|(health, rank, _)| (*health, *rank));
         let best = ready.first()?.0;
-        let healthiest = ready.into_iter().take_while(|(health, ..)| *health == best);
+        let others = ready.split_off(ready.partition_point(|(health, ..)| *health == best));
+        if !others.is_empty() {
+            let nodes: BTreeSet<_> = others.iter().map(|(.., share)| &share.node).collect();
+            outcome.problems.push((id, Problem::LessHealthy(short_list(nodes)), false));
+        }
         let mut shares: Vec<_> =
-            healthiest.take(MAX_RING_NODES.into()).map(|(.., share)| share).collect();
+            ready.into_iter().take(MAX_RING_NODES.into()).map(|(.., share)| share).collect();
         shares.sort_by(|one, other| one.node.cmp(&other.node));
         Some(Distribution { family, has_affinity: service.has_affinity, shares })
     }

@@ -1,25 +1,26 @@
 //! Direct server return beside the real kube-proxy.
 
-use anyhow::Result;
-use tests::cluster::Cluster;
+use anyhow::{Result, ensure};
 use tests::cluster::service::NewService;
 use tests::cluster::workspace::Workspace;
+use tests::cluster::{Cluster, SOON, wait};
 use tests::dsr::{NAMED_ECHO, await_shares, count, ensure_kept, local_service, open};
 use tests::e2e_hosts::{CLIENT, NODES};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pods_on_all_nodes_answer_and_a_scale_up_breaks_no_connection() -> Result<()> {
+async fn pods_on_all_workers_answer_and_a_scale_up_breaks_no_connection() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let workspace = Workspace::empty(&cluster, "dsr").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.226/32").await?;
-    tokio::try_join!(workspace.place_pods("n2", 1, 0), workspace.place_pods("n3", 1, 0))?;
+    tokio::try_join!(workspace.place_pods("n1", 1, 0), workspace.place_pods("n2", 1, 0))?;
     let wanted =
         NewService::called("web").annotated("kube-vip.io/dsr", "true").with(&local_service());
     let target = (workspace.create(wanted).await?.address().await?, NAMED_ECHO).into();
     let (bed, service) = (&cluster.bed, format!("{}/web", workspace.name));
     let mut connections = Vec::new();
-    for expected in [&NODES[1..], &NODES[..]] {
-        workspace.place_pods("n1", (expected.len() == 3).into(), 0).await?;
+    // kubeadm has excluded n1 from load balancers.
+    for expected in [&NODES[1..2], &NODES[1..]] {
+        workspace.place_pods("n3", (expected.len() == 2).into(), 0).await?;
         for node in NODES {
             await_shares(bed, node, &service, expected).await?;
         }
@@ -27,5 +28,12 @@ async fn pods_on_all_nodes_answer_and_a_scale_up_breaks_no_connection() -> Resul
         assert!(count(new.iter().map(|connection| &connection.node)).keys().eq(expected));
         connections.extend(new);
     }
+    wait::answer("the reason why n1 has no share", SOON, || async {
+        let all = await_shares(bed, "n2", &service, &NODES[1..]).await?;
+        let mut problems = all.iter().flat_map(|status| &status.problems);
+        ensure!(problems.any(|text| text.starts_with("no share for n1: cordoned")), "{all:?}");
+        Ok(())
+    })
+    .await?;
     ensure_kept(&mut connections, "a scale-up").await
 }

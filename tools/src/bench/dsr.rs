@@ -16,7 +16,10 @@ use std::time::{Duration, Instant};
 use tests::cluster::service::{NewService, TestService};
 use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, wait};
-use tests::dsr::{Connection, DOWNLOAD, NAMED_ECHO, await_shares, count, local_service, open};
+use tests::dsr::{
+    Connection, DOWNLOAD, NAMED_ECHO, await_shares, count, include_control_plane, local_service,
+    open,
+};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4};
 use tests::l2_cluster::netns_socket;
 use tests::lan::Lan;
@@ -44,6 +47,12 @@ struct Scene {
 }
 
 pub(crate) async fn measure(cluster: &Cluster, report: &mut Report) -> Result<()> {
+    include_control_plane(true).await?;
+    let result = measure_on_all_nodes(cluster, report).await;
+    result.and(include_control_plane(false).await)
+}
+
+async fn measure_on_all_nodes(cluster: &Cluster, report: &mut Report) -> Result<()> {
     let workspace = Workspace::empty(cluster, "dsr").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), POOL).await?;
     try_join_all(

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::{Family, Vip};
+use types::annotations::EXCLUDE_NODE_LABEL;
 use types::kubernetes::{NodeName, ServiceKey};
 
 /// Why a node with ready endpoints gets no share, or a Service has no direct server return.
@@ -54,6 +55,11 @@ pub enum Problem {
         "no share for {0}: no DSR hellos arrive from there; run kube-vip 0.3.0 or later with the same svc_dsr on this segment, and let the UDP port after vip_hello_port pass"
     )]
     NotHeard(String),
+    /// The listed nodes are not as healthy as others. No Event says so: it is what a cordon is for.
+    #[error(
+        "no share for {0}: cordoned, not ready, or with the label {EXCLUDE_NODE_LABEL}; change that to let the pods there serve"
+    )]
+    LessHealthy(String),
     /// More nodes have endpoints than a ring has room for.
     #[error(
         "its pods are on more than {MAX_RING_NODES} nodes, and only {MAX_RING_NODES} of them get a share"
