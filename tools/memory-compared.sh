@@ -60,7 +60,7 @@ metallb_crds() {
   [[ $1 == speaker ]] || return 0
   local version
   version=$(basename "$(dirname "$(program speaker)")")
-  echo "$(cd / && go mod download -json "go.universe.tf/metallb@${version#speaker-}" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')/config/crd/bases"
+  echo "$(cd / && go mod download -json "go.universe.tf/metallb@v${version#speaker-}" | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')/config/crd/bases"
 }
 
 # inside COUNT NAME: the measurement of one program.

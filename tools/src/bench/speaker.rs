@@ -69,7 +69,7 @@ async fn definitions(program: &Path) -> Result<PathBuf> {
     let folder = folder.to_string_lossy();
     let version = folder.strip_prefix("speaker-").context("the speaker has no version")?;
     let mut download = Command::new("go");
-    download.args(["mod", "download", "-json", &format!("{MODULE}@{version}")]).current_dir("/");
+    download.args(["mod", "download", "-json", &format!("{MODULE}@v{version}")]).current_dir("/");
     let module: Value = serde_json::from_str(&output(download).await?)?;
     let folder = module.get("Dir").and_then(Value::as_str).context("Go says no folder")?;
     Ok(PathBuf::from(folder).join("config/crd/bases"))
