@@ -17,11 +17,17 @@ rules:
 - apiGroups: [""]
   resources: [services/status]
   verbs: [patch]
+- apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
+  resources: [pods]
+  verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [nodes]
+  verbs: [list, watch]
+- apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs
+  resources: [servicecidrs]
   verbs: [list, watch]
 - apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
   resources: [leases]

@@ -93,7 +93,7 @@ spec:
   - name: features
     expression: >-
       variables.changed.filter(key, key.startsWith('allow-features-') && key != 'allow-features-' &&
-      !object.data[key].matches(r'^\s*((dhcp|mac-address|interface|port-mapping)\s*)?(,\s*((dhcp|mac-address|interface|port-mapping)\s*)?)*$'))
+      !object.data[key].matches(r'^\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?(,\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?)*$'))
   validations:
   - expression: size(variables.empty) == 0
     message: a pool names no address; write some, or remove the key
@@ -128,7 +128,7 @@ spec:
       variables.shares.map(key, key + ': ' + strings.quote(object.data[key])).join(', ') + ' is neither true nor false'
   - expression: size(variables.features) == 0
     messageExpression: >-
-      variables.features.join(', ') + ' has an unknown feature; write any of dhcp, mac-address, interface and port-mapping, separated by commas'
+      variables.features.join(', ') + ' has an unknown feature; write any of dhcp, mac-address, interface, port-mapping and egress, separated by commas'
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -9,8 +9,8 @@ use crate::daemon::Daemon;
 use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
-    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, election, health, leases,
-    port_mapping, raft, routing_table, standalone, vip,
+    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election, health,
+    leases, port_mapping, raft, routing_table, standalone, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -57,6 +57,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     bgp::start(context, daemon)?;
     dhcp::start(context, daemon)?;
     dsr::start(context, daemon);
+    egress::start(context, daemon);
     port_mapping::start(context, daemon);
     balancer::start(context, daemon)?;
     cloud::start(context, daemon)?;

@@ -13,6 +13,7 @@ use announcer_core::model::hello::BootId;
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::{InstalledByInterface, InterfaceInputs};
+use announcer_core::model::port_blocks::AnswerState;
 use announcer_core::model::recorded_owners::RecordedOwners;
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use announcer_core::planner::state::Event;
@@ -86,6 +87,8 @@ pub(crate) struct Context {
     /// From the VIP thread: interfaces, addresses and default routes.
     pub(crate) network: watch::Sender<Arc<HostNetwork>>,
     pub(crate) rings: RingChannels,
+    /// From direct server return: whether the answers to connections of egress arrive.
+    pub(crate) answers: watch::Sender<AnswerState>,
     /// From the load balancer: those that take no connections.
     pub(crate) refusing: watch::Sender<BTreeSet<Frontend>>,
     /// From the watch of Services: the identity of the cluster.
@@ -160,6 +163,7 @@ impl Context {
             installed: watch::Sender::default(),
             network: watch::Sender::default(),
             rings: RingChannels::default(),
+            answers: watch::Sender::default(),
             refusing: watch::Sender::default(),
             cluster_id: watch::Sender::default(),
         };

@@ -14,7 +14,7 @@ pub mod tables;
 use crate::context::{Context, RingChannels};
 use crate::daemon::Daemon;
 use crate::dsr::socket::DsrSocket;
-use crate::dsr::tables::{DsrMetrics, InstallResults, SteeringTables, WantedRules};
+use crate::dsr::tables::{DsrMetrics, InstallResult, InstallResults, SteeringTables, WantedRules};
 use announcer_core::dsr::message::{AddressId, Key, cluster_id};
 use announcer_core::dsr::plan::{Admission, DsrServices, InterfacePlan, admit};
 use announcer_core::dsr::report::{AddressReport, Problem, problems_to_report};
@@ -24,6 +24,7 @@ use announcer_core::model::forwarding_advert::RingState;
 use announcer_core::model::hello::{BootId, Sender};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::InterfaceInputs;
+use announcer_core::model::port_blocks::{AnswerPlans, AnswerState};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use anyhow::Context as _;
@@ -68,9 +69,13 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         port: non_owner_port(config.hello.port),
         key: context.files.hello_key.as_ref().map(|key| key.derive("dsr")),
     };
+    let has_hellos = config.planner.hellos;
     let channels = Channels {
-        services_rx: daemon.watch_plan_part(|plan, state| {
-            (!plan.incomplete && state.common.network.is_synced()).then(|| Arc::clone(&plan.dsr))
+        answers_tx: context.answers.clone(),
+        services_rx: daemon.watch_plan_part(move |plan, state| {
+            let answers = if has_hellos { plan.egress.answers() } else { AnswerPlans::new() };
+            let is_complete = !plan.incomplete && state.common.network.is_synced();
+            is_complete.then(|| Wanted { services: Arc::clone(&plan.dsr), answers })
         }),
         interfaces_rx: context.interfaces.subscribe(),
         rings: context.rings.clone(),
@@ -89,9 +94,29 @@ struct Settings {
     key: Option<Key>,
 }
 
+/// What the plan asks of the steering tables.
+#[derive(Clone, PartialEq, Default)]
+struct Wanted {
+    services: Arc<DsrServices>,
+    answers: AnswerPlans,
+}
+
+impl Wanted {
+    fn interfaces(&self) -> BTreeSet<InterfaceName> {
+        let of_answers = self.answers.values().map(|plan| &plan.interface);
+        self.services
+            .values()
+            .map(|service| &service.interface)
+            .chain(of_answers)
+            .cloned()
+            .collect()
+    }
+}
+
 struct Channels {
+    answers_tx: watch::Sender<AnswerState>,
     /// `None` until the Services are known.
-    services_rx: watch::Receiver<Option<Arc<DsrServices>>>,
+    services_rx: watch::Receiver<Option<Wanted>>,
     interfaces_rx: watch::Receiver<Arc<InterfaceInputs>>,
     rings: RingChannels,
     reports_tx: watch::Sender<Vec<AddressReport>>,
@@ -111,7 +136,7 @@ async fn run_when_needed(
     if inherited.is_empty() {
         channels
             .services_rx
-            .wait_for(|known| known.as_ref().is_some_and(|all| !all.is_empty()))
+            .wait_for(|known| known.as_ref().is_some_and(|all| !all.interfaces().is_empty()))
             .await?;
     }
     let (rules_tx, rules_rx) = watch::channel(WantedRules::new());
@@ -123,8 +148,9 @@ async fn run_when_needed(
             rules_tx,
             results_rx,
             inherited,
-            in_first_plan: first.values().map(|service| service.interface.clone()).collect(),
+            in_first_plan: first.interfaces(),
             admission: Admission::default(),
+            answers: AnswerPlans::new(),
             interfaces: BTreeMap::new(),
             checks: FuturesUnordered::new(),
         };
@@ -144,7 +170,7 @@ struct OnInterface {
     socket: DsrSocket,
     plan: InterfacePlan,
     ring: RingState,
-    install_result: Option<Result<(), String>>,
+    install_result: Option<InstallResult>,
 }
 
 /// Gives the state machines their inputs, and carries out their outputs.
@@ -158,6 +184,7 @@ struct Driver {
     /// Those whose Services were there before this process.
     in_first_plan: BTreeSet<InterfaceName>,
     admission: Admission,
+    answers: AnswerPlans,
     interfaces: BTreeMap<InterfaceName, OnInterface>,
     checks: FuturesUnordered<ProxyCheck>,
 }
@@ -182,8 +209,11 @@ impl Driver {
                     if changed.is_err() {
                         return;
                     }
-                    let services = self.channels.services_rx.borrow_and_update().clone();
-                    self.admission = admit(&services.unwrap_or_default());
+                    let wanted = self.channels.services_rx.borrow_and_update().clone().unwrap_or_default();
+                    (self.admission, self.answers) = (admit(&wanted.services), wanted.answers);
+                    for plan in self.answers.values() {
+                        self.admission.by_interface.entry(plan.interface.clone()).or_default();
+                    }
                     has_new_plan = true;
                 }
                 Ok(()) = self.channels.interfaces_rx.changed() => has_new_plan = true,
@@ -223,6 +253,9 @@ impl Driver {
                 cluster: cluster_id(default_group, self.settings.sender.instance_name()),
                 health: input.desired.health.services,
                 addresses: addresses.clone(),
+                answers: (self.answers.iter().filter(|(_, plan)| plan.interface == *name))
+                    .map(|(vip, plan)| (*vip, Arc::clone(plan)))
+                    .collect(),
             };
             let interface = self.interfaces.entry(name.clone()).or_insert_with(|| {
                 let options = SteeringOptions {
@@ -273,6 +306,13 @@ impl Driver {
         let requests =
             machines().map(|(name, steering)| (name, Arc::clone(steering.ring_request())));
         send_if_changed(&self.channels.rings.requests, requests.collect());
+        let mut answers = AnswerState::default();
+        for state in machines().map(|(_, steering)| steering.answer_state().clone()) {
+            answers.confirmed.extend(state.confirmed);
+            answers.unheard.extend(state.unheard);
+            answers.refused.extend(state.refused);
+        }
+        send_if_changed(&self.channels.answers_tx, answers);
         let inherited = self.inherited.iter().map(|name| (name.clone(), None));
         let rules = machines().map(|(name, steering)| (name, steering.rules().cloned()));
         // Also the first empty set is news: it removes inherited tables.
@@ -299,7 +339,7 @@ impl OnInterface {
         &mut self,
         now: Time,
         ring: RingState,
-        install_result: Option<Result<(), String>>,
+        install_result: Option<InstallResult>,
     ) -> Vec<Output> {
         let mut inputs = self.socket.receive();
         if ring != self.ring {

@@ -4,6 +4,7 @@ pub mod cluster_id;
 pub mod node_labels;
 pub mod node_name;
 pub mod nodes;
+pub(crate) mod partial_object;
 pub mod provider_id;
 pub mod service_status;
 pub mod unwatched_addresses;

@@ -17,6 +17,7 @@ pub mod daemon;
 pub mod dhcp;
 pub mod dns;
 pub mod dsr;
+pub mod egress;
 pub mod election;
 pub mod fence;
 pub mod forwarding;

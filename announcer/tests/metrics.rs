@@ -9,6 +9,7 @@ use announcer::config::{self, Environment};
 use announcer::controller::metrics::ControllerMetrics;
 use announcer::daemon::Daemon;
 use announcer::dsr::tables::DsrMetrics;
+use announcer::egress::metrics::EgressMetrics;
 use announcer::election::metrics::HelloMetrics;
 use announcer::forwarding::ForwardingMetrics;
 use announcer::leases::LeaseMetrics;
@@ -18,6 +19,7 @@ use announcer::reload::ReloadMetrics;
 use announcer::vip::manager::VipMetrics;
 use announcer_core::balancer::pool::Refusal;
 use announcer_core::balancer::{Frontend, Protocol};
+use announcer_core::egress::report::{EgressAddressStatus, EgressStatus};
 use announcer_core::election::address_ownership::{AddressOwnership, WantedAddress};
 use announcer_core::model::bgp_peer::{
     NextHops, PeerConfig, PeerName, PeerOptions, RouterId, UpdateSource,
@@ -60,6 +62,16 @@ fn documentation_has_every_metric() {
     let vips = VipMetrics::register(registry, links);
     let _ = ForwardingMetrics::register(registry);
     DsrMetrics::register(registry).count_packets(&daemon_config.planner.node, 1);
+    let (address, ports) = ([192, 0, 2, 1].into(), Some("all".to_owned()));
+    let sources =
+        vec![EgressAddressStatus { address, ports, port_count: 1, usage: 0.0, ranges: [].into() }];
+    let service = EgressStatus {
+        service: String::new(),
+        pods: Vec::new(),
+        addresses: sources,
+        problems: Vec::new(),
+    };
+    EgressMetrics::register(registry).set(&[service]);
     let _ = EventMetrics::register(registry);
     let _ = HelloMetrics::register(registry);
     let mut lease_sync = LeaseMetrics::register(registry, "n1");

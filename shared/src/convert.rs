@@ -18,18 +18,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
 use types::annotations::{
-    CLEANUP_FINALIZER, DSR, EGRESS, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK,
-    FORCE_PER_SERVICE_ELECTION, HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION,
-    IMPLEMENTATION_LABEL, LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO,
-    METALLB_DISABLED_POOL, METALLB_POOL, SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN,
-    VIP_HOST, WITHOUT_ENDPOINTS,
+    CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION,
+    HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL,
+    LEASE_NAME, LOADBALANCER_IPS, METAL_FACILITY, METAL_METRO, METALLB_DISABLED_POOL, METALLB_POOL,
+    SERVICE_INTERFACE, SERVICE_PROVIDED_LABEL, SERVICE_VLAN, VIP_HOST, WITHOUT_ENDPOINTS,
 };
 use types::bgp::service_annotations::ServiceBgpAttributes;
 use types::dhcp::DhcpAnnotations;
+use types::egress::EgressOptions;
 use types::kubernetes::{
-    AppliedFields, DsrOptions, DsrRequest, EndpointSlice, FamilyPolicy, Ingress, Node, NodeHealth,
-    NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions, ServicePort,
-    ServiceType, TrafficPolicy, UnsupportedFeature,
+    AppliedFields, DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, FamilyPolicy, Ingress,
+    Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions,
+    ServicePort, ServiceType, TrafficPolicy, UnsupportedFeature,
 };
 use types::metal::Location;
 use types::port_mapping::PortMappingOptions;
@@ -149,6 +149,7 @@ fn service_options(
             .is_some_and(|pool| pool == METALLB_DISABLED_POOL),
         location: location.map(Box::new),
         applied,
+        egress: EgressOptions::parse(annotations).map(Box::new),
         dsr: DsrOptions {
             request: match annotations.get(DSR).map(|text| parse_go_bool(text.trim())) {
                 None => DsrRequest::Unset,
@@ -164,11 +165,7 @@ fn service_options(
 
 fn unsupported_features(annotations: &BTreeMap<String, String>) -> Box<[UnsupportedFeature]> {
     let has_vlan = annotations.get(SERVICE_VLAN).is_some_and(|vlan| !vlan.is_empty());
-    let requested = [
-        (is_true(annotations, EGRESS), UnsupportedFeature::Egress),
-        (has_vlan, UnsupportedFeature::Vlan),
-    ];
-    requested.into_iter().filter_map(|(requested, feature)| requested.then_some(feature)).collect()
+    has_vlan.then_some(UnsupportedFeature::Vlan).into_iter().collect()
 }
 
 fn is_true(annotations: &BTreeMap<String, String>, name: &str) -> bool {
@@ -244,6 +241,7 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
     }
     let endpoints = u32::try_from(object.endpoints.len()).unwrap_or(u32::MAX);
     Some(EndpointSlice {
+        addresses: endpoint_addresses(&object.endpoints, &serving_on),
         service: ObjectKey::new(slice_key.namespace.clone(), service_name.clone()),
         key: slice_key,
         endpoint_count: endpoints,
@@ -254,6 +252,27 @@ pub fn convert_endpoint_slice(object: discovery::EndpointSlice) -> Option<Endpoi
         },
         ready_nodes: ready_on.into_keys().cloned().collect(),
     })
+}
+
+fn endpoint_addresses(
+    endpoints: &[discovery::Endpoint],
+    serving_on: &BTreeSet<&String>,
+) -> EndpointAddresses {
+    let all = endpoints.iter().filter_map(|endpoint| endpoint.node_name.as_ref());
+    let others: BTreeSet<_> = all.filter(|node| !serving_on.contains(node)).collect();
+    let positions: BTreeMap<_, u16> =
+        serving_on.iter().chain(&others).copied().zip(0..u16::MAX).collect();
+    let entry = |endpoint: &discovery::Endpoint| {
+        let position = endpoint.node_name.as_ref().and_then(|node| positions.get(node));
+        let is_ready = endpoint.conditions.as_ref().and_then(|conditions| conditions.ready);
+        // discovery.k8s.io/v1: further addresses have no meaning.
+        let ip = endpoint.addresses.first()?.parse().ok()?;
+        Some((ip, is_ready.unwrap_or(true), position.copied().unwrap_or(u16::MAX)))
+    };
+    EndpointAddresses {
+        entries: endpoints.iter().filter_map(entry).collect(),
+        other_nodes: others.iter().copied().cloned().collect(),
+    }
 }
 
 /// The fields of a Node in use. Only these are parsed, because the list of images is most of the object.

@@ -314,6 +314,7 @@ impl Run {
             service: Arc::new(service),
         };
         InterfacePlan {
+            answers: Default::default(),
             interface_index: 2,
             own_addresses: NodeAddresses { v4: Some(ip(node)), v6: None },
             cluster: self.seed,
@@ -489,7 +490,7 @@ impl Run {
             && steering.rules() != node.steering_table.as_ref()
         {
             node.steering_table = steering.rules().cloned();
-            steering.handle_input(now, dsr::Input::TablesInstalled(Ok(())));
+            steering.handle_input(now, dsr::Input::TablesInstalled(Ok(Arc::default())));
         }
         outputs.into_iter().for_each(|output| self.carry_out(index, output));
     }

@@ -84,6 +84,7 @@ fn measure(title: &str, config: Config, services: u32, events: u32) -> Result<()
                 serving_nodes: Box::default(),
                 ready_nodes: Box::default(),
                 ready_counts: Box::default(),
+                addresses: Default::default(),
                 ..endpoint_slice("web", number % services, number)
             }))
         }),
@@ -167,6 +168,7 @@ fn endpoint_slice(kind: &str, number: u32, node: u32) -> EndpointSlice {
         serving_nodes: nodes(),
         ready_nodes: nodes(),
         ready_counts: Box::default(),
+        addresses: Default::default(),
     }
 }
 

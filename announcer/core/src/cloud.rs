@@ -101,7 +101,7 @@ pub fn claims(
                 OwnerStore::Leases => records.is_some() || group.role == Role::Services,
             };
             let has_other_node = match &group.nodes {
-                EligibleNodes::All => !input.desired.is_single_node,
+                EligibleNodes::All | EligibleNodes::Preferred(_) => !input.desired.is_single_node,
                 EligibleNodes::Only(nodes) => nodes.keys().any(|other| other != node),
             };
             let claim = Claim {

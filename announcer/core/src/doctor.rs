@@ -4,6 +4,7 @@
 mod cloud;
 mod cluster;
 mod dsr;
+mod egress;
 mod host;
 mod kernel;
 mod other_programs;
@@ -251,6 +252,7 @@ pub fn diagnose(facts: &Facts) -> Vec<Finding> {
     findings.extend(cloud::findings(facts));
     findings.extend(process::findings(facts));
     findings.extend(dsr::findings(facts));
+    findings.extend(egress::findings(facts));
     findings.extend(facts.api.iter().flat_map(|api| cluster::findings(facts, api)));
     findings.extend(other_programs::findings(facts, &plan));
     findings.extend(segment::findings(facts, &plan));

@@ -9,7 +9,11 @@
 //! Every node has the same table, so a takeover changes no rule. The table has no state: where buckets move, the ring finds the node
 //! that knows a connection. A node says in its DSR hellos which addresses it is ready for, and gets buckets from each node whose probes
 //! reach it. Nothing here has an influence on who owns a VIP.
+//!
+//! The same tables and messages bring the answers to connections of egress back to their nodes ([`answers`]).
 
+mod answer_chains;
+pub mod answers;
 pub mod message;
 pub mod options;
 mod peers;
@@ -21,6 +25,7 @@ pub mod report;
 pub mod shares;
 pub mod table;
 
+use crate::dsr::answers::Answers;
 use crate::dsr::message::{AddressId, Body, DsrHello, Message, NodeId, SenderState};
 use crate::dsr::peers::{Change, Peers};
 use crate::dsr::plan::{InterfacePlan, ServiceAddress};
@@ -31,6 +36,7 @@ use crate::dsr::shares::{Distribution, Share};
 use crate::dsr::table::SteeringRules;
 use crate::model::forwarding_advert::{JOIN_TIME, MAX_RING_NODES, RingRequest, RingState};
 use crate::model::hello::BootId;
+use crate::model::port_blocks::AnswerState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -80,8 +86,8 @@ pub enum Input {
     ProxyChecked(AddressId, bool),
     /// What has become of [`Steering::ring_request`].
     RingChanged(RingState),
-    /// The kernel has taken [`Steering::rules`], or refused them.
-    TablesInstalled(Result<(), String>),
+    /// The kernel has taken these [`Steering::rules`], or refused some.
+    TablesInstalled(Result<Arc<SteeringRules>, String>),
 }
 
 /// Action requested by [`Steering`].
@@ -126,10 +132,12 @@ pub struct Steering {
     plan: InterfacePlan,
     peers: Peers,
     probes: Probes,
+    answers: Answers,
+    answer_state: AnswerState,
     readiness: BTreeMap<AddressId, Readiness>,
     ring: RingState,
     /// `None` until the kernel has tables, which keep probes from going any further.
-    tables: Option<Result<(), String>>,
+    tables: Option<Result<Arc<SteeringRules>, String>>,
     /// Since when this process restarts; `None` once it knows as much as the one before it.
     restarted_at: Option<Time>,
     /// The last DSR hello, or the next one if that is due at once.
@@ -164,9 +172,11 @@ impl Steering {
             id: NodeId::new(&options.node),
             peers: Peers::default(),
             probes: Probes::new(options.boot.0),
+            answers: Answers::new(!options.boot.0),
+            answer_state: AnswerState::default(),
             readiness: plan.addresses.keys().map(|id| (*id, readiness.clone())).collect(),
             ring: RingState::default(),
-            tables: options.has_inherited_tables.then_some(Ok(())),
+            tables: options.has_inherited_tables.then(|| Ok(Arc::default())),
             restarted_at: options.has_inherited_tables.then_some(now),
             hello: DsrHello {
                 boot: options.boot,
@@ -202,6 +212,12 @@ impl Steering {
         &self.ring_request
     }
 
+    /// Returns what has become of [`InterfacePlan::answers`].
+    #[must_use]
+    pub const fn answer_state(&self) -> &AnswerState {
+        &self.answer_state
+    }
+
     /// Returns the state of each address.
     #[must_use]
     pub const fn reports(&self) -> &Arc<Vec<AddressReport>> {
@@ -234,7 +250,15 @@ impl Steering {
                 self.note_change(now, change);
             }
             Body::Probe(token) => return Some(self.send(Body::ProbeReply(token), Route::To(mac))),
-            Body::ProbeReply(token) if self.probes.on_reply(now, token) => {
+            Body::AnswerProbe(token, id, block) => {
+                let installed = &self.tables.as_ref()?.as_ref().ok()?.answers;
+                let route =
+                    self.answers.reply_route((message.node, mac), (id, block), installed)?;
+                return Some(self.send(Body::ProbeReply(token), route));
+            }
+            Body::ProbeReply(token)
+                if self.probes.on_reply(now, token) || self.answers.on_reply(now, token) =>
+            {
                 self.update_at = Some(now)
             }
             Body::ProbeReply(_) => {}
@@ -396,14 +420,19 @@ impl Steering {
             reports.insert(*id, AddressReport { key, vip, distribution, problems: Vec::new() });
         }
         self.probes.set_paths(now, &outcome.paths);
-        let restart_time = if outcome.is_pending {
+        self.answers.update(now, &self.plan.answers, &self.options.node, &self.peers);
+        self.answer_state = self.answers.state(&self.options.node, &self.peers);
+        outcome.offers.extend(self.answers.owned());
+        let restart_time = if outcome.is_pending || !self.answer_state.unheard.is_empty() {
             MAX_RESTART_TIME + self.options.interval
         } else {
             MIN_RESTART_TIME
         };
         self.restarted_at.take_if(|at| now >= *at + restart_time);
         if self.restarted_at.is_none() {
-            let rules = SteeringRules::new(&self.plan, |id| reports.get(&id)?.distribution.clone());
+            let rules = SteeringRules::new(&self.plan, self.answers.routes(), |id| {
+                reports.get(&id)?.distribution.clone()
+            });
             if self.rules.as_deref() != Some(&rules) {
                 self.rules = Some(Arc::new(rules));
             }
@@ -492,6 +521,7 @@ impl StateMachine for Steering {
         let change = self.peers.check(now, &mut outputs);
         self.note_change(now, change);
         if self.probes.count_failures(now, &self.peers)
+            | self.answers.count_failures(now, &self.peers)
             || self.update_at.is_some_and(|at| now >= at)
         {
             self.update(now, &mut outputs);
@@ -501,15 +531,21 @@ impl StateMachine for Steering {
             outputs.push(self.next_hello());
         }
         let probes = self.probes.take_due(now, &self.peers, &self.ring_request.vips);
-        outputs
-            .extend(probes.into_iter().map(|(token, route)| self.send(Body::Probe(token), route)));
+        let probes = probes.into_iter().map(|(token, route)| (Body::Probe(token), route));
+        let probes = probes.chain(self.answers.take_due(now, &self.peers));
+        outputs.extend(probes.map(|(body, route)| self.send(body, route)));
         outputs
     }
 
     fn next_timeout(&self) -> Option<Time> {
         let hello_at = self.tables.is_some().then_some(self.hello_at);
-        let timeouts =
-            [self.update_at, hello_at, self.peers.next_timeout(), self.probes.next_timeout()];
+        let timeouts = [
+            self.update_at,
+            hello_at,
+            self.peers.next_timeout(),
+            self.probes.next_timeout(),
+            self.answers.next_timeout(),
+        ];
         timeouts.into_iter().flatten().min()
     }
 }

@@ -15,6 +15,7 @@ pub mod dhcp;
 pub mod dns;
 pub mod doctor;
 pub mod dsr;
+pub mod egress;
 pub mod election;
 pub mod fence;
 pub mod forwarding;

@@ -583,6 +583,9 @@ fn main_rules(options: &RbacOptions) -> Lines {
 - apiGroups: [\"\"]
   resources: [services/status]
   verbs: [patch]
+- apiGroups: [\"\"]   # egress: whose the addresses in EndpointSlices are
+  resources: [pods]
+  verbs: [list, watch]
 "
     } else {
         ""
@@ -594,11 +597,17 @@ fn main_rules(options: &RbacOptions) -> Lines {
         (true, false) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch]\n",
         (_, true) => "- apiGroups: [\"\"]\n  resources: [nodes]\n  verbs: [list, watch, patch]\n",
     };
+    let networks = match options.services && !matches!(options.scope, RbacScope::Role(_)) {
+        true => {
+            "- apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs\n  resources: [servicecidrs]\n  verbs: [list, watch]\n"
+        }
+        false => "",
+    };
     format!(
         "{services}- apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-{nodes}- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
+{nodes}{networks}- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
   resources: [leases]
   verbs: [list, watch]
 - apiGroups: [\"\"]

@@ -13,6 +13,7 @@ pub mod interface_input;
 pub mod interface_resolver;
 pub mod options;
 pub mod peer_vip;
+pub mod port_blocks;
 pub mod problems;
 pub mod recorded_owners;
 pub mod reserved_addresses;

@@ -33,6 +33,7 @@ pub mod warning_schedule;
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
 use crate::dsr::plan::DsrServices;
+use crate::egress::plan::EgressPlan;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
@@ -279,6 +280,8 @@ pub struct Plan {
     pub dhcp: Arc<DhcpPlan>,
     /// Services with direct server return. Kept during shutdown: the kernel goes on until the next process is there.
     pub dsr: Arc<DsrServices>,
+    /// Services whose pods connect from their addresses.
+    pub egress: Arc<EgressPlan>,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.
@@ -401,7 +404,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     let control_plane_routes = routes::add_control_plane(&vip_groups, state, config, &mut plan);
     features.add_to_plan(&mut plan, service_plan, &control_plane_routes, state, config);
     features.plan_dhcp_leases(&mut plan, service_plan, &mut vip_groups, state, config);
-    plan.routes_incomplete = routes::routes_incomplete(state, config);
+    plan.routes_incomplete = routes::routes_incomplete(&plan, state, config);
     if !state.shutting_down {
         plan.node_errors.extend(vip_groups.node_errors);
     }

@@ -66,7 +66,7 @@ const FAMILIES: [(Family, Set, Set); 2] =
 const INGRESS: &str = "ingress";
 
 /// Port of DHCP clients (RFC 2131 section 4.1), allowed on every address, as in kube-vip.
-const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, port: 68 };
+pub(crate) const DHCP_CLIENT_PORT: ServicePort = ServicePort { protocol: Protocol::Udp, port: 68 };
 
 /// Installs the port filter, and replaces an existing one of this name. The first batch contains the table and up to
 /// [`MAX_ELEMENTS_PER_BATCH`] elements; each further batch adds more addresses. With a `lifetime`, the filter ends after

@@ -7,6 +7,7 @@ mod former_names;
 use crate::balancer::LoadBalancerStatus;
 use crate::dhcp::plan::DhcpLeaseStatus;
 use crate::dsr::report::DsrStatus;
+use crate::egress::report::EgressStatus;
 use crate::election::report::{ElectionReport, GroupReport, MemberReport};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
@@ -48,6 +49,9 @@ pub struct Status {
     /// Addresses with direct server return.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dsr: Vec<DsrStatus>,
+    /// Services with egress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub egress: Vec<EgressStatus>,
     /// DHCP leases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
@@ -301,6 +305,7 @@ impl Status {
             kept_connections: kept.collect(),
             dhcp_leases: context.services.dhcp_leases,
             dsr: Vec::new(),
+            egress: Vec::new(),
             load_balancers: Vec::new(),
             raft: None,
             notes: [context.notes, context.services.notes, failures.collect()].concat(),

@@ -4,7 +4,7 @@ use crate::bgp::status;
 use crate::config::file::ConfigFile;
 use crate::config::process::HTTP_ADDRESS;
 use crate::config::{self, Environment, http_address};
-use crate::{balancer, dhcp, dsr, port_mapping, raft};
+use crate::{balancer, dhcp, dsr, egress, port_mapping, raft};
 use announcer_core::manifest::CONFIG_PATH;
 use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
@@ -241,6 +241,7 @@ pub(crate) fn render_status(status: &Status) -> String {
         parts.push(format_table(["FORMER OWNER", "INTERFACE", "ADDRESS", "CONNECTIONS"], &rows));
     }
     parts.extend(dsr::status::render(&status.dsr));
+    parts.extend(egress::status::render(&status.egress));
     parts.extend(dhcp::status::render(&status.dhcp_leases));
     parts.extend(port_mapping::status::render(&status.services));
     parts.extend(balancer::status::render(&status.load_balancers));

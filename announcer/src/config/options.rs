@@ -5,8 +5,8 @@
 
 use crate::config::{control_plane, process, services};
 use announcer_core::{
-    balancer, bgp, cloud, dhcp, dns, dsr, election, forwarding, health, leases, port_filter,
-    port_mapping, raft, vip,
+    balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
+    port_filter, port_mapping, raft, vip,
 };
 use types::join_settings;
 use types::settings::Setting;
@@ -26,6 +26,7 @@ pub const SETTINGS: &[Setting] = join_settings![
     port_mapping::options::SETTINGS,
     forwarding::options::SETTINGS,
     dsr::options::SETTINGS,
+    egress::options::SETTINGS,
     bgp::options::SETTINGS,
     cloud::options::SETTINGS,
     services::ROUTING_TABLE_SETTINGS,

@@ -2,6 +2,7 @@
 
 use crate::net::addresses::AddressMark;
 use announcer_core::dsr::options::DSR;
+use announcer_core::egress;
 use announcer_core::election::options::{PER_SERVICE_ELECTION_ON_DEMAND, SERVICES_ELECTION};
 use announcer_core::forwarding::options::KEEP_CONNECTIONS;
 use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
@@ -58,7 +59,7 @@ define_settings! {
         TENANT_ISOLATION: bool {
             flag: "tenantIsolation", variable: "tenant_isolation",
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "Announce only addresses of a namespace's own pool, share none across namespaces, and allow DHCP, hardware addresses, interfaces and port mappings only by allow-features-NAMESPACE in the ConfigMap. Set it for the cloud provider, too.",
+            help: "Announce only addresses of a namespace's own pool, share none across namespaces, and allow DHCP, hardware addresses, interfaces, port mappings and egress only by allow-features-NAMESPACE in the ConfigMap. Set it for the cloud provider, too.",
         }
         // The names of the cloud provider, so that both programs can have the same variables.
         POOLS_NAMESPACE: String {
@@ -106,6 +107,7 @@ pub(super) fn config(
         port_mapping: options.get(&ENABLE_UPNP),
         keep_connections: options.get(&KEEP_CONNECTIONS),
         dsr: options.get(&DSR),
+        egress: egress::options::config(options),
         ..Config::new(node)
     }
 }

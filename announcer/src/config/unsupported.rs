@@ -105,25 +105,10 @@ pub const IGNORED: &[Setting] = &[
         keys: &["BGPConfig.Zebra.SoftwareName"],
         ..Setting::EMPTY
     },
-    Setting { variable: "egress_podcidr", keys: &["egressPodCidr"], ..Setting::EMPTY },
-    Setting { variable: "egress_servicecidr", keys: &["egressServiceCidr"], ..Setting::EMPTY },
     Setting {
         flag: "egressWithNftables",
         variable: "egress_withnftables",
         kind: ValueKind::Bool,
-        ..Setting::EMPTY
-    },
-    Setting {
-        variable: "egress_enableinternalsnat",
-        kind: ValueKind::Bool,
-        keys: &["enableInternalSNAT"],
-        ..Setting::EMPTY
-    },
-    Setting {
-        variable: "egress_clean",
-        kind: ValueKind::Bool,
-        keys: &["egressClean"],
-        aliases: &["EGRESS_CLEAN"],
         ..Setting::EMPTY
     },
     Setting {

@@ -30,8 +30,10 @@ const TABLE_LIFETIME: Duration = Duration::from_secs(90);
 
 /// Rules by interface; `None` where inherited ones have to stay.
 pub(super) type WantedRules = BTreeMap<InterfaceName, Option<Arc<SteeringRules>>>;
-/// Whether the kernel has taken them.
-pub(super) type InstallResults = BTreeMap<InterfaceName, Result<(), String>>;
+/// Those that the kernel has taken, or why it has not.
+pub(super) type InstallResult = Result<Arc<SteeringRules>, String>;
+/// The same by interface.
+pub(super) type InstallResults = BTreeMap<InterfaceName, InstallResult>;
 
 /// Metrics of direct server return.
 #[derive(Debug, Clone, Default)]
@@ -79,7 +81,7 @@ struct InterfaceTables {
     /// Tables that go as soon as others have taken their place.
     outdated: Vec<NftablesTable>,
     renew_at: Option<Instant>,
-    result: Option<Result<(), String>>,
+    result: Option<InstallResult>,
 }
 
 /// Owner of all steering tables of this instance.
@@ -171,6 +173,7 @@ impl SteeringTables {
         rules: &Arc<SteeringRules>,
     ) {
         let result = self.install(name, tables, rules).map_err(|error| error.to_string());
+        let result = result.map(|()| Arc::clone(rules));
         if let Err(error) = &result {
             if tables.result.as_ref() != Some(&result) {
                 tracing::warn!(interface = %name, %error, "cannot install the nftables tables for direct server return");

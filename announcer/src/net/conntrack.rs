@@ -46,13 +46,14 @@ pub fn flush_addresses(addresses: &BTreeSet<IpAddr>) -> io::Result<usize> {
 /// Deletes the entries of UDP flows to `destinations`. Each datagram renews its entry, so a changed rule would never apply to them.
 pub(crate) fn flush_udp_flows(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
     delete_matching_entries(&destinations.iter().map(SocketAddr::ip).collect(), |entry| {
-        let [_, to, ..] = entry.addresses;
-        entry.udp_port.is_some_and(|port| destinations.contains(&SocketAddr::new(to, port)))
+        let ([_, to, ..], [_, port, ..]) = (entry.addresses, entry.ports);
+        i32::from(entry.protocol) == libc::IPPROTO_UDP
+            && destinations.contains(&SocketAddr::new(to, port))
     })
 }
 
 /// Deletes the stale entries in the families of `addresses`.
-fn delete_matching_entries(
+pub(crate) fn delete_matching_entries(
     addresses: &BTreeSet<IpAddr>,
     is_stale: impl Fn(&ConntrackEntry) -> bool,
 ) -> io::Result<usize> {

@@ -284,6 +284,12 @@ fn find_tables(
     Ok(tables.collect())
 }
 
+/// Removes a table of another program, if there is one.
+pub(crate) fn remove_table(family: TableFamily, name: &str) -> io::Result<()> {
+    let batch = Batch::new(family, name).delete_table_if_present();
+    Ok(send_batch(&NetfilterSocket::open()?, &batch, Batch::encode)?)
+}
+
 /// Asks whether the kernel would accept `batch`, and changes nothing.
 pub(crate) fn check_batch(batch: &Batch) -> io::Result<()> {
     Ok(send_batch(&NetfilterSocket::open()?, batch, Batch::encode_without_commit)?)

@@ -13,8 +13,30 @@ pub const LEASE_NAME: &str = "kube-vip.io/leaseName";
 pub const FORCE_PER_SERVICE_ELECTION: &str = "kube-vip.io/forcePerServiceElection";
 /// `true` (any case): with externalTrafficPolicy Cluster the Service is announced even without endpoints.
 pub const WITHOUT_ENDPOINTS: &str = "kube-vip.io/allow-reconcile-without-endpoints";
-/// `true`: outgoing connections of its pods have its address. Not supported.
+/// `true`: outgoing connections of its pods have its address.
 pub const EGRESS: &str = "kube-vip.io/egress";
+/// `true`: those that cannot have it are dropped.
+pub const EGRESS_STRICT: &str = "kube-vip.io/egress-strict";
+/// `true`: egress is for IPv6 alone.
+pub const EGRESS_IPV6: &str = "kube-vip.io/egress-ipv6";
+/// Egress is only for these destination networks.
+pub const EGRESS_ALLOWED_NETWORKS: &str = "kube-vip.io/egress-allowed-networks";
+/// Egress is not for these destination networks.
+pub const EGRESS_DENIED_NETWORKS: &str = "kube-vip.io/egress-denied-networks";
+/// Egress is only for these destination ports: `tcp:443,udp:53`.
+pub const EGRESS_DESTINATION_PORTS: &str = "kube-vip.io/egress-destination-ports";
+/// [`FLUSH_CONNTRACK`] ends only those earlier connections of a pod that are from these ports.
+pub const EGRESS_SOURCE_PORTS: &str = "kube-vip.io/egress-source-ports";
+/// Anything but `false`: egress is also for traffic inside the cluster, whatever the name says.
+pub const EGRESS_NO_INTERNAL_TRAFFIC: &str = "kube-vip.io/egress-no-internal-traffic";
+/// Any value: egress is not for the API servers.
+pub const EGRESS_DETECT_API_SERVER: &str = "kube-vip.io/egress-detect-api-server";
+/// Which node has which source ports, written by the announcer.
+pub const EGRESS_PORTS: &str = "kube-vip.io/egress-ports";
+/// IPv4 address of a pod with egress on the announcing node, written by that.
+pub const ACTIVE_ENDPOINT: &str = "kube-vip.io/active-endpoint";
+/// The same for IPv6.
+pub const ACTIVE_ENDPOINT_IPV6: &str = "kube-vip.io/active-endpoint-ipv6";
 /// VLAN on which the Service is announced, as `INTERFACE.ID`. Not supported.
 pub const SERVICE_VLAN: &str = "kube-vip.io/serviceVLAN";
 /// `true`: ask the router to forward its ports, by PCP, NAT-PMP or UPnP.

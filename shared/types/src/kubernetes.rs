@@ -6,6 +6,7 @@ use crate::address::{
 };
 use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
+use crate::egress::{EgressOptions, EgressRequest};
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::status_conditions::StatusConditions;
@@ -14,6 +15,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
+
+pub use crate::port::{Protocol, ServicePort};
 
 /// Type of a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -47,42 +50,6 @@ pub enum TrafficPolicy {
     Local,
 }
 
-/// Transport protocol of a port.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
-)]
-pub enum Protocol {
-    /// TCP, the default.
-    #[default]
-    #[serde(rename = "TCP")]
-    Tcp,
-    /// UDP.
-    #[serde(rename = "UDP")]
-    Udp,
-    /// SCTP.
-    #[serde(rename = "SCTP")]
-    Sctp,
-}
-
-impl fmt::Display for Protocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Tcp => "TCP",
-            Self::Udp => "UDP",
-            Self::Sctp => "SCTP",
-        })
-    }
-}
-
-/// Port of a Service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ServicePort {
-    /// Transport protocol.
-    pub protocol: Protocol,
-    /// Port number.
-    pub port: u16,
-}
-
 /// Entry of `status.loadBalancer.ingress` with an IP address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Ingress {
@@ -97,8 +64,6 @@ pub struct Ingress {
 /// Feature of kube-vip that a Service can request and that this version does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum UnsupportedFeature {
-    /// [`crate::annotations::EGRESS`]
-    Egress,
     /// [`crate::annotations::SERVICE_VLAN`]
     Vlan,
 }
@@ -152,6 +117,9 @@ pub struct ServiceOptions {
     /// What direct server return depends on.
     #[serde(default)]
     pub dsr: DsrOptions,
+    /// Annotations about egress; boxed because few Services have any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Box<EgressOptions>>,
 }
 
 /// The annotation and the fields of a Service that only direct server return reads.
@@ -338,6 +306,18 @@ impl Service {
         }
     }
 
+    /// Returns what it asks of egress, if anything.
+    #[must_use]
+    pub fn egress_request(&self) -> Option<&EgressRequest> {
+        self.options.egress.as_ref()?.request.as_ref()
+    }
+
+    /// Returns whether its pods are to connect from its address.
+    #[must_use]
+    pub fn wants_egress(&self) -> bool {
+        self.egress_request().is_some()
+    }
+
     /// Returns whether its DNS name gets addresses by DHCP, instead of being looked up.
     #[must_use]
     pub fn uses_ddns(&self) -> bool {
@@ -381,9 +361,42 @@ pub struct EndpointSlice {
     /// Number of ready endpoints on each of `ready_nodes`; empty if each has one.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     pub ready_counts: Box<[u16]>,
+    /// The addresses of all endpoints.
+    #[serde(default)]
+    pub addresses: EndpointAddresses,
+}
+
+/// The addresses in an EndpointSlice. Only egress needs them, and any Service may ask for that later; so they take little memory.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct EndpointAddresses {
+    /// Each with whether it is ready, and the position of its node in [`EndpointSlice::serving_nodes`] followed by `other_nodes`.
+    pub entries: Box<[(IpAddr, bool, u16)]>,
+    /// Names of the nodes without a serving endpoint.
+    pub other_nodes: Box<[String]>,
+}
+
+/// One of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Endpoint<'a> {
+    /// The address.
+    pub ip: IpAddr,
+    /// `conditions.ready`.
+    pub is_ready: bool,
+    /// `nodeName`.
+    pub node: Option<&'a String>,
 }
 
 impl EndpointSlice {
+    /// Returns all endpoints, ready or not.
+    pub fn endpoints(&self) -> impl Iterator<Item = Endpoint<'_>> {
+        let nodes = || self.serving_nodes.iter().chain(&self.addresses.other_nodes);
+        self.addresses.entries.iter().map(move |(ip, is_ready, position)| Endpoint {
+            ip: *ip,
+            is_ready: *is_ready,
+            node: nodes().nth(usize::from(*position)),
+        })
+    }
+
     /// Returns the nodes with ready endpoints, and their number.
     pub fn ready_endpoints(&self) -> impl Iterator<Item = (&String, u16)> {
         self.ready_nodes.iter().zip(self.ready_counts.iter().copied().chain(std::iter::repeat(1)))

@@ -1,6 +1,8 @@
 //! Limits of one Service. They are applied when it arrives, so that no Service costs more memory or time than this.
 
-use crate::annotations::{LOADBALANCER_IPS, PORT_MAPPINGS};
+use crate::annotations::{
+    EGRESS_ALLOWED_NETWORKS, EGRESS_DENIED_NETWORKS, EGRESS_PORTS, LOADBALANCER_IPS, PORT_MAPPINGS,
+};
 
 /// Addresses and DNS names.
 pub const MAX_ADDRESSES: usize = 32;
@@ -18,6 +20,8 @@ pub const MAX_ADDRESS_LIST_LEN: usize = 4_096;
 const MAX_PORT_MAPPINGS_LEN: usize = 40_000;
 /// Bytes of any other annotation that is read.
 const MAX_ANNOTATION_LEN: usize = 1_024;
+/// Limit of those that list networks or nodes for egress.
+const MAX_EGRESS_LIST_LEN: usize = 8_192;
 
 /// Returns the limit of the annotation `name` in bytes; `None` if it belongs to another program.
 #[must_use]
@@ -25,6 +29,9 @@ pub fn max_annotation_len(name: &str) -> Option<usize> {
     match name {
         LOADBALANCER_IPS => Some(MAX_ADDRESS_LIST_LEN),
         PORT_MAPPINGS => Some(MAX_PORT_MAPPINGS_LEN),
+        EGRESS_PORTS | EGRESS_ALLOWED_NETWORKS | EGRESS_DENIED_NETWORKS => {
+            Some(MAX_EGRESS_LIST_LEN)
+        }
         _ => ["kube-vip.io/", "bgp.kube-vip.io/", "metal.equinix.com/eip-"]
             .iter()
             .any(|prefix| name.starts_with(prefix))

@@ -570,11 +570,14 @@ pub enum Feature {
     Interface,
     /// Ports that the router forwards.
     PortMapping,
+    /// Its address as the source of connections of its pods.
+    Egress,
 }
 
 impl Feature {
     /// All features.
-    pub const ALL: [Self; 4] = [Self::Dhcp, Self::MacAddress, Self::Interface, Self::PortMapping];
+    pub const ALL: [Self; 5] =
+        [Self::Dhcp, Self::MacAddress, Self::Interface, Self::PortMapping, Self::Egress];
 
     /// Returns its name in the ConfigMap.
     #[must_use]
@@ -584,6 +587,7 @@ impl Feature {
             Self::MacAddress => "mac-address",
             Self::Interface => "interface",
             Self::PortMapping => "port-mapping",
+            Self::Egress => "egress",
         }
     }
 }

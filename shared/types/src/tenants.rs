@@ -2,7 +2,7 @@
 //! rules, each by itself: a tenant can write every annotation that the cloud provider writes.
 
 use crate::address::{AddressRequest, AddressSource, Vip};
-use crate::annotations::{FORWARD_UPNP, HWADDR, SERVICE_INTERFACE};
+use crate::annotations::{EGRESS, FORWARD_UPNP, HWADDR, SERVICE_INTERFACE};
 use crate::dhcp::derived_mac;
 use crate::kubernetes::Service;
 use crate::pools::{ALLOW_FEATURES_PREFIX, Feature, Pools, Supply};
@@ -14,6 +14,7 @@ const fn feature_description(feature: Feature) -> &'static str {
         Feature::MacAddress => HWADDR,
         Feature::Interface => SERVICE_INTERFACE,
         Feature::PortMapping => FORWARD_UPNP,
+        Feature::Egress => EGRESS,
     }
 }
 
@@ -41,6 +42,7 @@ fn is_requested(feature: Feature, service: &Service, pools: &Pools) -> bool {
         Feature::PortMapping => {
             service.options.port_mapping.as_ref().is_some_and(|mapping| mapping.requested)
         }
+        Feature::Egress => service.wants_egress(),
     }
 }
 

@@ -117,6 +117,7 @@ fn announce(service: &Service) {
         serving_nodes: ["n1".to_owned()].into(),
         ready_nodes: ["n1".to_owned()].into(),
         ready_counts: Box::default(),
+        addresses: Default::default(),
     };
     let mut state = PlannerState::default();
     for event in [

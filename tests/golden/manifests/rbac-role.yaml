@@ -17,6 +17,9 @@ rules:
 - apiGroups: [""]
   resources: [services/status]
   verbs: [patch]
+- apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
+  resources: [pods]
+  verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]

@@ -136,6 +136,7 @@ impl Api {
                     serving_nodes: nodes.clone(),
                     ready_nodes: nodes,
                     ready_counts: Box::default(),
+                    addresses: Default::default(),
                 };
                 self.slices.insert(name.clone(), slice.clone());
                 ClusterEvent::EndpointSliceUpdated(slice)

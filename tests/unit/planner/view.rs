@@ -40,6 +40,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         dns_names,
         dhcp,
         dsr,
+        egress,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,
@@ -74,6 +75,10 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
             "vips": texts(&service.vips),
             "ports": service.ports.len(),
             "endpoints": by_text(&service.endpoints, |count| json!(count)),
+        })),
+        "egress": by_text(&egress.addresses, |address| json!({
+            "ports": address.own_ports.as_ref().map(ToString::to_string),
+            "next": by_text(&address.next_holders, |blocks| json!(texts(blocks))),
         })),
         "dnsNames": dns_names,
         "portMappings": super::port_mapping::readable(port_mappings),

@@ -3,6 +3,7 @@
 use crate::dsr::plan::MAX_ADDRESSES;
 use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::hello::{BootId, GroupId};
+use crate::model::port_blocks::{Block, MAX_ANSWERED_ADDRESSES};
 use crate::wire::nftables::Element;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -17,6 +18,8 @@ use types::kubernetes::{NodeHealth, NodeName};
 pub const MAGIC: [u8; 8] = *b"kvip-dsr";
 /// TTL of all messages: they have not passed a router.
 pub const TTL: u8 = 255;
+/// Limit of the address IDs in a DSR hello.
+pub(super) const MAX_OFFERS: usize = MAX_ADDRESSES + MAX_ANSWERED_ADDRESSES;
 const SIGNATURE_LENGTH: usize = 32;
 
 /// Secret that signs messages.
@@ -74,6 +77,8 @@ pub enum Body {
     Probe(u64),
     /// The probe with this token has arrived.
     ProbeReply(u64),
+    /// Asks for a reply with this token, if the receiver passes the answers to this block of this address to the sender.
+    AnswerProbe(u64, AddressId, Block),
 }
 
 /// What a node says of itself.
@@ -91,7 +96,7 @@ pub struct DsrHello {
     pub health: NodeHealth,
     /// Where to send packets.
     pub addresses: NodeAddresses,
-    /// The addresses that it is ready for.
+    /// The addresses that it is ready for, and those with egress that it owns.
     pub offers: BTreeSet<AddressId>,
 }
 
@@ -129,6 +134,11 @@ impl Message {
             Body::Hello(hello) => (1, hello.encode()),
             Body::Probe(token) => (2, token.to_be_bytes().to_vec()),
             Body::ProbeReply(token) => (3, token.to_be_bytes().to_vec()),
+            Body::AnswerProbe(token, id, block) => (
+                4,
+                [&token.to_be_bytes()[..], &id.0.to_be_bytes(), &block.first().to_be_bytes()]
+                    .concat(),
+            ),
         };
         let ids = [self.cluster, self.node.0].map(u64::to_be_bytes).concat();
         let mut octets = [MAGIC.as_slice(), &ids, &[kind], &body].concat();
@@ -160,6 +170,11 @@ impl Message {
             [1] => Body::Hello(DsrHello::parse(rest)?),
             [2] => Body::Probe(u64::from_be_bytes(take(rest)?)),
             [3] => Body::ProbeReply(u64::from_be_bytes(take(rest)?)),
+            [4] => Body::AnswerProbe(
+                u64::from_be_bytes(take(rest)?),
+                AddressId(u32::from_be_bytes(take(rest)?)),
+                Block::of(u16::from_be_bytes(take(rest)?)),
+            ),
             _ => return None,
         };
         Some(Self { cluster, node, body })
@@ -168,7 +183,7 @@ impl Message {
 
 impl DsrHello {
     fn encode(&self) -> Vec<u8> {
-        let offers: Vec<_> = self.offers.iter().take(MAX_ADDRESSES).collect();
+        let offers: Vec<_> = self.offers.iter().take(MAX_OFFERS).collect();
         let mut octets = [self.boot.0, self.sequence].map(u64::to_be_bytes).concat();
         octets.extend(u16::try_from(self.interval.as_millis()).unwrap_or(u16::MAX).to_be_bytes());
         octets.extend([self.state as u8, self.health.0]);

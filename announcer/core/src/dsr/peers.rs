@@ -1,8 +1,7 @@
 //! The other nodes: what their DSR hellos say, and whether they are alive. A node whose process is silent keeps its share while its
 //! kernel answers, because that serves the connections.
 
-use crate::dsr::message::{AddressId, DsrHello, NodeId, SenderState};
-use crate::dsr::plan::MAX_ADDRESSES;
+use crate::dsr::message::{AddressId, DsrHello, MAX_OFFERS, NodeId, SenderState};
 use crate::dsr::{JOIN_TIME, Output};
 use crate::model::vip_groups::RESTART_TIME;
 use std::collections::BTreeMap;
@@ -86,6 +85,12 @@ impl Peers {
             .map(|(id, peer)| (*id, peer))
     }
 
+    /// Returns the one that was heard last of those that offer `id`.
+    pub(super) fn last_to_offer(&self, id: AddressId) -> Option<NodeId> {
+        let offering = self.0.iter().filter(|(_, peer)| peer.offers(id));
+        offering.max_by_key(|(_, peer)| peer.heard_at).map(|(node, _)| *node)
+    }
+
     pub(super) fn count_watched(&self) -> usize {
         self.0.values().filter(|peer| peer.is_watched()).count()
     }
@@ -112,7 +117,7 @@ impl Peers {
         let mut expires_at = now + RESTART_TIME.max(hello.interval * 3);
         if let Some(known) = present.filter(|_| hello.state == SenderState::Restarting) {
             (hello.state, hello.health) = (known.hello.state, known.hello.health);
-            hello.offers.extend(known.hello.offers.iter().take(MAX_ADDRESSES));
+            hello.offers.extend(known.hello.offers.iter().take(MAX_OFFERS));
             expires_at = known.expires_at;
         }
         let content = |hello: &DsrHello| (hello.state, hello.health, hello.addresses);

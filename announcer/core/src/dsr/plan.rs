@@ -3,6 +3,7 @@
 use crate::dsr::message::AddressId;
 use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::interface::InterfaceName;
+use crate::model::port_blocks::AnswerPlans;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -67,6 +68,8 @@ pub struct InterfacePlan {
     pub health: NodeHealth,
     /// The addresses on it.
     pub addresses: ServiceAddresses,
+    /// The addresses with egress on it.
+    pub answers: AnswerPlans,
 }
 
 /// The Services within the limits, and the others.

@@ -53,7 +53,7 @@ pub(super) struct Probes {
 }
 
 /// Returns the address that stands for a client; it is reserved for documentation (RFC 5737, RFC 3849).
-const fn client(family: Family) -> IpAddr {
+pub(super) const fn client(family: Family) -> IpAddr {
     match family {
         Family::V4 => IpAddr::V4(Ipv4Addr::new(203, 0, 113, 190)),
         Family::V6 => IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0xbe)),

@@ -14,12 +14,13 @@
 //!       ip ttl < 30 accept                                                      # steered already, or in the ring
 //!       ip frag-off & 0x3fff != 0 accept
 //!       ip daddr . meta l4proto . th dport vmap @ports4
+//!       ip daddr vmap @answers4                                                 # egress: `answer_chains.rs`
 //!     }
 //!     chain shares_… {
 //!       jhash ip saddr . th sport mod 1024 seed … @shares_…_1 goto to_192.0.2.12
 //!       counter name "here"
 //!     }
-//!     chain to_192.0.2.12 { ip ttl set 30 counter name "to_192.0.2.12" fwd ip to 192.0.2.12 device "eth0" }
+//!     chain to_192.0.2.12 { counter name "to_192.0.2.12" ip ttl set 30 fwd ip to 192.0.2.12 device "eth0" }
 //!   }
 //! ```
 //!
@@ -28,6 +29,8 @@
 //!
 //! Sets and chains never change; a change adds new ones and points the ports to them. Only `vips4` and `vips6` expire.
 
+use crate::dsr::answer_chains;
+use crate::dsr::answers::{AllAnswerRoutes, AnswerRoutes};
 use crate::dsr::message::{self, AddressId};
 use crate::dsr::plan::InterfacePlan;
 use crate::dsr::shares::{self, BUCKETS, Distribution};
@@ -74,11 +77,14 @@ pub struct SteeringRules {
     pub seed: u32,
     /// The ports that are steered.
     pub ports: BTreeMap<Port, Arc<Distribution>>,
+    /// The answers that are passed on.
+    pub answers: AllAnswerRoutes,
 }
 
 impl SteeringRules {
     pub(super) fn new(
         plan: &InterfacePlan,
+        answers: AllAnswerRoutes,
         distribution_of: impl Fn(AddressId) -> Option<Arc<Distribution>>,
     ) -> Self {
         let mut ports = BTreeMap::new();
@@ -87,7 +93,12 @@ impl SteeringRules {
             let entry = |port: &ServicePort| ((address.vip, *port), Arc::clone(&distribution));
             ports.extend(address.service.ports.iter().map(entry));
         }
-        Self { interface_index: plan.interface_index, seed: shares::seed(plan.cluster), ports }
+        Self {
+            interface_index: plan.interface_index,
+            seed: shares::seed(plan.cluster),
+            ports,
+            answers,
+        }
     }
 
     /// Returns the nodes that packets are passed to, by the names of their counters.
@@ -122,13 +133,14 @@ pub struct SteeringTable {
 pub struct TableContents {
     ports: BTreeMap<Port, String>,
     distributions: BTreeMap<String, Arc<Distribution>>,
+    answers: BTreeMap<String, (Vip, Arc<AnswerRoutes>)>,
 }
 
 impl TableContents {
     /// Returns whether nothing is steered.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.ports.is_empty()
+        self.ports.is_empty() && self.answers.is_empty()
     }
 
     /// Returns the names of the counters that the table has.
@@ -158,6 +170,14 @@ const fn ports_map(family: Family) -> Set<'static> {
     }
 }
 
+const fn answers_map(family: Family) -> Set<'static> {
+    let lifetime = ElementLifetime::Permanent;
+    match family {
+        Family::V4 => Set { name: "answers4", id: 5, key: KeyType::Ipv4, lifetime },
+        Family::V6 => Set { name: "answers6", id: 6, key: KeyType::Ipv6, lifetime },
+    }
+}
+
 /// Returns the name of the set with the buckets of a share.
 fn buckets_name(chain: &str, share: usize) -> String {
     format!("{chain}_{share}")
@@ -184,6 +204,11 @@ impl SteeringTable {
                     .or_insert_with(|| Arc::clone(distribution));
                 contents.ports.insert(*port, name.clone());
             }
+        }
+        for (vip, routes) in
+            rules.answers.iter().filter(|(vip, _)| self.families().any(|own| own == vip.family()))
+        {
+            contents.answers.insert(answer_chains::name(*vip, routes), (*vip, Arc::clone(routes)));
         }
         contents
     }
@@ -218,8 +243,12 @@ impl SteeringTable {
                 ip().lt(ttl(family), [STEERING_TTL]).accept(),
                 is_left_alone.accept(),
                 ip().concat_verdict_map(&port, &ports_map(family)),
+                ip().concat_verdict_map(&[daddr(family)], &answers_map(family)),
             ];
-            with_rules = with_rules.add_verdict_map(&ports_map(family)).add_rules(chain, rules);
+            with_rules = with_rules
+                .add_verdict_map(&ports_map(family))
+                .add_verdict_map(&answers_map(family))
+                .add_rules(chain, rules);
             table = table
                 .add_set(&vips_set(family), None)
                 .add_chain(chain)
@@ -266,6 +295,7 @@ impl SteeringTable {
                     .map(|(name, distribution)| self.add_distribution(name, distribution)),
             )
             .chain(self.port_batches(before, after))
+            .chain(self.answer_batches(before, after))
             .chain([self.renew_batch(after, lifetime)])
             .chain(
                 only_in(before, after)
@@ -277,9 +307,9 @@ impl SteeringTable {
     /// Returns the batch that lets `contents` last for `lifetime`.
     fn renew_batch(&self, contents: &TableContents, lifetime: Duration) -> Batch {
         self.families().fold(self.batch(), |batch, family| {
-            let vips =
-                contents.ports.keys().map(|(vip, _)| *vip).filter(|vip| vip.family() == family);
-            let vips: BTreeSet<Vip> = vips.collect();
+            let answered = contents.answers.values().map(|(vip, _)| *vip);
+            let vips = contents.ports.keys().map(|(vip, _)| *vip).chain(answered);
+            let vips: BTreeSet<Vip> = vips.filter(|vip| vip.family() == family).collect();
             let elements: Vec<_> = vips.iter().map(|vip| Element::from_address(vip.ip())).collect();
             batch.flush_set(&vips_set(family)).add_elements(
                 &vips_set(family),
@@ -315,13 +345,39 @@ impl SteeringTable {
         batches
     }
 
-    fn add_next_hop(&self, batch: Batch, ip: IpAddr) -> Batch {
-        let (name, family) = (next_hop_name(ip), Family::of(ip));
-        let marked = self.rule(family).set(ttl(family), [STEERING_TTL]).counter(&name);
-        let rule = match self.family {
+    /// Adds the new chains, points all addresses to them at once, and deletes the former ones.
+    fn answer_batches(&self, before: &TableContents, after: &TableContents) -> Vec<Batch> {
+        let (mut batches, mut switch, mut unused) = (Vec::new(), self.batch(), self.batch());
+        for (name, (vip, _)) in
+            before.answers.iter().filter(|(name, _)| !after.answers.contains_key(*name))
+        {
+            switch = switch
+                .delete_elements(&answers_map(vip.family()), &[Element::from_address(vip.ip())]);
+            unused = answer_chains::delete(unused, name);
+        }
+        for (name, (vip, routes)) in
+            after.answers.iter().filter(|(name, _)| !before.answers.contains_key(*name))
+        {
+            let (ip, pass_on) = (|| self.rule(vip.family()), |rule, to| self.pass_on(rule, to));
+            batches.push(answer_chains::add(self.batch(), *vip, routes, ip, pass_on));
+            switch = switch
+                .add_gotos(&answers_map(vip.family()), &[(Element::from_address(vip.ip()), name)]);
+        }
+        batches.into_iter().chain([switch, unused]).collect()
+    }
+
+    /// Ends `rule` with what sends the packet to `ip`.
+    fn pass_on(&self, rule: Rule, ip: IpAddr) -> Rule {
+        let marked = rule.set(ttl(Family::of(ip)), [STEERING_TTL]);
+        match self.family {
             None => marked.fwd_to(ip, self.interface_index),
             Some(_) => marked.dup_to(ip, self.interface_index).drop(),
-        };
+        }
+    }
+
+    fn add_next_hop(&self, batch: Batch, ip: IpAddr) -> Batch {
+        let name = next_hop_name(ip);
+        let rule = self.pass_on(self.rule(Family::of(ip)).counter(&name), ip);
         batch.add_counter(&name).add_chain(&name).add_rules(&name, [rule])
     }
 

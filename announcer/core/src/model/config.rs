@@ -13,6 +13,19 @@ use types::bgp::AsNumber;
 use types::kubernetes::{NodeName, ObjectKey};
 use types::leader_election::LeaseSettings;
 
+/// Settings of egress.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct EgressConfig {
+    /// Networks of pods (`egress_podcidr`).
+    pub pod_networks: Vec<IpNet>,
+    /// Networks of cluster IPs (`egress_servicecidr`).
+    pub service_networks: Vec<IpNet>,
+    /// No Service can have traffic inside the cluster translated (`egress_enableinternalsnat`).
+    pub always_excludes_internal: bool,
+    /// The tables of the original kube-vip are removed at the start (`egress_clean`).
+    pub removes_original_tables: bool,
+}
+
 /// Settings that the planner depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a setting by itself")]
@@ -60,6 +73,8 @@ pub struct Config {
     pub keep_connections: bool,
     /// Services with policy Local have direct server return, unless they say otherwise (`svc_dsr`).
     pub dsr: bool,
+    /// Settings of egress.
+    pub egress: EgressConfig,
     /// Nodes send hellos; otherwise the holder of the Lease owns everything (`vip_hello_interval=0`).
     pub hellos: bool,
     /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
@@ -92,6 +107,7 @@ impl Config {
             port_mapping: false,
             keep_connections: true,
             dsr: false,
+            egress: EgressConfig::default(),
             hellos: true,
             tenant_pools: None,
         }

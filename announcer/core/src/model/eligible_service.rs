@@ -35,6 +35,12 @@ impl EligibleService<'_> {
         !matches!(&self.eligible_nodes, EligibleNodes::Only(nodes) if nodes.is_empty())
     }
 
+    /// Returns whether one node is elected for it. Where all nodes announce, only Services with egress have a group of their own.
+    pub(crate) fn has_owner(&self, config: &Config) -> bool {
+        config.ownership_mode != OwnershipMode::AllNodes
+            || !matches!(self.placement.group.1, GroupIdentity::Lease(_))
+    }
+
     /// Returns the addresses whose routes and packet filter it has a say in.
     pub(crate) fn own_vips(&self) -> impl Iterator<Item = Vip> {
         self.vips().filter(|vip| !self.placement.announced_for_others.contains(vip))
@@ -56,23 +62,21 @@ impl EligibleService<'_> {
 
     /// Returns `true` if traffic to the Service should reach this node.
     pub(crate) fn is_served_here(&self, state: &State, config: &Config) -> bool {
-        match config.ownership_mode {
-            OwnershipMode::AllNodes => self.eligible_nodes.may_serve(&config.node),
-            OwnershipMode::Single | OwnershipMode::PerService => {
-                self.fully_announced_group(state, config).is_some() || self.is_draining(state)
-            }
+        match self.has_owner(config) {
+            false => self.eligible_nodes.may_serve(&config.node),
+            true => self.fully_announced_group(state, config).is_some() || self.is_draining(state),
         }
     }
 
     /// Returns `true` if routes of the Service to this node should be withdrawn: a healthier node may serve it, or with
     /// election another node owns it now.
     pub(crate) fn should_drain(&self, state: &State, config: &Config) -> bool {
-        match config.ownership_mode {
-            OwnershipMode::AllNodes => state
+        match self.has_owner(config) {
+            false => state
                 .ownership
                 .healthier_nodes(Role::Services)
                 .any(|healthier| self.eligible_nodes.may_serve(healthier)),
-            OwnershipMode::Single | OwnershipMode::PerService => self.is_draining(state),
+            true => self.is_draining(state),
         }
     }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use types::address::{InvalidVipError, Vip};
 use types::annotations::{
-    EGRESS, IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
+    IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
     WITHOUT_ENDPOINTS,
 };
 use types::kubernetes::{
@@ -271,10 +271,6 @@ fn unusable_mode_message(mode: UnusableMode) -> String {
 /// Says what happens instead of `feature`, and what to do.
 fn unsupported_feature_message(feature: &UnsupportedFeature) -> String {
     match feature {
-        UnsupportedFeature::Egress => format!(
-            "ignoring {EGRESS}, which is not supported yet: outgoing connections of its pods have the address of their \
-             node"
-        ),
         UnsupportedFeature::Vlan => format!(
             "ignoring {SERVICE_VLAN}, which is not supported yet: create the VLAN's interface on the nodes and name it in \
              {SERVICE_INTERFACE}"

@@ -91,6 +91,18 @@ impl ClusterAddresses {
         self.nodes.as_ref()
     }
 
+    /// Returns the control-plane addresses of another process.
+    pub(crate) const fn control_plane(&self) -> &BTreeSet<IpAddr> {
+        &self.control_plane
+    }
+
+    /// Returns the endpoints and the cluster IPs of the Service `default/kubernetes`.
+    pub(crate) fn of_api_servers(&self) -> impl Iterator<Item = IpAddr> {
+        let cluster_ips =
+            self.cluster_ips_by_service.get(&ServiceKey::new("default", "kubernetes"));
+        self.api_servers.iter().chain(cluster_ips.into_iter().flatten()).copied()
+    }
+
     /// Returns what `vip` is, if `service` must not have it. What a Service has already is not taken from it by the choice of
     /// another one, or by a node that lists it.
     pub(crate) fn reserved_purpose(&self, vip: Vip, service: &Service) -> Option<&'static str> {

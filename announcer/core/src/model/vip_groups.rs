@@ -48,6 +48,8 @@ pub enum EligibleNodes {
     /// These nodes only, with their health for this group. With `externalTrafficPolicy: Local`, a node needs a serving
     /// endpoint; it is healthy if one is ready, and excluded if all of them are terminating.
     Only(BTreeMap<NodeName, NodeHealth>),
+    /// All nodes, but others only where none of these can: they have pods with egress.
+    Preferred(BTreeSet<NodeName>),
 }
 
 impl EligibleNodes {
@@ -57,6 +59,8 @@ impl EligibleNodes {
         match self {
             Self::All => Some(NodeHealth::HEALTHY),
             Self::Only(nodes) => nodes.get(node).copied(),
+            Self::Preferred(nodes) if nodes.contains(node) => Some(NodeHealth::HEALTHY),
+            Self::Preferred(_) => Some(NodeHealth::FAILING),
         }
     }
 
@@ -64,7 +68,7 @@ impl EligibleNodes {
     /// with only terminating endpoints counts if no other node has a better one.
     pub(crate) fn may_serve(&self, node: &NodeName) -> bool {
         match self {
-            Self::All => true,
+            Self::All | Self::Preferred(_) => true,
             Self::Only(nodes) => nodes.get(node).is_some_and(|health| {
                 *health == NodeHealth::HEALTHY || nodes.values().all(|other| *other >= *health)
             }),

@@ -10,6 +10,9 @@ use crate::dns::ResolvedNames;
 use crate::dns::service_names::ServiceNames;
 use crate::dsr::plan::DsrServices;
 use crate::dsr::report::Problems;
+use crate::egress::plan::EgressPlan;
+use crate::egress::planning::{Changed, EgressState};
+use crate::egress::report::NodeReport;
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::NodePeers;
 use crate::model::config::Config;
@@ -22,12 +25,14 @@ use crate::model::traffic_rules::{OpenPorts, TrafficRules};
 use crate::planner::Plan;
 use crate::planner::admission::check_scope;
 use crate::planner::groups::{PlannedGroups, default_group};
+use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_plan::{ConnectedServices, ServicePlan};
+use crate::port_filter::DHCP_CLIENT_PORT;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
 use crate::status::{ServiceReport, ServiceStatus};
-use crate::{bgp, dhcp, dsr, port_mapping};
+use crate::{bgp, dhcp, dsr, egress, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
@@ -45,6 +50,8 @@ pub enum FeatureEvent {
     PortMapping(Outcomes),
     /// What keeps Services from direct server return, as far as this node reports that.
     Dsr(Problems),
+    /// The problems of egress on this node, and the ports that it uses.
+    Egress(NodeReport),
     /// The assignments of owned addresses, and the state of the cloud API.
     Cloud(CloudState),
     /// BGP peers in the annotations of this Node or in the API of its cloud, or why there are no valid ones.
@@ -58,6 +65,7 @@ pub(super) struct Features {
     dhcp: DhcpServices,
     port_mappings: Outcomes,
     dsr_problems: Problems,
+    egress: EgressState,
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
 }
@@ -80,6 +88,7 @@ impl Features {
             FeatureEvent::Dsr(problems) => {
                 dsr::planning::apply_problems(&mut self.dsr_problems, problems)
             }
+            FeatureEvent::Egress(report) => self.egress.apply(report),
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
         }
@@ -92,6 +101,7 @@ impl Features {
         service: Option<&Service>,
     ) -> Affected {
         self.names.update_service(key, service);
+        self.egress.update_service(key, service);
         self.dhcp.update_service(key, service)
     }
 
@@ -157,8 +167,10 @@ impl Features {
         &self,
         service: &Service,
         has_address: bool,
+        is_announced: bool,
     ) -> AnnotationChanges {
         let mut outdated = self.dhcp.outdated_annotations(service);
+        outdated.extend(egress::planning::outdated_annotations(service, is_announced));
         if !has_address {
             outdated.extend(port_mapping::planning::record_removal(service));
         }
@@ -188,7 +200,9 @@ impl Features {
     pub(super) fn contribution(
         &self,
         eligible: &EligibleService<'_>,
+        parts: &ServiceParts,
         rules: &TrafficRules,
+        state: &State,
         config: &Config,
     ) -> Contribution {
         self.names
@@ -196,6 +210,13 @@ impl Features {
             .and(dhcp::planning::contribution(&self.dhcp, eligible.service))
             .and(port_mapping::planning::contribution(eligible, &self.port_mappings, config))
             .and(dsr::planning::contribution(eligible, &self.dsr_problems, rules, config))
+            .and(egress::planning::contribution(
+                eligible,
+                &parts.egress,
+                &self.egress,
+                state,
+                config,
+            ))
             .and(bgp::routes::contribution(eligible.service, config))
             .and(self.cloud.contribution(eligible, config))
     }
@@ -225,9 +246,15 @@ impl Features {
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);
+        plan.egress = egress::planning::complete(&services.features.egress, state);
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
         if !state.shutting_down {
+            for (service, contribution) in
+                egress::planning::holder_contributions(&services.features.egress, state)
+            {
+                plan.add_warnings_and_annotations(service, contribution, config);
+            }
             plan.node_errors.extend(self.cloud.control_plane_errors(state));
         }
     }
@@ -293,24 +320,44 @@ pub(super) struct ServiceParts {
     port_mappings: Arc<PlannedMappings>,
     routes: ServiceRoutes,
     dsr: Arc<DsrServices>,
+    egress: Arc<EgressPlan>,
 }
 
 impl ServiceParts {
-    /// Replaces what is planned for the `connected` Services by that for the `announced` Services, whose traffic `rules` it completes.
+    /// Replaces what is planned for the `connected` Services by that for the `classified` ones, whose traffic `rules` it completes.
     pub(super) fn replace(
         &mut self,
         connected: &ConnectedServices,
-        announced: &[EligibleService<'_>],
+        classified: &ClassifiedServices<'_>,
         rules: &mut TrafficRules,
-        state: &State,
+        (state, features): (&State, &Features),
         config: &Config,
     ) {
         let ConnectedServices { services, vips } = connected;
+        let ClassifiedServices { announced, without_endpoints, not_announced } = classified;
         dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
         let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));
         port_mapping::planning::replace_mappings_of_vips(&mut self.port_mappings, vips, mappings);
         self.routes.replace(vips, announced, state, config);
+        let client_ports =
+            &|| port_mapping::planning::client_ports().chain([DHCP_CLIENT_PORT]).collect();
+        let changed = Changed {
+            keys: services,
+            vips,
+            announced,
+            without_endpoints,
+            not_announced,
+            client_ports,
+        };
+        egress::planning::replace_services(
+            &mut self.egress,
+            &changed,
+            rules,
+            &features.egress,
+            state,
+            config,
+        );
     }
 }
 

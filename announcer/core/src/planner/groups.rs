@@ -126,13 +126,15 @@ pub(super) fn interface_errors_by_service<'a>(
     resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> BTreeMap<&'a ServiceKey, NodeError> {
-    if config.ownership_mode == OwnershipMode::AllNodes {
-        return BTreeMap::new();
-    }
     let error = |eligible: &EligibleService<'a>| {
         Some((&eligible.service.key, resolver.interface(&eligible.placement.group.0).err()?))
     };
-    classified.announced.iter().filter_map(error).collect()
+    classified
+        .announced
+        .iter()
+        .filter(|eligible| eligible.has_owner(config))
+        .filter_map(error)
+        .collect()
 }
 
 /// VIP groups of Services. They are kept between plans, so that a changed Service does not cost a look at all others.
@@ -182,19 +184,16 @@ impl ServiceGroups {
         if self.by_choice.is_empty() {
             self.group_mut(&default_group, config);
         }
-        if config.ownership_mode == OwnershipMode::AllNodes {
-            return;
-        }
         let mut placed_groups: BTreeMap<GroupKey, Arc<PlacedGroup>> = BTreeMap::new();
         let mut members = BTreeMap::new();
-        for eligible in announced {
+        for eligible in announced.iter_mut().filter(|eligible| eligible.has_owner(config)) {
             let new = |key: &GroupKey| Arc::new(PlacedGroup::new(key.clone(), state));
             let key = eligible.placement.group.clone();
             let group = placed_groups.entry(key).or_insert_with_key(new).clone();
             let interface = resolver.interface(&group.choice).ok();
             eligible.group = interface.map(|interface| (interface.name.clone(), group.id));
-            let is_restricted = eligible.placement.restricts_nodes
-                && matches!(eligible.eligible_nodes, EligibleNodes::Only(_));
+            let is_restricted =
+                eligible.placement.restricts_nodes && eligible.eligible_nodes != EligibleNodes::All;
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
             members.insert(eligible.service.key.clone(), member);
         }
@@ -347,8 +346,16 @@ fn group_name(choice: &InterfaceChoice, identity: &GroupIdentity, state: &State)
 fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
     let mut common: Option<BTreeMap<NodeName, NodeHealth>> = None;
     let mut any: BTreeMap<NodeName, NodeHealth> = BTreeMap::new();
+    let mut preferred = BTreeSet::new();
     for member_nodes in all {
-        let EligibleNodes::Only(member_nodes) = member_nodes else { continue };
+        let member_nodes = match member_nodes {
+            EligibleNodes::All => continue,
+            EligibleNodes::Only(nodes) => nodes,
+            EligibleNodes::Preferred(nodes) => {
+                preferred.extend(nodes);
+                continue;
+            }
+        };
         for (node, health) in &member_nodes {
             any.entry(node.clone())
                 .and_modify(|best| *best = (*best).min(*health))
@@ -368,7 +375,8 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
         });
     }
     match common {
-        None => EligibleNodes::All,
+        None if preferred.is_empty() => EligibleNodes::All,
+        None => EligibleNodes::Preferred(preferred),
         Some(common) if common.is_empty() => EligibleNodes::Only(any),
         Some(common) => EligibleNodes::Only(common),
     }
@@ -394,6 +402,12 @@ pub(super) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, St
         return Err(
             "not possible with externalTrafficPolicy Local, which needs a serving pod on the announcing node, remove \
              one of the two"
+                .to_owned(),
+        );
+    }
+    if service.wants_egress() {
+        return Err(
+            "not possible with egress, which needs an owner of its own, remove one of the two"
                 .to_owned(),
         );
     }

@@ -23,7 +23,7 @@ pub(super) fn add_removals(
     let mut remove = |service: &Service, has_address: bool, is_announced: bool| {
         let mut outdated = AnnotationChanges::new();
         if owns_default_group {
-            outdated = all.features.outdated_annotations(service, has_address);
+            outdated = all.features.outdated_annotations(service, has_address, is_announced);
         }
         // A node that runs removes its name itself, so two that know different endpoints do not undo each other's writes.
         let may_remove = |name: &String| {
@@ -53,7 +53,7 @@ pub(super) fn updates_of_other_types(
     all: &PlannerState,
 ) -> impl Iterator<Item = (ServiceKey, StatusUpdate)> {
     all.common.cluster.former_load_balancers().filter_map(|service| {
-        let mut annotations = all.features.outdated_annotations(service, false);
+        let mut annotations = all.features.outdated_annotations(service, false, false);
         annotations.extend(service.options.vip_host.as_ref().map(|_| (VIP_HOST, None)));
         let conditions = changed_conditions(service, Vec::new(), None);
         let update = StatusUpdate { annotations, conditions, ..StatusUpdate::unchanged(service) };

@@ -1,7 +1,7 @@
 //! Finds Services that have an address and endpoints, and that no node announces. No node sees that directly. It follows from
 //! whose hellos arrive, and from the node that the Service names as its announcer.
 
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::state::State;
@@ -26,8 +26,7 @@ pub(super) fn reasons_by_group<'a>(
             .group
             .as_ref()
             .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
-        let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
-        is_elected
+        eligible.has_owner(config)
             && !is_owned
             && eligible.placement.restricts_nodes
             && matches!(eligible.eligible_nodes, EligibleNodes::Only(_))
@@ -51,7 +50,7 @@ pub(super) fn reason(
     state: &State,
     config: &Config,
 ) -> Option<String> {
-    let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
+    let is_elected = eligible.has_owner(config);
     let records_owner = is_elected && config.update_status;
     let recorded = eligible.service.options.vip_host.as_ref();
     let has_no_process = |name: &NodeName| {

@@ -110,9 +110,10 @@ fn add_served_group(
 }
 
 /// Returns `true` if routes may be missing because ownership or the health of the local API server is not known yet.
-pub(super) fn routes_incomplete(state: &State, config: &Config) -> bool {
+pub(super) fn routes_incomplete(plan: &Plan, state: &State, config: &Config) -> bool {
     let announces_routes = config.bgp.is_some() || config.routing_table.is_some();
-    let elected = config.services && config.ownership_mode != OwnershipMode::AllNodes;
+    let elected = config.services && config.ownership_mode != OwnershipMode::AllNodes
+        || !plan.egress.addresses.is_empty();
     announces_routes
         && (elected && !state.ownership.is_settled()
             || control_plane::routes_incomplete(state, config))

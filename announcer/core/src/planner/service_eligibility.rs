@@ -94,7 +94,12 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
     if state.cluster.endpoints_forbidden() {
         return Some(EligibleNodes::All);
     }
+    let with_egress = nodes_with_egress(service, state);
     match service.traffic_policy {
+        TrafficPolicy::Cluster if !with_egress.is_empty() => {
+            Some(EligibleNodes::Preferred(with_egress.into_keys().collect()))
+        }
+        TrafficPolicy::Local if !with_egress.is_empty() => Some(EligibleNodes::Only(with_egress)),
         TrafficPolicy::Cluster => {
             let has_endpoint =
                 state.cluster.endpoint_slices(&service.key).any(|slice| slice.endpoint_count > 0);
@@ -106,6 +111,19 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
             (!serving_nodes.is_empty()).then_some(EligibleNodes::Only(serving_nodes))
         }
     }
+}
+
+/// Returns the nodes of the pods of `service` if it has egress, which they need before they are ready. A node without a serving pod
+/// would drop what clients send with policy Local, so it comes last.
+fn nodes_with_egress(service: &Service, state: &State) -> BTreeMap<NodeName, NodeHealth> {
+    if !service.wants_egress() {
+        return BTreeMap::new();
+    }
+    let serving = serving_nodes(service, state);
+    let health = if serving.is_empty() { NodeHealth::HEALTHY } else { NodeHealth::FAILING };
+    let endpoints = state.cluster.endpoint_slices(&service.key).flat_map(|slice| slice.endpoints());
+    let all = endpoints.filter_map(|endpoint| Some((NodeName(endpoint.node?.clone()), health)));
+    all.chain(serving).collect()
 }
 
 /// Returns the nodes with a serving endpoint in any slice. Nodes whose endpoints are all terminating are excluded from

@@ -100,7 +100,14 @@ impl ServicePlan {
         self.no_longer_owned
             .extend(unowned.filter(|key| state.cluster.written_host_epoch(key).is_some()).cloned());
         let mut traffic_rules = traffic_rules(announced, state, config);
-        self.features.replace(connected, announced, &mut traffic_rules, state, config);
+        self.features.replace(
+            connected,
+            &classified,
+            &mut traffic_rules,
+            (state, &all.features),
+            config,
+        );
+        let announced = &classified.announced;
         if connected.vips.is_empty()
             || !self.traffic_rules.is_same_for(&connected.vips, &traffic_rules)
         {
@@ -116,8 +123,13 @@ impl ServicePlan {
         if !state.shutting_down {
             for eligible in classified.announced.iter_mut().chain(&mut classified.without_endpoints)
             {
-                eligible.contribution =
-                    all.features.contribution(eligible, &self.traffic_rules, config);
+                eligible.contribution = all.features.contribution(
+                    eligible,
+                    &self.features,
+                    &self.traffic_rules,
+                    state,
+                    config,
+                );
             }
             let owns_default_group =
                 default_group(&resolver, state, config).is_some_and(|(interface, id)| {

@@ -54,7 +54,7 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
     let resolver = InterfaceResolver::new(state, config);
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    for eligible in &classified.announced {
+    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner(config)) {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
@@ -105,7 +105,7 @@ impl<'a> ServingNodes<'a> {
     fn add(&mut self, eligible_nodes: &'a EligibleNodes) {
         match (&mut *self, eligible_nodes) {
             (Self::All, _) => {}
-            (_, EligibleNodes::All) => *self = Self::All,
+            (_, EligibleNodes::All | EligibleNodes::Preferred(_)) => *self = Self::All,
             (Self::Only(names), EligibleNodes::Only(nodes)) => {
                 names.extend(nodes.keys().filter(|name| eligible_nodes.may_serve(name)));
             }

@@ -1,7 +1,7 @@
 //! Status updates of Services. The owner of a Service writes its status; the owner of the default group writes that of
 //! Services without an owner.
 
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, Placement};
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::problems::NotAnnouncedReason;
@@ -47,7 +47,7 @@ pub(super) fn status_updates(
         config,
     );
     for eligible in &classified.announced {
-        let update = if config.ownership_mode == OwnershipMode::AllNodes {
+        let update = if !eligible.has_owner(config) {
             owns_default_group.then(|| full_status(eligible))
         } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
             owner_update(eligible, vip_host, state, config)

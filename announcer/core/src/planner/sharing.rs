@@ -298,10 +298,14 @@ impl<'a, 'b> Sharing<'a, 'b> {
         let is_local = |unit: &Unit<'_, '_>| {
             unit.members.iter().any(|member| member.service.traffic_policy == TrafficPolicy::Local)
         };
+        let has_egress =
+            |unit: &Unit<'_, '_>| unit.members.iter().any(|member| member.service.wants_egress());
         let moves_alone = |unit: &Unit<'_, '_>, leader: &Requester<'_>| {
             let asks = config.ownership_mode == OwnershipMode::PerService
                 || leader.service.options.dedicated_owner;
-            is_local(unit) || asks && named_group(leader.service, config).is_none()
+            is_local(unit)
+                || has_egress(unit)
+                || asks && named_group(leader.service, config).is_none()
         };
         // Namespaces may get different addresses of one name. Only one of them has the group of that name.
         let mut by_name = BTreeMap::new();
@@ -347,6 +351,8 @@ impl<'a, 'b> Sharing<'a, 'b> {
         };
         let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
         led.map(|(key, unit, leader)| {
+            // Its answers have to arrive at a node that knows where they belong.
+            let is_elected = is_elected || config.hellos && has_egress(unit);
             (key, if is_elected { group(unit, leader) } else { default_group_key(config) })
         })
         .collect()

@@ -44,6 +44,7 @@ pub(crate) fn endpoint(service: &Service) -> Event {
         serving_nodes: Box::default(),
         ready_nodes: Box::default(),
         ready_counts: Box::default(),
+        addresses: Default::default(),
     }))
 }
 
@@ -221,7 +222,7 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, requested_interfaces, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, ..
+            vip_groups, requested_interfaces, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, ..
         } = before;
         let expected = Plan {
             vip_groups,
@@ -233,6 +234,8 @@ proptest! {
             traffic_rules,
             dns_names,
             dhcp,
+            dsr,
+            egress,
             ..Plan::default()
         };
         prop_assert_eq!(plan(&state, &config()), expected);

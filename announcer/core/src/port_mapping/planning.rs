@@ -90,13 +90,17 @@ pub(crate) fn replace_mappings_of_vips(
     }
 }
 
+/// Returns the ports on which the router answers.
+pub(crate) fn client_ports() -> impl Iterator<Item = ServicePort> {
+    let protocols = [Protocol::Tcp, Protocol::Udp].into_iter();
+    protocols.flat_map(|protocol| CLIENT_PORTS.map(move |port| ServicePort { protocol, port }))
+}
+
 /// Lets the answers of the router pass the port filter.
 pub(crate) fn open_client_ports(rules: &mut TrafficRules, vips: impl IntoIterator<Item = Vip>) {
     for vip in vips {
         if let Some(OpenPorts::Only(open)) = rules.open_ports.get_mut(&vip) {
-            for protocol in [Protocol::Tcp, Protocol::Udp] {
-                Arc::make_mut(open).extend(CLIENT_PORTS.map(|port| ServicePort { protocol, port }));
-            }
+            Arc::make_mut(open).extend(client_ports());
         }
     }
 }

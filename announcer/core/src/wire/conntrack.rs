@@ -9,11 +9,12 @@ use crate::wire::netlink::{
     NLMSG_ERROR, RawMessage, RawMessages, encode_message, errno, nested_attribute, nfgenmsg,
 };
 use crate::wire::nftables::TableFamily;
-use crate::wire::nftables::uapi::IPPROTO_UDP;
+use crate::wire::nftables::protocol_number;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use types::address::Family;
 use types::hash::hash64;
+use types::kubernetes::{Protocol, ServicePort};
 
 /// `NFNL_SUBSYS_CTNETLINK` in the high octet, and `enum cntl_msg_types` in the low one.
 const IPCTNL_MSG_CT_NEW: u16 = 0x100;
@@ -34,12 +35,17 @@ const CTA_IP_V4_DST: u16 = 2;
 const CTA_IP_V6_SRC: u16 = 3;
 const CTA_IP_V6_DST: u16 = 4;
 const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_SRC_PORT: u16 = 2;
 const CTA_PROTO_DST_PORT: u16 = 3;
+const CTA_PROTO_ICMP_ID: u16 = 4;
+const CTA_PROTO_ICMPV6_ID: u16 = 7;
 /// Attributes in `CTA_PROTOINFO`.
 const CTA_PROTOINFO_TCP: u16 = 1;
 const CTA_PROTOINFO_TCP_STATE: u16 = 1;
 /// States from `TCP_CONNTRACK_SYN_RECV` to `TCP_CONNTRACK_LAST_ACK`.
 const OPEN_TCP_STATES: RangeInclusive<u8> = 2..=6;
+/// `TCP_CONNTRACK_TIME_WAIT` and `TCP_CONNTRACK_CLOSE`.
+const CLOSED_TCP_STATES: RangeInclusive<u8> = 7..=8;
 
 /// Connection tracking entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,14 +54,26 @@ pub struct ConntrackEntry {
     pub addresses: [IpAddr; 4],
     /// It is a TCP connection that was answered and is not closed yet.
     pub is_open_tcp: bool,
-    /// Destination port of the first packet, if it is UDP.
-    pub udp_port: Option<u16>,
+    /// It is a TCP connection that has ended.
+    pub is_closed_tcp: bool,
+    /// Number of its protocol.
+    pub protocol: u8,
+    /// The ports of `addresses`, or 0. The identifier of an ICMP echo stands for the port of who asks.
+    pub ports: [u16; 4],
     family: u8,
     /// Attributes that identify the entry in a delete request.
     id_attributes: Attributes,
 }
 
 impl ConntrackEntry {
+    /// Returns `port` with the protocol of this entry, if a Service could have that.
+    #[must_use]
+    pub fn service_port(&self, port: u16) -> Option<ServicePort> {
+        let mut known = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter();
+        let protocol = known.find(|known| protocol_number(*known) == self.protocol)?;
+        Some(ServicePort { protocol, port })
+    }
+
     /// Returns a number that tells this entry from others, and is the same in each dump.
     #[must_use]
     pub fn identity_hash(&self) -> u64 {
@@ -158,42 +176,49 @@ fn parse_message(message: &RawMessage<'_>) -> Option<ConntrackMessage> {
 fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let family = *body.first()?;
     let (mut original, mut reply) = (None, None);
-    let (mut is_open_tcp, mut udp_port) = (false, None);
+    let mut tcp_state = None;
     let mut id_attributes = Attributes::default();
     for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
         let (kind, value) = attribute.ok()?;
         match kind {
             CTA_TUPLE_ORIG => {
-                original = parse_tuple_addresses(value);
-                udp_port = parse_udp_destination_port(value);
+                original = Some(value);
                 id_attributes = id_attributes.nested_bytes(kind, value);
             }
-            CTA_TUPLE_REPLY => reply = parse_tuple_addresses(value),
+            CTA_TUPLE_REPLY => reply = Some(value),
             CTA_PROTOINFO => {
                 let state = nested_attribute(value, &[CTA_PROTOINFO_TCP, CTA_PROTOINFO_TCP_STATE]);
-                is_open_tcp = state
-                    .and_then(<[u8]>::first)
-                    .is_some_and(|state| OPEN_TCP_STATES.contains(state));
+                tcp_state = state.and_then(<[u8]>::first);
             }
             // The ID prevents deleting a newer entry with the same addresses.
             CTA_ID | CTA_ZONE => id_attributes = id_attributes.bytes(kind, value),
             _ => {}
         }
     }
-    let ([from, to], [answer_from, answer_to]) = (original?, reply?);
+    let (original, reply) = (original?, reply?);
+    let ([from, to], [answer_from, answer_to]) =
+        (parse_tuple_addresses(original)?, parse_tuple_addresses(reply)?);
+    let protocol = nested_attribute(original, &[CTA_TUPLE_PROTO, CTA_PROTO_NUM]);
     Some(ConntrackEntry {
         addresses: [from, to, answer_from, answer_to],
-        is_open_tcp,
-        udp_port,
+        is_open_tcp: tcp_state.is_some_and(|state| OPEN_TCP_STATES.contains(state)),
+        is_closed_tcp: tcp_state.is_some_and(|state| CLOSED_TCP_STATES.contains(state)),
+        protocol: protocol.and_then(<[u8]>::first).copied().unwrap_or_default(),
+        ports: [
+            parse_port(original, &[CTA_PROTO_SRC_PORT, CTA_PROTO_ICMP_ID, CTA_PROTO_ICMPV6_ID]),
+            parse_port(original, &[CTA_PROTO_DST_PORT]),
+            parse_port(reply, &[CTA_PROTO_SRC_PORT]),
+            parse_port(reply, &[CTA_PROTO_DST_PORT, CTA_PROTO_ICMP_ID, CTA_PROTO_ICMPV6_ID]),
+        ],
         family,
         id_attributes,
     })
 }
 
-fn parse_udp_destination_port(tuple: &[u8]) -> Option<u16> {
-    let protocol = nested_attribute(tuple, &[CTA_TUPLE_PROTO])?;
-    nested_attribute(protocol, &[CTA_PROTO_NUM]).filter(|number| *number == [IPPROTO_UDP])?;
-    Some(u16::from_be_bytes(nested_attribute(protocol, &[CTA_PROTO_DST_PORT])?.try_into().ok()?))
+/// Returns the first of the attributes `kinds` in the protocol of a tuple, or 0.
+fn parse_port(tuple: &[u8], kinds: &[u16]) -> u16 {
+    let value = kinds.iter().find_map(|kind| nested_attribute(tuple, &[CTA_TUPLE_PROTO, *kind]));
+    value.and_then(|value| value.try_into().ok()).map_or(0, u16::from_be_bytes)
 }
 
 /// Parses source and destination of a tuple.

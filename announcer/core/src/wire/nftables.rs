@@ -22,5 +22,5 @@ mod table;
 pub(crate) mod uapi;
 
 pub use batch::{Batch, Hook, RuleCounts};
-pub(crate) use set::{Element, ElementLifetime, KeyType, Set};
+pub(crate) use set::{Element, ElementLifetime, KeyType, Set, protocol_number};
 pub use table::{TableFamily, TableKind, TableName, TableNameError};

@@ -218,7 +218,10 @@ pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permi
     let mut permissions = BTreeSet::new();
     for RbacObject { metadata, rules } in objects {
         for RbacRule { api_groups, resources, verbs, resource_names } in rules {
-            for resource in resources {
+            // Only egress needs these, and the running process says when it lacks them.
+            let is_needed =
+                |resource: &String| !matches!(resource.as_str(), "pods" | "servicecidrs");
+            for resource in resources.into_iter().filter(is_needed) {
                 let is_of_services = RESOURCES_OF_SERVICES.contains(&resource.as_str());
                 let of_services = daemon_config.services_namespace.as_ref();
                 let namespace =

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 71] = [
+const EXAMPLE_VALUES: [(&str, &str); 73] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -51,6 +51,8 @@ const EXAMPLE_VALUES: [(&str, &str); 71] = [
     ("poolsConfigMap", "addresses"),
     ("keepConnections", "false"),
     ("servicesDSR", "true"),
+    ("egress_podcidr", "10.244.0.0/16"),
+    ("egress_servicecidr", "10.43.0.0/16"),
     ("log", "4"),
     ("k8sConfigPath", "/etc/other/admin.conf"),
     ("kubernetes_addr", "https://192.0.2.1:6443"),

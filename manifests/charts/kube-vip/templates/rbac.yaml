@@ -27,12 +27,18 @@ rules:
 - apiGroups: [""]
   resources: [services/status]
   verbs: [patch]
+- apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
+  resources: [pods]
+  verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list, watch{{ if include "kube-vip.isTrue" $env.enable_node_labeling }}, patch{{ end }}]
+- apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs
+  resources: [servicecidrs]
+  verbs: [list, watch]
 - apiGroups: [coordination.k8s.io]   # ownership recorded by other nodes
   resources: [leases]
   verbs: [list, watch]

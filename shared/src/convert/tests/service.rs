@@ -155,7 +155,11 @@ fn announcer_annotations_are_kept() {
         flush_conntrack: true,
         ignore_service_security: true,
         vip_host: Some("n1".to_owned()),
-        unsupported: [UnsupportedFeature::Egress, UnsupportedFeature::Vlan].into(),
+        unsupported: [UnsupportedFeature::Vlan].into(),
+        egress: Some(Box::new(EgressOptions {
+            request: Some(Default::default()),
+            ..Default::default()
+        })),
         bgp_attributes: None,
         port_mapping: Some(Box::new(types::port_mapping::PortMappingOptions {
             requested: true,
@@ -277,7 +281,14 @@ fn slice_keeps_serving_nodes_and_endpoint_count() {
         serving_nodes: ["n1".to_owned(), "n2".to_owned()].into(),
         ready_nodes: ["n1".to_owned(), "n2".to_owned()].into(),
         ready_counts: [2, 1].into(),
+        addresses: EndpointAddresses {
+            entries: [(true, 0), (true, 0), (true, 1), (false, 2)]
+                .map(|(is_ready, node)| ([10, 244, 1, 7].into(), is_ready, node))
+                .into(),
+            other_nodes: ["n3".to_owned()].into(),
+        },
     };
+    assert_eq!(expected.endpoints().last().unwrap().node.unwrap(), "n3");
     assert_eq!(read_slice(web_slice(endpoints)), Some(expected));
 }
 

@@ -1,14 +1,8 @@
 why: >-
-  Egress and VLANs of Services are features of kube-vip that are not supported yet. Incoming
+  VLANs of Services are a feature of kube-vip that is not supported yet. Incoming
   connections work without them, and an Event says what does not.
 steps:
   - given:
-      - kind: Service
-        metadata:
-          namespace: shop
-          name: mail
-          annotations: {kube-vip.io/loadbalancerIPs: 192.0.2.10, kube-vip.io/egress: "true"}
-        spec: {type: LoadBalancer, ports: [{port: 25}]}
       - kind: Service
         metadata:
           namespace: shop
@@ -17,10 +11,9 @@ steps:
             kube-vip.io/loadbalancerIPs: 192.0.2.11
             kube-vip.io/serviceVLAN: eth0.100
         spec: {type: LoadBalancer, ports: [{port: 80}]}
-      - {endpoints: {shop/mail: [n1], shop/web: [n1]}}
+      - {endpoints: {shop/web: [n1]}}
       - {owned: {eth0: {default: []}}}
     plan:
-      vips: {eth0: {default: [192.0.2.10, 192.0.2.11]}}
+      vips: {eth0: {default: [192.0.2.11]}}
       warnings:
-        shop/mail: {reason: FeatureUnsupported, mentions: kube-vip.io/egress}
         shop/web: {reason: FeatureUnsupported, mentions: kube-vip.io/serviceInterface}

@@ -62,10 +62,11 @@ impl ClusterEvent {
     /// Returns the event for a Service of any type that was added or changed.
     #[must_use]
     pub fn for_service(service: Service) -> Self {
-        let ServiceOptions { vip_host, dhcp, port_mapping, .. } = &service.options;
+        let ServiceOptions { vip_host, dhcp, port_mapping, egress, .. } = &service.options;
         let has_leftovers = vip_host.is_some()
             || dhcp.as_ref().is_some_and(|annotations| annotations.record.is_some())
             || port_mapping.as_ref().is_some_and(|options| !options.record.is_empty())
+            || egress.as_ref().is_some_and(|options| !options.written.is_empty())
             || !service.shared_addresses().is_empty()
             || service.dns_group().is_some();
         match service.kind {
@@ -233,7 +234,9 @@ impl Cluster {
             ClusterEvent::NodesForbidden => self.mark_list_synced(InitialList::Nodes),
             ClusterEvent::HeardNodesChanged(nodes) => {
                 let needs_node = |service: &Service| {
-                    service.traffic_policy == TrafficPolicy::Local || service.interface.is_some()
+                    service.traffic_policy == TrafficPolicy::Local
+                        || service.interface.is_some()
+                        || service.wants_egress()
                 };
                 let affected = self.services.iter().filter(|(_, service)| needs_node(service));
                 Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
@@ -289,7 +292,10 @@ impl Cluster {
             .chain(slice.map(|slice| &slice.service));
         let changed = owners.filter_map(|owner| self.service(owner)).filter(|service| {
             let slice = slice.filter(|slice| slice.service == service.key);
-            service.wants_dsr(self.dsr_by_default)
+            let follows_endpoints =
+                service.wants_dsr(self.dsr_by_default) || service.wants_egress();
+            follows_endpoints
+                && self.endpoint_slices(&service.key).find(|known| known.key == *key) != slice
                 || self.endpoint_slices.changes_announcers(service, key, slice)
         });
         changed

@@ -171,6 +171,7 @@ fn slice(name: &str, service: &str, nodes: &[&str]) -> Event {
         serving_nodes: nodes.clone(),
         ready_nodes: nodes,
         ready_counts: Box::default(),
+        addresses: Default::default(),
     }))
 }
 

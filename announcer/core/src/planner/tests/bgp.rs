@@ -143,7 +143,10 @@ proptest! {
         let mut announced = BTreeSet::new();
         for node in ["n1", "n2"] {
             let here = Config { node: NodeName(node.to_owned()), ..config_for_all_nodes() };
-            announced.extend(prefixes(&plan(&state, &here)));
+            let plan = plan(&state, &here);
+            announced.extend(prefixes(&plan));
+            // Those with egress are left to their owner.
+            announced.extend(groups(&plan).flat_map(|group| &group.vips).map(|vip| Aggregates::default().prefix_for(*vip)));
         }
         // Other nodes may have endpoints that these two lack; only requested VIPs are announced.
         let host_routes: BTreeSet<_> = requested_vips.iter().map(|vip| Aggregates::default().prefix_for(*vip)).collect();

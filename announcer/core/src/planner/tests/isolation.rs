@@ -76,6 +76,7 @@ impl Node {
             serving_nodes: nodes.clone(),
             ready_nodes: nodes,
             ready_counts: Box::default(),
+            addresses: Default::default(),
         })));
         self.state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(Service {
             ingress,

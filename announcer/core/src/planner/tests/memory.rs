@@ -47,6 +47,7 @@ fn owned(web: &Service, epoch: u64) -> [Event; 4] {
         serving_nodes: Box::default(),
         ready_nodes: Box::default(),
         ready_counts: Box::default(),
+        addresses: Default::default(),
     };
     [
         Event::Cluster(ClusterEvent::ServiceUpdated(web.clone())),

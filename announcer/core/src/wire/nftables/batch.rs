@@ -8,6 +8,7 @@ use crate::wire::nftables::set::{Element, ElementLifetime, Set, TYPE_INTEGER};
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 use types::address::MacAddress;
 
@@ -199,6 +200,35 @@ impl Batch {
         }
         let attributes = attributes.bytes(NFTA_SET_USERDATA, &set.key.userdata());
         self.push(NFT_MSG_NEWSET, NLM_F_CREATE, attributes)
+    }
+
+    /// Adds `set`, whose elements are ranges of addresses.
+    pub(crate) fn add_interval_set(self, set: &Set) -> Self {
+        let attributes = (self.set_attributes(set, NFT_SET_INTERVAL).be32(NFTA_SET_ID, set.id))
+            .bytes(NFTA_SET_USERDATA, &set.key.userdata());
+        self.push(NFT_MSG_NEWSET, NLM_F_CREATE, attributes)
+    }
+
+    /// Adds `ranges`, which do not touch each other, to such a set. The kernel takes the first address of each, and the one after it.
+    pub(crate) fn add_intervals(self, set: &Set, ranges: &[RangeInclusive<u128>]) -> Self {
+        let unused = 16_usize.saturating_sub(set.key.type_and_length().1 as usize);
+        let element = |number: u128| {
+            let octets = number.to_be_bytes();
+            let (high, low) = octets.split_at_checked(unused)?;
+            high.iter()
+                .all(|octet| *octet == 0)
+                .then(|| element_attributes(&Element(low.to_vec()), None))
+        };
+        ranges.chunks(MAX_ELEMENTS_PER_MESSAGE / 2).fold(self, |batch, chunk| {
+            let elements = chunk.iter().flat_map(|range| {
+                let end = range.end().checked_add(1).and_then(element);
+                let end = end.map(|end| end.be32(NFTA_SET_ELEM_FLAGS, NFT_SET_ELEM_INTERVAL_END));
+                element(*range.start()).into_iter().chain(end)
+            });
+            let list =
+                elements.fold(Attributes::new(), |list, one| list.nested(NFTA_LIST_ELEM, one));
+            batch.add_element_list(set, list)
+        })
     }
 
     /// Adds `map`, whose values are hardware addresses, with `entries` that expire after `lifetime`.

@@ -12,11 +12,13 @@
 
 use crate::wire::ethernet::EtherType;
 use crate::wire::netlink::Attributes;
-use crate::wire::nftables::set::{Element, Set};
+use crate::wire::nftables::set::{Element, Set, protocol_number};
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 use types::address::Family;
+use types::kubernetes::ServicePort;
 
 // Offsets: see `ethernet.rs`, `arp.rs` and `ndp.rs`; RFC 791 section 3.1, RFC 8200 sections 3 and 4.5, RFC 9293 section 3.1.
 pub(crate) const ETHER_DADDR: Field = payload(NFT_PAYLOAD_LL_HEADER, 0, 6, Checksum::None);
@@ -80,6 +82,14 @@ pub(crate) const fn ttl(family: Family) -> Field {
     match family {
         Family::V4 => IP_TTL,
         Family::V6 => IP6_HOPLIMIT,
+    }
+}
+
+/// The protocol number of ICMP or ICMPv6.
+pub(crate) const fn icmp(family: Family) -> u8 {
+    match family {
+        Family::V4 => IPPROTO_ICMP,
+        Family::V6 => IPPROTO_ICMPV6,
     }
 }
 
@@ -174,6 +184,17 @@ impl Rule {
         self.load(field).cmp(NFT_CMP_GT, value.as_ref())
     }
 
+    /// `<field> <first>-<last>`, for a field of two bytes.
+    pub(crate) fn in_range(self, field: Field, range: &RangeInclusive<u16>) -> Self {
+        let at_least = self.load(field).cmp(NFT_CMP_GTE, &range.start().to_be_bytes());
+        at_least.cmp(NFT_CMP_LTE, &range.end().to_be_bytes())
+    }
+
+    /// `<protocol> dport <port>`
+    pub(crate) fn port(self, port: ServicePort) -> Self {
+        self.l4proto(protocol_number(port.protocol)).eq(TH_DPORT, port.port.to_be_bytes())
+    }
+
     /// `<field> @<set>`
     pub(crate) fn in_set(self, field: Field, set: &Set) -> Self {
         self.load(field).expression("lookup", lookup(set))
@@ -236,6 +257,12 @@ impl Rule {
     /// `ct state <states>`
     pub(crate) fn ct_state(self, states: u32) -> Self {
         self.load(CT_STATE).bitwise(&states.to_ne_bytes()).cmp(NFT_CMP_NEQ, &[0; 4])
+    }
+
+    /// `ct status <bits>`
+    pub(crate) fn ct_status(self, bits: u32) -> Self {
+        let status = self.load(field(Source::Ct(NFT_CT_STATUS, None)));
+        status.bitwise(&bits.to_ne_bytes()).cmp(NFT_CMP_NEQ, &[0; 4])
     }
 
     /// `ct state ! <states>`
@@ -319,6 +346,23 @@ impl Rule {
             .be32(NFTA_NAT_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED);
         self.immediate(NFT_REG_1, &Element::from_address(to.ip()).0)
             .immediate(NFT_REG_2, &to.port().to_be_bytes())
+            .expression("nat", nat)
+    }
+
+    /// `snat to <address>`, or `snat to <address>:<first>-<last>`
+    pub(crate) fn snat_to(self, ip: IpAddr, ports: Option<&RangeInclusive<u16>>) -> Self {
+        let nat = Attributes::new()
+            .be32(NFTA_NAT_TYPE, NFT_NAT_SNAT)
+            .be32(NFTA_NAT_FAMILY, TableFamily::from(Family::of(ip)) as u32)
+            .be32(NFTA_NAT_REG_ADDR_MIN, NFT_REG_1);
+        let rule = self.immediate(NFT_REG_1, &Element::from_address(ip).0);
+        let Some(ports) = ports else { return rule.expression("nat", nat) };
+        let nat = nat
+            .be32(NFTA_NAT_REG_PROTO_MIN, NFT_REG_2)
+            .be32(NFTA_NAT_REG_PROTO_MAX, NFT_REG_3)
+            .be32(NFTA_NAT_FLAGS, NF_NAT_RANGE_PROTO_SPECIFIED);
+        rule.immediate(NFT_REG_2, &ports.start().to_be_bytes())
+            .immediate(NFT_REG_3, &ports.end().to_be_bytes())
             .expression("nat", nat)
     }
 

@@ -89,6 +89,13 @@ impl KeyType {
         }
     }
 
+    pub(crate) const fn address_and_port(family: Family) -> Self {
+        match family {
+            Family::V4 => Self::Ipv4Port,
+            Family::V6 => Self::Ipv6Port,
+        }
+    }
+
     /// Returns the type number that `nft` uses, and the length in bytes. A concatenated type has six bits of the number
     /// and a multiple of four bytes for each part.
     pub(super) const fn type_and_length(self) -> (u32, u32) {
@@ -151,6 +158,14 @@ fn typeof_userdata(kind: u8, expression: u32, fields: &[u32]) -> Vec<u8> {
     userdata_entry(kind, &[userdata_numbers(&[expression]), data].concat())
 }
 
+pub(crate) const fn protocol_number(protocol: Protocol) -> u8 {
+    match protocol {
+        Protocol::Tcp => IPPROTO_TCP,
+        Protocol::Udp => IPPROTO_UDP,
+        Protocol::Sctp => IPPROTO_SCTP,
+    }
+}
+
 /// Element of a set, encoded for its [`KeyType`].
 #[derive(Debug, Clone)]
 pub(crate) struct Element(pub(crate) Vec<u8>);
@@ -165,12 +180,7 @@ impl Element {
 
     /// Creates an element from an address and a port of a Service.
     pub(crate) fn with_service_port(ip: IpAddr, port: ServicePort) -> Self {
-        let protocol = match port.protocol {
-            Protocol::Tcp => IPPROTO_TCP,
-            Protocol::Udp => IPPROTO_UDP,
-            Protocol::Sctp => IPPROTO_SCTP,
-        };
-        Self::with_port(ip, protocol, port.port)
+        Self::with_port(ip, protocol_number(port.protocol), port.port)
     }
 
     /// Creates an element from address, protocol number and port, each padded to a multiple of four bytes.

@@ -43,6 +43,10 @@ pub enum TableKind {
     SteeringA,
     /// The same; the two replace each other in turns.
     SteeringB,
+    /// [`crate::egress::table`].
+    EgressA,
+    /// The same; the two replace each other in turns.
+    EgressB,
     /// [`crate::dhcp::mac_translation`].
     MacTranslation,
     /// [`crate::balancer::redirect`].
@@ -62,9 +66,12 @@ impl TableKind {
                 &[TableFamily::Netdev, TableFamily::Ip, TableFamily::Ip6]
             }
             Self::MacTranslation => &[TableFamily::Netdev, TableFamily::Bridge],
-            Self::ForwardingA | Self::ForwardingB | Self::Redirect | Self::ConnectionCounters => {
-                &[TableFamily::Ip, TableFamily::Ip6]
-            }
+            Self::ForwardingA
+            | Self::ForwardingB
+            | Self::EgressA
+            | Self::EgressB
+            | Self::Redirect
+            | Self::ConnectionCounters => &[TableFamily::Ip, TableFamily::Ip6],
         }
     }
 
@@ -79,6 +86,8 @@ impl TableKind {
             Self::ConnectionCounters => "kube-vip.counters-",
             Self::SteeringA => "kube-vip.dsr.a-",
             Self::SteeringB => "kube-vip.dsr.b-",
+            Self::EgressA => "kube-vip.egress.a-",
+            Self::EgressB => "kube-vip.egress.b-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }

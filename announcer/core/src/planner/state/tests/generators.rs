@@ -20,10 +20,11 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, MacAddress, Vip};
+use types::egress::{EgressOptions, EgressRequest};
 use types::kubernetes::{
-    DsrOptions, DsrRequest, EndpointSlice, Ingress, Node, NodeHealth, NodeName, ObjectKey,
-    Protocol, ResourceVersion, Service, ServiceKey, ServiceOptions, ServicePort, ServiceType,
-    TrafficPolicy,
+    DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, Ingress, Node, NodeHealth, NodeName,
+    ObjectKey, Protocol, ResourceVersion, Service, ServiceKey, ServiceOptions, ServicePort,
+    ServiceType, TrafficPolicy,
 };
 use types::port_mapping::PortMappingOptions;
 use types::state_machine::Time;
@@ -76,6 +77,7 @@ pub(crate) enum Subject {
     Proxy,
     PortMappings,
     DsrProblems,
+    Egress,
     CloudAssignments,
     DhcpLeases,
     /// An initial list that is complete, or the shutdown: never reverted.
@@ -115,6 +117,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::Dhcp(_) => Subject::DhcpLeases,
             FeatureEvent::PortMapping(_) => Subject::PortMappings,
             FeatureEvent::Dsr(_) => Subject::DsrProblems,
+            FeatureEvent::Egress(_) => Subject::Egress,
             FeatureEvent::Cloud(_) => Subject::CloudAssignments,
             FeatureEvent::BgpPeers(_) => Subject::Peers,
         },
@@ -399,9 +402,14 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
     let rare = || proptest::bool::weighted(0.1);
     let host = proptest::option::of(select(vec!["n1".to_owned(), "n2".to_owned()]));
     let dsr = select(vec![DsrRequest::Unset, DsrRequest::On, DsrRequest::Invalid]);
-    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>(), dsr);
+    let egress = any::<bool>().prop_map(|is_strict| {
+        let request = Some(EgressRequest { is_strict, ..EgressRequest::default() });
+        Box::new(EgressOptions { request, ..EgressOptions::default() })
+    });
+    let egress = proptest::option::weighted(0.15, egress);
+    let options = (lease, rare(), rare(), rare(), rare(), host, any::<bool>(), dsr, egress);
     options.prop_map(
-        |(lease, alone, without_endpoints, flush, ignore, vip_host, forward, request)| {
+        |(lease, alone, without_endpoints, flush, ignore, vip_host, forward, request, egress)| {
             ServiceOptions {
                 lease_name: lease,
                 dedicated_owner: alone,
@@ -415,6 +423,7 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 is_cloud_control_plane: false,
                 applied: Default::default(),
                 location: None,
+                egress,
                 dsr: DsrOptions { request, ..DsrOptions::default() },
                 port_mapping: forward.then(|| {
                     Box::new(PortMappingOptions { requested: true, ..Default::default() })
@@ -441,6 +450,13 @@ fn slice() -> impl Strategy<Value = EndpointSlice> {
             serving_nodes: serving_on,
             ready_nodes: ready_on,
             ready_counts: Box::default(),
+            addresses: EndpointAddresses {
+                entries: (0..endpoints)
+                    .zip(0..)
+                    .map(|(_, node)| ([10, 244, 0, 2].into(), false, node))
+                    .collect(),
+                other_nodes: ["n3".to_owned()].into(),
+            },
         }
     })
 }

@@ -1,0 +1,136 @@
+//! What the kernel of this node has to do for egress.
+
+use crate::egress::networks::InternalNetworks;
+use crate::egress::plan::{ControlPlaneAddresses, EgressPlan, EgressService, Ports};
+use ipnet::IpNet;
+use rangemap::RangeInclusiveSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use types::address::{Family, Vip};
+use types::kubernetes::ServicePort;
+
+/// Link-local, multicast and broadcast addresses. They are never translated.
+const LOCAL_NETWORKS: [&str; 5] =
+    ["169.254.0.0/16", "224.0.0.0/4", "255.255.255.255/32", "fe80::/10", "ff00::/8"];
+
+/// All rules.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct EgressRules {
+    /// No pod is in two of them.
+    pub translations: Vec<Translation>,
+    /// VIPs that take new connections only on these ports.
+    pub guarded: BTreeMap<Vip, Arc<BTreeSet<ServicePort>>>,
+}
+
+impl EgressRules {
+    /// Returns the port filter of `plan`, without translations.
+    pub(super) fn guarding(plan: &EgressPlan) -> Self {
+        let addresses = plan.addresses.iter();
+        let guarded =
+            addresses.filter_map(|(vip, address)| Some((*vip, address.open_ports.clone()?)));
+        Self { translations: Vec::new(), guarded: guarded.collect() }
+    }
+
+    /// Returns whether there is anything to do for `family`.
+    #[must_use]
+    pub fn has_family(&self, family: Family) -> bool {
+        self.translations.iter().any(|translation| translation.family == family)
+            || self.guarded.keys().any(|vip| vip.family() == family)
+    }
+
+    pub(super) fn by_pod(&self) -> BTreeMap<IpAddr, &Translation> {
+        let all = self.translations.iter();
+        all.flat_map(|one| one.pods.iter().map(move |ip| (*ip, one))).collect()
+    }
+}
+
+/// What becomes of the connections of the pods of one Service, in one family.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Translation {
+    pub(super) family: Family,
+    pub(super) pods: Vec<IpAddr>,
+    /// `None` if no connection can have the address now.
+    pub(super) source: Option<(Vip, Ports)>,
+    /// The destination addresses that it applies to, as numbers.
+    pub(super) destinations: RangeInclusiveSet<u128>,
+    /// It applies only to these, if there are any.
+    pub(super) destination_ports: Vec<ServicePort>,
+    /// It leaves connections alone that kube-proxy has translated: the endpoints of a Service may be anywhere.
+    pub(super) excludes_services: bool,
+    /// Those that cannot have the address are dropped.
+    pub(super) is_strict: bool,
+    /// Earlier connections are ended: those from these ports, or all if there are none.
+    pub(super) flushed_ports: Option<Vec<ServicePort>>,
+}
+
+impl Translation {
+    pub(super) fn new(
+        family: Family,
+        pods: Vec<IpAddr>,
+        source: Option<(Vip, Ports)>,
+        service: &EgressService,
+        internal: Option<&InternalNetworks>,
+        cluster: &ControlPlaneAddresses,
+    ) -> Self {
+        let request = &service.request;
+        let ranges = |network: &IpNet| {
+            let range = number(network.network())..=number(network.broadcast());
+            (Family::of(network.addr()) == family).then_some(range)
+        };
+        let mut destinations: RangeInclusiveSet<u128> = match request.allowed_networks.is_empty() {
+            true => [all_addresses(family)].into_iter().collect(),
+            false => request.allowed_networks.iter().filter_map(ranges).collect(),
+        };
+        let vips =
+            cluster.vips.iter().filter(|_| internal.is_some() || request.excludes_api_servers);
+        let servers = cluster.api_servers.iter().filter(|_| request.excludes_api_servers);
+        let excluded = (LOCAL_NETWORKS.iter().flat_map(|text| text.parse()))
+            .chain(request.denied_networks.iter().copied())
+            .chain(internal.iter().flat_map(|internal| internal.networks.iter().copied()))
+            .chain(vips.chain(servers).copied().map(IpNet::from));
+        excluded
+            .filter_map(|network| ranges(&network))
+            .for_each(|range| destinations.remove(range));
+        let flushed_ports = match request.is_strict {
+            true => Some(Vec::new()),
+            false => service.flushes.then(|| request.source_ports.clone()),
+        };
+        Self {
+            family,
+            pods,
+            source,
+            destinations,
+            destination_ports: request.destination_ports.clone(),
+            excludes_services: internal.is_some(),
+            is_strict: request.is_strict,
+            flushed_ports,
+        }
+    }
+
+    /// Returns whether it applies to a connection to `destination`.
+    pub(super) fn applies_to(&self, destination: IpAddr, port: Option<ServicePort>) -> bool {
+        self.destinations.contains(&number(destination)) && is_among(port, &self.destination_ports)
+    }
+
+    pub(super) fn source_ip(&self) -> Option<IpAddr> {
+        self.source.as_ref().map(|(vip, _)| vip.ip())
+    }
+}
+
+/// Returns whether `port` is one of `ports`; an empty list stands for all.
+pub(super) fn is_among(port: Option<ServicePort>, ports: &[ServicePort]) -> bool {
+    ports.is_empty() || port.is_some_and(|port| ports.contains(&port))
+}
+
+fn number(ip: IpAddr) -> u128 {
+    match ip {
+        IpAddr::V4(ip) => ip.to_bits().into(),
+        IpAddr::V6(ip) => ip.to_bits(),
+    }
+}
+
+fn all_addresses(family: Family) -> RangeInclusive<u128> {
+    0..=if family == Family::V4 { u32::MAX.into() } else { u128::MAX }
+}

@@ -1,0 +1,137 @@
+//! Egress table: translates the source of new connections of pods.
+//!
+//! ```text
+//!   table ip kube-vip.egress.a-svc/pods {
+//!     set pods_0 { type ipv4_addr; flags timeout; }                       # these and two chains for each Service
+//!     set destinations_0 { type ipv4_addr; flags interval; }
+//!     chain postrouting { type nat hook postrouting priority 99;
+//!       ip saddr @pods_0 goto select_0
+//!     }
+//!     chain select_0 {
+//!       ct status dnat accept
+//!       ip daddr != @destinations_0 accept
+//!       goto translate_0                                                  # or one rule for each destination port
+//!     }
+//!     chain translate_0 {
+//!       meta l4proto tcp snat to 192.0.2.10:24576-28671                   # and UDP and ICMP; or all protocols, without ports
+//!       drop                                                              # if it is strict
+//!     }
+//!     chain prerouting { type filter hook prerouting priority -140;       # with the port filter
+//!       ip daddr @guarded ct state invalid,new goto guard
+//!     }
+//!   }
+//! ```
+//!
+//! A chain of the type `nat` sees a connection until its first packet has left, so what it drops stays dropped, and others cost nothing.
+//! At priority 99 it comes before the masquerading of network plugins, whichever table is older. Only `pods_…` and `guarded` expire.
+
+use crate::egress::plan::Ports;
+use crate::egress::rules::{EgressRules, Translation};
+use crate::wire::nftables::rule::{IIF, META_L4PROTO, Rule, TH_DPORT, daddr, icmp, saddr};
+use crate::wire::nftables::uapi::{
+    IPPROTO_TCP, IPPROTO_UDP, IPS_DST_NAT, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT,
+    NF_INET_POST_ROUTING, NF_INET_PRE_ROUTING,
+};
+use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, TableName};
+use std::time::Duration;
+use types::address::Family;
+
+/// Stands for the interface in the names of the tables, which have none.
+pub const TABLE_SUFFIX: &str = "pods";
+
+const NAT_CHAIN: &str = "postrouting";
+const FILTER_CHAIN: &str = "prerouting";
+const GUARD_CHAIN: &str = "guard";
+const NAT_PRIORITY: i32 = 99;
+/// After the ring has passed on what it does not know, and before kube-proxy translates.
+const FILTER_PRIORITY: i32 = -140;
+const LOOPBACK_INDEX: u32 = 1;
+/// Limit of the elements or ranges in one transaction, which must fit into the socket buffer.
+const MAX_PER_BATCH: usize = 2_000;
+
+/// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and has none after `lifetime`.
+#[must_use]
+pub fn install_batches(
+    name: &TableName,
+    family: Family,
+    rules: &EgressRules,
+    lifetime: Duration,
+) -> Vec<Batch> {
+    let empty = || Batch::new(family, name.table());
+    let (mut first, mut last, mut batches) = (empty().replace_table(), empty(), Vec::new());
+    let translations = rules.translations.iter().filter(|translation| translation.family == family);
+    for (index, translation) in (0..).zip(translations) {
+        if index == 0 {
+            first = first.add_base_chain(NAT_CHAIN, "nat", NF_INET_POST_ROUTING, NAT_PRIORITY);
+        }
+        let (set, chain) = (format!("pods_{index}"), format!("select_{index}"));
+        let set = Set::expiring(&set, index + 2, KeyType::address(family));
+        let rule = Rule::new().in_set(saddr(family), &set).goto(&chain);
+        first = first.add_set(&set, None).add_chain(&chain).add_rules(NAT_CHAIN, [rule]);
+        batches.extend(translation_batches(empty, index, &chain, translation));
+        let pods: Vec<_> = translation.pods.iter().copied().map(Element::from_address).collect();
+        last = last.add_elements(&set, &pods, Some(lifetime));
+    }
+    let guarded = rules.guarded.iter().filter(|(vip, _)| vip.family() == family);
+    let vips: Vec<_> = guarded.clone().map(|(vip, _)| Element::from_address(vip.ip())).collect();
+    if !vips.is_empty() {
+        let set = Set::expiring("guarded", 1, KeyType::address(family));
+        let is_new = Rule::new().in_set(daddr(family), &set);
+        let is_new = is_new.ct_state(NF_CT_STATE_INVALID_BIT | NF_CT_STATE_NEW_BIT);
+        first = (first.add_set(&set, None).add_chain(GUARD_CHAIN))
+            .add_base_chain(FILTER_CHAIN, "filter", NF_INET_PRE_ROUTING, FILTER_PRIORITY)
+            .add_rules(FILTER_CHAIN, [is_new.goto(GUARD_CHAIN)]);
+        let ports = guarded.flat_map(|(vip, ports)| {
+            ports.iter().map(|port| Element::with_service_port(vip.ip(), *port))
+        });
+        batches.extend(guard_batches(empty, family, &Vec::from_iter(ports)));
+        let chunks = vips.chunks(MAX_PER_BATCH);
+        batches.extend(chunks.map(|chunk| empty().add_elements(&set, chunk, Some(lifetime))));
+    }
+    [first].into_iter().chain(batches).chain([last]).collect()
+}
+
+fn translation_batches(
+    empty: impl Fn() -> Batch,
+    index: u32,
+    chain: &str,
+    translation: &Translation,
+) -> Vec<Batch> {
+    let (family, translate) = (translation.family, format!("translate_{index}"));
+    let (name, key) = (format!("destinations_{index}"), KeyType::address(family));
+    let set = Set { name: &name, id: 1, key, lifetime: ElementLifetime::Permanent };
+    let to_service = translation.excludes_services.then(|| Rule::new().ct_status(IPS_DST_NAT));
+    let by_port = translation.destination_ports.iter().map(|port| Rule::new().port(*port));
+    let selected = by_port.chain(translation.destination_ports.is_empty().then(Rule::new));
+    let translations = match &translation.source {
+        None => Vec::new(),
+        Some((vip, Ports::All)) => vec![Rule::new().snat_to(vip.ip(), None)],
+        Some((vip, Ports::Range(ports))) => [IPPROTO_TCP, IPPROTO_UDP, icmp(family)]
+            .map(|protocol| Rule::new().l4proto(protocol).snat_to(vip.ip(), Some(ports)))
+            .to_vec(),
+    };
+    let chains = (empty().add_interval_set(&set).add_chain(&translate))
+        .add_rules(&translate, translations)
+        .add_rules(&translate, translation.is_strict.then(|| Rule::new().drop()))
+        .add_rules(chain, to_service.map(Rule::accept))
+        .add_rules(chain, [Rule::new().not_in_set(daddr(family), &set).accept()])
+        .add_rules(chain, selected.map(|rule| rule.goto(&translate)));
+    let ranges: Vec<_> = translation.destinations.iter().cloned().collect();
+    let elements = ranges.chunks(MAX_PER_BATCH).map(|chunk| empty().add_intervals(&set, chunk));
+    std::iter::once(chains).chain(elements).collect()
+}
+
+fn guard_batches(empty: impl Fn() -> Batch, family: Family, ports: &[Element]) -> Vec<Batch> {
+    let key = KeyType::address_and_port(family);
+    let set = Set { name: "allowed", id: 1, key, lifetime: ElementLifetime::Permanent };
+    let rules = [
+        Rule::new().eq(IIF, LOOPBACK_INDEX.to_ne_bytes()).accept(),
+        Rule::new().l4proto(icmp(family)).accept(),
+        Rule::new().concat_in_set(&[daddr(family), META_L4PROTO, TH_DPORT], &set).accept(),
+        Rule::new().drop(),
+    ];
+    let elements = ports.chunks(MAX_PER_BATCH).map(|chunk| empty().add_elements(&set, chunk, None));
+    std::iter::once(empty().add_set(&set, None).add_rules(GUARD_CHAIN, rules))
+        .chain(elements)
+        .collect()
+}
