@@ -10,6 +10,7 @@ export KUBE_VIP_BIN_DIR=$PWD/target/release KUBE_VIP_IMAGES=$PWD/target/images R
 unset REGISTRY KUBE_VIP_IMAGE PLATFORM MAKEFLAGS # the programs are for this machine, and the manifests name localhost
 OUTPUT=target/soak
 BED=tests/bed/bed.sh
+ALSO=() # tests beside the scenario of networks
 PARTS=(
   'seeds          SEEDS (100000) runs of the simulations'
   'providers      STOPS (300) stops of one of two cloud providers'
@@ -47,7 +48,7 @@ cluster_tests() {
 # network_scenario VARIABLE=VALUE...: plays it on a bed with these settings.
 network_scenario() {
   say "$*"
-  env "$@" "$BED" run tests/on-bed.sh cargo test --workspace --locked --test cluster -- --nocapture networks::
+  env "$@" "$BED" run tests/on-bed.sh cargo test --workspace --locked --test cluster -- --nocapture --test-threads=1 networks:: "${ALSO[@]}"
 }
 
 # booted_tests FILTER...: of tests/netns, on Linux 5.10.
@@ -96,8 +97,10 @@ run() {
     networks)
       "$BED" build
       build images
+      ALSO=(services::egress)
       network_scenario BED_PROXY=iptables
       network_scenario BED_PROXY=iptables BED_NETWORK=flannel
+      ALSO=()
       network_scenario BED_PROXY=iptables BED_NETWORK=cilium
       network_scenario BED_PROXY=none BED_NETWORK=cilium
       network_scenario BED_FAMILY=6

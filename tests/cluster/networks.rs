@@ -1,26 +1,13 @@
 //! The scenario of [`tests::network_scenario`], on whichever bed stands. `make soak` plays it on several.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::json;
 use tests::cluster::Cluster;
 use tests::cluster::workspace::Workspace;
+use tests::egress::process_in;
 use tests::network_scenario::{BACKEND_PORT, NetworkScenario};
 use tests::peers::backends::serve_beside;
 use tests::process::{kubectl, output};
-
-/// Returns a process of the pod with this name.
-fn process_in(pod: &str) -> Result<String> {
-    let variable = format!("\0HOSTNAME={pod}\0");
-    let is_in_pod = |pid: &String| {
-        let environment = std::fs::read_to_string(format!("/proc/{pid}/environ"));
-        environment.is_ok_and(|text| format!("\0{text}").contains(&variable))
-    };
-    let processes = std::fs::read_dir("/proc")?.flatten();
-    processes
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .find(is_in_pod)
-        .context("it has no process")
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_answer_move_and_lease_addresses() -> Result<()> {

@@ -2,6 +2,7 @@
 //! of its own, and leaves the programs alone; so several run at once.
 
 mod dsr;
+mod egress;
 mod expose;
 mod lifecycle;
 mod pools;

@@ -5,7 +5,7 @@
 
 mod control_plane;
 mod ecmp;
-mod fixture;
+pub(crate) mod fixture;
 mod interop_cases;
 mod interop_matrix;
 mod leader_election;

@@ -5,6 +5,7 @@ mod booted;
 mod cloud;
 mod dhcp;
 mod dsr;
+mod egress;
 mod kernel;
 mod l2_failover;
 mod monitoring;

@@ -25,6 +25,7 @@ pub mod dhcp_servers;
 pub mod documents;
 pub mod dsr;
 pub mod e2e_hosts;
+pub mod egress;
 pub mod failover;
 pub mod footprint;
 pub mod home_router;

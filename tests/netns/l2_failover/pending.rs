@@ -23,7 +23,7 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
     served.address().await?;
     let since = Instant::now();
     let mistakes =
-        annotated(json!({"kube-vip.io/leaseName": "No Name", "kube-vip.io/egress": "true"}));
+        annotated(json!({"kube-vip.io/leaseName": "No Name", "kube-vip.io/serviceVLAN": "eth0.7"}));
     let early = segment.create_service("early", &[ipv4(100)], &mistakes).await?;
     let early_local = segment.create_service("early-local", &[ipv4(101)], &local).await?;
     let elsewhere = segment.expose_with("elsewhere", &[ipv4(102)], &nodes[2..], &local).await?;
@@ -38,7 +38,7 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
     let expected = [
         (&early, "NoEndpoints", "check its pods"),
         (&early, "LeaseNameIgnored", "No Name"),
-        (&early, "FeatureUnsupported", "egress"),
+        (&early, "FeatureUnsupported", "serviceVLAN"),
         (&early_local, "NoEndpoints", "Local"),
         (&elsewhere, "NotAnnounced", nodes[2].as_str()),
         (&nowhere, "NotAnnounced", "eth7"),

@@ -76,6 +76,19 @@ impl Workspace {
     /// # Errors
     /// They are not ready in time.
     pub async fn start_backend_with(&self, name: &str, replicas: i32, pod: &Value) -> Result<()> {
+        self.start_backend_from(name, replicas, &json!({"spec": pod})).await
+    }
+
+    /// The same with `template` merged into that of its pods.
+    ///
+    /// # Errors
+    /// They are not ready in time.
+    pub async fn start_backend_from(
+        &self,
+        name: &str,
+        replicas: i32,
+        template: &Value,
+    ) -> Result<()> {
         let deployments: Api<Deployment> = Api::namespaced(self.cluster.client.clone(), &self.name);
         let script = format!(
             "echo {GREETING} $HOSTNAME >/tmp/index.html && nc -ll -p {ECHO_PORT} -e cat & \
@@ -100,7 +113,7 @@ impl Workspace {
                 },
             },
         });
-        merge(&mut deployment, &json!({"spec": {"template": {"spec": pod}}}));
+        merge(&mut deployment, &json!({"spec": {"template": template}}));
         deployments.create(&PostParams::default(), &serde_json::from_value(deployment)?).await?;
         let what = format!("{replicas} ready pods of {}/{name}", self.name);
         let ready = |deployment: Option<&Deployment>| {

@@ -25,8 +25,16 @@ pub fn listen(lan: &Lan, host: &str, address: SocketAddr) -> Result<TcpListener>
 /// # Errors
 /// There is no such host, or nobody accepts in time.
 pub async fn connect(lan: &Lan, host: &str, target: SocketAddr) -> Result<TcpStream> {
+    connect_in(&lan.path(host), target).await
+}
+
+/// The same from the network namespace in the file `path`.
+///
+/// # Errors
+/// There is no such file, or nobody accepts in time.
+pub async fn connect_in(path: &str, target: SocketAddr) -> Result<TcpStream> {
     let open = if target.is_ipv4() { TcpSocket::new_v4 } else { TcpSocket::new_v6 };
-    let socket = on_host(lan, host, || Ok(open()?))?;
+    let socket = in_namespace(path, || Ok(open()?))?;
     socket.set_nodelay(true)?;
     let connected = tokio::time::timeout(SOON, socket.connect(target)).await;
     connected
@@ -43,13 +51,16 @@ pub fn on_host<T: Send>(
     host: &str,
     open: impl FnOnce() -> Result<T> + Send,
 ) -> Result<T> {
-    let path = lan.path(host);
+    in_namespace(&lan.path(host), open)
+}
+
+fn in_namespace<T: Send>(path: &str, open: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     let enter = move || {
-        let namespace = File::open(&path).with_context(|| format!("cannot open {path}"))?;
+        let namespace = File::open(path).with_context(|| format!("cannot open {path}"))?;
         setns(namespace, CloneFlags::CLONE_NEWNET)
             .with_context(|| format!("cannot enter {path}"))?;
         open()
     };
     let opened = std::thread::scope(|scope| scope.spawn(enter).join());
-    opened.map_err(|_| anyhow!("nobody entered the network of {host}"))?
+    opened.map_err(|_| anyhow!("nobody entered {path}"))?
 }

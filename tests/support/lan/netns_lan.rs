@@ -5,6 +5,7 @@ use super::remote_hosts::Beyond;
 use super::{JUDGE, Lan};
 use crate::process::{output, put_back};
 use anyhow::{Result, ensure};
+use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -68,6 +69,32 @@ impl MadeLan {
         let number = u8::try_from(self.beyond.len() + 1)?;
         self.beyond.push(Beyond::make(&self.lan, host, number).await?);
         Ok(())
+    }
+
+    /// Adds the host `pod` with these addresses, which `node` routes.
+    ///
+    /// # Errors
+    /// There is such a host already.
+    pub async fn add_pod(&mut self, pod: &str, node: &str, [v4, v6]: [IpAddr; 2]) -> Result<()> {
+        self.add_namespace(pod).await?;
+        let near = format!(
+            "link add to-{pod} type veth peer name eth0 netns {}\n\
+             addr add 169.254.1.1/32 dev to-{pod} scope link\n\
+             addr add fe80::1/64 dev to-{pod} nodad\n\
+             link set to-{pod} up\n\
+             route add {v4} dev to-{pod}\n\
+             route add {v6} dev to-{pod}\n",
+            self.lan.namespace(pod)
+        );
+        self.lan.ip(node, &near).await?;
+        let far = format!(
+            "addr add {v4} dev eth0\n\
+             addr add {v6} dev eth0 nodad\n\
+             link set eth0 up\n\
+             route add default via 169.254.1.1 dev eth0 onlink\n\
+             -6 route add default via fe80::1 dev eth0\n"
+        );
+        self.lan.ip(pod, &far).await
     }
 
     /// Lays a cable between two hosts, apart from the segment. Its ends are called after the other host, `to-n2` on n1, and have no

@@ -1,0 +1,6 @@
+//! Egress on a segment alone. Pods are network namespaces, and the tests write their objects as a kubelet and the controllers would.
+
+mod changes;
+mod fixture;
+mod refusals;
+mod traffic;
