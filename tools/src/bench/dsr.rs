@@ -27,6 +27,7 @@ use tests::process::{Running, kubectl, output, put_back};
 use tests::segment::echo_clients::round_trip;
 use tests::stats::percentile;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, timeout};
 
@@ -191,22 +192,34 @@ impl Scene {
             .await
             .with_context(|| speakers.iter().map(Running::last_lines).collect::<String>())?;
         let shaping = Shaping::start(self.bed()).await?;
-        let (ours, metallb) =
-            (download(self.bed(), self.address).await?, download(self.bed(), THEIR_ADDRESS).await?);
+        let mut table = Table::new(
+            "Direct server return: download over links of 100 Mbit/s",
+            &["ratio", "Mbit/s", "MetalLB's"],
+        );
+        // BBR keeps to the round trip that it saw first, and acknowledgements wait in the queue of the owner's link.
+        for algorithm in ["cubic", "bbr"] {
+            self.set_congestion_control(algorithm).await?;
+            let ours = download(self.bed(), self.address).await?;
+            let metallb = download(self.bed(), THEIR_ADDRESS).await?;
+            let what = format!("pods use {algorithm}: ours by MetalLB's");
+            table.line_of_at_least(what, Unit::Count, &[ours / metallb, ours, metallb], 2.7);
+        }
         drop((shaping, speakers));
         theirs.delete().await?;
         speaker::remove(kubectl).await?;
-        let mut table =
-            Table::new("Direct server return: download over links of 100 Mbit/s", &["value"]);
-        table.line("ours, Mbit/s", Unit::Count, &[ours]);
-        table.line("MetalLB's speaker, Mbit/s", Unit::Count, &[metallb]);
-        table.line_of_at_least(
-            "ours by MetalLB's",
-            Unit::Percent,
-            &[ours / metallb * 100.0],
-            270.0,
-        );
         Ok(table)
+    }
+
+    async fn set_congestion_control(&self, algorithm: &str) -> Result<()> {
+        let change = format!(
+            "ip route change $(ip route show default | cut -d' ' -f1-5) congctl {algorithm}"
+        );
+        for pod in self.workspace.pod_networks("web").await? {
+            let mut command = Command::new("nsenter");
+            command.arg(format!("--net={}", pod.namespace)).args(["sh", "-c", &change]);
+            output(command).await?;
+        }
+        Ok(())
     }
 
     async fn lost_nodes(&self) -> Result<Table> {
@@ -232,7 +245,11 @@ impl Scene {
                 connections = surviving(others).await.0;
                 cable.mend();
                 outages.push(
-                    failed.iter().max().map_or(Duration::ZERO, |last| *last + PERIOD - cut_at),
+                    failed
+                        .iter()
+                        .map(|(at, _)| *at)
+                        .max()
+                        .map_or(Duration::ZERO, |last| last + PERIOD - cut_at),
                 );
                 broken.push(number(before - connections.len()));
                 connections.append(&mut own);
@@ -274,7 +291,11 @@ impl Scene {
                 .extend(open(self.bed(), CLIENT, self.echo(), 200 - connections.len()).await?);
             let mut changed = Ok(());
             let change = async { changed = self.roll_scale_and_cordon(node, round).await };
-            failed += new_connections(self.bed(), self.address, change).await.len();
+            let start = Instant::now();
+            for (at, error) in new_connections(self.bed(), self.address, change).await {
+                println!("  {node}, after {:.2?}: {error:#}", at - start);
+                failed += 1;
+            }
             changed?;
             let (kept, ended) = surviving(connections).await;
             let running = pods.list(&ListParams::default()).await?.into_iter();
@@ -353,19 +374,22 @@ async fn page(bed: Lan, address: IpAddr) -> Result<String> {
     Ok(page.split_once(GREETING).context("no page")?.1.trim().to_owned())
 }
 
-/// Opens connections until `end`. Returns when those began that failed.
+/// Opens connections until `end`. Returns when those began that failed, and why.
 async fn new_connections(
     bed: &Lan,
     address: IpAddr,
     end: impl Future<Output = ()>,
-) -> Vec<Instant> {
+) -> Vec<(Instant, anyhow::Error)> {
     let (mut attempts, mut ticks) = (JoinSet::new(), interval(PERIOD));
     let attempt_all = async {
         loop {
             ticks.tick().await;
             let (start, attempt) =
                 (Instant::now(), timeout(CONNECT_TIMEOUT, page(bed.clone(), address)));
-            attempts.spawn(async move { (!matches!(attempt.await, Ok(Ok(_)))).then_some(start) });
+            attempts.spawn(async move {
+                let error = attempt.await.unwrap_or_else(|late| Err(late.into())).err()?;
+                Some((start, error))
+            });
         }
     };
     tokio::select! {

@@ -1,7 +1,7 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr` or `segment`, or
+//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr`, `egress` or `segment`, or
 //! of that `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
@@ -15,6 +15,7 @@ mod cloud;
 mod control_plane;
 mod dhcp;
 mod dsr;
+mod egress;
 mod idle_footprint;
 mod large_cluster;
 mod peers;
@@ -85,6 +86,9 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("dsr") {
         dsr::measure(&Cluster::ready().await?, &mut report).await?;
+    }
+    if wanted.part("egress") {
+        egress::measure(&Cluster::ready().await?, &mut report).await?;
     }
     let is_wanted = |part: &str| wanted.part("segment") || wanted.part(part);
     if segment::PARTS.into_iter().any(is_wanted) {
