@@ -74,8 +74,9 @@ async fn measure_on_all_nodes(cluster: &Cluster, report: &mut Report) -> Result<
     report.add(scene.round_trips(plain, alone).await?);
     report.add(scene.evenness().await?);
     report.add(scene.downloads().await?);
-    report.add(scene.lost_nodes().await?);
     report.add(scene.rolling_updates().await?);
+    // Last: after many pulled cables, kube-proxy waits half a minute before it watches endpoints again.
+    report.add(scene.lost_nodes().await?);
     Ok(())
 }
 
