@@ -21,7 +21,7 @@ use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::ttl_limits;
 use announcer_core::forwarding::{self, Forwarder, TableState};
 use announcer_core::model::forwarding_advert::{
-    MAX_RING_NODES, NodeAddresses, RingRequest, RingState,
+    ForwardingFailure, MAX_RING_NODES, NodeAddresses, RingRequest, RingState,
 };
 use announcer_core::model::hello::{BootId, Hello};
 use announcer_core::model::interface::InterfaceName;
@@ -262,6 +262,12 @@ impl Run {
     fn rest(&mut self) -> Result<(), String> {
         let loss = std::mem::replace(&mut self.loss, u64::MAX);
         self.play(REST_TIME)?;
+        // While nodes wait for a place in the ring, a process that has restarted keeps its inherited tables for five seconds.
+        let is_changing =
+            |run: &Self| (1..run.nodes.len()).any(|node| run.shares(node) != run.shares(0));
+        if self.nodes.len() > MAX_RING_NODES.into() && is_changing(self) {
+            self.play(REST_TIME)?;
+        }
         self.loss = loss;
         for (bucket, node) in self.connections.clone() {
             if self.send(bucket, node)? != Fate::Delivered {
@@ -550,6 +556,9 @@ impl Run {
             match output {
                 Output::RequestHellos => self.request_hellos(index),
                 Output::SendProbe { ip, .. } => self.ask_kernel(index, ip),
+                // It is true, and only said: the ring goes on, and its connections are checked.
+                Output::Report(ForwardingFailure::TooManyNodes)
+                    if self.nodes.len() > usize::from(MAX_RING_NODES) + 1 => {}
                 Output::Report(failure) => return Err(format!("{}: {failure}", ip(index))),
                 Output::SendHello => {}
             }

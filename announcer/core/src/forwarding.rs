@@ -533,7 +533,7 @@ impl StateMachine for Forwarder {
         if self.peers.check_next_hops(now, &mut outputs) {
             self.schedule_update(now);
         }
-        if let Some(next_hop) = self.peers.unreachable_next_hop() {
+        if let Some(next_hop) = self.peers.unreachable_next_hop(!self.request.vips.is_empty()) {
             outputs.extend(self.turn_off(now, ForwardingFailure::PacketsDropped(next_hop)));
         }
         if self.timers.update_at.into_iter().chain(self.timers.join_at).any(|at| now >= at) {

@@ -82,6 +82,8 @@ struct NextHop {
     checked_at: Time,
     unconfirmed: Option<UnconfirmedPackets>,
     confirmations: u8,
+    /// Packets were missing before those in `unconfirmed`, and none has arrived since.
+    has_missed_before: bool,
 }
 
 /// Packets that were forwarded, and that the next hop has not reported yet.
@@ -130,6 +132,7 @@ impl NextHop {
         };
         if self.unconfirmed.take_if(|packets| packets.sent_after + received_ago <= now).is_some() {
             self.confirmations = self.confirmations.saturating_add(1);
+            self.has_missed_before = false;
         }
         if let Some(packets) = &mut self.unconfirmed
             && packets.due_at.is_some_and(|due_at| due_at + advert.counted_ago <= now)
@@ -358,14 +361,20 @@ impl Peers {
         self.by_address.len() < before
     }
 
-    /// Returns a next hop that is alive and does not get what is forwarded to it.
-    pub(super) fn unreachable_next_hop(&self) -> Option<IpAddr> {
+    /// Returns a next hop that is alive and does not get what is forwarded to it. With `asks_twice`, later packets have to be missing, too:
+    /// rings of direct server return carry packets all the time, also while a link is down too briefly to be noticed.
+    pub(super) fn unreachable_next_hop(&mut self, asks_twice: bool) -> Option<IpAddr> {
         let is_denied = |next_hop: &NextHop| {
             next_hop
                 .unconfirmed
                 .as_ref()
                 .is_some_and(|unconfirmed| unconfirmed.denials >= MIN_DENIALS)
         };
+        for next_hop in self.next_hops.values_mut().filter(|next_hop| is_denied(next_hop)) {
+            if asks_twice && !std::mem::replace(&mut next_hop.has_missed_before, true) {
+                next_hop.unconfirmed = None;
+            }
+        }
         self.next_hops.iter().find(|(_, next_hop)| is_denied(next_hop)).map(|(ip, _)| *ip)
     }
 }
