@@ -82,7 +82,10 @@ async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
     let service = workspace.expose("web").await?;
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
     await_one_owner(&control_planes, address).await?;
-    ensure!(curl(&cluster.bed, address, 80).await?.starts_with(GREETING), "another page");
+    // kube-proxy learns the address from the status, after the node answers for it.
+    let page =
+        wait::answer("the rules of kube-proxy", LATER, || curl(&cluster.bed, address, 80)).await?;
+    ensure!(page.starts_with(GREETING), "another page");
     await_one_owner(&control_planes, VIPS[0]).await
 }
 
