@@ -238,6 +238,19 @@ impl Run {
         self.play(Duration::from_secs(1))
     }
 
+    /// Returns whether a node that waits can join the ring, because another one than `restarting` has left it.
+    fn has_free_place(&self, restarting: usize) -> bool {
+        let is_member = |(index, node): &(usize, &Node)| {
+            let rules = &node.ring_table;
+            *index == restarting || !rules.steered_here.is_empty() || !rules.former.is_empty()
+        };
+        let (members, others): (Vec<_>, Vec<_>) =
+            self.nodes.iter().enumerate().partition(is_member);
+        self.nodes.len() > usize::from(MAX_RING_NODES) + 1
+            && members.len() <= MAX_RING_NODES.into()
+            && others.iter().any(|(_, node)| node.pods > 0)
+    }
+
     fn restart(&mut self, node: usize) -> Result<(), String> {
         self.rest()?;
         let loss = std::mem::replace(&mut self.loss, u64::MAX);
@@ -245,12 +258,14 @@ impl Run {
             |run: &Self| Vec::from_iter(run.nodes.iter().map(|node| node.steering_table.clone()));
         let (before, pause) = (tables(self), self.rng.between(0, 100));
         self.nodes[node].process = None;
+        let mut has_free_place = false;
         for step in 0..pause + 150 {
             if step == pause {
                 self.start(node);
             }
+            has_free_place |= self.has_free_place(node);
             self.play(STEP)?;
-            if tables(self) != before {
+            if tables(self) != before && !has_free_place {
                 return Err(format!("the restart of {} has changed a table", ip(node)));
             }
         }
@@ -338,8 +353,10 @@ impl Run {
             has_inherited_tables: node.steering_table.is_some(),
             is_process_new: true,
         };
-        let mut forwarder =
-            Forwarder::new(now, sender(ip(index)), HELLO_INTERVAL, &node.ring_table);
+        // The kernel has both in one set.
+        let mut inherited = ForwardingRules::clone(&node.ring_table);
+        inherited.former.extend(node.ring_table.steered_here.iter().map(|vip| (*vip, now)));
+        let mut forwarder = Forwarder::new(now, sender(ip(index)), HELLO_INTERVAL, &inherited);
         forwarder.handle_input(
             now,
             forwarding::Input::PlanChanged(forwarding_plan(ip(index), self.vip)),

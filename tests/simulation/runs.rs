@@ -243,7 +243,7 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
 /// Of so many seeds one is played with direct server return.
 const DSR_SHARE: u64 = 5;
 /// Seeds of those runs that have shown a fault.
-const DSR_REGRESSIONS: &[u64] = &[3_028, 8_761, 12_823];
+const DSR_REGRESSIONS: &[u64] = &[3_028, 8_761, 12_823, 23_980, 83_857];
 
 #[test]
 fn dsr_has_no_loop_no_reset_and_no_share_on_a_lost_node() -> Result<()> {
