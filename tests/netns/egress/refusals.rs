@@ -1,10 +1,11 @@
 //! Pods that do not get the address: an Event says why, and a strict Service has their connections dropped.
 
 use crate::dhcp::fixture::{annotated, succeeds, warns};
-use crate::egress::fixture::{EVENT, Scene, VIPS, node_ips};
+use crate::egress::fixture::{EVENT, Scene, VIPS, annotation, node_ips};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::time::Duration;
+use tests::cluster::SOON;
 use tests::e2e_hosts::{NODES, ipv4, ipv6, with_addresses};
 use tests::egress::{SERVER_IPS, Server, page};
 use tests::process::output;
@@ -97,4 +98,21 @@ async fn missing_rights_cost_only_egress_and_those_of_the_original_are_enough() 
     let next = scene.add_pods(&["n2"]).await?;
     scene.select("mail", &next).await?;
     scene.await_covered(&next).await
+}
+
+#[tokio::test]
+async fn edited_record_is_replaced_and_its_pods_are_covered_again() -> Result<()> {
+    let (scene, service, pods) = Scene::start(&[]).await?;
+    let twice = r#"{"198.18.0.100":{"n1":[8192],"n2":[8192],"nowhere":[4096]}}"#;
+    for text in ["not json", "{}", twice] {
+        service.change(&annotated(&[("egress-ports", text)])).await?;
+        let is_whole = |record: &String| NODES.iter().all(|node| record.matches(node).count() == 2);
+        service
+            .becomes("a whole record", SOON, |service| {
+                annotation(service, "egress-ports").filter(is_whole)
+            })
+            .await?;
+        scene.await_covered(&pods).await?;
+    }
+    Ok(())
 }

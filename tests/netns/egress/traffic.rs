@@ -9,6 +9,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 use tests::cluster::{SOON, wait};
+use tests::dsr::await_shares;
 use tests::e2e_hosts::{CLIENT, NODES};
 use tests::egress::{Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
 use tests::l2_cluster::netns_socket::{connect, on_host};
@@ -238,4 +239,23 @@ async fn one_node_advertises_the_address_where_bgp_has_no_election() -> Result<(
     scene.segment.set_cordoned(tests::e2e_hosts::node_of(first).context("no node")?, true).await?;
     follow(Some(first)).await?;
     ensure_kept(&mut flows, "a move of the route").await
+}
+
+#[tokio::test]
+async fn address_with_direct_server_return_has_egress_too() -> Result<()> {
+    let (scene, service, pods) = Scene::start(&[("enable_service_security", "true")]).await?;
+    let mut flows = scene.connect(&pods).await?;
+    scene.segment.translate_like_kube_proxy(&VIPS).await?;
+    scene.segment.set_endpoints("mail", &NODES.map(str::to_owned)).await?;
+    service.change(&annotated(&[("dsr", "true")])).await?;
+    for node in NODES {
+        await_shares(&scene.segment, node, "default/mail", &NODES).await?;
+    }
+    for vip in VIPS.into_iter().cycle().take(60) {
+        connect(&scene.segment, CLIENT, (vip, 80).into()).await?;
+    }
+    flows.extend(scene.connect(&pods).await?);
+    let owner = scene.owner(&NODES).await?;
+    let _cable = scene.segment.cut(owner).await?;
+    ensure_kept(flows.iter_mut().filter(|flow| flow.node != owner), "the loss of the owner").await
 }
