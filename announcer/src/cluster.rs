@@ -63,6 +63,12 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             Event::Cluster(ClusterEvent::HeardNodesChanged(heard.nodes.clone()))
         }),
     );
+    daemon.spawn(
+        "versions of nodes",
+        context.report_changes(context.heard.subscribe(), |heard| {
+            Event::Cluster(ClusterEvent::NodeWithoutEgressHeard(heard.has_member_without_egress))
+        }),
+    );
     let labels_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.label_changes));
     daemon.spawn("Node labels", run_node_labeler(client.clone(), config.node.clone(), labels_rx));
 }

@@ -165,6 +165,7 @@ pub(crate) fn plain_hello(
         answer_time: None,
         forwarding: None,
         candidacies: Vec::new(),
+        knows_egress: false,
     }
 }
 

@@ -188,6 +188,7 @@ mod tests {
             forwarding: None,
             answer_time: None,
             candidacies: Vec::new(),
+            knows_egress: false,
         }
     }
 

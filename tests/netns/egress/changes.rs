@@ -5,7 +5,7 @@ use crate::egress::fixture::{Scene, VIPS, annotation, node_ips};
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::cluster::{SOON, merge};
-use tests::e2e_hosts::{NODES, with_addresses};
+use tests::e2e_hosts::{NODES, ipv4, with_addresses};
 use tests::egress::ensure_kept;
 use tests::released;
 
@@ -154,33 +154,45 @@ async fn node_that_is_alone_keeps_its_connections_when_a_node_without_pods_takes
     ensure_kept(&mut flows, "a second node has come").await
 }
 
-#[tokio::test]
-async fn upgrade_with_policy_local_keeps_one_owner() -> Result<()> {
+async fn upgrade_keeps_one_owner(policy: &str) -> Result<()> {
     let mut scene = Scene::make().await?;
     scene.segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
     scene.segment.start_announcers(&[])?;
     let pods = scene.add_pods(&NODES).await?;
-    let ready = Vec::from_iter(NODES.map(str::to_owned));
-    let mut local = annotated(&[("egress", "true")]);
-    merge(&mut local, &json!({"spec": {"externalTrafficPolicy": "Local"}}));
-    scene.segment.expose_with("mail", &VIPS, &ready, &local).await?;
+    let mut change = annotated(&[("egress", "true")]);
+    merge(&mut change, &json!({"spec": {"externalTrafficPolicy": policy}}));
+    let service =
+        scene.segment.expose_with("mail", &VIPS, &NODES.map(str::to_owned), &change).await?;
+    scene.select("mail", &pods).await?;
     let first = scene.owner(&NODES).await?;
     scene.segment.program = None;
-    for node in NODES.into_iter().filter(|node| *node != first) {
+    // This one has a group of its own in both versions. A node that has taken it would have taken any other by then.
+    let dedicated = json!({"spec": {"externalTrafficPolicy": "Local"}});
+    for (node, host) in NODES.into_iter().filter(|node| *node != first).zip(101..) {
+        scene.segment.announcer(node)?.signal("TERM").await?;
+        scene.segment.announcer(node)?.ended(SOON).await?;
+        scene.segment.expose_with(node, &[ipv4(host)], &[node.to_owned()], &dedicated).await?;
         scene.segment.start_announcer(node, &[])?;
-        succeeds(
-            &scene.segment,
-            node,
-            "curl --silent 127.0.0.1:2112/status | grep '\"settled\":true'",
-        )
-        .await?;
+        succeeds(&scene.segment, node, &format!("ip address | grep 198.18.0.{host}/")).await?;
+        let log = scene.segment.announcer(node)?.lines();
         ensure!(
             !scene.segment.addresses(node).await?.contains(&VIPS[0]),
-            "{node} is a second owner"
+            "{node} is a second owner: {log:#?}"
         );
     }
+    assert_eq!(service.addresses().await?, VIPS);
+    scene.segment.announcer(first)?.signal("TERM").await?;
+    scene.segment.announcer(first)?.ended(SOON).await?;
     scene.segment.start_announcer(first, &[])?;
-    scene.segment.set_endpoints("mail", &[]).await?;
-    scene.select("mail", &pods).await?;
     scene.await_covered(&pods).await
+}
+
+#[tokio::test]
+async fn upgrade_with_policy_local_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner("Local").await
+}
+
+#[tokio::test]
+async fn upgrade_with_policy_cluster_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner("Cluster").await
 }

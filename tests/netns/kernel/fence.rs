@@ -261,6 +261,7 @@ fn sent_hello(to: MacAddress, owner: bool) -> Vec<u8> {
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
+        knows_egress: false,
     };
     let ip = Ipv4Addr::UNSPECIFIED;
     HelloFrame {

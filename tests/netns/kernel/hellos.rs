@@ -57,6 +57,7 @@ fn hello(sequence: u64) -> Hello {
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
+        knows_egress: false,
     }
 }
 

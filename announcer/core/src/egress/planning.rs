@@ -5,7 +5,9 @@ use crate::egress::record::{self, Record};
 use crate::egress::report::{EVENT_REASON, NodeReport};
 use crate::model::affected::{Affected, changed_keys};
 use crate::model::config::Config;
-use crate::model::eligible_service::{AnnotationChanges, Contribution, EligibleService};
+use crate::model::eligible_service::{
+    AnnotationChanges, Contribution, EligibleService, GroupIdentity,
+};
 use crate::model::port_blocks::{AnswerPlan, Holders};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
@@ -16,7 +18,9 @@ use std::sync::Arc;
 use types::address::{Family, Vip};
 use types::annotations::{ACTIVE_ENDPOINT, ACTIVE_ENDPOINT_IPV6, EGRESS_PORTS};
 use types::egress::WRITTEN;
-use types::kubernetes::{Endpoint, NodeName, Service, ServiceKey, ServicePort, ServiceType};
+use types::kubernetes::{
+    Endpoint, NodeName, Service, ServiceKey, ServicePort, ServiceType, TrafficPolicy,
+};
 use types::text::short_list;
 
 /// What the planner keeps for egress.
@@ -56,13 +60,17 @@ fn endpoints<'a>(service: &Service, state: &'a State) -> impl Iterator<Item = En
 }
 
 /// Returns why the pods of a Service cannot use its addresses.
-fn refusal(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
+fn refusal(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Option<String> {
     let options = eligible.service.options.egress.as_ref()?;
+    let has_own_group = !matches!(eligible.placement.group.1, GroupIdentity::Lease(_));
     let reason = match &options.request {
         _ if options.error.is_some() => return options.error.clone(),
         None => return None,
         Some(_) if !eligible.placement.restricts_nodes => {
             "it shares an address that another namespace had first; use one of its own"
+        }
+        Some(_) if state.cluster.has_node_without_egress && !has_own_group => {
+            "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
         }
         Some(_) if !eligible.has_owner(config) => {
             "it needs an owner; set vip_leaderelection=true, or turn hellos on"
@@ -76,8 +84,8 @@ fn refusal(eligible: &EligibleService<'_>, config: &Config) -> Option<String> {
 }
 
 /// Returns the addresses that the pods of a Service connect from.
-fn source_vips(eligible: &EligibleService<'_>, config: &Config) -> Vec<Vip> {
-    let usable = eligible.group.is_some() && refusal(eligible, config).is_none();
+fn source_vips(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Vec<Vip> {
+    let usable = eligible.group.is_some() && refusal(eligible, state, config).is_none();
     let Some(request) = eligible.service.egress_request().filter(|_| usable) else {
         return Vec::new();
     };
@@ -110,7 +118,7 @@ pub(crate) fn replace_services(
 ) {
     let (mut services, mut users) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
     for eligible in changed.announced {
-        let vips = source_vips(eligible, config);
+        let vips = source_vips(eligible, state, config);
         vips.iter().for_each(|vip| users.entry(*vip).or_default().push(eligible));
         services.extend(plan_service(eligible.service, vips, state, config));
     }
@@ -260,14 +268,22 @@ pub(crate) fn contribution(
     let nowhere = Some(short_list(nowhere.map(|endpoint| endpoint.ip)));
     let nowhere = nowhere.filter(|list| !list.is_empty() && service.wants_egress());
     let messages = [
-        refusal(eligible, config).map(|reason| format!("no egress: {reason}")),
+        refusal(eligible, state, config).map(|reason| format!("no egress: {reason}")),
         nowhere.map(|list| format!("no egress for {list}: add nodeName to the EndpointSlice")),
     ];
     let warning = |message| ServiceWarning::OfFeature { reason: EVENT_REASON, message };
+    let names_lease =
+        service.options.lease_name.is_some() && service.traffic_policy == TrafficPolicy::Cluster;
+    let ignored = (names_lease && state.cluster.places_for_egress(service)).then(|| {
+        ServiceWarning::LeaseNameIgnored(
+            "not possible with egress, which needs an owner of its own, remove one of the two"
+                .to_owned(),
+        )
+    });
     let problems = own.report.problems.get(&service.key).into_iter().flatten();
     Contribution {
         annotations: owner_annotations(service, planned, state, config),
-        request_warnings: messages.into_iter().flatten().map(warning).collect(),
+        request_warnings: messages.into_iter().flatten().map(warning).chain(ignored).collect(),
         local_warnings: problems.map(|problem| problem.warning()).collect(),
         ..Contribution::default()
     }

@@ -8,7 +8,7 @@
 //! +                                                               +
 //! |                                                               |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//! |  Version (1)  |0 0 0 0 0 0 0 S|    Health     |     Kind      |
+//! |  Version (1)  |0 0 0 0 0 0 E S|    Health     |     Kind      |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |                                                               |
 //! +                            Boot ID                            +
@@ -90,6 +90,8 @@ pub const MAX_MEMBERS: usize = 64;
 const VERSION: u8 = 1;
 /// Flag: the hello ends with a signature.
 const SIGNED_FLAG: u8 = 1;
+/// Flag: [`Hello::knows_egress`].
+const EGRESS_FLAG: u8 = 2;
 /// Length in bytes of the fixed part, before the first name.
 const FIXED_LENGTH: usize = 58;
 /// Length of the answer time in bytes, behind the statements.
@@ -158,7 +160,7 @@ pub enum DecodeHelloError {
 pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHelloError> {
     let body = verify_signature(octets, key)?;
     let mut reader = ByteReader::new(body);
-    let _: [u8; FLAGS_OFFSET + 1] = reader.take("header")?;
+    let [.., flags]: [u8; FLAGS_OFFSET + 1] = reader.take("header")?;
     let [health, kind] = reader.take("header")?;
     let boot = BootId(u64::from_be_bytes(reader.take("header")?));
     let sequence = u64::from_be_bytes(reader.take("header")?);
@@ -206,6 +208,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         answer_time: (answer_time > 0).then(|| Duration::from_millis(answer_time.into())),
         forwarding: advert.map(Box::new),
         candidacies: listed.unwrap_or_default(),
+        knows_egress: flags & EGRESS_FLAG != 0,
     })
 }
 
@@ -343,6 +346,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     let mut octets = Vec::with_capacity(MAX_HELLO_LENGTH);
     octets.extend(MAGIC);
     let flags = if key.is_some() { SIGNED_FLAG } else { 0 };
+    let flags = flags | if hello.knows_egress { EGRESS_FLAG } else { 0 };
     octets.extend([VERSION, flags, health_to_u8(hello.health), kind_to_u8(hello.kind)]);
     octets.extend(hello.process_start.0.to_be_bytes());
     octets.extend(hello.sequence.to_be_bytes());

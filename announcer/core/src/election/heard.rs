@@ -30,6 +30,8 @@ impl HelloElection {
             self.members.all().filter_map(|member| member.candidate_groups.services);
         let heard = HeardMembers {
             nodes: announcers.map(|member| member.sender.node.clone()).collect(),
+            has_member_without_egress: (self.members.all())
+                .any(|member| !member.knows_egress && self.is_candidate(member, Role::Services)),
             owned_groups: named.map(|(id, _)| *id).filter(is_owner_heard).collect(),
             service_candidates: service_candidates.collect(),
             has_witnesses: self.members.live(now).count() >= MIN_WITNESSES,

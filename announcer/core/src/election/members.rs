@@ -26,6 +26,7 @@ const CLAIM_TTL_ROTATIONS: u32 = 4;
 
 /// Another process that takes part in the election.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub(super) struct Member {
     pub(super) id: SenderId,
     pub(super) sender: Sender,
@@ -38,6 +39,7 @@ pub(super) struct Member {
     pub(super) health: NodeHealthByRole,
     pub(super) candidate_groups: CandidateGroups,
     candidacies: Vec<Candidacy>,
+    pub(super) knows_egress: bool,
     /// Hardware addresses that its kernel answers from.
     pub(super) macs: BTreeSet<MacAddress>,
     /// Source address of its hellos.
@@ -92,6 +94,7 @@ impl Member {
             health: hello.health,
             candidate_groups: hello.candidate_groups,
             candidacies: Vec::new(),
+            knows_egress: hello.knows_egress,
             macs: BTreeSet::new(),
             mac,
             last_hello_at: now,
@@ -216,6 +219,7 @@ impl Member {
         let changed = (self.health, self.candidate_groups, self.shutting_down) != properties
             || self.candidacies != hello.candidacies;
         self.candidacies.clone_from(&hello.candidacies);
+        self.knows_egress = hello.knows_egress;
         (self.health, self.candidate_groups) = (hello.health, hello.candidate_groups);
         self.shutting_down = shutting_down;
         self.interval = hello.interval;

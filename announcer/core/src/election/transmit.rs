@@ -129,6 +129,7 @@ impl HelloElection {
             statements: Vec::new(),
             forwarding: None,
             candidacies: self.candidacies(),
+            knows_egress: true,
             answer_time: Some(if self.is_restarting(now) {
                 RESTART_TIME
             } else if self.installed.unfenced {

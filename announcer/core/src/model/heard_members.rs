@@ -14,6 +14,8 @@ pub struct HeardMembers {
     pub service_candidates: BTreeSet<GroupId>,
     /// Nodes of live members that announce the Services of this cluster.
     pub nodes: BTreeSet<NodeName>,
+    /// A member that announces them does not know egress. Also a silent one: its kernel may answer while it restarts.
+    pub has_member_without_egress: bool,
     /// Enough members are heard that hellos decide about every group, whichever node fails.
     pub has_witnesses: bool,
     /// Number of times that a host without hellos answered for an address of ours: it may be a legacy kube-vip node.
@@ -30,6 +32,7 @@ impl HeardMembers {
             merged.owned_groups.extend(&heard.owned_groups);
             merged.service_candidates.extend(&heard.service_candidates);
             merged.nodes.extend(heard.nodes.iter().cloned());
+            merged.has_member_without_egress |= heard.has_member_without_egress;
             merged.address_conflicts += heard.address_conflicts;
             has_witnesses = Some(has_witnesses.unwrap_or(true) && heard.has_witnesses);
         }

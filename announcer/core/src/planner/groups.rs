@@ -405,11 +405,5 @@ pub(super) fn requested_lease(service: &Service) -> Result<Option<ObjectKey>, St
                 .to_owned(),
         );
     }
-    if service.wants_egress() {
-        return Err(
-            "not possible with egress, which needs an owner of its own, remove one of the two"
-                .to_owned(),
-        );
-    }
     Ok(Some(ObjectKey::new(namespace, name)))
 }

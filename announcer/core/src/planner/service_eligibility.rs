@@ -41,12 +41,9 @@ pub(super) fn classify_services<'a>(
     let host = HostAddresses::new(state, config);
     for service in services {
         match admitted_vips(service, &host, all, config) {
-            Ok(vips) => requesters.push(Requester::new(
-                service,
-                vips,
-                eligible_nodes(service, state),
-                &all.features,
-            )),
+            Ok(vips) => {
+                requesters.push(Requester::new(service, vips, eligible_nodes(service, state), all))
+            }
             Err(reason) => classified.not_announced.push((service, reason)),
         }
     }
@@ -116,7 +113,7 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
 /// Returns the nodes of the pods of `service` if it has egress, which they need before they are ready. A node without a serving pod
 /// would drop what clients send with policy Local, so it comes last.
 fn nodes_with_egress(service: &Service, state: &State) -> BTreeMap<NodeName, NodeHealth> {
-    if !service.wants_egress() {
+    if !state.cluster.places_for_egress(service) {
         return BTreeMap::new();
     }
     let serving = serving_nodes(service, state);

@@ -5,8 +5,8 @@ use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::vip_groups::EligibleNodes;
-use crate::planner::features::Features;
 use crate::planner::groups::{default_group_key, requested_lease};
+use crate::planner::state::PlannerState;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
@@ -25,6 +25,8 @@ pub(super) struct Requester<'a> {
     leased_interfaces: Vec<(Vip, Option<&'a str>)>,
     /// Nodes that may announce it; `None` without endpoints. It has its addresses all the same.
     pub(super) nodes: Option<EligibleNodes>,
+    /// It needs an owner of its own for egress.
+    has_egress: bool,
 }
 
 impl<'a> Requester<'a> {
@@ -32,10 +34,18 @@ impl<'a> Requester<'a> {
         service: &'a Service,
         vips: Vec<Vip>,
         nodes: Option<EligibleNodes>,
-        features: &'a Features,
+        all: &'a PlannerState,
     ) -> Self {
+        let (features, has_egress) = (&all.features, all.common.cluster.places_for_egress(service));
         let leased_interfaces = features.leased_interfaces(&service.key, &vips);
-        Self { service, vips, dns_name: features.dns_name(&service.key), leased_interfaces, nodes }
+        Self {
+            service,
+            vips,
+            dns_name: features.dns_name(&service.key),
+            leased_interfaces,
+            nodes,
+            has_egress,
+        }
     }
 }
 
@@ -298,8 +308,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         let is_local = |unit: &Unit<'_, '_>| {
             unit.members.iter().any(|member| member.service.traffic_policy == TrafficPolicy::Local)
         };
-        let has_egress =
-            |unit: &Unit<'_, '_>| unit.members.iter().any(|member| member.service.wants_egress());
+        let has_egress = |unit: &Unit<'_, '_>| unit.members.iter().any(|member| member.has_egress);
         let moves_alone = |unit: &Unit<'_, '_>, leader: &Requester<'_>| {
             let asks = config.ownership_mode == OwnershipMode::PerService
                 || leader.service.options.dedicated_owner;

@@ -55,6 +55,7 @@ fn forged_hello(
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
+        knows_egress: false,
     }
 }
 

@@ -48,6 +48,8 @@ pub enum ClusterEvent {
     NodesForbidden,
     /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
     HeardNodesChanged(BTreeSet<NodeName>),
+    /// Whether one of them is of a version without egress, which would announce such a Service in another group.
+    NodeWithoutEgressHeard(bool),
     /// The `data` of the ConfigMap with the pools, if tenants are isolated; `None`: it does not exist.
     TenantPoolsChanged(Option<BTreeMap<String, String>>),
     /// RBAC forbids access to that ConfigMap. What was read before stays in use.
@@ -104,6 +106,8 @@ pub struct Cluster {
     nodes_synced: bool,
     /// Other nodes whose hellos arrive.
     heard_nodes: BTreeSet<NodeName>,
+    /// [`ClusterEvent::NodeWithoutEgressHeard`].
+    pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
     pub(crate) tenant_rules: TenantRules,
     /// Other controllers write the status of Services (`disable_service_updates`).
@@ -133,6 +137,7 @@ impl Default for Cluster {
             nodes: BTreeMap::new(),
             nodes_synced: false,
             heard_nodes: BTreeSet::new(),
+            has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
             follows_status: false,
@@ -241,6 +246,12 @@ impl Cluster {
                 let affected = self.services.iter().filter(|(_, service)| needs_node(service));
                 Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
                     Affected::services(affected.map(|(key, _)| key.clone()))
+                })
+            }
+            ClusterEvent::NodeWithoutEgressHeard(is_heard) => {
+                let affected = self.services.values().filter(|service| service.wants_egress());
+                Affected::by_replacing(&mut self.has_node_without_egress, is_heard, |_, _| {
+                    Affected::services(affected.map(|service| service.key.clone()))
                 })
             }
             ClusterEvent::TenantPoolsChanged(data) => {
@@ -411,6 +422,11 @@ impl Cluster {
     #[must_use]
     pub fn is_only_node(&self, name: &NodeName) -> bool {
         self.nodes_synced && self.nodes.keys().eq([name])
+    }
+
+    /// Returns whether egress decides where `service` is announced. It waits while other nodes would disagree on that.
+    pub(crate) fn places_for_egress(&self, service: &Service) -> bool {
+        service.wants_egress() && !self.has_node_without_egress
     }
 
     /// Returns `true` if hellos of the other node `name` arrive.

@@ -62,6 +62,7 @@ fn hello() -> Hello {
         forwarding: None,
         answer_time: None,
         candidacies: Vec::new(),
+        knows_egress: false,
     }
 }
 
@@ -336,6 +337,7 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 forwarding: None,
                 answer_time: (answers > 0).then(|| Duration::from_millis(answers.into())),
                 candidacies: Vec::new(),
+                knows_egress: false,
             }
         },
     )

@@ -69,6 +69,7 @@ pub(crate) enum Subject {
     PeerVips,
     NodeAddresses,
     HeardNodes,
+    NodeWithoutEgress,
     Probes,
     ApiServerAddresses,
     ControlPlaneLease,
@@ -140,6 +141,7 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         ClusterEvent::NodeUpdated(Node { name, .. }) | ClusterEvent::NodeDeleted(name) => {
             Subject::Node(name.clone())
         }
+        ClusterEvent::NodeWithoutEgressHeard(_) => Subject::NodeWithoutEgress,
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
         ClusterEvent::TenantPoolsChanged(_) | ClusterEvent::TenantPoolsForbidden => {
             Subject::TenantPools
@@ -209,7 +211,11 @@ fn other_hosts() -> impl Strategy<Value = Event> {
     let kind = select(vec![NodeAddressKind::Primary, NodeAddressKind::Additional]);
     let heard = proptest::collection::btree_set(Just(NodeName("n2".to_owned())), 0..2);
     prop_oneof![
-        heard.prop_map(ClusterEvent::HeardNodesChanged).prop_map(Event::Cluster),
+        prop_oneof![
+            heard.prop_map(ClusterEvent::HeardNodesChanged),
+            any::<bool>().prop_map(ClusterEvent::NodeWithoutEgressHeard)
+        ]
+        .prop_map(Event::Cluster),
         (vips(), any::<bool>()).prop_map(|(vips, answers)| Event::Ownership(
             OwnershipEvent::AddressesProbed(vips.into_iter().map(|vip| (vip, answers)).collect())
         )),
