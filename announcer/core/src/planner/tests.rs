@@ -94,6 +94,31 @@ fn apply_update(service: &mut Service, update: &StatusUpdate) {
     }
 }
 
+/// Writes the statuses of the next plan, and returns that plan.
+fn write_statuses(state: &mut PlannerState) -> Plan {
+    let plan = plan(state, &config());
+    let services: Vec<_> = state.common.cluster.services().cloned().collect();
+    for mut service in services {
+        let Some(update) = plan.status_updates.get(&service.key) else { continue };
+        apply_update(&mut service, update);
+        state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
+    }
+    plan
+}
+
+/// Returns whether a Service has got a shared address while the namespace that asked first still waits for it. It is the first
+/// from then on, which takes one more write: a tenant's Service that never gets its status must not hold up those of others.
+fn has_overtaken_other_namespace(state: &PlannerState) -> bool {
+    let services = || state.common.cluster.services();
+    services().any(|later| {
+        later.shared_addresses().iter().any(|vip| {
+            let mut others = services().filter(|other| other.key.namespace != later.key.namespace);
+            !services().any(|service| service.is_first_holder_of(*vip))
+                && others.any(|other| state.vips_of(other).contains(vip))
+        })
+    })
+}
+
 /// An event that leads to a plan and changes nothing in it.
 fn unrelated() -> Event {
     Event::Health(HealthEvent::KubeProxyHealthChanged(true))
@@ -171,12 +196,9 @@ proptest! {
     #[test]
     fn applied_status_update_is_not_repeated(events in events()) {
         let mut state = state_after(events);
-        let before = plan(&state, &config());
-        let services: Vec<_> = state.common.cluster.services().cloned().collect();
-        for mut service in services {
-            let Some(update) = before.status_updates.get(&service.key) else { continue };
-            apply_update(&mut service, update);
-            state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service)));
+        let mut before = write_statuses(&mut state);
+        if has_overtaken_other_namespace(&state) {
+            before = write_statuses(&mut state);
         }
         let after = plan(&state, &config());
         // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
