@@ -230,7 +230,10 @@ mod tests {
         daemon.send_plan_to_sinks(&mut Plan { incomplete: true, ..Plan::default() }, &state);
         assert!(!names_rx.has_changed().unwrap());
         daemon.send_plan_to_sinks(
-            &mut Plan { dns_names: vec!["a.example".to_owned()], ..Plan::default() },
+            &mut Plan {
+                dns_names: std::iter::once("a.example".to_owned()).collect(),
+                ..Plan::default()
+            },
             &state,
         );
         assert!(names_rx.has_changed().unwrap());

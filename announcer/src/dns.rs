@@ -3,7 +3,7 @@
 use crate::config::Mode;
 use crate::context::Context;
 use crate::daemon::Daemon;
-use announcer_core::dns::{DnsChange, DnsEvent, DnsTracker, LookupResult, Output};
+use announcer_core::dns::{DnsChange, DnsEvent, DnsTracker, LookupResult, Output, WantedNames};
 use announcer_core::model::config::{ControlPlaneAddress, DnsMode};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
@@ -55,7 +55,7 @@ pub async fn resolve_control_plane(
         is_known.then_some(Event::ControlPlaneAddressesResolved(addresses))
     };
     // Its names never change.
-    let (_names_tx, names_rx) = watch::channel(Vec::new());
+    let (_names_tx, names_rx) = watch::channel(WantedNames::default());
     run_tracker(tracker, names_rx, event, clock, resolver, events_tx).await;
 }
 
@@ -63,7 +63,7 @@ pub async fn resolve_control_plane(
 /// the receiver is dropped.
 pub async fn resolve_service_names(
     mode: DnsMode,
-    names_rx: watch::Receiver<Vec<String>>,
+    names_rx: watch::Receiver<WantedNames>,
     clock: Clock,
     resolver: impl Resolve,
     events_tx: mpsc::Sender<Event>,
@@ -78,7 +78,7 @@ pub async fn resolve_service_names(
 /// Does the lookups of `tracker`, and sends `event` whenever it has changed.
 async fn run_tracker(
     mut tracker: DnsTracker,
-    mut names_rx: watch::Receiver<Vec<String>>,
+    mut names_rx: watch::Receiver<WantedNames>,
     event: impl Fn(&DnsTracker, Time) -> Option<Event>,
     clock: Clock,
     resolver: impl Resolve,

@@ -27,12 +27,31 @@ use types::state_machine::{StateMachine, Time};
 
 /// Time from the last answer to the next lookup.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(3);
+/// The same for a name whose changes this node learns from the status of Services.
+const RARE_LOOKUP_INTERVAL: Duration = Duration::from_secs(60);
 /// Time for which an address that a name of the control plane has lost is kept beside the new one.
 const OLD_ADDRESS_TTL: Duration = Duration::from_secs(60);
 /// Maximum number of lookups at the same time.
 const MAX_LOOKUPS: usize = 4;
 /// Maximum number of names of Services that are resolved.
 pub const MAX_SERVICE_NAMES: usize = 64;
+
+/// DNS names of Services to resolve.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WantedNames {
+    /// The most important first.
+    pub all: Vec<String>,
+    /// Those whose changes this node has to find itself.
+    pub frequent: BTreeSet<String>,
+}
+
+/// All of the names are frequent.
+impl FromIterator<String> for WantedNames {
+    fn from_iter<I: IntoIterator<Item = String>>(names: I) -> Self {
+        let all = Vec::from_iter(names);
+        Self { frequent: all.iter().cloned().collect(), all }
+    }
+}
 
 /// Result of one lookup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,10 +157,14 @@ impl DnsTracker {
     }
 
     /// Replaces the names of Services. The first [`MAX_SERVICE_NAMES`] are resolved; what is known of them is kept.
-    pub fn set_names(&mut self, names: &[String]) {
-        let (names, excess) = names.split_at(names.len().min(MAX_SERVICE_NAMES));
+    pub fn set_names(&mut self, WantedNames { all, frequent }: &WantedNames) {
+        let (names, excess) = all.split_at(all.len().min(MAX_SERVICE_NAMES));
         let mut known = std::mem::take(&mut self.names);
-        let keep = |name: &String| (name.clone(), known.remove(name).unwrap_or_default());
+        let keep = |name: &String| {
+            let interval =
+                if frequent.contains(name) { LOOKUP_INTERVAL } else { RARE_LOOKUP_INTERVAL };
+            (name.clone(), DnsName { interval, ..known.remove(name).unwrap_or_default() })
+        };
         self.names = names.iter().map(keep).collect();
         self.excess_names = excess.iter().cloned().collect();
     }
@@ -197,7 +220,7 @@ impl DnsTracker {
     /// Returns the time of the next lookup of each name that is not being looked up.
     fn next_lookups(&self) -> impl Iterator<Item = (Time, &String)> {
         let waiting = self.names.iter().filter(|(name, _)| !self.pending.contains(*name));
-        waiting.map(|(name, state)| (state.next_lookup_at, name))
+        waiting.map(|(name, state)| (state.next_lookup_at(), name))
     }
 }
 
@@ -214,7 +237,7 @@ impl StateMachine for DnsTracker {
         let (purpose, mode) = (self.purpose, self.mode);
         self.pending.remove(&name);
         let Some(state) = self.names.get_mut(&name) else { return Vec::new() };
-        state.next_lookup_at = now + LOOKUP_INTERVAL;
+        state.answered_at = Some(now);
         let change = match (usable, purpose) {
             (Ok(answer), Purpose::ControlPlane) => {
                 let in_use = choose_addresses(mode, &answer, &state.in_use);
@@ -251,8 +274,10 @@ impl StateMachine for DnsTracker {
 /// State of one DNS name.
 #[derive(Debug, Clone)]
 struct DnsName {
-    /// Time of the next lookup, unless one is pending.
-    next_lookup_at: Time,
+    /// End of the last lookup.
+    answered_at: Option<Time>,
+    /// Time from there to the next one.
+    interval: Duration,
     in_use: BTreeSet<Vip>,
     /// Addresses that the name has lost, and the time until which each is kept.
     previous: BTreeMap<Vip, Time>,
@@ -263,11 +288,16 @@ struct DnsName {
 impl Default for DnsName {
     fn default() -> Self {
         let (in_use, previous) = (BTreeSet::new(), BTreeMap::new());
-        Self { next_lookup_at: Time::START, in_use, previous, error: None }
+        Self { answered_at: None, interval: LOOKUP_INTERVAL, in_use, previous, error: None }
     }
 }
 
 impl DnsName {
+    /// Returns the time of the next lookup, unless one is pending.
+    fn next_lookup_at(&self) -> Time {
+        self.answered_at.map_or(Time::START, |at| at + self.interval)
+    }
+
     fn addresses(&self, now: Time) -> impl Iterator<Item = Vip> {
         let previous =
             self.previous.iter().filter(move |(_, until)| now < **until).map(|(vip, _)| *vip);

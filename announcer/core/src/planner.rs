@@ -32,6 +32,7 @@ pub mod warning_schedule;
 
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
+use crate::dns::WantedNames;
 use crate::dsr::plan::DsrServices;
 use crate::egress::plan::EgressPlan;
 use crate::model::affected::Affected;
@@ -131,14 +132,18 @@ impl Planner {
 
     /// Returns the DNS names of Services to resolve, as [`Plan::dns_names`].
     #[must_use]
-    pub fn dns_names(&self) -> Vec<String> {
-        self.state.features.dns_names(&self.state.common, &self.config)
+    pub fn dns_names(&self) -> WantedNames {
+        self.state.features.dns_names(
+            &self.state.common,
+            &self.config,
+            self.service_plan.owns_default_group,
+        )
     }
 
     /// Returns whether all those names were looked up, successfully or not.
     #[must_use]
     pub fn are_names_looked_up(&self) -> bool {
-        self.dns_names().iter().all(|name| self.state.features.names.is_looked_up(name))
+        self.dns_names().all.iter().all(|name| self.state.features.names.is_looked_up(name))
     }
 
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
@@ -165,7 +170,7 @@ impl StateMachine for Planner {
                 if self.config.update_status
                     && self.state.common.cluster.is_status_only_change(service) =>
             {
-                Some(REPORT_DELAY)
+                Some(REPORT_DELAY.max(self.status_limiter.burst_interval()))
             }
             Event::ControlPlaneConfigured(control_plane) => {
                 self.config.control_plane.clone_from(control_plane);
@@ -272,8 +277,8 @@ pub struct Plan {
     /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
     /// their port mappings are removed.
     pub routed_vips: BTreeSet<InterfaceVip>,
-    /// DNS names of Services to resolve, the most important first.
-    pub dns_names: Vec<String>,
+    /// DNS names of Services to resolve.
+    pub dns_names: WantedNames,
     /// Ports that routers are to forward, or to stop forwarding.
     pub port_mappings: Arc<PlannedMappings>,
     /// DHCP leases, and which of them this node holds.

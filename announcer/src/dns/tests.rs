@@ -158,20 +158,21 @@ async fn next_names(events_rx: &mut mpsc::Receiver<Event>) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn service_names_are_resolved_while_wanted() {
-    let (names_tx, names_rx) = watch::channel(Vec::new());
+    let (names_tx, names_rx) = watch::channel(WantedNames::default());
     let (events_tx, mut events_rx) = mpsc::channel(4);
     let zone = Zone::default();
     zone.set("web.example", "192.0.2.1");
     let scenario = async {
         assert_eq!(next_names(&mut events_rx).await, [""; 0]);
-        names_tx.send_replace(vec!["new.example".to_owned(), "web.example".to_owned()]);
+        names_tx
+            .send_replace(["new.example", "web.example"].map(String::from).into_iter().collect());
         assert_eq!(next_names(&mut events_rx).await, ["new.example -"]);
         assert_eq!(next_names(&mut events_rx).await, ["new.example -", "web.example 192.0.2.1"]);
         zone.set("web.example", "192.0.2.2");
         let changed_at = Instant::now();
         assert_eq!(next_names(&mut events_rx).await, ["new.example -", "web.example 192.0.2.2"]);
         assert!(changed_at.elapsed() <= Duration::from_secs(4), "{:?}", changed_at.elapsed());
-        names_tx.send_replace(vec!["new.example".to_owned()]);
+        names_tx.send_replace(WantedNames::from_iter(["new.example".to_owned()]));
         assert_eq!(next_names(&mut events_rx).await, ["new.example -"]);
         zone.set("new.example", "192.0.2.3");
         assert_eq!(next_names(&mut events_rx).await, ["new.example 192.0.2.3"]);
@@ -184,8 +185,8 @@ async fn service_names_are_resolved_while_wanted() {
 
 #[tokio::test(start_paused = true)]
 async fn service_names_are_resolved_four_at_a_time() {
-    let names: Vec<String> = (0..10).map(|number| format!("n{number}.example")).collect();
-    let (names_tx, names_rx) = watch::channel(Vec::new());
+    let names: WantedNames = (0..10).map(|number| format!("n{number}.example")).collect();
+    let (names_tx, names_rx) = watch::channel(WantedNames::default());
     names_tx.send_replace(names);
     let (events_tx, mut events_rx) = mpsc::channel(4);
     let zone = Zone::default();

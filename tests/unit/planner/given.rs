@@ -372,7 +372,7 @@ impl<'a> Given<'a> {
     /// Passes answers through the state machine that does the lookups, which remembers earlier ones.
     fn looked_up(&mut self, answers: BTreeMap<String, Answer>) -> Event {
         self.dns_names.extend(answers.keys().cloned());
-        self.dns_tracker.set_names(&self.dns_names.iter().cloned().collect::<Vec<_>>());
+        self.dns_tracker.set_names(&self.dns_names.iter().cloned().collect());
         for (name, answer) in answers {
             let result = match answer {
                 Answer::Addresses(addresses) => Ok(addresses),

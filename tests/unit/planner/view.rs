@@ -80,7 +80,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
             "ports": address.own_ports.as_ref().map(ToString::to_string),
             "next": by_text(&address.next_holders, |blocks| json!(texts(blocks))),
         })),
-        "dnsNames": dns_names,
+        "dnsNames": dns_names.all,
         "portMappings": super::port_mapping::readable(port_mappings),
         "statuses": by_text(statuses, status),
         "labels": labels,

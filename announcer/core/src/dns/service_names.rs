@@ -4,15 +4,17 @@
 //!   annotations -> Plan::dns_names -> lookups -> Event::ServiceNames -> addresses of the Services
 //! ```
 //!
-//! Each node looks the names up by itself, so answers may differ for a moment. What a Service gets of an answer follows
+//! Each node looks the names up by itself, so answers may differ for a moment. Only the nodes that write the status of a Service do so
+//! often; the others learn of a change from that status. What a Service gets of an answer follows
 //! from its status, which all nodes know. As long as a name gives it nothing, it keeps the addresses in its status: they do
 //! not go because a DNS server is away, not even when this process is started again meanwhile.
 
-use crate::dns::{LookupError, ResolvedNames, choose_addresses};
+use crate::dns::{LookupError, ResolvedNames, WantedNames, choose_addresses};
 use crate::model::affected::Affected;
-use crate::model::config::DnsMode;
+use crate::model::config::{Config, DnsMode, OwnershipMode};
 use crate::model::eligible_service::Contribution;
 use crate::model::problems::{MissingAddress, ServiceWarning};
+use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -66,9 +68,22 @@ impl ServiceNames {
         })
     }
 
+    /// Returns the names to resolve for the Services of `cluster` that are `in_scope`.
+    pub(crate) fn wanted_names(
+        &self,
+        cluster: &Cluster,
+        in_scope: impl Fn(&Service) -> bool,
+        follows_status: impl Fn(&Service) -> bool,
+    ) -> WantedNames {
+        let services = self.by_service.keys().filter_map(|key| cluster.service(key));
+        let leading = services.filter(|service| in_scope(service) && !follows_status(service));
+        let frequent = leading.flat_map(|service| self.of_service(&service.key)).cloned().collect();
+        WantedNames { frequent, all: self.names_to_look_up(cluster, in_scope) }
+    }
+
     /// Returns the names to resolve for the Services of `cluster` that are `in_scope`, the most important first, so that all nodes
     /// resolve the same if there are too many. Namespaces take turns. In each, a new name does not take the place of one in use.
-    pub(crate) fn names_to_look_up(
+    fn names_to_look_up(
         &self,
         cluster: &Cluster,
         in_scope: impl Fn(&Service) -> bool,
@@ -198,6 +213,23 @@ impl ServiceNames {
         }
         Ok(answer)
     }
+}
+
+/// Returns whether another node owns `service`, and has written the addresses that this node finds, too: `requests`.
+pub(crate) fn follows_status(
+    service: &Service,
+    requests: &[AddressRequest],
+    state: &State,
+    config: &Config,
+) -> bool {
+    let mut owned = state.ownership.by_interface.values().flat_map(|owned| owned.groups.values());
+    let vips: BTreeSet<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
+    // Unless each Service has a group of its own, another address may take it to that of any owner.
+    let may_get_it = config.ownership_mode != OwnershipMode::PerService;
+    let is_owner = service.options.vip_host.as_ref() == Some(&config.node.0)
+        || owned.any(|group| may_get_it || !group.vips.is_disjoint(&vips));
+    let is_written = !vips.is_empty() && vips == state.cluster.reported_vips(service).collect();
+    config.update_status && is_written && !is_owner
 }
 
 fn has_family(service: &Service, vip: Vip) -> bool {

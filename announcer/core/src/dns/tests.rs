@@ -286,7 +286,7 @@ proptest! {
 
 // Names of Services.
 
-fn names(texts: &[&str]) -> Vec<String> {
+fn names(texts: &[&str]) -> WantedNames {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
@@ -381,7 +381,7 @@ fn lookups_are_limited_to_four_and_take_turns() {
 fn names_beyond_the_limit_are_not_looked_up() {
     let all: Vec<String> = (0..70).map(|number| format!("n{number:02}.example")).collect();
     let mut tracker = DnsTracker::for_services(DnsMode::First);
-    tracker.set_names(&all);
+    tracker.set_names(&all.iter().cloned().collect());
     let mut looked_up = BTreeSet::new();
     for _ in 0..40 {
         looked_up.extend(look_up_due(&mut tracker, 0, |_| resolved(&["192.0.2.1"])));
@@ -397,4 +397,16 @@ fn configured(texts: &[&str]) -> Vec<ControlPlaneAddress> {
             .map_or_else(|_| ControlPlaneAddress::Dns((*text).to_owned()), ControlPlaneAddress::Vip)
     };
     texts.iter().map(parse).collect()
+}
+
+#[test]
+fn name_that_follows_a_status_is_looked_up_once_a_minute_until_it_differs() {
+    let mut tracker = DnsTracker::for_services(DnsMode::First);
+    let frequent = names(&["web.example"]);
+    tracker.set_names(&WantedNames { frequent: BTreeSet::new(), ..frequent.clone() });
+    let is_looked_up =
+        |second: &u64| !look_up_due(&mut tracker, *second, |_| resolved(&["192.0.2.1"])).is_empty();
+    assert_eq!(Vec::from_iter((0..130).filter(is_looked_up)), [0, 60, 120]);
+    tracker.set_names(&frequent);
+    assert_eq!(tracker.next_timeout(), Some(at(123)));
 }

@@ -6,8 +6,8 @@ use crate::cloud::planning::CloudState;
 use crate::dhcp::plan::LeaseStatuses;
 use crate::dhcp::planning::{Groups, KeptLeases};
 use crate::dhcp::services::DhcpServices;
-use crate::dns::ResolvedNames;
-use crate::dns::service_names::ServiceNames;
+use crate::dns::service_names::{self, ServiceNames};
+use crate::dns::{ResolvedNames, WantedNames};
 use crate::dsr::plan::DsrServices;
 use crate::dsr::report::Problems;
 use crate::egress::plan::EgressPlan;
@@ -222,8 +222,18 @@ impl Features {
     }
 
     /// Returns the DNS names of Services to resolve.
-    pub(super) fn dns_names(&self, state: &State, config: &Config) -> Vec<String> {
-        self.names.names_to_look_up(&state.cluster, |service| check_scope(service, config).is_ok())
+    pub(super) fn dns_names(
+        &self,
+        state: &State,
+        config: &Config,
+        owns_default_group: bool,
+    ) -> WantedNames {
+        let in_scope = |service: &Service| check_scope(service, config).is_ok();
+        let follows_status = |service: &Service| {
+            let requests = self.addresses_of(service, &state.cluster).unwrap_or_default();
+            !owns_default_group && service_names::follows_status(service, &requests, state, config)
+        };
+        self.names.wanted_names(&state.cluster, in_scope, follows_status)
     }
 
     /// Adds what depends on this host alone to `plan`.
@@ -242,7 +252,7 @@ impl Features {
     ) {
         plan.health = self.cloud.health(plan.health, config);
         if config.services && state.is_synced() {
-            plan.dns_names = self.dns_names(state, config);
+            plan.dns_names = self.dns_names(state, config, services.owns_default_group);
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);

@@ -11,6 +11,8 @@ use types::state_machine::Time;
 const HOST_UPDATES_PER_SECOND: f64 = 50.0;
 /// Pause until the limit is checked again.
 const REFILL_INTERVAL: Duration = Duration::from_millis(200);
+/// Lower limit of the time between the plans that follow a burst of updates, for each of them. A plan takes time for all.
+const PLAN_INTERVAL_PER_UPDATE: Duration = Duration::from_micros(200);
 
 /// Token bucket for updates that only change the announcing node.
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub(super) struct StatusLimiter {
     /// Services whose update has its token. It is planned until it is written.
     allowed: BTreeSet<ServiceKey>,
     has_waiting: bool,
+    /// Time between plans for the most updates that were unwritten at a time in this burst.
+    burst_interval: Duration,
 }
 
 impl Default for StatusLimiter {
@@ -29,6 +33,7 @@ impl Default for StatusLimiter {
             refilled_at: Time::START,
             allowed: BTreeSet::new(),
             has_waiting: false,
+            burst_interval: Duration::ZERO,
         }
     }
 }
@@ -37,7 +42,13 @@ impl StatusLimiter {
     /// Removes the updates that have to wait at `now`.
     pub(super) fn limit(&mut self, updates: &mut BTreeMap<ServiceKey, StatusUpdate>, now: Time) {
         let refill = now.since(self.refilled_at).as_secs_f64() * HOST_UPDATES_PER_SECOND;
-        self.tokens = (self.tokens + refill).min(HOST_UPDATES_PER_SECOND);
+        let max_tokens = HOST_UPDATES_PER_SECOND * self.burst_interval.as_secs_f64().max(1.0);
+        self.tokens = (self.tokens + refill).min(max_tokens);
+        let count = u32::try_from(updates.len()).unwrap_or(u32::MAX);
+        let interval = PLAN_INTERVAL_PER_UPDATE * count;
+        // A few updates may be refused for ever.
+        let has_ended = interval < REFILL_INTERVAL / 10;
+        self.burst_interval = if has_ended { interval } else { self.burst_interval.max(interval) };
         self.refilled_at = now;
         self.has_waiting = false;
         self.allowed.retain(|key| updates.contains_key(key));
@@ -59,7 +70,12 @@ impl StatusLimiter {
 
     /// Returns when more updates are allowed; `None` if none has to wait.
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        self.has_waiting.then(|| self.refilled_at + REFILL_INTERVAL)
+        self.has_waiting.then(|| self.refilled_at + REFILL_INTERVAL.max(self.burst_interval))
+    }
+
+    /// Returns how long the plan after a written update should wait at least.
+    pub(super) const fn burst_interval(&self) -> Duration {
+        self.burst_interval
     }
 }
 
@@ -190,6 +206,29 @@ mod tests {
         assert!(!is_removed(false, at(2)));
         assert!(!is_removed(true, at(3)) && !is_removed(true, at(600_001)));
         assert!(is_removed(true, at(600_002)));
+    }
+
+    #[test]
+    fn ten_thousand_host_updates_take_as_few_plans_as_a_thousand() {
+        let plans_and_seconds = |count: u32| {
+            let update =
+                |number| (ServiceKey::new("shop", format!("{number}")), StatusUpdate::default());
+            let mut unwritten: BTreeMap<_, _> = (0..count).map(update).collect();
+            let (mut limiter, mut now, mut plans) = (StatusLimiter::default(), Time::START, 0);
+            loop {
+                let mut allowed = unwritten.clone();
+                limiter.limit(&mut allowed, now);
+                unwritten.retain(|key, _| !allowed.contains_key(key));
+                plans += 1;
+                let Some(next) = limiter.next_timeout() else {
+                    return (plans, now.since_start().as_secs());
+                };
+                now = next;
+            }
+        };
+        let [(few, _), (many, seconds)] = [1_000, 10_000].map(plans_and_seconds);
+        assert!(many <= few + 20, "{few} and {many} plans");
+        assert!((198..=204).contains(&seconds), "50 a second: {seconds} s");
     }
 
     #[test]

@@ -202,14 +202,15 @@ proptest! {
         }
         let after = plan(&state, &config());
         // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
-        // and is looked up before others.
+        // and is looked up before others; one whose addresses are there is looked up rarely.
         prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
         let was_emptied = |key: &_| {
             before.status_updates.get(key).is_some_and(|update| update.ingress == Some(Vec::new()))
         };
         let [after, expected] = [after, before.clone()].map(|mut plan| {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
-            plan.dns_names.sort();
+            plan.dns_names.all.sort();
+            plan.dns_names.frequent.clear();
             Plan { probes: BTreeMap::new(), ..plan }
         });
         prop_assert_eq!(after, Plan { status_updates: BTreeMap::new(), ..expected });

@@ -10,6 +10,7 @@ use crate::k8s::watch::cluster_watches;
 use crate::net::addresses::AddressMark;
 use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use crate::standalone::report_peers_and_vips;
+use announcer_core::dns::WantedNames;
 use announcer_core::doctor::{ApiFacts, Permission};
 use announcer_core::manifest::rbac;
 use announcer_core::model::host_network::NetworkEvent;
@@ -72,7 +73,7 @@ pub(super) async fn read_cluster(
         LinkMonitorMetrics::register(&mut Registry::default()),
     );
     let (config, mode) = (&daemon_config.planner, daemon_config.planner.dns_mode);
-    let (names_tx, names_rx) = watch::channel(Vec::new());
+    let (names_tx, names_rx) = watch::channel(WantedNames::default());
     let service_names =
         dns::resolve_service_names(mode, names_rx, clock, SystemResolver, events_tx.clone());
     let mut tasks = vec![("link monitor", links.boxed()), ("Service names", service_names.boxed())];

@@ -314,11 +314,14 @@ impl Cluster {
             .fold(Affected::Nothing, Affected::and)
     }
 
-    /// Returns `true` if `service` differs from the known one only in its status, or in an annotation that is not read here.
+    /// Returns `true` if `service` differs from the known one only in its status, in the node that announces it, or in an annotation
+    /// that is not read here.
     pub(crate) fn is_status_only_change(&self, service: &Service) -> bool {
         self.service(&service.key).is_some_and(|known| {
             let (version, ingress) = (service.version.clone(), service.ingress.clone());
-            Service { version, ingress, ..known.clone() } == *service
+            let mut reported = Service { version, ingress, ..known.clone() };
+            reported.options.vip_host.clone_from(&service.options.vip_host);
+            reported == *service
         })
     }
 

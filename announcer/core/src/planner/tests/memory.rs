@@ -133,3 +133,43 @@ fn status_reports_are_planned_late_and_changes_at_once() {
     );
     assert_eq!(planner.next_timeout(), Some(now), "an address that clients wait for");
 }
+
+#[test]
+fn written_vip_host_is_planned_late() {
+    let mut planner = Planner::new(config());
+    let mut web = service("web", "192.0.2.10");
+    let known = Event::Cluster(ClusterEvent::ServiceUpdated(web.clone()));
+    plan_after(&mut planner, 1, start().into_iter().chain([known]));
+    plan_after(&mut planner, 999, []);
+    web.options.vip_host = Some("n2".to_owned());
+    planner.handle_input(at(1_000_000), Event::Cluster(ClusterEvent::ServiceUpdated(web)));
+    assert_eq!(planner.next_timeout(), Some(at(1_000_100)));
+}
+
+#[test]
+fn name_is_looked_up_often_only_by_the_owner_or_until_the_status_agrees() {
+    use crate::planner::features::FeatureEvent;
+    let mut planner = Planner::new(config());
+    let with_status = |last: u8| Service {
+        ingress: vec![Ingress { ip: [192, 0, 2, last].into(), is_vip: true, ports: Vec::new() }],
+        ..service("web", "web.example")
+    };
+    let updated = |service| Event::Cluster(ClusterEvent::ServiceUpdated(service));
+    let answer = [("web.example".to_owned(), Ok(["192.0.2.1".parse().unwrap()].into()))];
+    let resolved = Event::Feature(FeatureEvent::ServiceNames(answer.into()));
+    let pending = service("web", "web.example");
+    let first = start().into_iter().chain([endpoint(&pending), updated(pending), resolved]);
+    let steps = [
+        (first.collect(), true, "no status yet"),
+        (vec![updated(with_status(1))], false, "another node has written this answer"),
+        (vec![updated(with_status(2))], true, "another node has a newer answer"),
+        (owned(&with_status(1), 1).to_vec(), true, "this node is the owner"),
+    ];
+    for ((events, is_frequent, why), second) in steps.into_iter().zip((10..).step_by(10)) {
+        for event in events {
+            planner.handle_input(at(second * 1_000), event);
+        }
+        let names = planner.handle_timeout(at(second * 1_000 + 500)).pop().unwrap().dns_names;
+        assert_eq!((names.all.len(), names.frequent.len()), (1, is_frequent.into()), "{why}");
+    }
+}
