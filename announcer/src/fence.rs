@@ -237,6 +237,8 @@ pub struct PreviousFences {
     pub left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
     /// The addresses behind any of them.
     pub addresses: BTreeSet<(InterfaceName, IpAddr)>,
+    /// Time until their last entry expires. The lifetimes of the addresses end before that.
+    pub expire_in: Duration,
 }
 
 impl PreviousFences {
@@ -258,6 +260,7 @@ impl PreviousFences {
             let mut vips = BTreeSet::new();
             for set in ADDRESS_SETS {
                 vips.extend(table.read_set_addresses(set)?.into_iter().flat_map(Vip::new));
+                found.expire_in = found.expire_in.max(table.read_set_expiry(set)?);
             }
             found.addresses.extend(vips.iter().map(|vip| (interface.clone(), vip.ip())));
             if is_open && !vips.is_empty() {

@@ -5,7 +5,6 @@
 //! process replaces it, and one that shuts down in order removes it after its addresses.
 
 use crate::kernel_features;
-use crate::net::addresses::Lifetime;
 use crate::net::netfilter::NetfilterError;
 use crate::net::nftables::{InstanceTables, NftablesTable, TableCondition, interface_exists};
 use announcer_core::kernel_features::KernelFeature;
@@ -204,9 +203,13 @@ impl PortFilterManager {
         self.installed.remove(interface);
     }
 
-    /// Removes all port filters, also those of a previous process. Only those on `restarting` interfaces stay for as long as
-    /// the kernel may have addresses there.
-    pub(crate) fn uninstall_all(&mut self, restarting: &BTreeSet<InterfaceName>) {
+    /// Removes all port filters, also those of a previous process. Only those on `restarting` interfaces stay for `timeout`,
+    /// as long as the kernel may have addresses there.
+    pub(crate) fn uninstall_all(
+        &mut self,
+        restarting: &BTreeSet<InterfaceName>,
+        timeout: Duration,
+    ) {
         let mut left = Vec::new();
         for (interface, filter) in std::mem::take(&mut self.installed) {
             if !restarting.contains(&interface) {
@@ -215,9 +218,7 @@ impl PortFilterManager {
             }
             left.push(interface);
             let (name, rules) = (filter.table.name().clone(), filter.rules);
-            if let Err(error) =
-                PortFilter::install_for(Some(Lifetime::FENCE_ENTRY_TIMEOUT), name, rules)
-            {
+            if let Err(error) = PortFilter::install_for(Some(timeout), name, rules) {
                 tracing::warn!(%error, "failed to limit the lifetime of a port filter, it is replaced at next start");
             }
         }

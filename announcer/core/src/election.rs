@@ -98,11 +98,14 @@ pub struct HelloElection {
 
 /// Notes of one step for a later one.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a note by itself")]
 struct Flags {
     /// Input has arrived that may change an owner.
     needs_evaluation: bool,
     /// The addresses of a group may have changed.
     vips_changed: bool,
+    /// Wanted addresses may be neither free nor probed.
+    needs_address_check: bool,
     /// This node has the first rank for a group that another node owns.
     has_first_rank: bool,
 }
@@ -118,6 +121,8 @@ struct RememberedTimes {
     expected_timeout: Option<Time>,
     /// Last time that the API server of this node became healthy again.
     api_server_recovered_at: Time,
+    /// Time since which addresses are known to be free and not published.
+    found_free_at: Option<Time>,
     /// Time since which this node is an owner that none of the live members receives.
     unheard_since: Option<Time>,
 }
@@ -378,9 +383,6 @@ impl StateMachine for HelloElection {
         self.times.next_timeout
     }
 }
-
-/// Lifetime of addresses on an interface without a fence: so long the kernel goes on answering for a dead process.
-pub const UNFENCED_LIFETIME: Duration = Duration::from_secs(3);
 
 /// Options of the hello election.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -59,7 +59,7 @@ pub fn wanted_fences(
         by_interface.entry(name).or_default().push(ip);
     }
     let of_node: Vec<_> =
-        network.addresses().iter().filter(|address| !address.may_be_vip()).collect();
+        network.other_addresses().iter().filter(|address| !address.may_be_vip()).collect();
     let fences = by_interface.into_iter().filter_map(|(name, addresses)| {
         let interface = network.interface(name)?;
         let own =

@@ -11,6 +11,7 @@ pub mod host_network;
 pub mod interface;
 pub mod interface_input;
 pub mod interface_resolver;
+pub mod lifetime;
 pub mod options;
 pub mod peer_vip;
 pub mod port_blocks;

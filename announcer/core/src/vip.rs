@@ -4,4 +4,5 @@ pub mod announce_schedule;
 pub mod log_batch;
 pub mod options;
 pub mod rate_limiter;
+pub mod renewals;
 pub mod subnets;

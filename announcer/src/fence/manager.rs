@@ -4,12 +4,12 @@
 
 use crate::fence::{ChangeFenceError, Fence, InstallFenceError, Opening, split_addresses};
 use crate::kernel_features;
-use crate::net::addresses::Lifetime;
 use crate::net::nftables::InstanceTables;
 use announcer_core::fence::table::{self, HelloMatch, Layout, WithoutEgress};
 use announcer_core::fence::{FenceRole, WantedFence, WantedFences};
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::vip_groups::RESTART_TIME;
 use announcer_core::wire::nftables::TableKind;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -21,12 +21,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Interval at which all entries of a fence are renewed.
-const RENEW_INTERVAL: Duration = Duration::from_secs(20);
-/// Timeout of an entry: until its renewal, and a little longer, an address may get its whole lifetime.
-const ENTRY_TIMEOUT: Duration = Lifetime::FENCE_ENTRY_TIMEOUT
-    .saturating_add(RENEW_INTERVAL)
-    .saturating_add(Duration::from_secs(2));
+/// Entries are renewed this long before they would shorten the lifetime of an address.
+const RENEW_LEAD: Duration = Duration::from_secs(2);
 
 /// Metrics of the fences.
 #[derive(Debug, Clone, Default)]
@@ -94,6 +90,8 @@ pub(crate) struct FenceManager {
     /// Interfaces on which the kernel still answers for the process before this one.
     left_open: BTreeSet<InterfaceName>,
     started_at: Instant,
+    /// No address that was behind a fence of this process, or of the one before, has a lifetime beyond this.
+    addresses_expire_by: Instant,
     /// Whether the fences of a previous process have been replaced or removed.
     cleaned_up: bool,
     metrics: FenceMetrics,
@@ -105,6 +103,7 @@ impl FenceManager {
         own_hello: Option<HelloMatch>,
         timeout: Duration,
         left_open: BTreeSet<InterfaceName>,
+        inherited_lifetime: Duration,
         metrics: FenceMetrics,
     ) -> Self {
         Self {
@@ -115,6 +114,7 @@ impl FenceManager {
             blind: BTreeMap::new(),
             left_open,
             started_at: Instant::now(),
+            addresses_expire_by: Instant::now() + inherited_lifetime,
             cleaned_up: false,
             metrics,
         }
@@ -131,6 +131,7 @@ impl FenceManager {
         self.blind.retain(|interface, index| {
             wanted.get(interface).is_some_and(|fence| fence.index == *index)
         });
+        self.addresses_expire_by = Instant::now() + self.time_until_addresses_expire();
         if let Some(hello) = self.own_hello {
             wanted.iter().for_each(|(interface, wanted)| self.sync_one(interface, wanted, &hello));
         }
@@ -138,6 +139,14 @@ impl FenceManager {
         if !std::mem::replace(&mut self.cleaned_up, true) {
             self.uninstall_stale();
         }
+    }
+
+    /// Returns how long the kernel may keep an address that is not renewed any more. Fewer addresses get shorter lifetimes, but
+    /// keep their long ones until they are renewed.
+    pub(crate) fn time_until_addresses_expire(&self) -> Duration {
+        let counts = self.installed.values().flatten().map(|fence| fence.entries.addresses.len());
+        let timeout = Lifetime::long(counts.max().unwrap_or_default()).fence_entry_timeout();
+        timeout.max(self.addresses_expire_by.saturating_duration_since(Instant::now()))
     }
 
     fn sync_one(&mut self, interface: &InterfaceName, wanted: &WantedFence, hello: &HelloMatch) {
@@ -149,7 +158,9 @@ impl FenceManager {
         match self.installed.get_mut(interface) {
             Some(None) => return,
             Some(Some(old)) if old.index == wanted.index && old.fence.layout == layout(wanted) => {
-                let Err(error) = old.update(&wanted.addresses) else { return };
+                let Err(error) = old.update(&wanted.addresses, self.addresses_expire_by) else {
+                    return;
+                };
                 tracing::warn!(%error, "failed to update nftables fence, reinstalling it");
             }
             Some(Some(old)) => {
@@ -171,17 +182,19 @@ impl FenceManager {
         hello: &HelloMatch,
         begins_open: bool,
     ) -> Option<InstalledFence> {
-        let until = Instant::now() + ENTRY_TIMEOUT;
+        let now = Instant::now();
+        let timeout = entry_timeout(wanted.addresses.len(), self.addresses_expire_by, now);
         let addresses = Vec::from_iter(wanted.addresses.iter().copied());
         let opening = Opening { hello: *hello, timeout: self.timeout, begins_open };
         let fence = self.tables.install(
             &interface.0,
-            |name| Fence::install(name, layout(wanted), &opening, &addresses, ENTRY_TIMEOUT),
+            |name| Fence::install(name, layout(wanted), &opening, &addresses, timeout),
             |error, cause| {
                 tracing::warn!(%error, cause, "nftables fence unavailable, using short address lifetimes");
             },
         )?;
-        let entries = FencedAddresses { addresses: Arc::clone(&wanted.addresses), until };
+        let entries =
+            FencedAddresses { addresses: Arc::clone(&wanted.addresses), until: now + timeout };
         Some(InstalledFence { fence, index: wanted.index, entries, closed_checks: Some(0) })
     }
 
@@ -231,15 +244,15 @@ impl FenceManager {
         self.installed.iter().map(|(interface, slot)| (interface.clone(), entries(slot))).collect()
     }
 
-    /// Leaves the fences of `restarting` interfaces open, and the addresses behind them to the kernel, and removes all
-    /// others, also those of a previous process.
-    pub(crate) fn shut_down(&mut self, restarting: &BTreeSet<InterfaceName>) {
+    /// Leaves the fences of `restarting` interfaces open, and the addresses behind them to the kernel, with entries that last
+    /// for `timeout`. Removes all others, also those of a previous process.
+    pub(crate) fn shut_down(&mut self, restarting: &BTreeSet<InterfaceName>, timeout: Duration) {
         // Nothing is awaited any more that the process before this one has left.
         self.left_open.clear();
         for (interface, installed) in std::mem::take(&mut self.installed) {
             match installed {
                 Some(installed) if restarting.contains(&interface) => {
-                    match installed.leave_open() {
+                    match installed.leave_open(timeout) {
                         Ok(()) => drop(self.left_open.insert(interface)),
                         Err(error) => tracing::warn!(
                             %interface, %error,
@@ -265,9 +278,16 @@ impl FenceManager {
 
 impl InstalledFence {
     /// Makes the entries those of `wanted`, and renews all when it is time.
-    fn update(&mut self, wanted: &Arc<BTreeSet<IpAddr>>) -> Result<(), ChangeFenceError> {
-        let until = Instant::now() + ENTRY_TIMEOUT;
-        let is_due = until.duration_since(self.entries.until) >= RENEW_INTERVAL;
+    fn update(
+        &mut self,
+        wanted: &Arc<BTreeSet<IpAddr>>,
+        addresses_expire_by: Instant,
+    ) -> Result<(), ChangeFenceError> {
+        let now = Instant::now();
+        let needed = Lifetime::long(wanted.len()).fence_entry_timeout() + RENEW_LEAD;
+        let is_due = self.entries.until <= now + needed;
+        // A new entry must not end before the others.
+        let timeout = entry_timeout(wanted.len(), addresses_expire_by.max(self.entries.until), now);
         let known = &self.entries.addresses;
         if !is_due && Arc::ptr_eq(known, wanted) {
             return Ok(());
@@ -275,9 +295,9 @@ impl InstalledFence {
         let new: Vec<_> =
             wanted.iter().copied().filter(|ip| is_due || !known.contains(ip)).collect();
         let gone: Vec<_> = known.difference(wanted).copied().collect();
-        self.fence.add_addresses(&new, ENTRY_TIMEOUT)?;
+        self.fence.add_addresses(&new, timeout)?;
         self.fence.remove_addresses(&gone)?;
-        let until = if is_due { until } else { self.entries.until };
+        let until = if is_due { now + timeout } else { self.entries.until };
         self.entries = FencedAddresses { addresses: Arc::clone(wanted), until };
         Ok(())
     }
@@ -294,14 +314,21 @@ impl InstalledFence {
     }
 
     /// Leaves the fence open while this process restarts.
-    fn leave_open(self) -> Result<(), InstallFenceError> {
+    fn leave_open(self, lifetime: Duration) -> Result<(), InstallFenceError> {
         let (name, layout) = (self.fence.table.name().clone(), self.fence.layout);
         let addresses = Vec::from_iter(self.entries.addresses.iter().copied());
         let (first, more) = split_addresses(&addresses);
-        let lifetime = Lifetime::FENCE_ENTRY_TIMEOUT;
         let batch = table::leave_open_batch(&name, &layout, RESTART_TIME, first, lifetime);
         Fence::create(name, layout, batch, more, lifetime).map(drop)
     }
+}
+
+/// Returns the timeout of one of `count` entries: until its renewal an address may get its whole lifetime. It ends no sooner than
+/// `earliest_end`.
+fn entry_timeout(count: usize, earliest_end: Instant, now: Instant) -> Duration {
+    let lifetime = Lifetime::long(count);
+    let timeout = lifetime.fence_entry_timeout() + lifetime.renew_interval + RENEW_LEAD;
+    timeout.max(earliest_end.saturating_duration_since(now))
 }
 
 fn layout(wanted: &WantedFence) -> Layout {

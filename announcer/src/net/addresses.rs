@@ -11,7 +11,6 @@
 //!
 //! Success does not mean that an address is present: that is reported by [`crate::net::link_monitor`].
 
-use announcer_core::election::UNFENCED_LIFETIME;
 use announcer_core::model::interface::InterfaceAddress;
 use futures::future::join_all;
 use rtnetlink::packet_route::address::{
@@ -282,41 +281,3 @@ fn error_hint(error: &io::Error) -> &'static str {
         _ => "retrying",
     }
 }
-/// Lifetime of an address, and how often it is renewed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Lifetime {
-    /// Time from a renewal until the address expires.
-    pub(crate) valid: Duration,
-    /// Interval between renewals.
-    pub(crate) renew_interval: Duration,
-}
-
-impl Lifetime {
-    /// With a fence the lifetime only cleans up after a process that has died.
-    pub(crate) const FENCED: Self =
-        Self { valid: Duration::from_secs(60), renew_interval: Duration::from_secs(20) };
-    /// Without a fence only the lifetime stops the kernel from answering for a dead process.
-    pub(crate) const UNFENCED: Self =
-        Self { valid: UNFENCED_LIFETIME, renew_interval: Duration::from_secs(1) };
-
-    /// For an election by Lease alone: the address expires some time before the Lease, so before another node may take
-    /// it.
-    pub(crate) fn for_lease(duration: Duration) -> Self {
-        let valid = duration.saturating_sub(KERNEL_EXPIRY_SLACK).max(Duration::from_secs(1));
-        Self { valid, renew_interval: valid / 3 }
-    }
-
-    /// For an address whose entry in the fence lasts for `remaining`: it has to expire first. `None` if a fence gains nothing.
-    pub(crate) fn behind_fence(remaining: Duration) -> Option<Self> {
-        let margin = Self::FENCE_ENTRY_TIMEOUT.saturating_sub(Self::FENCED.valid);
-        let valid = Duration::from_secs(remaining.saturating_sub(margin).as_secs());
-        let valid = valid.min(Self::FENCED.valid);
-        (valid > Self::UNFENCED.valid).then_some(Self { valid, renew_interval: valid / 3 })
-    }
-
-    /// How long an address has to stay in the fence after its last renewal: longer than its lifetime.
-    pub(crate) const FENCE_ENTRY_TIMEOUT: Duration = Duration::from_secs(65);
-}
-
-/// The kernel removes expired addresses late, by up to this time.
-const KERNEL_EXPIRY_SLACK: Duration = Duration::from_secs(3);

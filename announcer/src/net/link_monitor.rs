@@ -23,12 +23,14 @@ use announcer_core::wire::netlink::{
     errno,
 };
 use futures::FutureExt;
+use nix::sys::socket::setsockopt;
+use nix::sys::socket::sockopt::RcvBufForce;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use rtnetlink::packet_core::{NLM_F_DUMP_INTR, NLMSG_OVERRUN};
 use rtnetlink::sys::protocols::NETLINK_ROUTE;
 use rtnetlink::sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
-use shared::{clock, tasks};
+use shared::clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -44,6 +46,9 @@ const REOPEN_DELAY: Duration = Duration::from_secs(1);
 /// Time after which changed default routes are read once more. The kernel reports that an address is gone before it
 /// removes the routes that depend on it, and says nothing of these.
 const ROUTE_REREAD_DELAY: Duration = Duration::from_secs(1);
+/// Shortest time between two pictures that differ in VIPs only, for each address in them. The next change copies
+/// the picture, and its readers compare it.
+const PUBLISH_INTERVAL_PER_ADDRESS: Duration = Duration::from_micros(50);
 
 /// Metrics of the link monitor.
 #[derive(Debug, Clone)]
@@ -108,6 +113,8 @@ pub async fn run_link_monitor(
         events,
         network: Arc::default(),
         network_tx,
+        has_urgent_change: false,
+        next_publish_at: Instant::now(),
     };
     loop {
         match monitor.run_until_error().await {
@@ -131,6 +138,10 @@ struct LinkMonitor {
     /// What all events so far add up to.
     network: Arc<HostNetwork>,
     network_tx: watch::Sender<Arc<HostNetwork>>,
+    /// Whether more than VIPs has changed since it was published.
+    has_urgent_change: bool,
+    /// Earliest time at which it is published otherwise.
+    next_publish_at: Instant,
 }
 
 impl LinkMonitor {
@@ -166,8 +177,9 @@ impl LinkMonitor {
                     continue;
                 }
                 None => {
-                    self.publish();
+                    let publish_at = self.publish();
                     tokio::select! {
+                        () = clock::sleep_until(publish_at) => continue,
                         kernel_events = subscription.next() => kernel_events?,
                         () = clock::sleep_until(reread_at) => {
                             reread_at = None;
@@ -205,9 +217,21 @@ impl LinkMonitor {
         Ok(self.send_events(new_events).await?)
     }
 
-    /// Publishes the picture if it has changed.
-    fn publish(&self) {
-        tasks::send_if_changed(&self.network_tx, Arc::clone(&self.network));
+    /// Publishes the picture if it has changed. Returns when to call again, if that has to wait.
+    fn publish(&mut self) -> Option<Instant> {
+        let now = Instant::now();
+        if Arc::ptr_eq(&self.network, &self.network_tx.borrow()) {
+            return None;
+        }
+        if !std::mem::take(&mut self.has_urgent_change) && now < self.next_publish_at {
+            return Some(self.next_publish_at);
+        }
+        let count = u32::try_from(self.network.addresses().len()).unwrap_or(u32::MAX);
+        self.next_publish_at = now + PUBLISH_INTERVAL_PER_ADDRESS * count;
+        self.network_tx.send_if_modified(|published| {
+            std::mem::replace(published, Arc::clone(&self.network)) != self.network
+        });
+        None
     }
 
     async fn send_events(
@@ -215,6 +239,11 @@ impl LinkMonitor {
         events: impl IntoIterator<Item = NetworkEvent>,
     ) -> Result<(), ReceiverDropped> {
         for event in events {
+            self.has_urgent_change |= !matches!(
+                &event,
+                NetworkEvent::AddressUpdated(address) | NetworkEvent::AddressRemoved(address)
+                    if address.may_be_vip()
+            );
             Arc::make_mut(&mut self.network).apply(event.clone());
             self.events.send(event).await.map_err(|_| ReceiverDropped)?;
         }
@@ -536,6 +565,9 @@ const ATTEMPTS: usize = 20;
 /// Size of the receive buffer; the kernel sends at most 32 KiB in a datagram.
 const RECEIVE_BUFFER_LEN: usize = 64 * 1024;
 
+/// Limit of the kernel's queue: it reports an address and a route for each VIP, and hundreds are added at a time.
+const SUBSCRIPTION_BUFFER_LEN: usize = 1024 * 1024;
+
 /// Receives changes of interfaces, addresses and routes.
 pub(crate) struct NetlinkSubscription {
     socket: TokioSocket,
@@ -546,6 +578,8 @@ impl NetlinkSubscription {
     /// Opens the socket and joins the multicast groups. From then on no change is missed without an overrun.
     fn subscribe() -> Result<Self, LinkMonitorError> {
         let mut socket = open_socket()?;
+        // Without CAP_NET_ADMIN the default stays, and a burst costs a new list.
+        let _ = setsockopt(socket.socket_ref(), RcvBufForce, &SUBSCRIPTION_BUFFER_LEN);
         let groups = group_mask(&[
             libc::RTNLGRP_LINK,
             libc::RTNLGRP_IPV4_IFADDR,

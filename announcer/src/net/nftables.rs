@@ -16,6 +16,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A table of this program. Dropping the value leaves it in the kernel.
 #[derive(Debug)]
@@ -147,10 +148,20 @@ impl NftablesTable {
         Ok(self.read_set_keys(set)?.iter().filter_map(|key| parse(key)).collect())
     }
 
+    /// Returns the time until the last element of `set` expires.
+    pub(crate) fn read_set_expiry(&self, set: &str) -> Result<Duration, NetfilterError> {
+        let parts = self.query(Query::Elements(self.name.table(), set))?;
+        let times = parts.into_iter().filter_map(|part| match part {
+            ResponseBody::Elements { expire_in, .. } => Some(expire_in),
+            _ => None,
+        });
+        Ok(times.max().unwrap_or_default())
+    }
+
     fn read_set_keys(&self, set: &str) -> Result<Vec<Vec<u8>>, NetfilterError> {
         let parts = self.query(Query::Elements(self.name.table(), set))?;
         let keys = parts.into_iter().flat_map(|part| match part {
-            ResponseBody::Elements { keys } => keys,
+            ResponseBody::Elements { keys, .. } => keys,
             _ => Vec::new(),
         });
         Ok(keys.collect())

@@ -7,7 +7,9 @@
 use crate::net::packet_socket::{OpenPacketSocketError, PacketSocket, SendFrameError};
 use announcer_core::dhcp::mac_translation::ANNOUNCEMENT_PRIORITY;
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
-use announcer_core::vip::announce_schedule::{AnnounceSchedule, FrameKind, Input, Output};
+use announcer_core::vip::announce_schedule::{
+    AnnounceSchedule, Announcements, FrameKind, Input, Output,
+};
 use announcer_core::wire::arp::ArpMessage;
 use announcer_core::wire::ndp::unsolicited_advertisement;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -105,7 +107,7 @@ impl AnnounceMetrics {
 /// after each frame that was sent. `gateway_of` returns the gateway of an interface; without one, no ARP request is sent to
 /// it.
 pub async fn run_announcer(
-    mut announced_vips: watch::Receiver<BTreeSet<AnnouncedVip>>,
+    mut announced_vips: watch::Receiver<Announcements>,
     period: Duration,
     may_announce: impl Fn() -> bool + Send + 'static,
     on_sent: impl Fn(&AnnouncedVip) + Send + 'static,
@@ -126,7 +128,7 @@ pub async fn run_announcer(
                     return;
                 }
                 let latest = announced_vips.borrow_and_update().clone();
-                sender.retain_sockets(&latest);
+                sender.retain_sockets(&latest.vips);
                 schedule.handle_input(clock.now(), Input::VipsChanged(latest))
             }
             () = clock::sleep_until(next_frame_due) => schedule.handle_timeout(clock.now()),

@@ -8,25 +8,24 @@ use crate::fence::manager::{FenceManager, FenceMetrics};
 use crate::forwarding::ipvs::LoopbackVips;
 use crate::forwarding::{ForwardingTables, RulesByInterface};
 use crate::heartbeat::Heartbeat;
-use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError, Lifetime};
+use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
 use crate::net::strict_arp::StrictArpCheck;
 use crate::port_filter::PortFilterManager;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use crate::vip::host_addresses::HostAddresses;
-use crate::vip::state::{
-    InstalledState, LifetimeTracker, ROUND_INTERVAL, RoutedVips, TakeoverTimer,
-};
+use crate::vip::state::{InstalledState, RoutedVips, TakeoverTimer};
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::fence::{WantedFences, wanted_fences};
 use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
-use announcer_core::model::interface::{
-    self, AnnouncedVip, InterfaceAddress, InterfaceName, InterfaceVip,
-};
+use announcer_core::model::interface::{self, InterfaceAddress, InterfaceName, InterfaceVip};
 use announcer_core::model::interface_input::InstalledByInterface;
+use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
 use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
+use announcer_core::vip::announce_schedule::Announcements;
+use announcer_core::vip::renewals::{LifetimeTracker, ROUND_INTERVAL};
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
@@ -39,6 +38,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use types::address::Vip;
 use types::log_once::LogOnce;
@@ -169,7 +169,7 @@ async fn run_vip_manager(
         "link monitor",
         link_monitor::run_link_monitor(mark, events_tx, network_tx, metrics.links),
     );
-    let (announced_tx, announced_rx) = watch::channel(BTreeSet::new());
+    let (announced_tx, announced_rx) = watch::channel(Announcements::default());
     let takeover_timer = TakeoverTimer::new(metrics.first_frame);
     let election_heartbeat = config.election_heartbeat.clone();
     let clock = election_heartbeat.clock();
@@ -191,7 +191,7 @@ async fn run_vip_manager(
         Some(_) => Lifetime::UNFENCED,
         None => Lifetime::for_lease(config.lease_duration),
     };
-    let PreviousFences { left_to_kernel, addresses: inherited } =
+    let PreviousFences { left_to_kernel, addresses: inherited, expire_in } =
         std::mem::take(&mut config.previous);
     let (instance, left_open) = (config.instance.clone(), left_to_kernel.into_keys().collect());
     let forwarding_rx = inputs.forwarding.as_ref().map(ForwardingTables::subscribe);
@@ -202,6 +202,7 @@ async fn run_vip_manager(
             own_hello,
             config.fence_timeout,
             left_open,
+            expire_in,
             metrics.fences,
         ),
         forwarding: inputs.forwarding,
@@ -226,6 +227,9 @@ async fn run_vip_manager(
         unfenced_lifetime,
         expired: metrics.expired,
         lifetime_tracker: LifetimeTracker::default(),
+        are_renewals_stale: true,
+        events_rx,
+        needs_sync: false,
         host: HostAddresses::new(inherited),
         installed_state: InstalledState::default(),
         takeover_timer,
@@ -239,7 +243,7 @@ async fn run_vip_manager(
         in_sync: false,
         logged_errors: LogOnce::new(),
     };
-    manager.run(events_rx, inputs.shutdown_rx).await
+    manager.run(inputs.shutdown_rx).await
 }
 
 fn first_ipv4(addresses: &BTreeSet<IpAddr>) -> Option<Ipv4Addr> {
@@ -259,6 +263,8 @@ const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_LOGGED_ERRORS: usize = 5;
 /// Addresses that are added before the first of them is announced.
 const VIP_BATCH_SIZE: usize = 256;
+/// Reports of what is installed while addresses are added; each takes time for all of them.
+const MAX_REPORTS: usize = 8;
 
 /// The VIP manager: installs owned addresses with a lifetime, behind a fence, and announces each as soon as it is
 /// installed.
@@ -274,6 +280,7 @@ const VIP_BATCH_SIZE: usize = 256;
 ///
 /// Runs on a thread of its own: the kernel may take a third of a second to add a thousand IPv6 addresses, and neither
 /// hellos nor the API must wait for that.
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub(crate) struct VipManager {
     config: VipManagerConfig,
     addresses: AddressClient,
@@ -292,13 +299,18 @@ pub(crate) struct VipManager {
     unfenced_lifetime: Lifetime,
     expired: Counter,
     lifetime_tracker: LifetimeTracker,
+    /// Addresses or their fences may have changed since it got them.
+    are_renewals_stale: bool,
+    events_rx: mpsc::Receiver<NetworkEvent>,
+    /// Events or tables were taken over after the last comparison with the kernel.
+    needs_sync: bool,
     host: HostAddresses,
     installed_state: InstalledState,
     takeover_timer: TakeoverTimer,
     routed_vips: RoutedVips,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
     port_rules_rx: watch::Receiver<LatestPortRules>,
-    announced_tx: watch::Sender<BTreeSet<AnnouncedVip>>,
+    announced_tx: watch::Sender<Announcements>,
     installed_tx: watch::Sender<Arc<InstalledByInterface>>,
     shutting_down: bool,
     strict_arp_check: StrictArpCheck,
@@ -314,6 +326,7 @@ struct Waiting {
     /// The first revision of the tables that has it.
     revision: u64,
     needs_flush: bool,
+    since: Instant,
     /// When it is added without them. `None` if its Service asks for what must not come late: without its port filter all ports
     /// of this host would be open on it, and a late flush would end new connections.
     deadline: Option<Instant>,
@@ -328,19 +341,15 @@ impl Waiting {
 
 impl VipManager {
     /// Runs until `shutdown_rx` is true and all our addresses are removed.
-    async fn run(
-        mut self,
-        mut events_rx: mpsc::Receiver<NetworkEvent>,
-        mut shutdown_rx: watch::Receiver<bool>,
-    ) -> anyhow::Result<()> {
+    async fn run(mut self, mut shutdown_rx: watch::Receiver<bool>) -> anyhow::Result<()> {
         let mut tick = interval(ROUND_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_deadline = None;
         loop {
             self.config.heartbeat.beat();
             tokio::select! {
-                event = events_rx.recv() => match event {
-                    Some(event) => self.apply_events(event, &mut events_rx),
+                event = self.events_rx.recv() => match event {
+                    Some(event) => self.host.apply(event),
                     None => return Ok(()),
                 },
                 changed = self.ownership_rx.changed() => if changed.is_err() { return Ok(()) },
@@ -351,6 +360,7 @@ impl VipManager {
                     if !self.read_tables() { continue }
                 }
                 () = sleep_until(next_deadline) => {}
+                () = std::future::ready(()), if self.needs_sync => {}
                 _ = tick.tick() => if !self.renew().await { continue },
                 () = signals::wait_for_shutdown(&mut shutdown_rx), if !self.shutting_down => self.shutting_down = true,
             }
@@ -365,9 +375,10 @@ impl VipManager {
         }
     }
 
-    fn apply_events(&mut self, first: NetworkEvent, events_rx: &mut mpsc::Receiver<NetworkEvent>) {
-        let queued = std::iter::from_fn(|| events_rx.try_recv().ok());
-        std::iter::once(first).chain(queued).for_each(|event| self.host.apply(event));
+    /// Returns whether there were any.
+    fn apply_queued_events(&mut self) -> bool {
+        let queued = std::iter::from_fn(|| self.events_rx.try_recv().ok());
+        queued.map(|event| self.host.apply(event)).count() > 0
     }
 
     /// Takes the latest report of the nftables thread. Returns whether the addresses have to be compared again.
@@ -452,6 +463,8 @@ impl VipManager {
 
     /// Makes the kernel match what is owned.
     async fn sync(&mut self) {
+        self.apply_queued_events();
+        self.needs_sync = false;
         if !self.host.network().is_synced() {
             return;
         }
@@ -460,6 +473,10 @@ impl VipManager {
         self.routed_vips.update(self.shutting_down);
         self.takeover_timer.update(&ownership);
         let wanted = self.wanted_vips(&ownership);
+        self.are_renewals_stale = true;
+        if !self.config.arp {
+            self.unfenced_lifetime = Lifetime::long(wanted.len());
+        }
         let network = self.host.network();
         let index_of = |name: &_| network.interface(name).map(|interface| interface.index);
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
@@ -469,7 +486,7 @@ impl VipManager {
         self.remove_vips(&changes.to_remove).await;
         self.config.heartbeat.beat();
         self.add_vips(&ownership).await;
-        self.publish(&ownership);
+        self.publish(&ownership, self.are_more_to_add());
     }
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {
@@ -506,6 +523,7 @@ impl VipManager {
                 Waiting {
                     revision,
                     needs_flush,
+                    since: now,
                     deadline: (!is_filtered && !needs_flush).then(|| now + wait),
                 }
             });
@@ -583,7 +601,7 @@ impl VipManager {
         // Stop announcing first: an address that is not ours any more must not be announced again.
         let removed: BTreeSet<_> =
             removes.iter().map(|address| (&address.interface, address.ip)).collect();
-        self.announced_tx.send_if_modified(|announced| {
+        self.announced_tx.send_if_modified(|Announcements { vips: announced, .. }| {
             let before = announced.len();
             announced.retain(|announced_vip| {
                 !removed.contains(&(&announced_vip.interface, announced_vip.vip.ip()))
@@ -617,30 +635,61 @@ impl VipManager {
         self.tables = self.tables_rx.borrow_and_update().clone();
         let now = Instant::now();
         let ready = self.waiting.iter().filter(|(_, waiting)| waiting.is_over(&self.tables, now));
-        for (lifetime, batch) in
-            self.batches_by_lifetime(ready.map(|(address, _)| address.clone()).collect())
-        {
-            let now = self.config.election_heartbeat.now();
-            match timeout(NETLINK_TIMEOUT, self.addresses.add_all(&batch, lifetime.valid)).await {
-                Ok(errors) if errors.is_empty() => {
-                    for address in &batch {
-                        self.waiting.remove(address);
-                        self.lifetime_tracker.mark_renewed(address, now, lifetime);
-                        self.host.mark_installed(address);
-                    }
-                }
-                // One failed address does not hold up the others.
-                Ok(errors) => self.log_errors(&errors),
-                Err(_) => return tracing::warn!("adding VIPs timed out, retrying"),
+        let ready: Vec<_> = ready.map(|(address, _)| address.clone()).collect();
+        let count = ready.len().div_ceil(VIP_BATCH_SIZE);
+        let mut renewed_at = now;
+        for (number, addresses) in ready.chunks(VIP_BATCH_SIZE).enumerate() {
+            if self.add_batch(addresses).await.is_err() {
+                return tracing::warn!("adding VIPs timed out, retrying");
+            }
+            // Thousands take seconds: the first may have come before their fence, with a short lifetime.
+            if self.tables_rx.has_changed().unwrap_or(false) {
+                self.tables = self.tables_rx.borrow_and_update().clone();
+                self.needs_sync = true;
+            }
+            if renewed_at.elapsed() >= ROUND_INTERVAL {
+                renewed_at = Instant::now();
+                self.renew_lifetimes(ownership).await;
             }
             self.config.heartbeat.beat();
+            // While their queue is full the link monitor waits, and its socket overruns.
+            self.needs_sync |= self.apply_queued_events();
             if self.ownership_rx.has_changed().unwrap_or(true) {
                 // The remaining addresses may not be owned any more, and the added ones must not be announced.
                 return;
             }
-            self.publish(ownership);
+            if number % count.div_ceil(MAX_REPORTS) == 0 && number + 1 < count {
+                self.publish(ownership, true);
+            }
             tokio::task::yield_now().await;
         }
+    }
+
+    async fn add_batch(&mut self, addresses: &[InterfaceAddress]) -> Result<(), Elapsed> {
+        for (lifetime, batch) in self.batches_by_lifetime(addresses.to_vec()) {
+            let now = self.config.election_heartbeat.now();
+            let errors =
+                timeout(NETLINK_TIMEOUT, self.addresses.add_all(&batch, lifetime.valid)).await?;
+            if !errors.is_empty() {
+                // One failed address does not hold up the others.
+                self.log_errors(&errors);
+                continue;
+            }
+            for address in &batch {
+                self.waiting.remove(address);
+                self.lifetime_tracker.mark_renewed(address, now, lifetime);
+                self.host.mark_installed(address);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether addresses are about to be added: a change of ownership has interrupted that, or their tables are on the way.
+    fn are_more_to_add(&self) -> bool {
+        let now = Instant::now();
+        let is_interrupted = self.ownership_rx.has_changed().unwrap_or(false);
+        let is_new = |waiting: &Waiting| now < waiting.since + TABLES_WAIT;
+        !self.waiting.is_empty() && is_interrupted || self.waiting.values().any(is_new)
     }
 
     /// Logs new errors; one that repeats is logged once.
@@ -651,9 +700,9 @@ impl VipManager {
         }
     }
 
-    /// Publishes which VIPs can be announced and which are installed.
-    fn publish(&mut self, ownership: &OwnershipByInterface) {
-        let (announced, mut installed) =
+    /// Publishes which VIPs can be announced and which are installed, and whether more are being added.
+    fn publish(&mut self, ownership: &OwnershipByInterface, more_follow: bool) {
+        let (vips, mut installed) =
             self.installed_state.announceable_and_installed(ownership, self.host.network());
         let unfenced = self.unfenced_interfaces();
         for (interface, vips) in &mut installed {
@@ -661,7 +710,7 @@ impl VipManager {
             vips.groups.must_hand_over = self.needs_fence && !self.tables.can_restart;
         }
         self.installed_state.prune(ownership, &installed);
-        tasks::send_if_changed(&self.announced_tx, announced);
+        tasks::send_if_changed(&self.announced_tx, Announcements { vips, more_follow });
         tasks::send_if_changed(&self.installed_tx, Arc::new(installed));
     }
 
@@ -684,17 +733,16 @@ impl VipManager {
     }
 
     async fn renew_lifetimes(&mut self, ownership: &OwnershipByInterface) {
-        let routed_vips =
-            |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
-        let our_addresses =
-            self.installed_state.renewable(ownership, routed_vips, self.host.network());
-        let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
-        let due = tracker.select_due_renewals(
-            our_addresses,
-            self.config.election_heartbeat.now(),
-            |address| self.lifetime(address, now),
-        );
-        self.lifetime_tracker = tracker;
+        if std::mem::take(&mut self.are_renewals_stale) {
+            let is_routed =
+                |interface: &InterfaceName, vip| self.routed_vips.contains(interface, vip);
+            let addresses =
+                self.installed_state.renewable(ownership, is_routed, self.host.network());
+            let (mut tracker, now) = (std::mem::take(&mut self.lifetime_tracker), Instant::now());
+            tracker.set_addresses(addresses, |address| self.lifetime(address, now));
+            self.lifetime_tracker = tracker;
+        }
+        let due = self.lifetime_tracker.due_renewals(self.config.election_heartbeat.now());
         for (lifetime, batch) in self.batches_by_lifetime(due) {
             // Checked for each batch: a late renewal would restore an address that has expired.
             if !self.config.election_heartbeat.is_fresh()

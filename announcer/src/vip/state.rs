@@ -1,7 +1,6 @@
 //! Compares owned VIP groups with the addresses in the kernel: which can be announced, which are installed in whole or
 //! in part.
 
-use crate::net::addresses::Lifetime;
 use announcer_core::model::hello::{Epoch, GroupId};
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::{
@@ -10,7 +9,7 @@ use announcer_core::model::interface::{
 use announcer_core::model::interface_input::{InstalledByInterface, InstalledGroups};
 use announcer_core::model::vip_groups::OwnershipByInterface;
 use prometheus_client::metrics::histogram::Histogram;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -189,82 +188,6 @@ impl RoutedVips {
     pub(super) fn was_released(&self, interface: &InterfaceName, vip: Vip) -> bool {
         let routed_vip = InterfaceVip { interface: interface.clone(), vip };
         self.previous.contains(&routed_vip) && !self.current.contains(&routed_vip)
-    }
-}
-
-/// Lower limit for the renewals in one round; the kernel takes a third of a millisecond for each IPv6 address.
-const MIN_RENEWALS: usize = 100;
-/// Number of rounds over which the renewals of long lifetimes are spread.
-const ROUNDS: u32 = 5;
-/// Interval of the rounds.
-pub(super) const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Lifetimes of addresses in the kernel, and when to renew them; an address that is not renewed expires.
-#[derive(Debug, Default)]
-pub(super) struct LifetimeTracker {
-    /// Its time and the lifetime that it gave, by interface index and address.
-    renewals: HashMap<(u32, IpAddr), (Time, Lifetime)>,
-}
-
-impl LifetimeTracker {
-    /// Records that the address got `lifetime` at `now`.
-    pub(super) fn mark_renewed(
-        &mut self,
-        address: &InterfaceAddress,
-        now: Time,
-        lifetime: Lifetime,
-    ) {
-        self.renewals.insert((address.index, address.ip), (now, lifetime));
-    }
-
-    /// Forgets a missing address. Returns whether its lifetime had ended.
-    pub(super) fn take_expired(&mut self, address: &InterfaceAddress, now: Time) -> bool {
-        // The time of a renewal is taken before the request, and the kernel may remove an address 20 ms early.
-        let has_ended = |(at, lifetime): (Time, Lifetime)| {
-            now.since(at).saturating_add(Duration::from_millis(20)) >= lifetime.valid
-        };
-        self.renewals.remove(&(address.index, address.ip)).is_some_and(has_ended)
-    }
-
-    /// Returns the indexes of the interfaces on which an address was last given `lifetime`.
-    pub(super) fn interfaces_with(&self, lifetime: Lifetime) -> BTreeSet<u32> {
-        let with = self.renewals.iter().filter(|(_, (_, given))| *given == lifetime);
-        with.map(|((index, _), _)| *index).collect()
-    }
-
-    /// Returns those of `addresses` that are due, the oldest renewal first. Of those that can wait, at most a fifth of all
-    /// are returned at a time, so that the kernel is not busy for long. Addresses that are not passed are forgotten.
-    pub(super) fn select_due_renewals(
-        &mut self,
-        addresses: Vec<InterfaceAddress>,
-        now: Time,
-        lifetime: impl Fn(&InterfaceAddress) -> Lifetime,
-    ) -> Vec<InterfaceAddress> {
-        let before = std::mem::take(&mut self.renewals);
-        self.renewals.reserve(before.len());
-        let max_renewals = (addresses.len() / ROUNDS as usize).max(MIN_RENEWALS);
-        let (mut urgent, mut due) = (Vec::new(), Vec::new());
-        for address in addresses {
-            let key = (address.index, address.ip);
-            let last = before.get(&key).copied();
-            self.renewals.extend(last.map(|last| (key, last)));
-            let wanted = lifetime(&address).renew_interval;
-            let interval = last.map_or(wanted, |(_, given)| given.renew_interval.min(wanted));
-            // A round that comes a little early must not leave the address to the next one.
-            let is_due = |at| now.since(at).saturating_add(ROUND_INTERVAL / 2) >= interval;
-            if last.is_none_or(|(at, _)| is_due(at)) {
-                let can_wait = interval > ROUND_INTERVAL * ROUNDS;
-                if can_wait { &mut due } else { &mut urgent }
-                    .push((last.map(|(at, _)| at), address));
-            }
-        }
-        urgent.sort_by_key(|(last, _)| *last);
-        due.sort_by_key(|(last, _)| *last);
-        urgent
-            .into_iter()
-            .chain(due.into_iter().take(max_renewals))
-            .map(|(_, address)| address)
-            .collect()
     }
 }
 

@@ -11,12 +11,12 @@ use crate::fence::manager::{FenceManager, FencedAddresses};
 use crate::forwarding::ForwardingTables;
 use crate::heartbeat::Heartbeat;
 use crate::kernel_features;
-use crate::net::addresses::Lifetime;
 use crate::net::conntrack;
 use crate::port_filter::PortFilterManager;
 use announcer_core::fence::WantedFences;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
+use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::TrafficRules;
 use anyhow::Context;
 use futures::future::OptionFuture;
@@ -69,7 +69,7 @@ impl InstalledTables {
     ) -> Option<Lifetime> {
         let fenced =
             self.fences.get(interface)?.as_ref().filter(|fence| fence.addresses.contains(&ip))?;
-        Lifetime::behind_fence(fenced.until.saturating_duration_since(now))
+        Lifetime::behind_fence(fenced.addresses.len(), fenced.until.saturating_duration_since(now))
     }
 }
 
@@ -117,8 +117,9 @@ impl TableManager {
                 Some(()) = OptionFuture::from(self.forwarding.as_mut().map(ForwardingTables::run)) => {}
             }
             if let Some(restarting) = &wanted.restarting {
-                self.fences.shut_down(restarting);
-                return self.port_filters.uninstall_all(restarting);
+                let timeout = self.fences.time_until_addresses_expire();
+                self.fences.shut_down(restarting, timeout);
+                return self.port_filters.uninstall_all(restarting, timeout);
             }
             if installed.revision == 0 && self.forwarding.is_some() {
                 // Loads the modules now, and not during the first handover.

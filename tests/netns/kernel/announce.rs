@@ -2,6 +2,7 @@
 
 use announcer::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
+use announcer_core::vip::announce_schedule::Announcements;
 use prometheus_client::registry::Registry;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -19,7 +20,7 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// A segment with a capture at the peer's end, and the task under test at the node's.
 struct Fixture {
     capture: Capture,
-    claims_tx: watch::Sender<BTreeSet<AnnouncedVip>>,
+    claims_tx: watch::Sender<Announcements>,
     metrics: AnnounceMetrics,
     may_speak: Arc<AtomicBool>,
     index: u32,
@@ -39,7 +40,7 @@ impl Fixture {
         segment.peer.ip("addr add 192.0.2.2/24 dev eth0");
         segment.peer.ip("addr add fd00::2/64 dev eth0");
         let capture = Capture::start(&segment.peer, "eth0", FILTER);
-        let (claims_tx, claims_rx) = watch::channel(BTreeSet::new());
+        let (claims_tx, claims_rx) = watch::channel(Announcements::default());
         let metrics = AnnounceMetrics::register(&mut Registry::default());
         let may_speak = Arc::new(AtomicBool::new(true));
         let (counted, asked) = (metrics.clone(), Arc::clone(&may_speak));
@@ -64,7 +65,7 @@ impl Fixture {
     /// Makes these the claims; when that was.
     fn want(&self, vips: &[&str]) -> Duration {
         let claims = vips.iter().map(|vip| self.claim(vip)).collect();
-        self.claims_tx.send_replace(claims);
+        self.claims_tx.send_replace(Announcements { vips: claims, more_follow: false });
         now()
     }
 }
@@ -235,7 +236,7 @@ fn announcements_are_held_while_not_permitted() {
 #[test]
 fn task_ends_when_its_channel_closes() {
     let segment = Segment::make();
-    let (claims_tx, claims_rx) = watch::channel(BTreeSet::new());
+    let (claims_tx, claims_rx) = watch::channel(Announcements::default());
     let metrics = AnnounceMetrics::register(&mut Registry::default());
     let announcing = segment
         .node

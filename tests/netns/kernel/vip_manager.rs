@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tests::netns::{Segment, WAIT_TIMEOUT, eventually};
+use tests::netns::{Capture, Segment, WAIT_TIMEOUT, eventually};
 use tokio::sync::{oneshot, watch};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{Protocol, ServicePort};
@@ -266,6 +266,60 @@ fn fence_that_never_opens_is_replaced_by_short_lifetimes() {
         let vip = shown.iter().find(|address| address["local"] == "192.0.2.7")?;
         (vip["valid_life_time"].as_u64()? <= 3).then_some(())
     });
+}
+
+/// Returns the seconds that are left of the first VIP, and of its entry in the fence.
+fn seconds_left(segment: &Segment) -> Option<(u64, u64)> {
+    let shown = segment.node.addresses("eth0");
+    let address = shown.iter().find(|address| address["local"] == "10.9.0.1")?;
+    let listed = nft(&segment.node, "--json list ruleset");
+    let listed: serde_json::Value = serde_json::from_str(&listed).ok()?;
+    let set = listed["nftables"].as_array()?.iter().find(|item| item["set"]["name"] == "ours4")?;
+    let entries = set["set"]["elem"].as_array()?;
+    let entry = entries.iter().find(|entry| entry["elem"]["val"] == "10.9.0.1")?;
+    Some((address["valid_life_time"].as_u64()?, entry["elem"]["expires"].as_u64()?))
+}
+
+#[test]
+fn fence_outlasts_long_lifetimes_of_many_addresses_also_when_few_remain() {
+    let mut fixture = Fixture::start_with(Segment::make(), Some(OURS), ENDLESS);
+    let texts = Vec::from_iter((0..1_500).map(|n| format!("10.9.{}.{}", n / 250, n % 250 + 1)));
+    let many = Vec::from_iter(texts.iter().map(String::as_str));
+    let is_covered = |segment: &Segment, when: &str| {
+        let (address, entry) = eventually(when, || seconds_left(segment).filter(|left| left.0 > 3));
+        assert!(
+            address > 150 && entry > address,
+            "{when}: {address} s behind an entry of {entry} s"
+        );
+    };
+    fixture.own(&many);
+    fixture.until_installed(&many);
+    is_covered(&fixture.segment, "with all addresses");
+    fixture.own(&many[..1]);
+    fixture.until_installed(&many[..1]);
+    nft(&fixture.segment.node, "flush ruleset");
+    is_covered(&fixture.segment, "in a new fence for one");
+    let shutdown = ShutdownProgress::LeftToKernel;
+    fixture.own_in(&many[..1], Ownership { settled: true, shutdown, ..Ownership::default() });
+    let segment = fixture.leave();
+    is_covered(&segment, "after the process");
+    // The next one replaces the fence, and dies before it has renewed the address.
+    nft(&segment.node, "flush set netdev kube-vip-svc/eth0 live");
+    let next = Fixture::start_with(segment, Some(OURS), ENDLESS);
+    next.until_listed(&["update @live"]);
+    is_covered(&next.crash(), "after the next process");
+}
+
+#[test]
+fn each_of_many_addresses_is_announced_before_any_is_again() {
+    let segment = Segment::make();
+    let mut capture = Capture::start(&segment.peer, "eth0", "arp");
+    let fixture = Fixture::start(segment);
+    let texts = Vec::from_iter((0..600).map(|n| format!("10.9.{}.{}", n / 250, n % 250 + 1)));
+    fixture.own(&Vec::from_iter(texts.iter().map(String::as_str)));
+    let first = BTreeSet::from_iter(texts.iter().map(|_| capture.expect().text));
+    let is_announced = |ip| first.iter().any(|text| text.contains(&format!("tell {ip},")));
+    assert_eq!(texts.iter().find(|ip| !is_announced(*ip)), None);
 }
 
 #[test]

@@ -85,7 +85,7 @@ struct LocalAddresses<'a> {
 
 impl<'a> LocalAddresses<'a> {
     fn new(state: &'a State) -> Self {
-        let addresses = state.network.addresses().iter();
+        let addresses = state.network.other_addresses().iter();
         let addresses = addresses.filter(|address| {
             address.owner == AddressOwner::OtherProgram
                 && !address.is_link_local()

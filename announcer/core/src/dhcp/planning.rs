@@ -199,7 +199,7 @@ fn host_addresses(
         .collect();
     let gateways =
         parents.iter().flat_map(|name| state.network.gateways(&InterfaceName((*name).clone())));
-    let local = state.network.addresses().iter().filter(|address| {
+    let local = state.network.other_addresses().iter().filter(|address| {
         address.owner == AddressOwner::OtherProgram && parents.contains(&address.interface.0)
     });
     // A host prefix that a lease had was left by its former holder. Users cannot write the status.

@@ -26,6 +26,8 @@ const ADDRESS_PROBE_COUNT: u8 = 3;
 const ADDRESS_PROBE_SPACING: Duration = Duration::from_millis(10);
 /// Limit of probes sent at a time, every [`ADDRESS_PROBE_SPACING`]: at most 5,000 a second.
 const MAX_PROBES_AT_ONCE: usize = 50;
+/// Longest time for which an address that was found to be free waits for the probes of others.
+const MAX_FREE_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 /// Delay before the next probes when a member answers: it is removing the address.
 const MEMBER_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Delay before the next probes when an unknown host answers that may be the kernel of a node whose process has just
@@ -49,10 +51,17 @@ impl HelloElection {
         for (group_id, vip) in self.address_probes.poll(now, fence_time, nodes, outputs) {
             if let Some(held) = self.held_mut(group_id) {
                 held.free_vips.insert(vip);
-                self.flags.vips_changed = true;
+                self.times.found_free_at.get_or_insert(now);
+                let group = self.desired.groups.get(&group_id);
+                self.flags.vips_changed |=
+                    group.is_some_and(|group| group.role == Role::ControlPlane);
             }
             self.confirm_after_probes(now, group_id);
         }
+        // Each change of ownership takes time for all addresses, and all are to be announced once before any is again.
+        let are_all_started = self.address_probes.queued.is_empty();
+        let is_due = |at: &mut Time| are_all_started || now.since(*at) >= MAX_FREE_ADDRESS_WAIT;
+        self.flags.vips_changed |= self.times.found_free_at.take_if(is_due).is_some();
     }
 }
 
@@ -96,30 +105,27 @@ impl Responder {
 #[derive(Debug, Clone, Default)]
 pub(super) struct AddressProbes {
     probes: BTreeMap<Vip, AddressProbe>,
+    /// Addresses whose first probe waits for the rate limit, and since when.
+    queued: BTreeMap<Vip, (GroupId, Role, Time)>,
     /// Addresses that were found to be free, and when.
     free: BTreeMap<Vip, (GroupId, Role, Time)>,
     /// Addresses that are installed without having been probed.
     unprobed: BTreeMap<Vip, (GroupId, Role)>,
-    /// Time from which on some of them are probed.
+    /// Time from which on some of these, or of the queued ones, are probed.
     next_unprobed_at: Time,
 }
 
 impl AddressProbes {
     /// Begins to probe `vip`, if that has not begun.
     pub(super) fn start(&mut self, vip: Vip, group_id: GroupId, role: Role, now: Time) {
-        self.probes.entry(vip).or_insert(AddressProbe {
-            group_id,
-            role,
-            started_at: now,
-            sent: 0,
-            next_probe_at: now,
-            spacing: ADDRESS_PROBE_SPACING,
-            answered: None,
-            confirming: None,
-            refuted: BTreeSet::new(),
-            left_to: None,
-            is_reported: false,
-        });
+        if self.probes.contains_key(&vip) || self.queued.contains_key(&vip) {
+            return;
+        }
+        if self.probes.len() < MAX_PROBES_AT_ONCE || role == Role::ControlPlane {
+            self.probes.insert(vip, AddressProbe::new(group_id, role, now));
+        } else {
+            self.queued.insert(vip, (group_id, role, now));
+        }
     }
 
     /// Probes `vips` although they are installed: an answer counts as a late one.
@@ -142,8 +148,8 @@ impl AddressProbes {
     ) -> Option<GroupId> {
         self.free.retain(|_, (.., at)| now.since(*at) < LATE_ANSWER_TIME);
         let (group_id, role, _) = self.free.remove(&vip)?;
-        self.start(vip, group_id, role, now);
-        let probe = self.probes.get_mut(&vip)?;
+        self.queued.remove(&vip);
+        let probe = self.probes.entry(vip).or_insert(AddressProbe::new(group_id, role, now));
         probe.spacing = SLOW_HOST_PROBE_SPACING;
         // As if this host had answered all probes.
         (probe.sent, probe.answered) = (ADDRESS_PROBE_COUNT, Some(Responder::UnknownHost(mac)));
@@ -154,6 +160,7 @@ impl AddressProbes {
     /// Keeps the probes that `is_wanted` returns true for.
     pub(super) fn retain(&mut self, is_wanted: impl Fn(Vip, GroupId) -> bool) {
         self.probes.retain(|vip, probe| is_wanted(*vip, probe.group_id));
+        self.queued.retain(|vip, (group_id, ..)| is_wanted(*vip, *group_id));
     }
 
     /// Handles an answer for `ip`. Returns whether it is a new one.
@@ -183,7 +190,8 @@ impl AddressProbes {
     }
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {
-        let unprobed = (!self.unprobed.is_empty()).then_some(self.next_unprobed_at);
+        let has_waiting = !self.unprobed.is_empty() || !self.queued.is_empty();
+        let unprobed = has_waiting.then_some(self.next_unprobed_at);
         self.probes.values().map(|probe| probe.next_probe_at).chain(unprobed).min()
     }
 
@@ -196,18 +204,7 @@ impl AddressProbes {
         outputs: &mut Vec<Output>,
     ) -> Vec<(GroupId, Vip)> {
         let mut free_vips = Vec::new();
-        let mut sent_now = 0;
-        while now >= self.next_unprobed_at
-            && sent_now < MAX_PROBES_AT_ONCE
-            && let Some((vip, (group_id, role))) = self.unprobed.pop_first()
-        {
-            outputs.push(Output::SendProbe { ip: vip.ip(), to: None });
-            self.free.insert(vip, (group_id, role, now));
-            sent_now += 1;
-        }
-        if sent_now > 0 {
-            self.next_unprobed_at = now + ADDRESS_PROBE_SPACING;
-        }
+        let mut sent_now = self.start_waiting_probes(now, outputs);
         for (vip, probe) in self.probes.iter_mut().filter(|(_, probe)| probe.next_probe_at <= now) {
             if probe.sent < ADDRESS_PROBE_COUNT {
                 if sent_now == MAX_PROBES_AT_ONCE {
@@ -278,6 +275,37 @@ impl AddressProbes {
         free_vips
     }
 
+    /// Probes installed addresses, and begins with queued ones, as far as the probes that are due leave room. Returns the number
+    /// of probes sent.
+    fn start_waiting_probes(&mut self, now: Time, outputs: &mut Vec<Output>) -> usize {
+        if now < self.next_unprobed_at || self.unprobed.is_empty() && self.queued.is_empty() {
+            return 0;
+        }
+        self.next_unprobed_at = now + ADDRESS_PROBE_SPACING;
+        let mut sent = 0;
+        while sent < MAX_PROBES_AT_ONCE
+            && let Some((vip, (group_id, role))) = self.unprobed.pop_first()
+        {
+            outputs.push(Output::SendProbe { ip: vip.ip(), to: None });
+            self.free.insert(vip, (group_id, role, now));
+            sent += 1;
+        }
+        // Addresses of other hosts are probed for ever, and must not keep new ones from their turn.
+        let is_due = |probe: &&AddressProbe| {
+            probe.left_to.is_none()
+                && probe.sent < ADDRESS_PROBE_COUNT
+                && probe.next_probe_at < self.next_unprobed_at
+        };
+        let room =
+            MAX_PROBES_AT_ONCE.saturating_sub(sent + self.probes.values().filter(is_due).count());
+        for (vip, (group_id, role, since)) in
+            std::iter::from_fn(|| self.queued.pop_first()).take(room)
+        {
+            self.probes.insert(vip, AddressProbe::new(group_id, role, since));
+        }
+        sent
+    }
+
     /// Probes the other addresses of hosts that no longer answer for one as often as at first. Such a host may be the kernel of a
     /// process that restarts, which gives up all its addresses when that one is announced.
     fn probe_as_new_hosts(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
@@ -293,6 +321,22 @@ impl AddressProbes {
 }
 
 impl AddressProbe {
+    const fn new(group_id: GroupId, role: Role, started_at: Time) -> Self {
+        Self {
+            group_id,
+            role,
+            started_at,
+            sent: 0,
+            next_probe_at: started_at,
+            spacing: ADDRESS_PROBE_SPACING,
+            answered: None,
+            confirming: None,
+            refuted: BTreeSet::new(),
+            left_to: None,
+            is_reported: false,
+        }
+    }
+
     fn retry_at(&mut self, at: Time) {
         self.sent = 0;
         self.next_probe_at = at;
@@ -361,6 +405,27 @@ mod tests {
     #[test]
     fn free_address_is_probed_three_times() {
         assert_eq!(time_until_free(Duration::ZERO, None), (ADDRESS_PROBE_SPACING * 3, 0));
+    }
+
+    #[test]
+    fn ten_thousand_addresses_are_probed_few_at_a_time_at_the_full_rate() {
+        let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+        for number in 0..10_000 {
+            let vip = Vip::new(std::net::Ipv4Addr::from(0x0a00_0001 + number).into()).unwrap();
+            probes.start(vip, GroupId(1), Role::Services, Time::START);
+        }
+        let (mut free, mut end) = (0, Time::START);
+        while let Some(now) = probes.next_probe_at() {
+            let before = outputs.len();
+            free += probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).len();
+            assert!(outputs.len() - before <= MAX_PROBES_AT_ONCE);
+            assert!(probes.probes.len() <= 2 * MAX_PROBES_AT_ONCE);
+            end = now;
+        }
+        assert_eq!(
+            (free, outputs.len(), end.since_start()),
+            (10_000, 30_000, Duration::from_secs(6))
+        );
     }
 
     #[test]

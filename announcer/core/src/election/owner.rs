@@ -74,19 +74,24 @@ impl HelloElection {
         self.hello_queue.cancel_release(group_id);
         self.hello_queue.queue_statement(group_id);
         // The next `handle_timeout`, which is due now, probes new addresses.
+        self.flags.needs_address_check = true;
         self.flags.needs_evaluation = true;
     }
 
     /// Probes wanted addresses of owned groups that are not known to be free, and drops those that are not wanted any
     /// more.
     pub(super) fn sync_probes_and_install_state(&mut self, now: Time) {
+        let needs_address_check = std::mem::take(&mut self.flags.needs_address_check);
         let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
         for (group_id, state) in groups.iter_mut() {
             let OurRole::Owner(held) = &mut state.our_role else { continue };
             let Some(group) = desired.groups.get(group_id) else { continue };
-            held.free_vips.retain(|vip| group.l2_vips().contains(vip));
-            for vip in group.l2_vips().difference(&held.free_vips) {
-                address_probes.start(*vip, *group_id, group.role, now);
+            // This runs with every view of the Leases, and a group may have ten thousand addresses.
+            if needs_address_check {
+                held.free_vips.retain(|vip| group.l2_vips().contains(vip));
+                for vip in group.l2_vips().difference(&held.free_vips) {
+                    address_probes.start(*vip, *group_id, group.role, now);
+                }
             }
             let all_installed = installed.complete.contains(group_id) || group.l2_vips().is_empty();
             if all_installed != std::mem::replace(&mut held.all_installed, all_installed) {

@@ -40,6 +40,7 @@ impl HelloElection {
             .set_urgent(desired.values().any(|group| group.role == Role::ControlPlane));
         self.groups.retain(|group_id, state| desired.contains_key(group_id) || !state.is_idle());
         self.flags.vips_changed = true;
+        self.flags.needs_address_check = true;
         self.flags.needs_evaluation = true;
     }
 

@@ -3,10 +3,11 @@
 use crate::election::connectivity::WitnessStatus;
 use crate::election::members::Member;
 use crate::election::timers::Timer;
-use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason, UNFENCED_LIFETIME};
+use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason};
 use crate::model::hello::{
     Epoch, GroupId, Hello, HelloKind, ReportedState, STATEMENTS_PER_HELLO, SenderId, Statement,
 };
+use crate::model::lifetime::UNFENCED_LIFETIME;
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -38,6 +38,8 @@ pub enum NetworkEvent {
 pub struct HostNetwork {
     interfaces: BTreeMap<InterfaceName, Interface>,
     addresses: BTreeSet<HostAddress>,
+    /// Those that are no VIPs of ours, of which an owner has thousands.
+    other_addresses: BTreeSet<HostAddress>,
     default_interface: Option<InterfaceName>,
     last_default_interface: Option<InterfaceName>,
     gateways: GatewaysByInterface,
@@ -54,9 +56,13 @@ impl HostNetwork {
             NetworkEvent::InterfaceRemoved(name) => {
                 self.interfaces.remove(&name);
                 self.addresses.retain(|address| address.interface != name);
+                self.other_addresses.retain(|address| address.interface != name);
             }
             NetworkEvent::AddressUpdated(address) => {
                 self.remove_address(&address);
+                if address.owner != AddressOwner::ThisProgram || !address.is_host_prefix() {
+                    self.other_addresses.insert(address.clone());
+                }
                 self.addresses.insert(address);
             }
             NetworkEvent::AddressRemoved(address) => self.remove_address(&address),
@@ -78,6 +84,7 @@ impl HostNetwork {
             for is_temporary in [false, true] {
                 (known.owner, known.is_temporary) = (owner, is_temporary);
                 self.addresses.remove(&known);
+                self.other_addresses.remove(&known);
             }
         }
     }
@@ -141,14 +148,16 @@ impl HostNetwork {
             owner: AddressOwner::ThisProgram,
             is_temporary: false,
         };
-        let on_interface =
-            self.addresses.range(lowest..).take_while(|address| address.interface == *interface);
+        let on_interface = self
+            .other_addresses
+            .range(lowest..)
+            .take_while(|address| address.interface == *interface);
         on_interface.into_iter().any(|address| !address.is_host_prefix())
     }
 
     /// Returns the subnets that `interface` has an address in.
     pub fn subnets(&self, interface: &InterfaceName) -> impl Iterator<Item = IpNet> {
-        let addresses = self.addresses.iter().filter(|address| !address.is_host_prefix());
+        let addresses = self.other_addresses.iter().filter(|address| !address.is_host_prefix());
         let on_interface = addresses.filter(move |address| address.interface == *interface);
         on_interface.filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
     }
@@ -168,6 +177,12 @@ impl HostNetwork {
     #[must_use]
     pub const fn addresses(&self) -> &BTreeSet<HostAddress> {
         &self.addresses
+    }
+
+    /// Returns the addresses of all interfaces, without our VIPs.
+    #[must_use]
+    pub const fn other_addresses(&self) -> &BTreeSet<HostAddress> {
+        &self.other_addresses
     }
 
     /// Returns the addresses that this program has added, now or in a previous process.

@@ -43,8 +43,7 @@ pub(crate) struct InterfaceResolver<'a> {
 impl<'a> InterfaceResolver<'a> {
     pub(crate) fn new(state: &'a State, config: &'a Config) -> Self {
         let mut subnets = BTreeMap::new();
-        for address in state.network.addresses() {
-            // An owner has thousands of VIPs, which are host prefixes.
+        for address in state.network.other_addresses() {
             let has_neighbors = !address.is_host_prefix() && !address.is_link_local();
             let is_usable = |interface: &Interface| interface.mac.is_some();
             if has_neighbors

@@ -43,12 +43,13 @@ impl State {
     /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.
     #[must_use]
     pub fn nodes_in_subnets_of(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
-        let addresses = self.network.addresses();
+        let addresses = self.network.other_addresses();
         let subnets: Vec<IpNet> = self.network.subnets(interface).collect();
         let own: BTreeSet<IpAddr> = addresses.iter().map(|address| address.ip).collect();
         let nodes = self.cluster.nodes().flat_map(|node| node.addresses.iter().copied());
         nodes
             .filter(|ip| !own.contains(ip) && subnets.iter().any(|subnet| subnet.contains(ip)))
+            .filter(|ip| !self.network.has_host_address(interface, *ip))
             .collect()
     }
 

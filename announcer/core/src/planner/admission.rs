@@ -104,7 +104,7 @@ impl HostAddresses {
         let interface = interface.filter(|_| config.arp && config.update_status);
         for address in state
             .network
-            .addresses()
+            .other_addresses()
             .iter()
             .filter(|address| address.owner == AddressOwner::OtherProgram)
         {

@@ -82,7 +82,7 @@ fn add_peer_vips(desired: &mut DesiredState, plan: &Plan) {
 /// An address of this node on `interface`, used as source address of hellos. A host prefix may be a virtual address of another
 /// program, which moves: fabrics that learn addresses from packets would see it on two nodes.
 fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
-    let host_addresses = state.network.addresses().iter().filter(|address| {
+    let host_addresses = state.network.other_addresses().iter().filter(|address| {
         address.interface == *interface && address.owner != AddressOwner::ThisProgram
     });
     let ipv4 = host_addresses.filter_map(|address| match address.ip {
@@ -94,7 +94,7 @@ fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
 
 /// An address by which neighbors on `interface` reach this node. The link-local one is preferred: it needs no common subnet.
 fn next_hop_ipv6(state: &State, interface: &InterfaceName) -> Option<Ipv6Addr> {
-    let stable = state.network.addresses().iter().filter(|address| {
+    let stable = state.network.other_addresses().iter().filter(|address| {
         !address.is_host_prefix() && !address.is_temporary && address.interface == *interface
     });
     let ipv6 =

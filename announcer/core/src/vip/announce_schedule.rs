@@ -9,7 +9,7 @@
 //!   IPv6: advert     advert       advert        advert       advert      advert      ...
 //! ```
 //!
-//! Nothing is sent for a VIP after its removal. All VIPs share one rate limit ([`crate::vip::rate_limiter`]). When it is reached, the first
+//! While VIPs are being installed, only their first frames are sent. Nothing is sent for a VIP after its removal. All VIPs share one rate limit ([`crate::vip::rate_limiter`]). When it is reached, the first
 //! frames of new VIPs are sent before the rest of their bursts, and both before periodic announcements. Those use at
 //! most a fiftieth of the limit, so their interval grows with the number of VIPs, and they are sent in batches of a
 //! fifth of a second.
@@ -50,7 +50,16 @@ pub enum FrameKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// Complete set of VIPs to announce.
-    VipsChanged(BTreeSet<AnnouncedVip>),
+    VipsChanged(Announcements),
+}
+
+/// What is to be announced.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Announcements {
+    /// The VIPs that are installed.
+    pub vips: BTreeSet<AnnouncedVip>,
+    /// More are being installed. Each gets its first frame before any gets another.
+    pub more_follow: bool,
 }
 
 /// Output of [`AnnounceSchedule`].
@@ -98,6 +107,8 @@ struct Queues {
     first_frames: BTreeSet<(Time, SequenceNumber)>,
     burst_frames: BTreeSet<(Time, SequenceNumber)>,
     periodic_frames: BTreeSet<(Time, SequenceNumber)>,
+    /// The other two queues wait.
+    only_first_frames: bool,
 }
 
 impl Queues {
@@ -114,6 +125,7 @@ impl Queues {
     fn next_due(&self, now: Time) -> Option<SequenceNumber> {
         let heads = [&self.first_frames, &self.burst_frames, &self.periodic_frames]
             .into_iter()
+            .take(self.open_queue_count())
             .filter_map(BTreeSet::first);
         heads.filter(|(due, _)| *due <= now).map(|(_, number)| *number).next()
     }
@@ -124,8 +136,13 @@ impl Queues {
         let periodic_frames = head(&self.periodic_frames).map(|due| round_up(due, batch_interval));
         [head(&self.first_frames), head(&self.burst_frames), periodic_frames]
             .into_iter()
+            .take(self.open_queue_count())
             .flatten()
             .min()
+    }
+
+    const fn open_queue_count(&self) -> usize {
+        if self.only_first_frames { 1 } else { 3 }
     }
 }
 
@@ -271,8 +288,9 @@ impl StateMachine for AnnounceSchedule {
     fn handle_input(
         &mut self,
         now: Time,
-        Input::VipsChanged(announced_vips): Input,
+        Input::VipsChanged(Announcements { vips: announced_vips, more_follow }): Input,
     ) -> Vec<Output> {
+        self.queues.only_first_frames = more_follow;
         let removed: Vec<AnnouncedVip> = self
             .numbers
             .keys()

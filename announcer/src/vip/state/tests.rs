@@ -1,2 +1,1 @@
-mod renewal;
 mod takeover_timer;

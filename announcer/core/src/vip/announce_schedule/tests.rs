@@ -28,7 +28,10 @@ fn at(millis: u64) -> Time {
 }
 
 fn vips_changed(announced_vips: impl IntoIterator<Item = AnnouncedVip>) -> Input {
-    Input::VipsChanged(announced_vips.into_iter().collect())
+    Input::VipsChanged(Announcements {
+        vips: announced_vips.into_iter().collect(),
+        more_follow: false,
+    })
 }
 
 /// Frames sent, with their times.
@@ -256,4 +259,18 @@ fn interval_of_zero_does_not_loop() {
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     run(&mut schedule, &mut sent, at(6_000));
     assert!(sent.len() <= 5_000, "{}", sent.len());
+}
+
+#[test]
+fn no_vip_is_announced_again_while_more_are_being_installed() {
+    let (mut schedule, mut sent) = (AnnounceSchedule::new(Duration::from_secs(3)), Sent::new());
+    for (millis, count, more_follow) in [(0, 10, true), (2_000, 20, true), (4_000, 30, false)] {
+        run(&mut schedule, &mut sent, at(millis));
+        let vips = (0..count).map(ipv4_vip).collect();
+        let input = Input::VipsChanged(Announcements { vips, more_follow });
+        record(&mut sent, at(millis), schedule.handle_input(at(millis), input));
+    }
+    let first: BTreeSet<_> = sent[..30].iter().map(|(_, vip, _)| vip).collect();
+    assert_eq!(first.len(), 30);
+    assert!(sent.len() >= 90, "the bursts follow: {} frames", sent.len());
 }

@@ -6,6 +6,7 @@ use crate::wire::netlink::{
 };
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
+use std::time::Duration;
 
 /// One message from the kernel.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +43,8 @@ pub enum ResponseBody {
     Elements {
         /// Their keys.
         keys: Vec<Vec<u8>>,
+        /// Time until the last of them expires; zero if none does.
+        expire_in: Duration,
     },
     /// A named counter.
     Counter {
@@ -184,10 +187,16 @@ fn parse_body(message: &RawMessage<'_>) -> Result<ResponseBody, DecodeNftError> 
                 validated_attributes(body, offset)?,
                 &[NFTA_SET_ELEM_LIST_ELEMENTS],
             );
-            let keys = AttributeIter::new(list.unwrap_or_default()).flatten().filter_map(
-                |(_, element)| nested_attribute(element, &[NFTA_SET_ELEM_KEY, NFTA_DATA_VALUE]),
-            );
-            ResponseBody::Elements { keys: keys.map(<[u8]>::to_vec).collect() }
+            let of_each = |path: &'static [u16]| {
+                let elements = AttributeIter::new(list.unwrap_or_default()).flatten();
+                elements.filter_map(move |(_, element)| nested_attribute(element, path))
+            };
+            let millis = of_each(&[NFTA_SET_ELEM_EXPIRATION])
+                .filter_map(|bytes| Some(u64::from_be_bytes(bytes.try_into().ok()?)));
+            ResponseBody::Elements {
+                keys: of_each(&[NFTA_SET_ELEM_KEY, NFTA_DATA_VALUE]).map(<[u8]>::to_vec).collect(),
+                expire_in: Duration::from_millis(millis.max().unwrap_or_default()),
+            }
         }
         _ if kind == message_type(NFT_MSG_NEWOBJ) => {
             let packets = required(&[NFTA_OBJ_DATA, NFTA_COUNTER_PACKETS], "number of packets")?;
