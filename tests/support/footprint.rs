@@ -85,9 +85,16 @@ impl PodProcess {
     /// # Errors
     /// It has ended.
     pub fn processor_time(&self) -> Result<Duration> {
-        let stat = self.read("stat")?;
-        ticks_of(&stat)
-            .map(|ticks| TICK * ticks)
+        self.user_and_kernel_time().map(|[user, kernel]| user + kernel)
+    }
+
+    /// The same, each by itself.
+    ///
+    /// # Errors
+    /// It has ended.
+    pub fn user_and_kernel_time(&self) -> Result<[Duration; 2]> {
+        ticks_of(&self.read("stat")?)
+            .map(|ticks| ticks.map(|ticks| TICK * ticks))
             .with_context(|| format!("/proc/{}/stat makes no sense", self.pid))
     }
 
@@ -120,12 +127,12 @@ fn bytes_of(status: &str, key: &str) -> Option<u64> {
 }
 
 /// utime and stime, fields 14 and 15; the name before them, in parentheses, may contain anything.
-fn ticks_of(stat: &str) -> Option<u32> {
+fn ticks_of(stat: &str) -> Option<[u32; 2]> {
     let (_, rest) = stat.rsplit_once(')')?;
     let mut fields = rest.split_whitespace().skip(11);
     let user: u32 = fields.next()?.parse().ok()?;
     let kernel: u32 = fields.next()?.parse().ok()?;
-    user.checked_add(kernel)
+    Some([user, kernel])
 }
 
 #[cfg(test)]
@@ -142,6 +149,6 @@ mod tests {
             Some(1024 * 1024)
         );
         let stat = "7 (a) (b) S 1 7 7 0 -1 4194560 100 0 0 0 12 30 0 0 20 0 4 0 100 0 0";
-        assert_eq!(ticks_of(stat), Some(42));
+        assert_eq!(ticks_of(stat), Some([12, 30]));
     }
 }

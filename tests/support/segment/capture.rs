@@ -49,6 +49,8 @@ impl Capture {
             "-w",
             "-",
             "--immediate-mode",
+            // The buffer is divided into slots of this size; with the default a burst would be lost.
+            "--snapshot-length=256",
             "--time-stamp-precision=nano",
             FILTER,
         ]);

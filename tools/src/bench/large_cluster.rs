@@ -1,44 +1,34 @@
 //! What an announcer costs in a cluster of 1,000 nodes and 10,000 Services: an API server alone, on which the objects of all
 //! nodes are renewed as kubelets do, and announcers in network namespaces. MetalLB's speaker takes their place at the end.
 
-mod speaker;
-
 use crate::idle_footprint::mebibytes;
+use crate::many_services::speaker::Speaker;
+use crate::many_services::{
+    ACCOUNT, AT_ONCE, all, create_services, move_pods, node_name, repeat, settle,
+};
 use crate::report::{Report, Table, Unit};
-use anyhow::{Context, Result, ensure};
-use futures::{StreamExt, TryStreamExt, stream};
+use anyhow::{Context, Result};
+use futures::{StreamExt, stream};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node;
 use kube::api::{Api, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
-use speaker::Speaker;
-use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tests::audit::{AuditEntry, entries};
-use tests::cluster::wait;
 use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
-use tokio::time::{MissedTickBehavior, interval};
 
 const NODES: u32 = 1_000;
 const SERVICES: u32 = 10_000;
 /// Numbers of announcers that are measured.
 const ANNOUNCERS: [usize; 2] = [1, 20];
-/// Requests to create an object that are under way at a time.
-const AT_ONCE: usize = 32;
 /// How often a kubelet renews its Lease, and the status of its Node.
 const LEASE_INTERVAL: Duration = Duration::from_secs(10);
 const STATUS_INTERVAL: Duration = Duration::from_secs(300);
-/// EndpointSlices that change each second.
-const SLICE_CHANGES: u32 = 50;
 /// Images in the status of a Node, as many as kubelets report at most: some 10 kB.
 const IMAGES: u32 = 50;
 /// The time that is measured: each watch begins anew in it.
 const MEASURED: Duration = Duration::from_secs(90);
-/// Longest wait for the announcers to have written all statuses.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(900);
-const ACCOUNT: &str = "kube-vip";
 const KUBELET_NAMESPACE: &str = "kube-node-lease";
 
 /// Measures each number of announcers, and then MetalLB's speaker.
@@ -71,7 +61,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         segment.announcer(node)?.kill().await?;
     }
     let node = nodes.into_iter().next().context("there is no node")?;
-    let speaker = Speaker::start(&segment, &node).await?;
+    let speaker = Speaker::start(&segment, &node, SERVICES).await?;
     settle(&segment, false).await?;
     let process = (node, PodProcess::outside(speaker.pid()?));
     let mut table = Table::new("MetalLB's speaker with the same objects", &["average", "highest"]);
@@ -99,25 +89,7 @@ async fn create_objects(segment: &BareSegment, existing_nodes: u32) -> Result<()
     all(nodes.buffer_unordered(AT_ONCE)).await?;
     all(stream::iter(1..=NODES).map(|node| renew_lease(segment, node)).buffer_unordered(AT_ONCE))
         .await?;
-    let services = stream::iter(0..SERVICES).map(|number| async move {
-        let address = IpAddr::from(Ipv4Addr::from(0x0ac8_0001 + number));
-        let without_node_ports = json!({"spec": {"allocateLoadBalancerNodePorts": false}});
-        segment.create_service(&service_name(number), &[address], &without_node_ports).await?;
-        segment.create_endpoints(&service_name(number), &[node_name(number % NODES + 1)]).await
-    });
-    all(services.buffer_unordered(AT_ONCE)).await
-}
-
-async fn all(results: impl stream::Stream<Item = Result<()>>) -> Result<()> {
-    results.try_for_each(|()| async { Ok(()) }).await
-}
-
-fn node_name(number: u32) -> String {
-    format!("n{number}")
-}
-
-fn service_name(number: u32) -> String {
-    format!("web-{number}")
+    create_services(segment, SERVICES, NODES).await
 }
 
 async fn create_node(segment: &BareSegment, number: u32) -> Result<()> {
@@ -164,50 +136,7 @@ fn timestamp() -> Result<Value> {
 async fn change_objects(segment: &BareSegment) -> Result<()> {
     let renew = repeat(LEASE_INTERVAL / NODES, |turn| renew_lease(segment, turn % NODES + 1));
     let update = repeat(STATUS_INTERVAL / NODES, |turn| update_status(segment, turn % NODES + 1));
-    let move_pod = repeat(Duration::from_secs(1) / SLICE_CHANGES, |_| async move {
-        // Counted across all measurements: a write that changes nothing is sent to no watch.
-        static MOVES: AtomicU32 = AtomicU32::new(0);
-        let turn = MOVES.fetch_add(1, Ordering::Relaxed);
-        let node = node_name((turn + turn / SERVICES + 1) % NODES + 1);
-        segment.set_endpoints(&service_name(turn % SERVICES), &[node]).await
-    });
-    tokio::try_join!(renew, update, move_pod).map(|_| ())
-}
-
-/// Begins `request` at each interval; some are under way together.
-async fn repeat<F: Future<Output = Result<()>>>(
-    period: Duration,
-    request: impl Fn(u32) -> F,
-) -> Result<()> {
-    let mut ticks = interval(period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let turns = stream::unfold((ticks, 0_u32), |(mut ticks, turn)| async move {
-        ticks.tick().await;
-        Some((turn, (ticks, turn.wrapping_add(1))))
-    });
-    all(turns.map(request).buffer_unordered(AT_ONCE)).await
-}
-
-/// What is written about each Service at the start; the last one is MetalLB's.
-const REPORTS: [&str; 3] = ["services", "events", "servicel2statuses"];
-
-/// Waits until everything is reported that a start leads to. `renews_leases` says whether requests go on after that: there
-/// are none yet where a process has not begun.
-async fn settle(segment: &BareSegment, renews_leases: bool) -> Result<()> {
-    wait::answer("the last report about a Service", SETTLE_TIMEOUT, || async {
-        let before = entries(&segment.api.audit_log())?.len();
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        let new = entries(&segment.api.audit_log())?.split_off(before);
-        let ours: Vec<_> = new.iter().filter(|entry| entry.is_from(ACCOUNT)).collect();
-        ensure!(!renews_leases || !ours.is_empty(), "nothing is asked for yet");
-        // Lists come in parts.
-        let is_of_start = |entry: &&AuditEntry| {
-            entry.lists() || REPORTS.iter().any(|resource| entry.writes(resource))
-        };
-        ensure!(!ours.iter().any(is_of_start), "objects are still listed, or reports written");
-        Ok(())
-    })
-    .await
+    tokio::try_join!(renew, update, move_pods(segment, SERVICES, NODES)).map(|_| ())
 }
 
 /// What an announcer has taken since it was started.

@@ -1,7 +1,7 @@
 //! `make bench`: how fast and how small, as tables for people and as JSON for machines.
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr`, `egress` or `segment`, or
+//! target/bench.json, PART is `allocator`, `large-cluster`, `addresses`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr`, `egress` or `segment`, or
 //! of that `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
@@ -18,6 +18,8 @@ mod dsr;
 mod egress;
 mod idle_footprint;
 mod large_cluster;
+mod many_addresses;
+mod many_services;
 mod peers;
 mod report;
 mod scale;
@@ -65,6 +67,9 @@ async fn measure() -> Result<()> {
     }
     if wanted.part("large-cluster") {
         large_cluster::measure(&mut report).await?;
+    }
+    if wanted.part("addresses") {
+        many_addresses::measure(&mut report).await?;
     }
     if wanted.part("bgp") {
         bgp::measure(&mut report).await?;

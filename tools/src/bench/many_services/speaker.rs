@@ -1,6 +1,6 @@
 //! MetalLB's speaker with the same objects.
 
-use super::{ACCOUNT, SERVICES};
+use super::ACCOUNT;
 use crate::speaker;
 use anyhow::{Context, Result, ensure};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use tests::scratch::ScratchFolder;
 /// Longest wait until it has announced all Services.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A running speaker.
-pub(super) struct Speaker {
+pub(crate) struct Speaker {
     running: Running,
     /// The key of its members.
     _files: ScratchFolder,
@@ -21,8 +21,8 @@ pub(super) struct Speaker {
 
 impl Speaker {
     /// Starts it on `node` with the account of the announcers, whose requests are counted, and waits until it announces
-    /// all Services.
-    pub(super) async fn start(segment: &BareSegment, node: &str) -> Result<Self> {
+    /// so many Services.
+    pub(crate) async fn start(segment: &BareSegment, node: &str, services: u32) -> Result<Self> {
         let program = speaker::prepare(|words| segment.api.kubectl(words), "10.200.0.0/16").await?;
         let account = format!("--serviceaccount=kube-system:{ACCOUNT}");
         let binding =
@@ -47,7 +47,7 @@ impl Speaker {
         wait::answer("all Services announced by MetalLB", ANNOUNCE_TIMEOUT, || async {
             let lines = speaker.running.lines();
             let announced = lines.iter().filter_map(|line| is_announcement(line)).count();
-            ensure!(announced >= SERVICES as usize, "{announced} of {SERVICES}");
+            ensure!(announced >= services as usize, "{announced} of {services}");
             Ok(())
         })
         .await
@@ -55,7 +55,7 @@ impl Speaker {
         Ok(speaker)
     }
 
-    pub(super) fn pid(&self) -> Result<u32> {
+    pub(crate) fn pid(&self) -> Result<u32> {
         self.running.pid()
     }
 }

@@ -1,0 +1,213 @@
+//! What the owner of 1 to 10,000 addresses costs, and how long its successor needs: beside the last release and MetalLB's speaker.
+
+use crate::idle_footprint::mebibytes;
+use crate::many_services::speaker::Speaker;
+use crate::many_services::{create_services, move_pods, settle};
+use crate::report::{Report, Table, Unit};
+use anyhow::{Context, Result, ensure};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+use tests::cluster::{LATER, wait};
+use tests::footprint::PodProcess;
+use tests::l2_cluster::BareSegment;
+use tests::process::output;
+use tests::released;
+use tests::segment::capture::Capture;
+use tests::segment::frame::Message;
+use tests::stats::{now, percentile};
+
+const NODES: u32 = 2;
+const MOST: u32 = 10_000;
+/// The time over which processor time is measured; /proc counts it in hundredths of a second.
+const MEASURED: Duration = Duration::from_secs(40);
+/// Takeovers of one address, of which the median counts.
+const SINGLE_TAKEOVERS: usize = 7;
+
+/// What one program takes with some number of addresses.
+#[derive(Debug, Default)]
+struct Figures {
+    /// Percent of a core.
+    at_rest: f64,
+    with_changes: f64,
+    /// MiB.
+    anonymous_memory: f64,
+    takeover: Takeover,
+}
+
+#[derive(Debug, Default, Clone, Copy)]
+struct Takeover {
+    /// From the pulled cable to the first announcement of the last address.
+    last_announced: Duration,
+    /// Addresses that were announced a second time before that.
+    early_repeats: u32,
+    /// Processor time of the new owner, until it has written all Services: in user mode, and in the kernel.
+    processor_time: [Duration; 2],
+}
+
+/// Measures this version, the last release, and MetalLB's speaker.
+pub(crate) async fn measure(report: &mut Report) -> Result<()> {
+    let mut to_take = Vec::new();
+    for count in [1, 500, 1_000, MOST] {
+        println!("\n{count} addresses on an API server without a cluster");
+        let mut segment = BareSegment::make(NODES as usize).await?;
+        create_services(&segment, count, NODES).await?;
+        let mut nodes = ["n1", "n2"];
+        let this = announcer(&mut segment, None, count, &mut nodes).await?;
+        let program = released::folder(released::LAST).await?.join("kube-vip");
+        let last = announcer(&mut segment, Some(program), count, &mut nodes).await?;
+        let mut all = vec![this, last];
+        if [500, MOST].contains(&count) {
+            let speaker = Speaker::start(&segment, "n1", count).await?;
+            settle(&segment, false).await?;
+            all.push(steady(&segment, &PodProcess::outside(speaker.pid()?), count).await?);
+        }
+        report.add(table(count, &all));
+        to_take.push(Vec::from_iter(all.iter().take(2).map(|figures| figures.takeover)));
+    }
+    let [.., thousand, most] = to_take.as_slice() else { return Ok(()) };
+    let ratio = |(most, thousand): (&Takeover, &Takeover)| {
+        let ([most, _], [thousand, _]) = (most.processor_time, thousand.processor_time);
+        most.div_duration_f64(thousand)
+    };
+    let mut table =
+        Table::new("To take 10,000 addresses, against 1,000", &["this", released::LAST]);
+    let ratios = Vec::from_iter(most.iter().zip(thousand).map(ratio));
+    table.bounded_line("processor time in user mode, times", Unit::Count, &ratios, 12.0);
+    report.add(table);
+    Ok(())
+}
+
+fn table(count: u32, all: &[Figures]) -> Table {
+    let columns = ["this", released::LAST, "MetalLB"];
+    let title = format!("The owner of {count} addresses");
+    let mut table = Table::new(title, columns.get(..all.len()).unwrap_or_default());
+    let of = |figure: fn(&Figures) -> f64| Vec::from_iter(all.iter().map(figure));
+    if count != 1_000 {
+        table.bounded_line("at rest, of one core", Unit::Percent, &of(|it| it.at_rest), 1.0);
+        table.line("heap and stacks (RssAnon)", Unit::Mebibytes, &of(|it| it.anonymous_memory));
+    }
+    if count == MOST {
+        table.line(
+            "50 changes of EndpointSlices a second",
+            Unit::Percent,
+            &of(|it| it.with_changes),
+        );
+    }
+    let of = |figure: fn(&Takeover) -> f64| {
+        Vec::from_iter(all.iter().take(2).map(|figures| figure(&figures.takeover)))
+    };
+    let times = of(|it| Unit::Milliseconds.of(it.last_announced));
+    let bound = if count == MOST { 4_000.0 } else { 600.0 };
+    table.bounded_line(
+        "its cable is pulled: all are announced after",
+        Unit::Milliseconds,
+        &times,
+        bound,
+    );
+    table.bounded_line(
+        "announced again before that",
+        Unit::Count,
+        &of(|it| it.early_repeats.into()),
+        1.0,
+    );
+    let user = of(|it| it.processor_time[0].as_secs_f64());
+    table.line("the new owner's processor time: user mode", Unit::Seconds, &user);
+    table.line("kernel", Unit::Seconds, &of(|it| it.processor_time[1].as_secs_f64()));
+    table
+}
+
+/// Measures `program`, or that under test. The first of `nodes` is the owner, before and afterwards.
+async fn announcer(
+    segment: &mut BareSegment,
+    program: Option<PathBuf>,
+    count: u32,
+    nodes: &mut [&str; 2],
+) -> Result<Figures> {
+    segment.program = program;
+    let [owner, standby] = *nodes;
+    segment.start_announcer(owner, &[])?;
+    wait::answer("all addresses on the owner", LATER * 2, || async {
+        let installed = segment.addresses(owner).await?.len();
+        ensure!(installed > count as usize && has_first(segment, owner).await?, "{installed} are");
+        Ok(())
+    })
+    .await
+    .with_context(|| segment.last_lines())?;
+    segment.start_announcer(standby, &[])?;
+    settle(segment, true).await.with_context(|| segment.last_lines())?;
+    let process = PodProcess::outside(segment.announcer(owner)?.pid()?);
+    let figures =
+        if count == 1_000 { Figures::default() } else { steady(segment, &process, count).await? };
+    let mut takeovers = Vec::new();
+    for _ in 0..if count == 1 { SINGLE_TAKEOVERS } else { 1 } {
+        takeovers.push(take_over(segment, *nodes, count).await?);
+        nodes.reverse();
+    }
+    for node in *nodes {
+        segment.announcer(node)?.kill().await?;
+        let mut flush = segment.on(node, "sh");
+        flush.args(["-c", "ip address flush dev eth0 to 10.200.0.0/16 && nft flush ruleset"]);
+        output(flush).await?;
+    }
+    let times = Vec::from_iter(takeovers.iter().map(|takeover| takeover.last_announced));
+    let last = takeovers.pop().unwrap_or_default();
+    Ok(Figures { takeover: Takeover { last_announced: percentile(&times, 50), ..last }, ..figures })
+}
+
+async fn has_first(segment: &BareSegment, node: &str) -> Result<bool> {
+    Ok(segment.addresses(node).await?.contains(&[10, 200, 0, 1].into()))
+}
+
+/// Measures `process` at rest and, with most addresses, while pods move.
+async fn steady(segment: &BareSegment, process: &PodProcess, count: u32) -> Result<Figures> {
+    let share = || async {
+        let before = process.processor_time()?;
+        // What is steady is measured over a time: there is no event to await.
+        tokio::time::sleep(MEASURED).await;
+        let spent = process.processor_time()?.saturating_sub(before);
+        anyhow::Ok(spent.div_duration_f64(MEASURED) * 100.0)
+    };
+    let mut figures = Figures { at_rest: share().await?, ..Figures::default() };
+    if count == MOST {
+        figures.with_changes = tokio::select! {
+            ended = move_pods(segment, count, NODES) => ended.map(|()| 0.0),
+            share = share() => share,
+        }?;
+    }
+    Ok(Figures { anonymous_memory: mebibytes(process.memory()?.anonymous), ..figures })
+}
+
+/// Pulls the cable of the first node until the second has reported all Services.
+async fn take_over(
+    segment: &mut BareSegment,
+    [owner, standby]: [&str; 2],
+    count: u32,
+) -> Result<Takeover> {
+    let process = PodProcess::outside(segment.announcer(standby)?.pid()?);
+    let (capture, mac) = (Capture::start(segment).await?, segment.mac(standby).await?);
+    let [user, kernel] = process.user_and_kernel_time()?;
+    let cable = segment.cut(owner).await?;
+    let cut_at = now();
+    // Reading the audit log would take a processor from the new owner.
+    tokio::time::sleep(Duration::from_secs(1) + Duration::from_millis(u64::from(count) / 2)).await;
+    settle(segment, true).await?;
+    let [user_after, kernel_after] = process.user_and_kernel_time()?;
+    cable.mend();
+    let (mut announced, mut repeated) = (BTreeSet::new(), BTreeSet::new());
+    for frame in capture.since(cut_at).iter().filter(|frame| frame.mac() == mac) {
+        let Message::Arp { sender, .. } = frame.message else { continue };
+        if frame.announces(sender.into()) && !announced.insert(sender) {
+            repeated.insert(sender);
+        }
+        if announced.len() == count as usize {
+            settle(segment, true).await?;
+            return Ok(Takeover {
+                last_announced: frame.at.saturating_sub(cut_at),
+                early_repeats: u32::try_from(repeated.len())?,
+                processor_time: [user_after - user, kernel_after - kernel],
+            });
+        }
+    }
+    anyhow::bail!("{standby} has announced {} of {count} addresses", announced.len())
+}
