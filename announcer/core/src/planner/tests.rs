@@ -119,6 +119,16 @@ fn has_overtaken_other_namespace(state: &PlannerState) -> bool {
     })
 }
 
+/// Returns whether `written` has emptied the status of a Service with a name that gives it no address. The name stood for what was in
+/// the status; if that was refused, the other addresses of the Service are written next.
+fn has_emptied_for_name(state: &PlannerState, written: &Plan) -> bool {
+    state.common.cluster.services().any(|service| {
+        let update = written.status_updates.get(&service.key);
+        update.is_some_and(|update| update.ingress == Some(Vec::new()))
+            && state.features.names.first_unresolved_name(service).is_some()
+    })
+}
+
 /// An event that leads to a plan and changes nothing in it.
 fn unrelated() -> Event {
     Event::Health(HealthEvent::KubeProxyHealthChanged(true))
@@ -196,19 +206,36 @@ proptest! {
     #[test]
     fn applied_status_update_is_not_repeated(events in events()) {
         let mut state = state_after(events);
+        let reported = |state: &PlannerState| -> BTreeSet<_> {
+            let services = state.common.cluster.services();
+            services.flat_map(|service| service.ingress.iter().map(|entry| entry.ip)).collect()
+        };
+        let reported_before = reported(&state);
         let mut before = write_statuses(&mut state);
-        if has_overtaken_other_namespace(&state) {
+        if has_overtaken_other_namespace(&state) || has_emptied_for_name(&state, &before) {
             before = write_statuses(&mut state);
         }
         let after = plan(&state, &config());
         // An address in the status needs no probe. A name that is not looked up yet stands for the addresses there,
         // and is looked up before others; one whose addresses are there is looked up rarely.
         prop_assert!(after.probes.keys().all(|vip| before.probes.contains_key(vip)));
+        // Direct server return is for the addresses in the status.
+        for (key, planned) in after.dsr.iter() {
+            let service = state.common.cluster.service(key).unwrap();
+            prop_assert!(planned.vips.iter().all(|vip| service.has_in_status(*vip)));
+        }
+        // To DHCP, an address of a node that is in the status of a leased Service is no other host's.
+        let mut changed_hosts = after.dhcp.hosts.symmetric_difference(&before.dhcp.hosts);
+        prop_assert!(changed_hosts.all(|ip| reported_before.contains(ip) || reported(&state).contains(ip)));
+        let has_new_ingress =
+            |key: &_| before.status_updates.get(key).is_some_and(|update| update.ingress.is_some());
         let was_emptied = |key: &_| {
             before.status_updates.get(key).is_some_and(|update| update.ingress == Some(Vec::new()))
         };
         let [after, expected] = [after, before.clone()].map(|mut plan| {
             Arc::make_mut(&mut plan.warnings).retain(|key, _| !was_emptied(key));
+            Arc::make_mut(&mut plan.dsr).retain(|key, _| !has_new_ingress(key));
+            Arc::make_mut(&mut plan.dhcp).hosts.clear();
             plan.dns_names.all.sort();
             plan.dns_names.frequent.clear();
             Plan { probes: BTreeMap::new(), ..plan }
