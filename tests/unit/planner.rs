@@ -118,6 +118,8 @@ use std::time::Duration;
 use types::state_machine::{StateMachine, Time};
 
 const CASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/unit/planner/cases");
+/// The plan after a written status comes this much later, and belongs to its step.
+const REPORT_DELAY: Duration = Duration::from_millis(100);
 /// Tables of `plan` that name some fields of an entry.
 const PARTIAL: [&str; 4] = ["peers", "statuses", "warnings", "delayedWarnings"];
 /// Tables of `plan` by Service.
@@ -197,11 +199,11 @@ fn run(case: &Case) -> Result<()> {
             }
         }
         let end = now + Duration::from_secs(step.seconds);
-        while let Some(timeout) = planner.next_timeout().filter(|timeout| *timeout <= end) {
+        while let Some(timeout) = planner.next_timeout().filter(|at| *at <= end + REPORT_DELAY) {
             now = timeout;
             plan = planner.handle_timeout(now).pop().unwrap_or(plan);
         }
-        now = end;
+        now = now.max(end);
         let found = view::readable(&plan, &config);
         ensure!(!step.plan.is_empty(), "{}: nothing is compared", place());
         for (key, expected) in &step.plan {
