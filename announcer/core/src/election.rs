@@ -665,6 +665,8 @@ struct OwnerState {
     contested_at: Option<Time>,
     /// Set until the ownership is confirmed.
     provisional: Option<Provisional>,
+    /// Time until which the addresses wait for a record that names this node.
+    awaits_record_until: Option<Time>,
     /// Peers that should have the group instead of this one.
     successors: Successors,
 }

@@ -3,6 +3,7 @@
 
 use crate::election::peer_vips::Successors;
 use crate::election::takeover::Takeover;
+use crate::election::timers::Timer;
 use crate::election::{
     ElectionEvent, GroupState, HelloElection, OurRole, OwnerState, ReleaseReason,
 };
@@ -16,6 +17,8 @@ use types::state_machine::Time;
 
 /// Longest time for addresses to leave the interface, and for routers to choose another path.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest time for the probes and for the record to name one of the peers that have taken a group at once.
+const RECORD_DECISION_TIMEOUT: Duration = Duration::from_millis(400);
 
 impl HelloElection {
     /// Makes this node the owner, in a new epoch (E20).
@@ -32,6 +35,12 @@ impl HelloElection {
         let may_have_unheard_owner = self.options.policy.respect_unheard_holder
             && (self.recorded_owners.is_none()
                 || self.lease(now, group_id).unheard_holder().is_some());
+        // The record expires on all peers together, and they cannot hear each other.
+        let may_have_rivals = self.options.policy.respect_unheard_holder
+            && reason == TakeoverReason::Unowned
+            && !self.members.has_live(now)
+            && self.lease(now, group_id).has_lapsed_unheard();
+        let awaits_record_until = may_have_rivals.then(|| now + RECORD_DECISION_TIMEOUT);
         let claimed_epoch = self.members.highest_epoch(group_id);
         let state = self.groups.entry(group_id).or_default();
         let known_epoch = state.highest_epoch.max(claimed_epoch);
@@ -69,7 +78,11 @@ impl HelloElection {
             matches!(reason, TakeoverReason::OwnerSilent(_)) && !owner_silence.is_zero();
         state.owner_lost_at =
             was_silent.then(|| Time::at(now.since_start().saturating_sub(owner_silence)));
-        let held = OwnerState { provisional, ..OwnerState::new(epoch, now, reason, free_vips) };
+        let held = OwnerState {
+            provisional,
+            awaits_record_until,
+            ..OwnerState::new(epoch, now, reason, free_vips)
+        };
         state.our_role = OurRole::Owner(Box::new(held));
         self.hello_queue.cancel_release(group_id);
         self.hello_queue.queue_statement(group_id);
@@ -103,6 +116,21 @@ impl HelloElection {
             held.is_some_and(|held| !held.free_vips.contains(&vip))
                 && desired.groups.get(&group_id).is_some_and(|group| group.l2_vips().contains(&vip))
         });
+    }
+
+    /// Lets addresses be installed whose record names this node, or does not come in time (E44).
+    pub(super) fn end_waits_for_records(&mut self, now: Time) {
+        let waiting = self.groups.iter();
+        let waiting =
+            waiting.filter_map(|(id, state)| Some((*id, state.held()?.awaits_record_until?)));
+        for (group_id, until) in waiting.collect::<Vec<_>>() {
+            if now < until && !self.lease(now, group_id).is_ours() {
+                self.timers.set_no_later(Timer::Evaluation, until);
+            } else if let Some(held) = self.held_mut(group_id) {
+                held.awaits_record_until = None;
+                self.flags.vips_changed = true;
+            }
+        }
     }
 
     pub(super) fn release_unwanted(&mut self, now: Time) {
@@ -195,8 +223,13 @@ impl OwnerState {
             next_defense_at: Time::START,
             contested_at: None,
             provisional: None,
+            awaits_record_until: None,
             successors: Successors::new(),
         }
+    }
+
+    fn installable_vips<'a>(&'a self, group: &'a VipGroup) -> impl Iterator<Item = &'a Vip> {
+        self.free_vips.intersection(group.l2_vips()).filter(|_| self.awaits_record_until.is_none())
     }
 
     /// Returns the published state of this group.
@@ -207,7 +240,7 @@ impl OwnerState {
             since: self.since,
             owner_lost_at: None,
             reason: self.reason.clone(),
-            vips: self.free_vips.intersection(group.l2_vips()).copied().collect(),
+            vips: self.installable_vips(group).copied().collect(),
             announce_generation: self.announce_generation,
         }
     }
@@ -223,6 +256,6 @@ impl OwnerState {
             && self.since == owned.since
             && self.reason == owned.reason
             && self.announce_generation == owned.announce_generation
-            && (!vips_changed || self.free_vips.intersection(group.l2_vips()).eq(&owned.vips))
+            && (!vips_changed || self.installable_vips(group).eq(&owned.vips))
     }
 }

@@ -84,6 +84,7 @@ impl HelloElection {
         self.update_heard_members(now);
         self.release_unwanted(now);
         self.sync_probes_and_install_state(now);
+        self.end_waits_for_records(now);
         if !self.is_settled(now) {
             // Due again as soon as it is settled (E8).
             self.timers.set(Timer::Evaluation, now);

@@ -337,6 +337,30 @@ fn unheard_peer_of_an_earlier_version_takes_an_unowned_address_alone() {
             network.nodes[1].installed_vips.insert("192.0.2.7".parse().unwrap());
         }
         network.run(MS * 200);
+        if !is_released && !is_taken {
+            assert!(!has_vip(&network, 0), "another peer may have taken it at the same time");
+            let node = network.nodes[0].election.options.sender.node.clone();
+            let ours = view(GroupHolder::HelloNode { node, epoch: Epoch(5) }, network.now + SECOND);
+            network.nodes[0].election.handle_input(network.now, ours);
+            network.run(MS * 5);
+        }
         assert_eq!(has_vip(&network, 0), !is_taken, "released: {is_released}");
     }
+}
+
+#[test]
+fn peer_takes_address_of_an_expired_record_although_no_new_one_can_be_written() {
+    let holder = GroupHolder::HelloNode { node: NodeName("n9".to_owned()), epoch: Epoch(4) };
+    let mut network = SimulatedNetwork::with_role(2, Role::ControlPlane, false);
+    network.make_plain_host(1, &["192.0.2.12"]);
+    network.nodes[0].election.options.policy.respect_unheard_holder = true;
+    let record = RecordedOwner { holder, expires_at: network.now + SECOND };
+    let view = Input::LeasesChanged(Arc::new(RecordedOwners::from([(default_group_id(), record)])));
+    network.nodes[0].election.handle_input(network.now, view);
+    network.run(MS * 999);
+    let (ip, mac) = ("192.0.2.12".parse().unwrap(), network.nodes[1].mac);
+    let witness = Input::NeighborReceived { ip, mac, gratuitous: false };
+    network.nodes[0].election.handle_input(network.now, witness);
+    network.run(MS * 710);
+    assert!(has_vip(&network, 0));
 }
