@@ -176,13 +176,20 @@ fn controller_and_access_to_kernel_and_kubernetes_use_no_feature() -> Result<()>
     Ok(())
 }
 
+/// Returns whether `line` has `word`, other than as the beginning of a field such as `.awaited`.
+fn says(line: &str, word: &str) -> bool {
+    let is_field = |rest: &str| word == ".await" && rest.starts_with(char::is_alphanumeric);
+    line.split(word).skip(1).any(|rest| !is_field(rest))
+}
+
 #[test]
 fn pure_packages_have_no_async_and_no_clock() -> Result<()> {
+    assert!(says("ready.await?;", ".await") && says("ready.await", ".await"));
     for package in PURE {
         let acts = |_: &Path, text: &str| {
             let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
             let said =
-                code.flat_map(|line| ACTING_WORDS.iter().filter(move |word| line.contains(**word)));
+                code.flat_map(|line| ACTING_WORDS.iter().filter(move |word| says(line, word)));
             said.into_iter().next().map(|word| format!("says {word:?} in a pure package"))
         };
         assert_eq!(offenders(&root().join(package).join("src"), acts)?, NONE);
