@@ -190,8 +190,10 @@ async fn many_addresses_are_renewed_in_time_without_nftables() -> Result<()> {
 
     let announcer = segment.announcer("n1")?;
     announcer.signal("STOP").await?;
-    wait::answer("an expiry", SOON, || async {
-        monitor.lines().iter().any(|line| line.starts_with("Deleted")).then_some(()).context("none")
+    // Of all: a renewal that the signal has interrupted brings its addresses back before they are missed.
+    wait::answer("the expiry of all", SOON, || async {
+        let deleted = monitor.lines().iter().filter(|line| line.starts_with("Deleted")).count();
+        (deleted >= 16 * MAX_ADDRESSES).then_some(()).context("fewer")
     })
     .await?;
     announcer.signal("CONT").await?;
