@@ -12,7 +12,7 @@
 //! While VIPs are being installed, only their first frames are sent. Nothing is sent for a VIP after its removal. All VIPs share one rate limit ([`crate::vip::rate_limiter`]). When it is reached, the first
 //! frames of new VIPs are sent before the rest of their bursts, and both before periodic announcements. Those use at
 //! most a fiftieth of the limit, so their interval grows with the number of VIPs, and they are sent in batches of a
-//! fifth of a second.
+//! fifth of a second, or of a second where that interval is long.
 
 use crate::model::interface::AnnouncedVip;
 use crate::vip::rate_limiter::RateLimiter;
@@ -32,6 +32,9 @@ const PERIODIC_SPACING: Duration = Duration::from_millis(10);
 /// Periodic frames are sent at multiples of this duration, so that they wake every host on the segment five times a
 /// second and not once per frame.
 const PERIODIC_BATCH_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The same where it delays an announcement by a hundredth of its interval at most.
+const LONG_BATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Type of frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -311,8 +314,11 @@ impl StateMachine for AnnounceSchedule {
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        // At most one interval, so that no announcement is skipped.
-        let batch_interval = PERIODIC_BATCH_INTERVAL.min(self.periodic_interval());
+        let batch_interval = match self.periodic_interval() {
+            interval if interval >= LONG_BATCH_INTERVAL * 100 => LONG_BATCH_INTERVAL,
+            // At most one interval, so that no announcement is skipped.
+            interval => PERIODIC_BATCH_INTERVAL.min(interval),
+        };
         self.queues
             .next_send_time(batch_interval)
             .map(|due| due.max(self.rate_limiter.available_at()))

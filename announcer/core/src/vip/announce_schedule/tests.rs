@@ -233,6 +233,17 @@ fn periodic_frames_are_batched_five_times_a_second() {
 }
 
 #[test]
+fn periodic_frames_of_ten_thousand_are_batched_once_a_second() {
+    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut sent = Sent::new();
+    schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
+    run(&mut schedule, &mut Sent::new(), at(100_000));
+    run(&mut schedule, &mut sent, at(300_000));
+    assert_eq!(BTreeSet::from_iter(sent.iter().map(|(time, ..)| time)).len(), 200, "in 200 s");
+    assert_eq!(BTreeSet::from_iter(sent.iter().map(|(_, vip, _)| vip)).len(), 10_000);
+}
+
+#[test]
 fn batching_skips_no_announcement_of_a_short_interval() {
     let mut schedule = AnnounceSchedule::new(Duration::from_millis(130));
     let mut sent = Sent::new();
