@@ -2,7 +2,7 @@
 
 use announcer::net::addresses::AddressMark;
 use announcer::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
-use announcer_core::model::host_network::NetworkEvent;
+use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +17,8 @@ pub(crate) struct View {
     events: mpsc::Receiver<NetworkEvent>,
     metrics: LinkMonitorMetrics,
     _monitor: Inside<()>,
+    /// What the planner reads.
+    pub(crate) network_rx: watch::Receiver<Arc<HostNetwork>>,
     pub(crate) links: BTreeMap<InterfaceName, Interface>,
     pub(crate) addresses: BTreeSet<HostAddress>,
     pub(crate) default: Option<InterfaceName>,
@@ -33,13 +35,14 @@ impl View {
         let (events_tx, events) = mpsc::channel(room);
         let metrics = LinkMonitorMetrics::register(&mut Registry::default());
         let counted = metrics.clone();
-        let network_tx = watch::Sender::new(Arc::default());
+        let (network_tx, network_rx) = watch::channel(Arc::default());
         let monitor = namespace
             .start(move || run_link_monitor(AddressMark::SERVICES, events_tx, network_tx, counted));
         let mut view = Self {
             events,
             metrics,
             _monitor: monitor,
+            network_rx,
             links: BTreeMap::new(),
             addresses: BTreeSet::new(),
             default: None,

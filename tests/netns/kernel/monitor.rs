@@ -3,7 +3,7 @@
 use crate::kernel::link_monitor_model::{View, shown};
 use announcer_core::model::interface::InterfaceName;
 use std::fmt::Write;
-use tests::netns::Segment;
+use tests::netns::{Segment, WAIT_TIMEOUT};
 use types::address::MacAddress;
 
 fn name(name: &str) -> InterfaceName {
@@ -154,6 +154,22 @@ fn many(verb: &str, numbers: std::ops::Range<u32>) -> String {
         let _ = writeln!(lines, "addr {verb} 10.9.{high}.{low}/32 dev eth0");
         lines
     })
+}
+
+#[tokio::test]
+async fn last_of_many_vips_is_published_without_another_change() {
+    let segment = Segment::make();
+    let node = &segment.node;
+    node.ip_batch(&many("add", 0..2_000));
+    let mut view = View::of(node, 4_096).await;
+    // Each is added within the pause that follows the one before.
+    for ip in ["192.0.2.7", "192.0.2.8", "192.0.2.9"] {
+        node.ip(&format!("addr add {ip}/32 dev eth0 valid_lft 60 preferred_lft 0"));
+        let published = view.network_rx.wait_for(|network| {
+            network.addresses().iter().any(|it| it.may_be_vip() && it.ip.to_string() == ip)
+        });
+        tokio::time::timeout(WAIT_TIMEOUT, published).await.expect(ip).unwrap();
+    }
 }
 
 #[tokio::test]

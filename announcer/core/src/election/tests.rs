@@ -17,6 +17,7 @@ use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::hello::Epoch;
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
 use crate::model::vip_groups::{ShutdownProgress, TakeoverReason};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
@@ -411,6 +412,23 @@ fn address_in_use_is_reported_and_not_installed() {
     network.nodes[2].kernel_answers = false;
     network.run(SECOND * 6);
     assert_eq!(network.nodes[owner].election.ownership().groups[&default_group_id()].vips.len(), 1);
+}
+
+#[test]
+fn free_addresses_wait_ten_seconds_at_most_for_the_probes_of_others() {
+    let (mut network, owner) = three_nodes_with_owner();
+    network.set_desired(owner, |desired| {
+        let group = Arc::make_mut(&mut desired.groups).get_mut(&default_group_id()).unwrap();
+        let new = (1..=20_000).map(|number| Ipv4Addr::from_bits(0x0a00_0000 + number));
+        Arc::make_mut(group).vips.extend(new.map(|ip| Vip::new(ip.into()).unwrap()));
+    });
+    let mut owned_after = |seconds| {
+        network.run(SECOND * seconds);
+        network.nodes[owner].election.ownership().groups[&default_group_id()].vips.len()
+    };
+    assert_eq!(owned_after(9), 1);
+    assert!((10_000..20_000).contains(&owned_after(2)));
+    assert_eq!(owned_after(9), 20_001);
 }
 
 #[test]
