@@ -187,6 +187,10 @@ async fn take_over(
     let process = PodProcess::outside(segment.announcer(standby)?.pid()?);
     let (capture, mac) = (Capture::start(segment).await?, segment.mac(standby).await?);
     let [user, kernel] = process.user_and_kernel_time()?;
+    if count > 1 {
+        // All nodes have one kernel here, whose lock the old owner would hold while it removes its addresses.
+        segment.announcer(owner)?.signal("STOP").await?;
+    }
     let cable = segment.cut(owner).await?;
     let cut_at = now();
     // Reading the audit log would take a processor from the new owner.
