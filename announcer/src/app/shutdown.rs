@@ -31,6 +31,11 @@ async fn release_vips(context: &Context, controller: &mut Controller, daemon: &m
     if !matches!(timeout(STEP_TIMEOUT, daemon.stop(dhcp::TASK)).await, Ok(Ok(()))) {
         tracing::warn!("failed to delete the interfaces of DHCP leases, the next process does");
     }
+    for (interface, installed) in context.installed.borrow().iter() {
+        if installed.groups.unfenced && !installed.vips.is_empty() {
+            tracing::info!(%interface, "VIPs are behind no fence, handing them over");
+        }
+    }
     controller.plan_shutdown(daemon);
     let mut ownership_rx = context.ownership.subscribe();
     let is_finished = |ownership: &Ownership| ownership.shutdown != ShutdownProgress::Unfinished;

@@ -326,7 +326,8 @@ struct Waiting {
     /// The first revision of the tables that has it.
     revision: u64,
     needs_flush: bool,
-    since: Instant,
+    /// Until then other addresses are not announced again. `None` once adding it has failed.
+    expected_by: Option<Instant>,
     /// When it is added without them. `None` if its Service asks for what must not come late: without its port filter all ports
     /// of this host would be open on it, and a late flush would end new connections.
     deadline: Option<Instant>,
@@ -357,7 +358,13 @@ impl VipManager {
                 () = self.routed_vips.changed() => {}
                 changed = self.tables_rx.changed() => {
                     changed.context("the nftables thread failed")?;
-                    if !self.read_tables() { continue }
+                    let needs_sync = self.read_tables();
+                    if self.has_late_fence() {
+                        // With a short lifetime an address cannot stay while the process restarts.
+                        self.are_renewals_stale = true;
+                        tick.reset_immediately();
+                    }
+                    if !needs_sync { continue }
                 }
                 () = sleep_until(next_deadline) => {}
                 () = std::future::ready(()), if self.needs_sync => {}
@@ -387,6 +394,13 @@ impl VipManager {
         let before = reported(self);
         self.tables = self.tables_rx.borrow_and_update().clone();
         !self.waiting.is_empty() || reported(self) != before
+    }
+
+    /// Returns whether an address was added before the fence that its interface has now.
+    fn has_late_fence(&self) -> bool {
+        let has_fence =
+            |interface: &_| self.tables.fences.get(interface).is_some_and(Option::is_some);
+        self.unfenced_interfaces().iter().any(has_fence)
     }
 
     /// Returns the lifetime that `address` may get now.
@@ -523,7 +537,7 @@ impl VipManager {
                 Waiting {
                     revision,
                     needs_flush,
-                    since: now,
+                    expected_by: Some(now + TABLES_WAIT),
                     deadline: (!is_filtered && !needs_flush).then(|| now + wait),
                 }
             });
@@ -673,6 +687,9 @@ impl VipManager {
             if !errors.is_empty() {
                 // One failed address does not hold up the others.
                 self.log_errors(&errors);
+                for address in batch {
+                    self.waiting.entry(address).and_modify(|waiting| waiting.expected_by = None);
+                }
                 continue;
             }
             for address in &batch {
@@ -688,7 +705,7 @@ impl VipManager {
     fn are_more_to_add(&self) -> bool {
         let now = Instant::now();
         let is_interrupted = self.ownership_rx.has_changed().unwrap_or(false);
-        let is_new = |waiting: &Waiting| now < waiting.since + TABLES_WAIT;
+        let is_new = |waiting: &Waiting| waiting.expected_by.is_some_and(|at| now < at);
         !self.waiting.is_empty() && is_interrupted || self.waiting.values().any(is_new)
     }
 

@@ -239,8 +239,8 @@ async fn restart_leaves_addresses_to_kernel_and_takes_them_back() -> Result<()> 
         running.signal("TERM").await?;
         assert!(running.ended(LATER).await?.success(), "{}", running.last_lines());
     }
+    assert_eq!(await_one_node(&cluster, address).await?, owner, "{}", troupe.last_lines());
     troupe.announcers.retain(|(name, _)| *name != node);
-    assert_eq!(await_one_node(&cluster, address).await?, owner);
     troupe.start(node)?;
     let (_, successor) = troupe.announcers.last_mut().context("it was just started")?;
     let takes_back = |line: &str| line.contains("kube-vip restarted on this node").then_some(());

@@ -23,6 +23,7 @@ use shared::clock::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 use tests::netns::{Capture, Segment, WAIT_TIMEOUT, eventually};
 use tokio::sync::{oneshot, watch};
@@ -320,6 +321,34 @@ fn each_of_many_addresses_is_announced_before_any_is_again() {
     let first = BTreeSet::from_iter(texts.iter().map(|_| capture.expect().text));
     let is_announced = |ip| first.iter().any(|text| text.contains(&format!("tell {ip},")));
     assert_eq!(texts.iter().find(|ip| !is_announced(*ip)), None);
+}
+
+#[test]
+fn addresses_that_cannot_be_added_hold_back_no_announcement() {
+    let segment = Segment::make();
+    let without_ipv6 = ["-w", "net.ipv6.conf.eth0.disable_ipv6=1"];
+    assert!(segment.node.command("sysctl").args(without_ipv6).output().unwrap().status.success());
+    let mut capture = Capture::start(&segment.peer, "eth0", "arp");
+    let fixture = Fixture::start(segment);
+    let (done_tx, done_rx) = mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        let fixture = &fixture;
+        scope.spawn(move || {
+            for number in 1.. {
+                fixture.own(&["192.0.2.7", &format!("fd00::{number}")]);
+                if done_rx.recv_timeout(Duration::from_millis(400))
+                    != Err(RecvTimeoutError::Timeout)
+                {
+                    return;
+                }
+            }
+        });
+        // The requests and replies of three rounds.
+        for _ in 0..6 {
+            assert!(capture.expect().text.contains("192.0.2.7"));
+        }
+        drop(done_tx);
+    });
 }
 
 #[test]

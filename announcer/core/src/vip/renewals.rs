@@ -61,6 +61,7 @@ impl LifetimeTracker {
     }
 
     /// Replaces the addresses to renew. `lifetime` is what one would get now: if that is shorter than its last, it is due sooner.
+    /// One whose fence came late is due at once.
     pub fn set_addresses(
         &mut self,
         addresses: Vec<InterfaceAddress>,
@@ -69,8 +70,11 @@ impl LifetimeTracker {
         let before = std::mem::take(self).renewals;
         for address in addresses {
             let last = before.get(&address).and_then(|renewal| renewal.last);
-            let wanted = lifetime(&address).renew_interval;
-            let interval = last.map_or(wanted, |(_, given)| given.renew_interval.min(wanted));
+            let wanted = lifetime(&address);
+            let interval = match last.map_or(wanted, |(_, given)| given) {
+                Lifetime::UNFENCED if wanted > Lifetime::UNFENCED => Duration::ZERO,
+                given => given.renew_interval.min(wanted.renew_interval),
+            };
             self.remove(&address);
             self.insert(address, Renewal { last, interval });
         }
@@ -169,6 +173,16 @@ mod tests {
             tracker.mark_renewed(&address(1), Time::START, given);
             tracker.set_addresses(vec![address(1)], |_| wanted);
             assert_eq!(tracker.due_renewals(Time::at(ROUND_INTERVAL)), [address(1)]);
+        }
+    }
+
+    #[test]
+    fn address_is_due_at_once_when_its_fence_has_come() {
+        for (wanted, due) in [(Lifetime::FENCED, 1), (Lifetime::UNFENCED, 0)] {
+            let mut tracker = LifetimeTracker::default();
+            tracker.mark_renewed(&address(1), at(5), Lifetime::UNFENCED);
+            tracker.set_addresses(vec![address(1)], |_| wanted);
+            assert_eq!(tracker.due_renewals(at(5)).len(), due);
         }
     }
 
