@@ -45,6 +45,7 @@ bench: export KUBE_VIP_BIN_DIR := $(CURDIR)/target/release
 bench: export KUBE_VIP_IMAGES := $(CURDIR)/target/images
 bench: ## how fast, how small: tables, and target/bench*.json
 	@$(BED) build
+	@tools/program.sh speaker >/dev/null && tests/released.sh last >/dev/null # the test cluster has no route to the outside
 	@$(MAKE) --no-print-directory images tools
 	@$(BED) run tests/on-bed.sh target/release/bench
 	@BED_CONTROL_PLANES=3 $(BED) run tests/on-bed.sh target/release/bench
