@@ -14,6 +14,7 @@ pub mod by_lease;
 mod connectivity;
 mod failure_detector;
 pub mod frame;
+mod group_index;
 mod handover;
 mod heard;
 mod kernel_probe;
@@ -39,6 +40,7 @@ mod witnesses;
 
 use crate::election::address_probe::AddressProbes;
 use crate::election::connectivity::SegmentConnectivity;
+use crate::election::group_index::GroupIndex;
 use crate::election::kernel_probe::KernelProbe;
 use crate::election::members::{Member, Members};
 use crate::election::node_macs::NodeMacs;
@@ -76,6 +78,7 @@ pub struct HelloElection {
     installed: InstalledGroups,
     members: Members,
     groups: BTreeMap<GroupId, GroupState>,
+    index: GroupIndex,
     connectivity: SegmentConnectivity,
     witnesses: Witnesses,
     node_macs: NodeMacs,
@@ -104,6 +107,10 @@ struct Flags {
     needs_evaluation: bool,
     /// The addresses of a group may have changed.
     vips_changed: bool,
+    /// Which groups are owned may have changed, or anything else that is published of them.
+    owned_changed: bool,
+    /// An owned group may have to be handed over, or is being.
+    may_hand_over: bool,
     /// Wanted addresses may be neither free nor probed.
     needs_address_check: bool,
     /// This node has the first rank for a group that another node owns.
@@ -115,7 +122,7 @@ struct Flags {
 struct RememberedTimes {
     /// Time of the last `handle_timeout`.
     last_timeout_at: Time,
-    /// Result of `earliest_timer`, which takes a look at all members and groups; updated with every change of state.
+    /// Result of `earliest_timer`, which takes a look at all members; updated with every change of state.
     next_timeout: Option<Time>,
     /// Time at which `handle_timeout` is called unless this process is delayed.
     expected_timeout: Option<Time>,
@@ -141,6 +148,7 @@ impl HelloElection {
             installed: InstalledGroups::default(),
             members: Members::default(),
             groups: BTreeMap::new(),
+            index: GroupIndex::default(),
             connectivity: SegmentConnectivity::default(),
             witnesses: Witnesses::default(),
             node_macs: NodeMacs::default(),
@@ -203,17 +211,18 @@ impl HelloElection {
     }
 
     fn held_mut(&mut self, group_id: GroupId) -> Option<&mut OwnerState> {
-        self.groups.get_mut(&group_id)?.held_mut()
+        let held = self.groups.get_mut(&group_id)?.held_mut()?;
+        self.flags.owned_changed = true;
+        Some(held)
     }
 
     fn owned_groups(&self) -> BTreeSet<GroupId> {
-        let owned = self.groups.iter().filter(|(_, state)| state.held().is_some());
-        owned.map(|(group_id, _)| *group_id).collect()
+        self.index.owned.clone()
     }
 
     /// Returns whether this node neither owns nor is releasing a group.
     fn owns_nothing(&self) -> bool {
-        self.groups.values().all(GroupState::is_idle)
+        self.index.owned.is_empty() && self.index.releasing.is_empty()
     }
 
     fn is_candidate(&self, member: &Member, role: Role) -> bool {
@@ -255,6 +264,7 @@ impl HelloElection {
         let healthier_nodes = self.healthier_nodes(now);
         let draining = self.draining_groups();
         let vips_changed = std::mem::take(&mut self.flags.vips_changed);
+        let owned_changed = std::mem::take(&mut self.flags.owned_changed) || vips_changed;
         let Self { groups, desired, ownership, .. } = self;
         let published = (ownership.settled, ownership.incomplete, ownership.shutdown);
         let mut has_changed = published != (settled, incomplete, shutdown)
@@ -267,14 +277,18 @@ impl HelloElection {
             Some((*id, state.held()?, state.owner_lost_at, desired.groups.get(id)?))
         });
         // Hardly ever has anything changed, and there may be a thousand groups, or a thousand addresses in one.
-        let is_published = held.clone().all(|(id, held, owner_lost_at, group)| {
-            let owned = ownership.groups.get(&id);
-            owned.is_some_and(|owned| {
-                owned.owner_lost_at == owner_lost_at
-                    && held.is_published(owned, group, vips_changed)
-            })
-        });
-        if !is_published || held.clone().count() != ownership.groups.len() {
+        let is_published = || {
+            let mut held = held.clone();
+            held.clone().count() == ownership.groups.len()
+                && held.all(|(id, held, owner_lost_at, group)| {
+                    ownership.groups.get(&id).is_some_and(|owned| {
+                        owned.owner_lost_at == owner_lost_at
+                            && held.is_published(owned, group, vips_changed)
+                    })
+                })
+        };
+        debug_assert!(owned_changed || is_published(), "a change of an owned group was not noted");
+        if owned_changed && !is_published() {
             let updated = held.map(|(id, held, owner_lost_at, group)| {
                 (id, OwnedGroup { owner_lost_at, ..held.to_owned_group(group) })
             });
@@ -318,7 +332,7 @@ impl HelloElection {
             next_timer,
             next_hello,
             self.connectivity.next_change(now),
-            self.next_release_timeout(),
+            self.index.releasing.values().min().copied(),
             self.restart.next_timeout(),
         ];
         settled.into_iter().flatten().chain(independent).flatten().min()
@@ -637,8 +651,6 @@ enum OurRole {
     Releasing {
         /// Epoch of the ended ownership.
         epoch: Epoch,
-        /// Time at which the group counts as released even if the kernel still has its addresses.
-        until: Time,
     },
 }
 
@@ -714,16 +726,15 @@ impl GroupState {
         }
     }
 
-    /// Ends the ownership; the addresses have to leave the interface by `until`. Returns the epoch, or `None` if this
-    /// node was not the owner.
-    fn end_ownership(&mut self, until: Time) -> Option<Epoch> {
+    /// Ends the ownership. Returns the epoch, or `None` if this node was not the owner.
+    fn end_ownership(&mut self) -> Option<Epoch> {
         let mut epoch = self.held()?.epoch;
         if epoch == Epoch::PROVISIONAL {
             // An owner announces its addresses again once for each epoch in which "released" is said.
             self.highest_epoch = self.highest_epoch.next();
             epoch = self.highest_epoch;
         }
-        self.our_role = OurRole::Releasing { epoch, until };
+        self.our_role = OurRole::Releasing { epoch };
         Some(epoch)
     }
 }

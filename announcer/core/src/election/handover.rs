@@ -7,7 +7,7 @@
 
 use crate::election::ranking::Ranking;
 use crate::election::timers::Timer;
-use crate::election::{Handover, HelloElection, OnRefusal, OwnerState, ReleaseReason};
+use crate::election::{GroupState, Handover, HelloElection, OnRefusal, OwnerState, ReleaseReason};
 use crate::model::hello::{GroupId, Sender, SenderId};
 use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
@@ -32,12 +32,26 @@ impl HelloElection {
         if !self.is_settled(now) && !self.desired.shutting_down {
             return;
         }
+        if self.flags.may_hand_over || self.timers.is_expired(Timer::Handover, now) {
+            self.consider_handovers(now);
+        }
+        self.rebalance(now);
+    }
+
+    fn consider_handovers(&mut self, now: Time) {
         let groups = Arc::clone(&self.desired.groups);
         self.timers.stop(Timer::Handover);
+        // A healthy node of a cluster keeps its groups, whatever it hears of others.
+        self.flags.may_hand_over = self.desired.shutting_down || !self.desired.peer_vips.is_empty();
         for group_id in self.owned_groups() {
             let Some(group) = groups.get(&group_id) else { continue };
             self.consider_handover(now, group_id, group);
-            let Some(held) = self.held(group_id) else { continue };
+            let health = self.ranking(now, group_id, group).our_key().map(|key| key.health);
+            let Some(held) = self.groups.get(&group_id).and_then(GroupState::held) else {
+                continue;
+            };
+            self.flags.may_hand_over |=
+                held.handover.is_some() || health != Some(NodeHealth::HEALTHY);
             let until = match &held.handover {
                 Some(handover) => Some(handover.until),
                 None => Some(held.next_handover_at).filter(|at| *at > now),
@@ -48,7 +62,6 @@ impl HelloElection {
                 self.timers.set_no_later(Timer::Handover, at);
             }
         }
-        self.rebalance(now);
     }
 
     /// Offers an owned group to the next successor, if this node should not keep it (E28).
@@ -122,6 +135,7 @@ impl HelloElection {
         let until = now + ACCEPT_TIMEOUT.max(self.options.interval);
         let Some(held) = self.held_mut(group_id) else { return };
         held.handover = Some(Handover { to, until, accepted: false, already_asked, on_refusal });
+        self.flags.may_hand_over = true;
         self.hello_queue.queue_statement(group_id);
     }
 

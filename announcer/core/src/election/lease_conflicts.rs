@@ -156,7 +156,7 @@ impl HelloElection {
         let Some(state) = self.groups.get_mut(&group_id) else { return };
         let next = state.highest_epoch.next();
         state.highest_epoch = next;
-        if let Some(held) = state.held_mut() {
+        if let Some(held) = self.held_mut(group_id) {
             (held.epoch, held.provisional) = (next, None);
         }
         self.hello_queue.queue_statement(group_id);

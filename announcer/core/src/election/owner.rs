@@ -84,6 +84,11 @@ impl HelloElection {
             ..OwnerState::new(epoch, now, reason, free_vips)
         };
         state.our_role = OurRole::Owner(Box::new(held));
+        self.index.owned.insert(group_id);
+        self.index.provisional.extend(is_provisional.then_some(group_id));
+        self.index.releasing.remove(&group_id);
+        self.flags.owned_changed = true;
+        self.flags.may_hand_over = true;
         self.hello_queue.cancel_release(group_id);
         self.hello_queue.queue_statement(group_id);
         // The next `handle_timeout`, which is due now, probes new addresses.
@@ -96,6 +101,12 @@ impl HelloElection {
     pub(super) fn sync_probes_and_install_state(&mut self, now: Time) {
         let needs_address_check = std::mem::take(&mut self.flags.needs_address_check);
         let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
+        // First, so that an address that has moved to another group is probed for that.
+        address_probes.retain(|vip, group_id| {
+            let held = groups.get(&group_id).and_then(GroupState::held);
+            held.is_some_and(|held| !held.free_vips.contains(&vip))
+                && desired.groups.get(&group_id).is_some_and(|group| group.l2_vips().contains(&vip))
+        });
         for (group_id, state) in groups.iter_mut() {
             let OurRole::Owner(held) = &mut state.our_role else { continue };
             let Some(group) = desired.groups.get(group_id) else { continue };
@@ -111,11 +122,6 @@ impl HelloElection {
                 hello_queue.queue_statement(*group_id);
             }
         }
-        address_probes.retain(|vip, group_id| {
-            let held = groups.get(&group_id).and_then(GroupState::held);
-            held.is_some_and(|held| !held.free_vips.contains(&vip))
-                && desired.groups.get(&group_id).is_some_and(|group| group.l2_vips().contains(&vip))
-        });
     }
 
     /// Lets addresses be installed whose record names this node, or does not come in time (E44).
@@ -134,10 +140,8 @@ impl HelloElection {
     }
 
     pub(super) fn release_unwanted(&mut self, now: Time) {
-        let is_unwanted = |(group_id, state): &(&GroupId, &GroupState)| {
-            state.held().is_some() && !self.desired.groups.contains_key(group_id)
-        };
-        let unwanted: Vec<_> = self.groups.iter().filter(is_unwanted).map(|(id, _)| *id).collect();
+        let mut unwanted = self.owned_groups();
+        unwanted.retain(|group_id| !self.desired.groups.contains_key(group_id));
         for group_id in unwanted {
             self.release(now, group_id, ReleaseReason::NotNeeded);
         }
@@ -146,15 +150,22 @@ impl HelloElection {
     /// Ends the ownership of a group; "released" is sent when its addresses are off the interface (E31).
     pub(super) fn release(&mut self, now: Time, group_id: GroupId, reason: ReleaseReason) {
         let Some(state) = self.groups.get_mut(&group_id) else { return };
-        let Some(epoch) = state.end_ownership(now + RELEASE_TIMEOUT) else { return };
-        if !reason.notifies_members() {
+        let Some(epoch) = state.end_ownership() else { return };
+        if reason.notifies_members() {
+            self.index.releasing.insert(group_id, now + RELEASE_TIMEOUT);
+            if matches!(
+                reason,
+                ReleaseReason::NotNeeded
+                    | ReleaseReason::ShutDown
+                    | ReleaseReason::LeaseHeldElsewhere
+            ) {
+                state.highest_epoch = state.highest_epoch.max(epoch);
+            }
+        } else {
             state.our_role = OurRole::NotOwner;
-        } else if matches!(
-            reason,
-            ReleaseReason::NotNeeded | ReleaseReason::ShutDown | ReleaseReason::LeaseHeldElsewhere
-        ) {
-            state.highest_epoch = state.highest_epoch.max(epoch);
         }
+        self.index.owned.remove(&group_id);
+        self.flags.owned_changed = true;
         self.events.push(ElectionEvent::Released { group_id, reason });
         self.flags.needs_evaluation = true;
     }
@@ -168,14 +179,16 @@ impl HelloElection {
     /// Sends "released" for groups whose addresses have left the interface.
     pub(super) fn finish_releases(&mut self, now: Time) {
         let draining = self.draining_groups();
-        let Self { groups, installed, hello_queue, flags, .. } = self;
-        for (group_id, state) in groups.iter_mut() {
-            if let OurRole::Releasing { epoch, until } = state.our_role
-                && (!installed.present.contains(group_id) && !draining.contains(group_id)
-                    || now >= until)
+        let Self { groups, index, installed, hello_queue, flags, .. } = self;
+        let is_over = |group_id: &GroupId, until: &mut Time| {
+            !installed.present.contains(group_id) && !draining.contains(group_id) || now >= *until
+        };
+        for (group_id, _) in index.releasing.extract_if(.., is_over) {
+            if let Some(state) = groups.get_mut(&group_id)
+                && let OurRole::Releasing { epoch } = state.our_role
             {
                 state.our_role = OurRole::NotOwner;
-                hello_queue.queue_release(*group_id, epoch);
+                hello_queue.queue_release(group_id, epoch);
                 // It may have yielded to the last record of a holder that is gone, and then nothing else would happen.
                 flags.needs_evaluation = true;
             }
@@ -185,11 +198,7 @@ impl HelloElection {
     /// Returns released groups that routers may still send to this node for: routes are drained before they are
     /// withdrawn.
     pub(super) fn draining_groups(&self) -> BTreeSet<GroupId> {
-        let releasing = self
-            .groups
-            .iter()
-            .filter(|(_, state)| matches!(state.our_role, OurRole::Releasing { .. }));
-        let draining = releasing.map(|(group_id, _)| *group_id).filter(|group_id| {
+        let draining = self.index.releasing.keys().copied().filter(|group_id| {
             let group = self.desired.groups.get(group_id).filter(|group| group.routed);
             group.is_some_and(|group| {
                 group.role == Role::Services
@@ -197,14 +206,6 @@ impl HelloElection {
             })
         });
         draining.filter(|_| !self.desired.shutting_down).collect()
-    }
-
-    pub(super) fn next_release_timeout(&self) -> Option<Time> {
-        let timeouts = self.groups.values().filter_map(|state| match state.our_role {
-            OurRole::Releasing { until, .. } => Some(until),
-            _ => None,
-        });
-        timeouts.min()
     }
 }
 

@@ -2,7 +2,7 @@
 //! in case there are clients on its side, but claims the group in an epoch that loses against every other one: in hellos, in
 //! Leases and in the raft log, also where earlier versions read them. So its return takes nothing from an owner.
 
-use crate::election::HelloElection;
+use crate::election::{GroupState, HelloElection};
 use crate::model::hello::GroupId;
 use crate::model::vip_groups::TakeoverReason;
 use std::time::Duration;
@@ -37,8 +37,14 @@ impl HelloElection {
     pub(super) fn confirm_by_witness(&mut self, now: Time) {
         let wait = CONFIRMATION_TIME.max(self.options.interval * 3);
         let mut confirmed = Vec::new();
-        for (group_id, state) in &mut self.groups {
-            let Some(held) = state.held_mut() else { continue };
+        self.index.provisional.retain(|group_id| {
+            let held = self.groups.get(group_id).and_then(GroupState::held);
+            held.is_some_and(|held| held.provisional.is_some())
+        });
+        for group_id in &self.index.provisional {
+            let Some(held) = self.groups.get_mut(group_id).and_then(GroupState::held_mut) else {
+                continue;
+            };
             let Some(provisional) = held.provisional.as_mut() else { continue };
             if provisional.needs_record {
                 continue;

@@ -38,8 +38,7 @@ impl HelloElection {
     }
 
     fn next_rebalance(&self, now: Time) -> Option<(GroupId, Sender)> {
-        let our_count = self.groups.values().filter(|state| state.held().is_some()).count();
-        let our_count = u32::try_from(our_count).unwrap_or(u32::MAX);
+        let our_count = u32::try_from(self.index.owned.len()).unwrap_or(u32::MAX);
         if self.desired.health.services != NodeHealth::HEALTHY {
             return None;
         }

@@ -7,6 +7,7 @@ use crate::model::hello::{Epoch, GroupId, Hello, HelloKind, ReportedState, Sende
 use crate::model::interface_input::{DesiredState, InterfaceState};
 use crate::model::vip_groups::TakeoverReason;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, Role};
@@ -34,12 +35,16 @@ impl HelloElection {
         {
             self.hello_queue.mark_urgent();
         }
+        if !Arc::ptr_eq(&desired.groups, &self.desired.groups) {
+            self.index.set_wanted(&desired.groups);
+        }
         self.desired = desired;
         let desired = &self.desired.groups;
         self.connectivity
             .set_urgent(desired.values().any(|group| group.role == Role::ControlPlane));
         self.groups.retain(|group_id, state| desired.contains_key(group_id) || !state.is_idle());
         self.flags.vips_changed = true;
+        self.flags.may_hand_over = true;
         self.flags.needs_address_check = true;
         self.flags.needs_evaluation = true;
     }
@@ -191,6 +196,7 @@ impl HelloElection {
                 if let Some(held) = state.held_mut() {
                     // "released" is sent three times, and handled once.
                     if held.last_release_epoch < statement.epoch {
+                        self.flags.owned_changed = true;
                         held.last_release_epoch = statement.epoch;
                         held.announce_generation = held.announce_generation.saturating_add(1);
                     }
@@ -371,14 +377,11 @@ impl HelloElection {
     }
 
     fn is_wanted_vip(&self, ip: IpAddr) -> bool {
-        let mut groups = self.desired.groups.values();
-        Vip::new(ip).is_ok_and(|vip| groups.any(|group| group.l2_vips().contains(&vip)))
+        Vip::new(ip).is_ok_and(|vip| self.index.groups_of(vip).next().is_some())
     }
 
     pub(super) fn owned_group_of_vip(&self, vip: Vip) -> Option<GroupId> {
-        let held = self.groups.iter().filter(|(_, state)| state.held().is_some());
-        let mut desired = held.filter_map(|(id, _)| Some((*id, self.desired.groups.get(id)?)));
-        desired.find(|(_, group)| group.l2_vips().contains(&vip)).map(|(id, _)| id)
+        self.index.groups_of(vip).find(|group_id| self.index.owned.contains(group_id))
     }
 }
 

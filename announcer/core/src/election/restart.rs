@@ -60,10 +60,9 @@ impl Restart {
 impl HelloElection {
     /// Returns whether this process shuts down and leaves all groups that it still owns to the kernel.
     pub(super) fn is_restarting(&self, now: Time) -> bool {
-        let mut owned = self.groups.iter().filter(|(_, state)| state.held().is_some()).peekable();
         self.desired.shutting_down
-            && owned.peek().is_some()
-            && owned.all(|(group_id, _)| self.stays_installed(now, *group_id))
+            && !self.index.owned.is_empty()
+            && self.index.owned.iter().all(|group_id| self.stays_installed(now, *group_id))
     }
 
     /// Returns whether the addresses of an owned group stay on the interface when this process ends (E34).

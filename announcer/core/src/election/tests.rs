@@ -14,9 +14,9 @@ use super::{ElectionEvent, Input, InstalledGroups, InterfaceState, ReleaseReason
 use crate::election::Output;
 use crate::election::ranking::rendezvous_hash;
 use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
-use crate::model::hello::Epoch;
+use crate::model::hello::{Epoch, GroupId};
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::model::vip_groups::{ShutdownProgress, TakeoverReason};
+use crate::model::vip_groups::{ShutdownProgress, TakeoverReason, VipGroup};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -429,6 +429,33 @@ fn free_addresses_wait_ten_seconds_at_most_for_the_probes_of_others() {
     assert_eq!(owned_after(9), 1);
     assert!((10_000..20_000).contains(&owned_after(2)));
     assert_eq!(owned_after(9), 20_001);
+}
+
+#[test]
+fn address_that_moves_to_another_owned_group_while_it_is_probed_is_installed() {
+    let mut network = SimulatedNetwork::with_nodes(1);
+    let (other, moving) = (GroupId(1), "192.0.2.9".parse::<Vip>().unwrap());
+    let place_in = |network: &mut SimulatedNetwork, wanted: Option<GroupId>| {
+        network.set_desired(0, |desired| {
+            let mut group = VipGroup::clone(&desired.groups[&default_group_id()]);
+            for (id, own) in [(default_group_id(), "192.0.2.7"), (other, "192.0.2.8")] {
+                group.vips = [own.parse().unwrap()].into();
+                group.vips.extend((wanted == Some(id)).then_some(moving));
+                Arc::make_mut(&mut desired.groups).insert(id, Arc::new(group.clone()));
+            }
+        });
+    };
+    place_in(&mut network, None);
+    network.run(SECOND * 3);
+    place_in(&mut network, Some(other));
+    network.run(MS * 5);
+    place_in(&mut network, Some(default_group_id()));
+    network.run(SECOND);
+    let owned = &network.nodes[0].election.ownership().groups;
+    assert_eq!(
+        [default_group_id(), other].map(|id| owned[&id].vips.contains(&moving)),
+        [true, false]
+    );
 }
 
 #[test]

@@ -48,12 +48,11 @@ impl HelloElection {
         }
         let hello_interval = self.update_hello_interval(now);
         for _ in 0..self.hello_queue.take_due_hello_count(now, hello_interval) {
-            let owned = self.owned_groups();
             let is_last = self.hello_queue.take_goodbye();
             let mut hello =
                 self.new_hello(now, if is_last { Duration::ZERO } else { hello_interval });
             hello.sequence = self.hello_queue.next_multicast_sequence();
-            let page = self.hello_queue.take_next_group_page(&owned);
+            let page = self.hello_queue.take_next_group_page(&self.index.owned);
             hello.statements = statements(&page, |group_id| self.statement_for(now, group_id));
             hello.kind = self.take_hello_kind(is_last);
             for mac in self.unicast_targets(now, &hello) {
@@ -85,7 +84,7 @@ impl HelloElection {
         let mut hello = self.new_hello(now, hello_interval);
 
         let page: Vec<GroupId> = if groups.is_empty() {
-            self.owned_groups().into_iter().take(STATEMENTS_PER_HELLO).collect()
+            self.index.owned.iter().copied().take(STATEMENTS_PER_HELLO).collect()
         } else {
             groups.iter().copied().collect()
         };
@@ -126,7 +125,7 @@ impl HelloElection {
             kind: HelloKind::Regular,
             macs: self.interface.mac.into_iter().collect(),
             recent_senders: heard,
-            owned_count: u32::try_from(self.owned_groups().len()).unwrap_or(u32::MAX),
+            owned_count: u32::try_from(self.index.owned.len()).unwrap_or(u32::MAX),
             statements: Vec::new(),
             forwarding: None,
             candidacies: self.candidacies(),

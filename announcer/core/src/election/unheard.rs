@@ -140,6 +140,7 @@ impl HelloElection {
             && self.unheard.try_reserve_announcement(now, held.free_vips.len())
         {
             held.announce_generation = held.announce_generation.saturating_add(1);
+            self.flags.owned_changed = true;
             self.flags.needs_evaluation = true;
         }
     }
