@@ -16,6 +16,7 @@ use crate::model::eligible_service::Contribution;
 use crate::model::problems::{MissingAddress, ServiceWarning};
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::{AddressRequest, AddressSource, Vip};
@@ -215,21 +216,27 @@ impl ServiceNames {
     }
 }
 
-/// Returns whether another node owns `service`, and has written the addresses that this node finds, too: `requests`.
-pub(crate) fn follows_status(
-    service: &Service,
-    requests: &[AddressRequest],
-    state: &State,
-    config: &Config,
-) -> bool {
-    let mut owned = state.ownership.by_interface.values().flat_map(|owned| owned.groups.values());
-    let vips: BTreeSet<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
+/// Returns the test whether another node owns a Service, and has written the addresses that this node finds, too.
+pub(crate) fn follows_status<'a>(
+    state: &'a State,
+    config: &'a Config,
+) -> impl Fn(&Service, &[AddressRequest]) -> bool + 'a {
+    let owned = || state.ownership.by_interface.values().flat_map(|owned| owned.groups.values());
+    let owned_vips =
+        LazyCell::new(move || BTreeSet::from_iter(owned().flat_map(|group| &group.vips).copied()));
     // Unless each Service has a group of its own, another address may take it to that of any owner.
-    let may_get_it = config.ownership_mode != OwnershipMode::PerService;
-    let is_owner = service.options.vip_host.as_ref() == Some(&config.node.0)
-        || owned.any(|group| may_get_it || !group.vips.is_disjoint(&vips));
-    let is_written = !vips.is_empty() && vips == state.cluster.reported_vips(service).collect();
-    config.update_status && is_written && !is_owner
+    let may_get_any =
+        config.ownership_mode != OwnershipMode::PerService && owned().next().is_some();
+    move |service, requests| {
+        let vips: BTreeSet<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
+        let is_written = !vips.is_empty() && vips == state.cluster.reported_vips(service).collect();
+        let is_owner = || {
+            may_get_any
+                || service.options.vip_host.as_ref() == Some(&config.node.0)
+                || vips.iter().any(|vip| owned_vips.contains(vip))
+        };
+        config.update_status && is_written && !is_owner()
+    }
 }
 
 fn has_family(service: &Service, vip: Vip) -> bool {

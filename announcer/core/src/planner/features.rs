@@ -229,9 +229,10 @@ impl Features {
         owns_default_group: bool,
     ) -> WantedNames {
         let in_scope = |service: &Service| check_scope(service, config).is_ok();
+        let follows = service_names::follows_status(state, config);
         let follows_status = |service: &Service| {
             let requests = self.addresses_of(service, &state.cluster).unwrap_or_default();
-            !owns_default_group && service_names::follows_status(service, &requests, state, config)
+            !owns_default_group && follows(service, &requests)
         };
         self.names.wanted_names(&state.cluster, in_scope, follows_status)
     }
