@@ -66,7 +66,7 @@ async fn release_vips(context: &Context, controller: &mut Controller, daemon: &m
         tracing::warn!("resetting the connections of the load balancer timed out");
     }
     if timeout(STEP_TIMEOUT, daemon.stop(vip::TASK)).await.is_err() {
-        tracing::warn!("VIPs still configured, the kernel removes them within 60 s");
+        tracing::warn!("VIPs still configured, the kernel removes them when their lifetimes end");
         // A node that relies on the Lease would take over while this one still answers.
         return;
     }

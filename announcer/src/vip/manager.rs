@@ -33,6 +33,7 @@ use prometheus_client::registry::{Registry, Unit};
 use shared::clock::sleep_until;
 use shared::signals;
 use shared::tasks::{self, AbortOnDrop, ThreadEnd, spawn_thread};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -219,6 +220,7 @@ async fn run_vip_manager(
         wanted_tables_tx,
         tables_rx,
         tables: InstalledTables::default(),
+        are_tables_new: false,
         waiting: BTreeMap::new(),
         leaving_fence: BTreeMap::new(),
         forwarding_rx,
@@ -288,6 +290,7 @@ pub(crate) struct VipManager {
     tables_rx: watch::Receiver<InstalledTables>,
     /// The latest value of that channel.
     tables: InstalledTables,
+    are_tables_new: bool,
     /// Addresses that are to be added.
     waiting: BTreeMap<InterfaceAddress, Waiting>,
     /// Addresses that were taken out of a fence, with that revision. An older report may still list them.
@@ -348,6 +351,11 @@ impl VipManager {
         let mut next_deadline = None;
         loop {
             self.config.heartbeat.beat();
+            if std::mem::take(&mut self.are_tables_new) && self.has_late_fence() {
+                // With a short lifetime an address cannot stay while the process restarts.
+                self.are_renewals_stale = true;
+                tick.reset_immediately();
+            }
             tokio::select! {
                 event = self.events_rx.recv() => match event {
                     Some(event) => self.host.apply(event),
@@ -358,13 +366,7 @@ impl VipManager {
                 () = self.routed_vips.changed() => {}
                 changed = self.tables_rx.changed() => {
                     changed.context("the nftables thread failed")?;
-                    let needs_sync = self.read_tables();
-                    if self.has_late_fence() {
-                        // With a short lifetime an address cannot stay while the process restarts.
-                        self.are_renewals_stale = true;
-                        tick.reset_immediately();
-                    }
-                    if !needs_sync { continue }
+                    if !self.read_tables() { continue }
                 }
                 () = sleep_until(next_deadline) => {}
                 () = std::future::ready(()), if self.needs_sync => {}
@@ -388,11 +390,18 @@ impl VipManager {
         queued.map(|event| self.host.apply(event)).count() > 0
     }
 
-    /// Takes the latest report of the nftables thread. Returns whether the addresses have to be compared again.
+    /// Takes the latest report of the nftables thread.
+    fn take_tables(&mut self) {
+        let latest = self.tables_rx.borrow_and_update();
+        self.are_tables_new |= *latest != self.tables;
+        self.tables = latest.clone();
+    }
+
+    /// The same. Returns whether the addresses have to be compared again.
     fn read_tables(&mut self) -> bool {
         let reported = |manager: &Self| (manager.unfenced_interfaces(), manager.tables.can_restart);
         let before = reported(self);
-        self.tables = self.tables_rx.borrow_and_update().clone();
+        self.take_tables();
         !self.waiting.is_empty() || reported(self) != before
     }
 
@@ -597,12 +606,12 @@ impl VipManager {
             },
         );
         let installed = self.host.network().our_addresses();
+        let formerly_owned = LazyCell::new(|| self.installed_state.released(ownership));
         let left_behind =
             installed.filter(|address| !is_settled(&address.interface)).filter_map(|address| {
                 let vip = Vip::new(address.ip).ok()?;
-                let released =
-                    self.installed_state.was_released(&address.interface, vip, ownership)
-                        || self.routed_vips.was_released(&address.interface, vip);
+                let released = formerly_owned.contains(&(&address.interface, vip))
+                    || self.routed_vips.was_released(&address.interface, vip);
                 (!released).then(|| InterfaceVip { interface: address.interface.clone(), vip })
             });
         owned.chain(left_behind).chain(self.routed_vips.wanted().cloned()).collect()
@@ -646,7 +655,7 @@ impl VipManager {
         if !self.config.election_heartbeat.is_fresh() {
             return;
         }
-        self.tables = self.tables_rx.borrow_and_update().clone();
+        self.take_tables();
         let now = Instant::now();
         let ready = self.waiting.iter().filter(|(_, waiting)| waiting.is_over(&self.tables, now));
         let ready: Vec<_> = ready.map(|(address, _)| address.clone()).collect();
@@ -658,7 +667,7 @@ impl VipManager {
             }
             // Thousands take seconds: the first may have come before their fence, with a short lifetime.
             if self.tables_rx.has_changed().unwrap_or(false) {
-                self.tables = self.tables_rx.borrow_and_update().clone();
+                self.take_tables();
                 self.needs_sync = true;
             }
             if renewed_at.elapsed() >= ROUND_INTERVAL {

@@ -34,21 +34,20 @@ impl InstalledState {
         }
     }
 
-    /// Returns whether this process has owned `vip` and does not any more.
-    pub(super) fn was_released(
+    /// Returns the VIPs that this process has owned and does not any more.
+    pub(super) fn released(
         &self,
-        interface: &InterfaceName,
-        vip: Vip,
         ownership: &OwnershipByInterface,
-    ) -> bool {
-        let owned = ownership
-            .get(interface)
-            .is_some_and(|owned| owned.groups.values().any(|group| group.vips.contains(&vip)));
-        let known = self
-            .vips
-            .get(interface)
-            .is_some_and(|groups| groups.values().any(|vips| vips.contains(&vip)));
-        known && !owned
+    ) -> HashSet<(&InterfaceName, Vip)> {
+        let mut released = HashSet::new();
+        for (interface, groups) in &self.vips {
+            let owned =
+                ownership.get(interface).into_iter().flat_map(|owned| owned.groups.values());
+            let owned: HashSet<_> = owned.flat_map(|group| &group.vips).collect();
+            let others = groups.values().flatten().filter(|vip| !owned.contains(vip));
+            released.extend(others.map(|vip| (interface, *vip)));
+        }
+        released
     }
 
     /// Returns the VIPs that can be announced, and what is installed.
