@@ -2,11 +2,12 @@
 
 use crate::idle_footprint::mebibytes;
 use crate::many_services::speaker::Speaker;
-use crate::many_services::{create_services, move_pods, settle};
+use crate::many_services::{MOVES, create_services, move_pods, settle};
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tests::cluster::{LATER, wait};
 use tests::footprint::PodProcess;
@@ -30,6 +31,10 @@ struct Figures {
     /// Percent of a core.
     at_rest: f64,
     with_changes: f64,
+    /// The changes that were made in each second meanwhile.
+    changes: f64,
+    /// Processor time in user mode and in the kernel from the start until all is reported.
+    start: [Duration; 2],
     /// MiB.
     anonymous_memory: f64,
     takeover: Takeover,
@@ -37,7 +42,7 @@ struct Figures {
 
 #[derive(Debug, Default, Clone, Copy)]
 struct Takeover {
-    /// From the pulled cable to the first announcement of the last address.
+    /// From the loss of the owner to the first announcement of the last address.
     last_announced: Duration,
     /// Addresses that were announced a second time before that.
     early_repeats: u32,
@@ -47,7 +52,7 @@ struct Takeover {
 
 /// Measures this version, the last release, and MetalLB's speaker.
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
-    let mut to_take = Vec::new();
+    let (mut to_take, mut hellos) = (Vec::new(), None);
     for count in [1, 500, 1_000, MOST] {
         println!("\n{count} addresses on an API server without a cluster");
         let mut segment = BareSegment::make(NODES as usize).await?;
@@ -62,7 +67,8 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
             settle(&segment, false).await?;
             all.push(steady(&segment, &PodProcess::outside(speaker.pid()?), count).await?);
         }
-        report.add(table(count, &all));
+        hellos = hellos.or(all.first().map(|this| this.at_rest));
+        report.add(table(count, &all, hellos.unwrap_or_default()));
         to_take.push(Vec::from_iter(all.iter().take(2).map(|figures| figures.takeover)));
     }
     let [.., thousand, most] = to_take.as_slice() else { return Ok(()) };
@@ -78,33 +84,43 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-fn table(count: u32, all: &[Figures]) -> Table {
+/// `hellos` is what the owner of one address takes at rest.
+fn table(count: u32, all: &[Figures], hellos: f64) -> Table {
     let columns = ["this", released::LAST, "MetalLB"];
     let title = format!("The owner of {count} addresses");
     let mut table = Table::new(title, columns.get(..all.len()).unwrap_or_default());
     let of = |figure: fn(&Figures) -> f64| Vec::from_iter(all.iter().map(figure));
+    let speaker = all.get(2);
     if count != 1_000 {
-        table.bounded_line("at rest, of one core", Unit::Percent, &of(|it| it.at_rest), 1.0);
-        table.line("heap and stacks (RssAnon)", Unit::Mebibytes, &of(|it| it.anonymous_memory));
+        let bound = match (count, all) {
+            (1, [_, last]) => last.at_rest,
+            _ => 1.0,
+        };
+        table.bounded_line("at rest, of one core", Unit::Percent, &of(|it| it.at_rest), bound);
+        let (what, values) = ("heap and stacks (RssAnon)", of(|it| it.anonymous_memory));
+        match speaker {
+            Some(it) => {
+                table.bounded_line(what, Unit::Mebibytes, &values, it.anonymous_memory / 4.0)
+            }
+            None => table.line(what, Unit::Mebibytes, &values),
+        }
     }
-    if count == MOST {
-        table.line(
-            "50 changes of EndpointSlices a second",
-            Unit::Percent,
-            &of(|it| it.with_changes),
-        );
+    if let (MOST, Some(speaker)) = (count, speaker) {
+        let (what, values) = ("with changes of EndpointSlices", of(|it| it.with_changes));
+        table.bounded_line(what, Unit::Percent, &values, speaker.with_changes + hellos);
+        table.line("those changes", Unit::PerSecond, &of(|it| it.changes));
+    }
+    let ours = all.get(..2).unwrap_or_default();
+    for (mode, what) in [(0, "processor time of its start: user mode"), (1, "kernel")] {
+        let times = ours.iter().filter_map(|it| it.start.get(mode)).map(Duration::as_secs_f64);
+        table.line(what, Unit::Seconds, &Vec::from_iter(times));
     }
     let of = |figure: fn(&Takeover) -> f64| {
-        Vec::from_iter(all.iter().take(2).map(|figures| figure(&figures.takeover)))
+        Vec::from_iter(ours.iter().map(|figures| figure(&figures.takeover)))
     };
     let times = of(|it| Unit::Milliseconds.of(it.last_announced));
     let bound = if count == MOST { 4_000.0 } else { 600.0 };
-    table.bounded_line(
-        "its cable is pulled: all are announced after",
-        Unit::Milliseconds,
-        &times,
-        bound,
-    );
+    table.bounded_line("it is lost: all are announced after", Unit::Milliseconds, &times, bound);
     table.bounded_line(
         "announced again before that",
         Unit::Count,
@@ -137,6 +153,7 @@ async fn announcer(
     segment.start_announcer(standby, &[])?;
     settle(segment, true).await.with_context(|| segment.last_lines())?;
     let process = PodProcess::outside(segment.announcer(owner)?.pid()?);
+    let start = process.user_and_kernel_time()?;
     let figures =
         if count == 1_000 { Figures::default() } else { steady(segment, &process, count).await? };
     let mut takeovers = Vec::new();
@@ -152,7 +169,11 @@ async fn announcer(
     }
     let times = Vec::from_iter(takeovers.iter().map(|takeover| takeover.last_announced));
     let last = takeovers.pop().unwrap_or_default();
-    Ok(Figures { takeover: Takeover { last_announced: percentile(&times, 50), ..last }, ..figures })
+    Ok(Figures {
+        takeover: Takeover { last_announced: percentile(&times, 50), ..last },
+        start,
+        ..figures
+    })
 }
 
 async fn has_first(segment: &BareSegment, node: &str) -> Result<bool> {
@@ -170,10 +191,13 @@ async fn steady(segment: &BareSegment, process: &PodProcess, count: u32) -> Resu
     };
     let mut figures = Figures { at_rest: share().await?, ..Figures::default() };
     if count == MOST {
+        let before = MOVES.load(Ordering::Relaxed);
         figures.with_changes = tokio::select! {
             ended = move_pods(segment, count, NODES) => ended.map(|()| 0.0),
             share = share() => share,
         }?;
+        figures.changes =
+            f64::from(MOVES.load(Ordering::Relaxed) - before) / MEASURED.as_secs_f64();
     }
     Ok(Figures { anonymous_memory: mebibytes(process.memory()?.anonymous), ..figures })
 }
@@ -187,12 +211,12 @@ async fn take_over(
     let process = PodProcess::outside(segment.announcer(standby)?.pid()?);
     let (capture, mac) = (Capture::start(segment).await?, segment.mac(standby).await?);
     let [user, kernel] = process.user_and_kernel_time()?;
+    let cut_at = now();
     if count > 1 {
         // All nodes have one kernel here, whose lock the old owner would hold while it removes its addresses.
         segment.announcer(owner)?.signal("STOP").await?;
     }
     let cable = segment.cut(owner).await?;
-    let cut_at = now();
     // Reading the audit log would take a processor from the new owner.
     tokio::time::sleep(Duration::from_secs(1) + Duration::from_millis(u64::from(count) / 2)).await;
     settle(segment, true).await?;

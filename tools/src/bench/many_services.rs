@@ -22,6 +22,9 @@ const SLICE_CHANGES: u32 = 50;
 /// Longest wait for the announcers to have written all statuses.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(900);
 
+/// Moves of pods, counted across all measurements: a write that changes nothing is sent to no watch.
+pub(crate) static MOVES: AtomicU32 = AtomicU32::new(0);
+
 /// Creates `count` Services, each with a pod on one of so many `nodes`.
 pub(crate) async fn create_services(segment: &BareSegment, count: u32, nodes: u32) -> Result<()> {
     let services = stream::iter(0..count).map(|number| async move {
@@ -36,8 +39,6 @@ pub(crate) async fn create_services(segment: &BareSegment, count: u32, nodes: u3
 /// Moves the pods of those Services to the next node, one after the other, until it is dropped.
 pub(crate) async fn move_pods(segment: &BareSegment, count: u32, nodes: u32) -> Result<()> {
     repeat(Duration::from_secs(1) / SLICE_CHANGES, |_| async move {
-        // Counted across all measurements: a write that changes nothing is sent to no watch.
-        static MOVES: AtomicU32 = AtomicU32::new(0);
         let turn = MOVES.fetch_add(1, Ordering::Relaxed);
         let node = node_name((turn + turn / count + 1) % nodes + 1);
         segment.set_endpoints(&service_name(turn % count), &[node]).await
