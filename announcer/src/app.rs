@@ -9,8 +9,8 @@ use crate::daemon::Daemon;
 use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
-    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election, health,
-    leases, port_mapping, raft, routing_table, standalone, vip,
+    address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
+    free_memory, health, leases, port_mapping, raft, routing_table, standalone, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -61,6 +61,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     port_mapping::start(context, daemon);
     balancer::start(context, daemon)?;
     cloud::start(context, daemon)?;
+    free_memory::start(daemon);
     // Last: it serves what the others have registered.
     admin::start(context, daemon, election_requests_tx)
 }

@@ -21,6 +21,7 @@ pub mod egress;
 pub mod election;
 pub mod fence;
 pub mod forwarding;
+mod free_memory;
 pub mod health;
 pub mod heartbeat;
 pub mod instance_lock;
