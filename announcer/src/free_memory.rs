@@ -27,7 +27,8 @@ fn return_to_kernel() {
     }
 }
 
-#[cfg(all(test, target_env = "gnu"))]
+#[cfg(test)]
+#[cfg(target_env = "gnu")]
 mod tests {
     use super::return_to_kernel;
 
