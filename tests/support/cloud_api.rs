@@ -22,6 +22,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
+use types::cloud_request::Response;
 
 /// Address of the host `router` of a segment, on which its double listens.
 pub const ROUTER: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
@@ -85,6 +86,8 @@ pub struct State<D> {
     pub calls: Vec<(Instant, Call)>,
     /// Faults for the next calls with these methods.
     faults: Vec<(&'static str, Fault)>,
+    /// Calls with this text in their target never arrive.
+    lost_target: Option<String>,
 }
 
 impl<D> State<D> {
@@ -97,6 +100,22 @@ impl<D> State<D> {
             method => Some(format!("{method} {}", call.path().last()?)),
         };
         self.calls.iter().filter_map(|(_, call)| describe(call)).collect()
+    }
+}
+
+impl<D: Double> State<D> {
+    /// Returns the response to `call`, if it gets one.
+    fn handle(&mut self, arrived_at: Instant, call: Call) -> Option<Response> {
+        if self.lost_target.as_ref().is_some_and(|text| call.target.contains(text)) {
+            return None;
+        }
+        let position = self.faults.iter().position(|(method, _)| *method == call.method);
+        let response = match position.map(|index| self.faults.remove(index).1) {
+            Some(fault) => fault.apply(&mut self.double, &call),
+            None => Some(self.double.handle(&call)),
+        };
+        self.calls.push((arrived_at, call));
+        response
     }
 }
 
@@ -143,7 +162,8 @@ impl<D: Double> CloudServer<D> {
     }
 
     fn start(origin: String, listener: TcpListener, double: D, tls: Option<TlsAcceptor>) -> Self {
-        let state = Arc::new(Mutex::new(State { double, calls: Vec::new(), faults: Vec::new() }));
+        let state = State { double, calls: Vec::new(), faults: Vec::new(), lost_target: None };
+        let state = Arc::new(Mutex::new(state));
         let (calls_tx, calls_rx) = watch::channel(());
         let handler = Arc::new(Handler { state: Arc::clone(&state), calls_tx });
         let task = tokio::spawn(async move {
@@ -171,6 +191,11 @@ impl<D: Double> CloudServer<D> {
     /// Gives the next call with `method` this fault. A call without a response stays open until its client gives up.
     pub fn spoil_next(&self, method: &'static str, fault: Fault) {
         self.state().faults.push((method, fault));
+    }
+
+    /// Loses all later calls that have `text` in their target: they are neither executed nor recorded, and get no response.
+    pub fn lose_calls_to(&self, text: String) {
+        self.state().lost_target = Some(text);
     }
 
     /// Waits until `found` makes something of the state.
@@ -247,16 +272,8 @@ impl<D: Double> Handler<D> {
             headers: head.headers.iter().map(header).collect(),
             body: serde_json::from_slice(&body.collect().await?.to_bytes()).unwrap_or_default(),
         };
-        let response = {
-            let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            let position = state.faults.iter().position(|(method, _)| *method == call.method);
-            let response = match position.map(|index| state.faults.remove(index).1) {
-                Some(fault) => fault.apply(&mut state.double, &call),
-                None => Some(state.double.handle(&call)),
-            };
-            state.calls.push((arrived_at, call));
-            response
-        };
+        let response =
+            self.state.lock().unwrap_or_else(PoisonError::into_inner).handle(arrived_at, call);
         self.calls_tx.send_replace(());
         let Some(response) = response else { return std::future::pending().await };
         let mut builder = hyper::Response::builder()

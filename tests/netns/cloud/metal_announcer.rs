@@ -21,7 +21,7 @@ use types::bgp::AsNumber;
 
 const SERVICE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 9);
 const CONTROL_PLANE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 10);
-/// Longer than a Lease, and shorter than the time limit of a request.
+/// Longer than a Lease.
 const FAILOVER: Duration = Duration::from_secs(30);
 
 fn double(devices: &[&str]) -> MetalDouble {
@@ -111,9 +111,10 @@ async fn follow_owner(segment: &mut BareSegment) -> Result<()> {
     page_with(segment, "n2", "readyz", "").await?;
     ensure!(metal.state().writes() == ["POST ips", "POST ips"], "{:?}", metal.state().writes());
 
-    // n2 dies between the two requests of its moves, so that both addresses are on no device.
-    metal.spoil_next("DELETE", Fault::ResponseLost);
-    metal.spoil_next("DELETE", Fault::ResponseLost);
+    // n2 dies between the two requests of its moves, so that both addresses are on no device. A lost response to the first would not
+    // hold it there: it looks again when its provisional ownership is confirmed.
+    let device = metal.state().double.device_id("n2").context("no device")?;
+    metal.lose_calls_to(format!("/devices/{device}/ips"));
     check_key_is_not_logged(segment.announcer("n1")?)?;
     segment.announcer("n1")?.kill().await?;
     let is_unassigned = |double: &MetalDouble| {

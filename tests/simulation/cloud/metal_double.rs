@@ -81,6 +81,12 @@ fn href(kind: &str, id: &str) -> String {
 }
 
 impl MetalDouble {
+    /// Returns the ID of the device with this host name.
+    #[must_use]
+    pub fn device_id(&self, name: &str) -> Option<String> {
+        Some(uuid(0xd, self.devices.iter().position(|device| device == name)?))
+    }
+
     /// Creates a project with devices of these host names, and without reservations.
     #[must_use]
     pub fn new(devices: &[&str]) -> Self {
