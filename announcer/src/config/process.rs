@@ -24,7 +24,7 @@ define_settings! {
         HEALTH_CHECK_PORT: Option<SocketAddr> {
             flag: "healthCheckPort", variable: "health_check_port",
             default: "0", parser: parse_probes_port,
-            help: "Additional port for probes, with /healthz for the manifests of kube-vip: 1024 or more; 0 for none.",
+            help: "Additional port for probes, with /healthz for the manifests of the original kube-vip: 1024 or more; 0 for none.",
         }
         LOG_LEVEL: LogLevel {
             flag: "log", variable: "vip_loglevel", keys: &["logging"],

@@ -1,14 +1,12 @@
 //! What docs/getting-started/services.md tells people to type, typed as it stands there; and what docs/reference/cli.md asks pods.
 
 use anyhow::{Context, Result, ensure};
-use std::collections::BTreeMap;
-use tests::cluster::pools::POOLS;
 use tests::cluster::service::TestService;
 use tests::cluster::workspace::Workspace;
-use tests::cluster::{Cluster, LATER, SYSTEM};
+use tests::cluster::{Cluster, LATER};
 use tests::documents::commands;
 use tests::local::ScratchFile;
-use tests::process::{kubectl, output, put_back};
+use tests::process::{kubectl, output};
 use tests::segment::curl;
 use tests::segment::reachability::Reach;
 use tokio::process::Command;
@@ -19,32 +17,6 @@ const PAGE: &str = "docs/getting-started/services.md";
 const RANGE: (&str, &str) = ("192.168.0.200-192.168.0.220", "198.18.0.170-198.18.0.171");
 /// The Deployment that the document takes for granted, with a web page on port 80.
 const WEB: &str = "echo the page of web >/tmp/index.html && exec httpd -f -p 80 -h /tmp";
-
-/// The pools that other tests left, while the document makes its own; they are back when this is dropped.
-struct PoolsAside(Option<BTreeMap<String, String>>);
-
-impl PoolsAside {
-    async fn put(cluster: &Cluster) -> Result<Self> {
-        let aside = Self(cluster.pools().await?);
-        if aside.0.is_some() {
-            cluster.delete_pools().await?;
-        }
-        Ok(aside)
-    }
-}
-
-impl Drop for PoolsAside {
-    fn drop(&mut self) {
-        let one = ["-n", SYSTEM];
-        let delete = ["delete", "configmap", POOLS, "--ignore-not-found"];
-        put_back("kubectl", &[&one[..], &delete[..]].concat());
-        let Some(pools) = &self.0 else { return };
-        let pools = pools.iter().map(|(key, value)| format!("--from-literal={key}={value}"));
-        let pools: Vec<_> = pools.collect();
-        let pools: Vec<_> = pools.iter().map(String::as_str).collect();
-        put_back("kubectl", &[&one[..], &["create", "configmap", POOLS], &pools[..]].concat());
-    }
-}
 
 /// The kubeconfig of this test, whose own namespace is `namespace`, as somebody has it who works there.
 async fn kubeconfig(namespace: &str) -> Result<ScratchFile> {
@@ -78,7 +50,7 @@ async fn await_web(workspace: &Workspace) -> Result<TestService> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_page_commands_work() -> Result<()> {
     let cluster = Cluster::ready().await?;
-    let _pools = PoolsAside::put(&cluster).await?;
+    let _pools = cluster.without_pools().await?;
     let workspace = Workspace::empty(&cluster, "typed").await?;
     start_web(&workspace.name).await?;
     let kubeconfig = kubeconfig(&workspace.name).await?;

@@ -17,7 +17,23 @@ pub struct Pool {
     key: String,
 }
 
+/// The former data of the ConfigMap, which replaces what a test has made when this is dropped.
+#[derive(Debug)]
+pub struct FormerPools(Option<BTreeMap<String, String>>);
+
 impl Cluster {
+    /// Deletes the ConfigMap until the result is dropped, for a test that makes its own.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn without_pools(&self) -> Result<FormerPools> {
+        let former = FormerPools(self.pools().await?);
+        if former.0.is_some() {
+            self.delete_pools().await?;
+        }
+        Ok(former)
+    }
+
     /// Writes `value` under `key`, and makes the ConfigMap if there is none.
     ///
     /// # Errors
@@ -78,6 +94,18 @@ impl Pool {
         ]))
         .await
         .map(drop)
+    }
+}
+
+impl Drop for FormerPools {
+    fn drop(&mut self) {
+        put_back("kubectl", &["-n", SYSTEM, "delete", "configmap", POOLS, "--ignore-not-found"]);
+        let Some(pools) = &self.0 else { return };
+        let pools = pools.iter().map(|(key, value)| format!("--from-literal={key}={value}"));
+        let pools: Vec<_> = pools.collect();
+        let mut create = vec!["-n", SYSTEM, "create", "configmap", POOLS];
+        create.extend(pools.iter().map(String::as_str));
+        put_back("kubectl", &create);
     }
 }
 
