@@ -16,59 +16,59 @@ PROGRAMS := kube-vip kube-vip-cloud-provider
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
 .PHONY: help build demo demo-control-plane check test soak bench lint fuzz static images deb toolchain release publish release-page tag \
-	tools manifests clean
+	tools docs chart manifests clean
 
-help: ## this list
+help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
 
-build: ## both programs for this machine, not optimised: target/build
+build: ## builds both programs for this machine, not optimised: target/build
 	@packaging/static.sh native demo target/build $(PROGRAMS)
 	@echo "built: $(PROGRAMS:%=target/build/%)"
 
-demo: ## a real cluster gives a Service an address, and keeps it when a cable is pulled
+demo: ## starts a test cluster, gives a Service an address, and shows failovers
 	@tools/demo.sh demo
 
-demo-control-plane: ## three control planes behind one address, and a cable is pulled
+demo-control-plane: ## starts three control planes behind one address, and shows a failover
 	@BED_CONTROL_PLANES=3 tools/demo.sh demo-control-plane
 
 check: ## without root: format, clippy, unit tests, planner cases, repository checks, generated pages
 	@tests/lint.sh rust
 	@tests/test.sh rules "unit tests"
 
-test: ## that, and simulations, the kernel, real peers and a real cluster
+test: ## all of `check`, and simulations, network and cluster tests; needs root
 	@tests/test.sh
 
-soak: ## more counts and other platforms; PART=seeds runs one part, PART=list names them
+soak: ## long test runs and other platforms; PART=seeds runs one part, PART=list names them
 	@tests/soak.sh $(PART)
 
 bench: export KUBE_VIP_BIN_DIR := $(CURDIR)/target/release
 bench: export KUBE_VIP_IMAGES := $(CURDIR)/target/images
-bench: ## how fast, how small: tables, and target/bench*.json
+bench: ## measures speed and memory; prints tables and writes target/bench*.json
 	@$(BED) build
 	@tools/program.sh speaker >/dev/null && tests/released.sh last >/dev/null # the test cluster has no route to the outside
 	@$(MAKE) --no-print-directory images tools
 	@$(BED) run tests/on-bed.sh target/release/bench
 	@BED_CONTROL_PLANES=3 $(BED) run tests/on-bed.sh target/release/bench
 
-lint: ## format, clippy, documentation, shell scripts, workflows, licences
+lint: ## checks format, clippy, documentation, shell scripts, workflows, licences
 	@tests/lint.sh
 
 fuzz: ## fuzzes every decoder for SECONDS_EACH (60); needs a nightly toolchain
 	@tests/fuzz.sh $${SECONDS_EACH:-60}
 
-static: ## the programs as they are released: target/release; with PLATFORM=linux/arm64, target/linux-arm64
+static: ## builds optimised static programs: target/release; with PLATFORM=linux/arm64, target/linux-arm64
 	@packaging/static.sh $(PLATFORM) release $(BINARIES) $(PROGRAMS)
 
-images: static ## both images: target/images; with PLATFORM=linux/arm64, target/linux-arm64/images
+images: static ## builds both images: target/images; with PLATFORM=linux/arm64, target/linux-arm64/images
 	@packaging/images.sh $(IMAGES) $(BINARIES)
 
-deb: static ## the Debian package for hosts outside a cluster, in target/dist; PLATFORM as above
+deb: static ## builds the Debian package for hosts outside a cluster, in target/dist; PLATFORM as above
 	@packaging/deb.sh $(BINARIES) target/dist
 
 toolchain: ## installs the compilers for PLATFORM, or for all three
 	@packaging/toolchain.sh $(PLATFORMS)
 
-release: tag toolchain ## in target/dist, for REGISTRY: binaries, packages, multi-platform images, charts, manifests, SBOM, checksums
+release: tag toolchain ## builds binaries, packages, images, charts, manifests, SBOM and checksums for REGISTRY: target/dist
 	@for platform in $(PLATFORMS); do $(MAKE) --no-print-directory static PLATFORM=$$platform; done
 	@rm -rf target/dist
 	@packaging/sbom.sh target/dist
@@ -77,16 +77,23 @@ release: tag toolchain ## in target/dist, for REGISTRY: binaries, packages, mult
 publish: tag ## pushes the images and charts of `make release` to REGISTRY
 	@packaging/publish.sh target/dist
 
-release-page: tag ## puts the files of `make release` on GitHub's page for the tag; needs gh
+release-page: tag ## uploads the files of `make release` to a GitHub release; needs gh
 	@gh release create "v$(VERSION)" --verify-tag --title "$(VERSION)" --notes "What has changed is in CHANGELOG.md." target/dist/*
 
 tag:
 	@[[ $${TAG:-v$(VERSION)} == v$(VERSION) ]] || { echo "the tag $$TAG is not the version in Cargo.toml, v$(VERSION)" >&2; exit 1; }
 
-tools: ## the programs of benchmarks and soak runs: target/release
+tools: ## builds the programs that run benchmarks and soak tests: target/release
 	@packaging/static.sh native quick target/release bench allocator soak probe
 
-manifests: ## writes the generated files in manifests/ again
+docs: ## builds the site of the manual: target/docs
+	@tools/docs.sh
+
+chart: ## draws docs/images/failover-times.svg from target/bench.json
+	@cargo run --quiet --locked --package tools --bin failover-chart target/bench.json >target/failover-times.svg
+	@mv target/failover-times.svg docs/images/
+
+manifests: ## regenerates the generated files in manifests/
 	@packaging/manifests.sh
 
 clean: ## removes what was built here; the cache of the test cluster stays

@@ -2,8 +2,8 @@
 # released.sh VERSION: prints a folder with what was released as VERSION: the programs kube-vip and kube-vip-cloud-provider, and their
 # images as docker-archives, kube-vip.tar and kube-vip-cloud-provider.tar.
 #
-# The images are taken from a folder with released images (the same names with .tar.xz) where there is one: $KUBE_VIP_RELEASED, else
-# shared/released/COMMIT beside this repository. Where there is none they are built from the commit, once: minutes. What is printed is
+# The images are taken from $KUBE_VIP_RELEASED/COMMIT (the same names with .tar.xz). Without that variable they are built from the
+# commit, once, which takes minutes. What is printed is
 # kept in $KUBE_VIP_RELEASED_CACHE (default ~/.cache/kube-vip-released).
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=../packaging/common.sh
@@ -40,9 +40,8 @@ if [[ ! -e $CACHE/$COMMIT ]]; then
   NEW=$CACHE/.$COMMIT
   rm -rf "$NEW"
   mkdir "$NEW"
-  FOLDER=${KUBE_VIP_RELEASED:-$REPOSITORY/../shared/released/$COMMIT}
-  if [[ -n ${KUBE_VIP_RELEASED:-} || -d $FOLDER ]]; then
-    for program in "${PROGRAMS[@]}"; do xz --decompress --stdout "$FOLDER/$program.tar.xz" >"$NEW/$program.tar"; done
+  if [[ -n ${KUBE_VIP_RELEASED:-} ]]; then
+    for program in "${PROGRAMS[@]}"; do xz --decompress --stdout "$KUBE_VIP_RELEASED/$COMMIT/$program.tar.xz" >"$NEW/$program.tar"; done
   else
     build "$NEW"
   fi

@@ -47,7 +47,7 @@ fetch_programs() {
   local program
   tests/bed/bed.sh build || return
   BED_NAME=old KUBERNETES_VERSION=oldest tests/bed/bed.sh build || return
-  for program in helm prometheus promtool; do tools/program.sh "$program" || return; done
+  for program in helm mdbook prometheus promtool; do tools/program.sh "$program" || return; done
   tests/released.sh last
 }
 
@@ -55,7 +55,7 @@ fetch_programs() {
 run() {
   case $1 in
     "tools of this machine") tests/bed/bed.sh need ;;
-    "programs of others") fetch_programs ;;
+    "third-party programs") fetch_programs ;;
     "test programs") "${TEST[@]}" --no-run ;;
     programs) packaging/static.sh native quick "$KUBE_VIP_BIN_DIR" "${PROGRAMS[@]}" ;;
     images) packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR" ;;
@@ -65,7 +65,7 @@ run() {
       unit_tests acting || return
       # The programs that cargo builds beside the tests will do for their command lines.
       KUBE_VIP_BIN_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}/debug") \
-        "${TEST[@]}" --bin probe --test unit --test documentation --test manifests --test metrics -- "${TIMES[@]}"
+        "${TEST[@]}" --bin probe --bin failover-chart --test unit --test documentation --test manifests --test metrics -- "${TIMES[@]}"
       ;;
     simulation) "${TEST[@]}" --test simulation -- "${TIMES[@]}" ;;
     packaging) tests packaging 2 ;;
@@ -98,11 +98,11 @@ run() {
 needs() {
   case $1 in
     rules | "unit tests" | simulation | "test programs" | programs | "tools of this machine") ;;
-    lints | "programs of others") echo "tools of this machine" ;;
+    lints | "third-party programs") echo "tools of this machine" ;;
     images | kernel) printf '%s\n' "tools of this machine" programs ;;
-    packaging | "nothing left behind") printf '%s\n' "tools of this machine" "programs of others" ;;
+    packaging | "nothing left behind") printf '%s\n' "tools of this machine" "third-party programs" ;;
     cluster | "control plane") needs peers && echo images ;;
-    *) needs images && echo "programs of others" ;;
+    *) needs images && echo "third-party programs" ;;
   esac
 }
 
@@ -215,7 +215,7 @@ trap closing_lines EXIT
 
 stages "tools of this machine"
 beside normal programs # two builds, because each leaves a processor idle at its end
-stages "programs of others" "test programs"
+stages "third-party programs" "test programs"
 await_background
 stages images
 beside normal "unit tests" packaging # these wait most of the time

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# program.sh NAME: prints the path of a program of others that tests, lints or a release use. It comes from a package of Debian or
+# program.sh NAME: prints the path of a third-party program that tests, lints, the site or a release use. It comes from a package of Debian or
 # conda-forge where one can be had, and is compiled otherwise; once, outside the checkout.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -52,6 +52,7 @@ fetch() {
     helm) from_conda "$NEW" "kubernetes-helm=$RELEASE" helm || from_go helm.sh/helm/v4/cmd/helm ;;
     actionlint) from_conda "$NEW" "actionlint=$RELEASE" actionlint || from_go github.com/rhysd/actionlint/cmd/actionlint ;;
     cargo-deny) from_conda "$NEW" "cargo-deny=$RELEASE" cargo-deny || from_cargo ;;
+    mdbook) from_conda "$NEW" "mdbook=$RELEASE" mdbook || from_cargo ;;
     cargo-cyclonedx) from_cargo ;;
     # Debian's cannot discover the pods of Kubernetes. Without the other service discoveries it is compiled in half the time.
     prometheus)
@@ -74,6 +75,7 @@ case $NAME in
   actionlint) RELEASE=1.7.12 ;;
   cargo-deny) RELEASE=0.19.0 ;;
   cargo-cyclonedx) RELEASE=0.5.10 ;;
+  mdbook) RELEASE=0.5.2 ;;
   prometheus) RELEASE=2.34.0 ;;
   promtool) RELEASE=debian ;;
   coredns) RELEASE=1.8.4 ;;

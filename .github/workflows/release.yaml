@@ -1,4 +1,5 @@
-# For a tag such as v0.3.0: images and charts go to the registry of whoever owns the repository, and all of `make release` to a release page.
+# For a tag such as v0.3.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
+# and the manual to GitHub Pages.
 name: release
 on:
   push:
@@ -27,3 +28,22 @@ jobs:
     - run: make release-page
       env:
         GH_TOKEN: ${{ github.token }}
+  site:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment: github-pages
+    steps:
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: mamba-org/setup-micromamba@v2
+    - run: make docs
+    - uses: actions/upload-pages-artifact@v3
+      with:
+        path: target/docs
+    - uses: actions/deploy-pages@v4

@@ -6,7 +6,39 @@ use announcer::commands::status;
 use announcer::config::flags::{DAEMON_FLAGS, DOCTOR_FLAGS, MANIFEST_FLAGS};
 use announcer::config::options::{SETTINGS, STANDALONE_SETTINGS};
 use announcer::config::unsupported::{IGNORED, UNSUPPORTED};
-use types::settings::{full_settings_markdown, setting_names_markdown, settings_markdown};
+use types::settings::{Setting, full_settings_markdown, setting_names_markdown, settings_markdown};
+
+/// Each topic with its first setting; the others follow that in [`SETTINGS`].
+const TOPICS: [(&str, &str); 11] = [
+    ("General", "nodeName"),
+    ("Control plane", "controlplane"),
+    ("DNS and DHCP", "dnsMode"),
+    ("ARP and interfaces", "arp"),
+    ("Election and hellos", "leaderElection"),
+    ("Lease names and times", "servicesLeaseName"),
+    ("Services", "services"),
+    ("Egress", "egress_podcidr"),
+    ("BGP", "bgp"),
+    ("Clouds", "metal"),
+    ("Routing table", "table"),
+];
+
+fn has_effect(setting: &Setting) -> bool {
+    !setting.help.starts_with("No effect")
+}
+
+fn tables_by_topic() -> String {
+    let (mut tables, mut rest) = (Vec::new(), SETTINGS);
+    for (topic, first) in TOPICS.into_iter().rev() {
+        let start = rest.iter().position(|setting| setting.name() == first).unwrap();
+        let (before, settings) = rest.split_at(start);
+        let settings: Vec<_> = settings.iter().copied().filter(has_effect).collect();
+        tables.insert(0, format!("\n## {topic}\n\n{}", full_settings_markdown(&settings)));
+        rest = before;
+    }
+    assert!(rest.is_empty(), "{rest:?} have no topic");
+    tables.concat()
+}
 
 /// Checks that `page` has `table` between the markers called `name`.
 fn check_table(page: &str, name: &str, table: &str) {
@@ -28,7 +60,14 @@ fn check_table(page: &str, name: &str, table: &str) {
 #[test]
 fn documentation_has_every_option() {
     // In one test, because two tests would write the same page concurrently.
-    check_table("reference/kube-vip.md", "announcer settings", &full_settings_markdown(SETTINGS));
+    check_table("reference/kube-vip.md", "announcer settings", &tables_by_topic());
+    let without_effect: Vec<_> =
+        SETTINGS.iter().filter(|setting| !has_effect(setting)).copied().collect();
+    check_table(
+        "reference/kube-vip.md",
+        "without effect",
+        &full_settings_markdown(&without_effect),
+    );
     check_table("reference/kube-vip.md", "announcer flags", &settings_markdown(DAEMON_FLAGS));
     let missing = UNSUPPORTED.iter().map(|(setting, feature, _)| (setting, *feature));
     let ignored = IGNORED.iter().map(|setting| (setting, ""));

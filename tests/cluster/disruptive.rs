@@ -1,6 +1,6 @@
 //! The two programs in a real cluster: what addresses survive. Each test breaks something that all others need.
 //!
-//! Runs inside the bed, one test after the other.
+//! Runs inside the test cluster, one test after the other.
 
 mod announcer_faults;
 mod api_server_outage;
@@ -8,6 +8,7 @@ mod bgp_mode;
 mod cloud_provider_failover;
 mod deleted_pools;
 mod documentation;
+mod examples;
 mod failover;
 mod reference_roles;
 mod segment;

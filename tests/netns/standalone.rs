@@ -6,6 +6,7 @@ mod balancing;
 mod checks;
 mod choice;
 mod documentation;
+mod example;
 mod failover;
 pub(crate) mod fixture;
 mod from_haproxy;

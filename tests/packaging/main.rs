@@ -1,6 +1,7 @@
-//! What is built for users, and how it is published. Needs root, buildah, Helm and the Debian package docker-registry.
+//! What is built for users, and how it is published. Needs root, buildah, Helm, mdBook and the Debian package docker-registry.
 
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
 
 mod publish;
 mod release;
+mod site;

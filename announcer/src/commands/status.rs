@@ -89,7 +89,7 @@ define_settings! {
     const SIMULATE_DRAIN: String {
         flag: "simulate-drain",
         parser: parse_text,
-        help: "Print where the VIPs of this node would go if it was drained, instead.",
+        help: "Print where the VIPs of the named node would go if it was drained.",
     }
 }
 

@@ -69,7 +69,7 @@ impl Programs {
             let path = folder.join(program);
             ensure!(
                 path.exists(),
-                "{} is not there: run `tests/test.sh \"programs of others\"`",
+                "{} is not there: run `tests/test.sh \"third-party programs\"`",
                 path.display()
             );
         }

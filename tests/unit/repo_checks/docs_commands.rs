@@ -1,17 +1,13 @@
-//! Every command in the documents is run somewhere, or they say that it is not.
+//! Every command in the documents is run somewhere, or the table says why not.
 
 use super::{files, read, shown};
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
-use tests::documents::{Command, commands};
+use tests::documents::{Command, NOT_RUN, TABLE, commands};
 use tests::local::root;
 
 /// Folders with the pages for users. `README.md` is one, too.
-const FOLDERS: [&str; 3] = ["docs/getting-started", "docs/guides", "docs/reference"];
-/// Where each is run: `command | place`, a line each.
-const TABLE: &str = "tests/golden/documentation/commands.txt";
-/// What a place begins with that is none.
-const NOT_RUN: &str = "not run: ";
+const FOLDERS: [&str; 4] = ["docs/getting-started", "docs/guides", "docs/reference", "examples"];
 
 /// Where each command is run, as the table says.
 fn table() -> Result<BTreeMap<String, String>> {
@@ -63,10 +59,7 @@ fn verb_of(command: &str) -> &str {
 fn fault(pages: &[&str], command: &Command, place: &str) -> Result<Option<String>> {
     if let Some(reason) = place.strip_prefix(NOT_RUN) {
         ensure!(!reason.trim().is_empty(), "no reason why {:?} is not run", command.text);
-        return Ok((!command.not_run).then(|| "does not say that it is not run".to_owned()));
-    }
-    if command.not_run {
-        return Ok(Some(format!("says that it is not run, but it is: {place}")));
+        return Ok(None);
     }
     let found = match place.split_once(' ') {
         Some(("make", target)) => {

@@ -1,0 +1,44 @@
+# One address of each family. The cluster has to be dual-stack.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kubevip
+  namespace: kube-system
+data:
+  range-global: 192.168.0.200-192.168.0.220,fd00:1::200-fd00:1::220
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: example-dual-stack
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: web
+  namespace: example-dual-stack
+spec:
+  replicas: 2
+  selector:
+    matchLabels: {app: web}
+  template:
+    metadata:
+      labels: {app: web}
+    spec:
+      terminationGracePeriodSeconds: 1
+      containers:
+      - name: web
+        image: busybox:1.37
+        command: [sh, -c, 'echo "answered by $HOSTNAME" >/tmp/index.html && exec httpd -f -p 8080 -h /tmp']
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: web
+  namespace: example-dual-stack
+spec:
+  type: LoadBalancer
+  ipFamilyPolicy: RequireDualStack
+  selector: {app: web}
+  ports:
+  - {port: 80, targetPort: 8080}

@@ -1,0 +1,16 @@
+# Without a cluster: three hosts share a VIP and balance its port 80 over two web servers.
+# This is /etc/kube-vip/config.yaml. It is the same on all hosts, except for localPeer.
+localPeer: {id: lb1, address: 192.168.0.11}
+remotePeers:
+- {id: lb1, address: 192.168.0.11}
+- {id: lb2, address: 192.168.0.12}
+- {id: lb3, address: 192.168.0.13}
+vip: 192.168.0.100
+interface: eth0
+# helloKeyFile: /etc/kube-vip/key   # the same secret on all hosts; without it they talk in the clear
+loadBalancers:
+- name: web
+  port: 80
+  backends:
+  - {address: 192.168.0.21, port: 8080}
+  - {address: 192.168.0.22, port: 8080}

@@ -1,0 +1,227 @@
+//! The files in examples/, with the addresses and the image of the test cluster.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::IpAddr;
+use std::path::Path;
+use tests::cluster::pools::FormerPools;
+use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
+use tests::cluster::service::{NewService, TestService};
+use tests::cluster::workspace::{GREETING, Workspace};
+use tests::cluster::{Cluster, LATER, SYSTEM, wait};
+use tests::dhcp_servers::DhcpServer;
+use tests::dsr::await_shares;
+use tests::e2e_hosts::{NODES, ipv4, ipv6};
+use tests::egress::{SERVER, SERVER_IPS, Server};
+use tests::lan::remote_hosts::Beyond;
+use tests::local::root;
+use tests::process::{kubectl, output, put_back};
+use tests::routers::{Program, Router, next_hops_in_kernel};
+use tests::scratch::ScratchFolder;
+use tests::segment::curl;
+use types::annotations::LOADBALANCER_IPS;
+
+const IMAGE: &str = "docker.io/library/busybox:bed";
+/// What the examples have, and what the test cluster has instead.
+const CHANGES: [(&str, &str); 3] =
+    [("192.168.0.", "198.18.0."), ("fd00:1::", "fd98:18::"), ("busybox:1.37", IMAGE)];
+
+/// An example that is applied. Dropping it deletes its namespace, and then restores the pools.
+struct Example {
+    workspace: Workspace,
+    _pools: FormerPools,
+}
+
+impl Example {
+    /// Applies the file or the kustomization `name`, whose objects are in `namespace`.
+    async fn apply(cluster: &Cluster, name: &str, namespace: &str) -> Result<Self> {
+        let copy = ScratchFolder::new()?;
+        copy_adapted(&root().join("examples"), &copy.join("examples"))?;
+        std::os::unix::fs::symlink(root().join("manifests"), copy.join("manifests"))?;
+        let example = Self {
+            _pools: cluster.without_pools().await?,
+            workspace: Workspace { cluster: cluster.clone(), name: namespace.to_owned() },
+        };
+        let path = copy.join("examples").join(name);
+        let flag = if path.is_dir() { "-k" } else { "-f" };
+        output(kubectl(&["apply", flag, &path.to_string_lossy()])).await?;
+        Ok(example)
+    }
+
+    async fn addresses(&self, service: &str) -> Result<Vec<IpAddr>> {
+        let services = self.workspace.services();
+        let made = services.get(service).await?;
+        TestService::new(services, &made).addresses_within(LATER).await
+    }
+
+    /// Waits until a pod answers the client at `address`.
+    async fn reach(&self, address: IpAddr, port: u16) -> Result<()> {
+        wait::answer(&format!("a page from {address}"), LATER, || async {
+            let page = curl(&self.workspace.cluster.bed, address, port).await?;
+            ensure!(page.starts_with(GREETING), "{page}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits until the Service `web` has the `expected` addresses, and answers on each.
+    async fn reach_web(&self, expected: &[IpAddr]) -> Result<()> {
+        assert_eq!(self.addresses("web").await?, expected);
+        for address in expected {
+            self.reach(*address, 80).await?;
+        }
+        Ok(())
+    }
+
+    async fn await_pods(&self) -> Result<()> {
+        let namespace = &self.workspace.name;
+        let wait = ["-n", namespace, "rollout", "status", "deployment/web", "--timeout=60s"];
+        output(kubectl(&wait)).await.map(drop)
+    }
+}
+
+fn adapted(path: &Path) -> Result<String> {
+    let text = fs::read_to_string(path)?;
+    Ok(CHANGES.iter().fold(text, |text, (from, to)| text.replace(from, to)))
+}
+
+fn copy_adapted(from: &Path, to: &Path) -> Result<()> {
+    if !from.is_dir() {
+        return Ok(fs::write(to, adapted(from)?)?);
+    }
+    fs::create_dir(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        copy_adapted(&entry.path(), &to.join(entry.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Gives both programs their default settings again when it is dropped.
+struct RestoreSettings;
+
+impl Drop for RestoreSettings {
+    fn drop(&mut self) {
+        put_back("kubectl", &["apply", "-k", &root().join("manifests").to_string_lossy()]);
+        for set in [format!("daemonset/{ANNOUNCER}"), format!("statefulset/{CLOUD_PROVIDER}")] {
+            put_back("kubectl", &["-n", SYSTEM, "rollout", "status", &set, "--timeout=60s"]);
+        }
+        let rights = "role/kube-vip-pools rolebinding/kube-vip-pools".split(' ');
+        let delete = ["-n", SYSTEM, "delete", "--ignore-not-found"].into_iter().chain(rights);
+        put_back("kubectl", &delete.collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn layer2_example_answers_on_the_first_address_of_its_pool() -> Result<()> {
+    let example = Example::apply(&Cluster::ready().await?, "layer2.yaml", "example-layer2").await?;
+    example.reach_web(&[ipv4(200)]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dual_stack_example_answers_on_both_families() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let example = Example::apply(&cluster, "dual-stack.yaml", "example-dual-stack").await?;
+    example.reach_web(&[ipv4(200), ipv6(0x200)]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let _server = DhcpServer::dnsmasq(&cluster.bed, 120..=120, "--no-ping").await?;
+    let example = Example::apply(&cluster, "dhcp.yaml", "example-dhcp").await?;
+    example.reach_web(&[ipv4(120)]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let example = Example::apply(&cluster, "dsr.yaml", "example-dsr").await?;
+    example.await_pods().await?;
+    // kubeadm has excluded n1 from load balancers.
+    let [_, workers @ ..] = NODES;
+    for node in workers {
+        await_shares(&cluster.bed, node, "example-dsr/web", &workers).await?;
+    }
+    example.reach_web(&[ipv4(221)]).await?;
+    let pods = example.workspace.pod_networks("web").await?;
+    let mut nodes = BTreeSet::new();
+    for _ in 0..60 {
+        let page = curl(&cluster.bed, ipv4(221), 80).await?;
+        let pod = pods.iter().find(|pod| page.contains(&pod.name)).context("an unknown pod")?;
+        nodes.insert(pod.node.as_str());
+    }
+    assert_eq!(nodes, workers.into());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn egress_example_connects_from_its_address() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;
+    let server = Server::listen(&cluster.bed, SERVER, 443)?;
+    let example = Example::apply(&cluster, "egress.yaml", "example-egress").await?;
+    example.await_pods().await?;
+    example.reach_web(&[ipv4(222)]).await?;
+    let mut sources = Vec::new();
+    for pod in example.workspace.pod_networks("web").await? {
+        sources.push(server.open(&pod, SERVER_IPS[0]).await?.source.ip());
+    }
+    assert_eq!(sources, [ipv4(222); 2]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ingress_example_leads_to_both_ports_of_a_controller() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let example = Example::apply(&cluster, "ingress.yaml", "example-ingress").await?;
+    let script = format!(
+        "echo {GREETING} it >/tmp/index.html && httpd -p 8443 -h /tmp && exec httpd -f -p 8000 -h /tmp"
+    );
+    let ports =
+        json!([{"name": "http", "containerPort": 8000}, {"name": "https", "containerPort": 8443}]);
+    let controller = json!({
+        "metadata": {"labels": {"app.kubernetes.io/name": "ingress-controller"}},
+        "spec": {"containers": [{"name": "httpd", "image": IMAGE, "command": ["sh", "-c", script], "ports": ports}]},
+    });
+    example.workspace.start_backend_from("controller", 1, &controller).await?;
+    assert_eq!(example.addresses("ingress").await?, [ipv4(223)]);
+    example.reach(ipv4(223), 80).await?;
+    example.reach(ipv4(223), 443).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bgp_example_is_reached_through_its_router() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let _client = Beyond::make(&cluster.bed, "far", 1).await?;
+    let on_router = |program: &str| cluster.bed.on("router", program);
+    let config = adapted(&root().join("examples/bgp/frr.conf"))?;
+    let _router = Router::configured(Program::Frr, on_router, &config).await?;
+    let _settings = RestoreSettings;
+    let example = Example::apply(&cluster, "bgp", "example-bgp").await?;
+    cluster.await_announcers().await?;
+    let address = "192.168.10.1".parse()?;
+    assert_eq!(example.addresses("web").await?, [address]);
+    next_hops_in_kernel(on_router, address, 2, LATER).await?;
+    let page = wait::answer("a page for the client behind the router", LATER, || {
+        let mut curl = cluster.bed.on("far", "curl");
+        curl.args(["--silent", "--show-error", "--max-time", "5", &format!("http://{address}/")]);
+        output(curl)
+    });
+    ensure!(page.await?.starts_with(GREETING));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tenants_example_keeps_the_tenant_in_its_pool() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let _settings = RestoreSettings;
+    let example = Example::apply(&cluster, "tenants", "example-shop").await?;
+    cluster.await_cloud_provider().await?;
+    cluster.await_announcers().await?;
+    example.reach_web(&[ipv4(211)]).await?;
+    let wanted = NewService::called("foreign").annotated(LOADBALANCER_IPS, &ipv4(205).to_string());
+    example.workspace.create(wanted).await?.event("NotAllowed", LATER).await.map(drop)
+}

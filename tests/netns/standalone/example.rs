@@ -1,0 +1,31 @@
+//! examples/standalone.yaml, with the addresses of the segment.
+
+use anyhow::Result;
+use std::net::SocketAddr;
+use tests::cluster::{SOON, wait};
+use tests::failover::client_probes::Watch;
+use tests::local::root;
+use tests::peers::backends::{Session, serve};
+use tests::peers::{Peers, VIP};
+
+#[tokio::test]
+async fn standalone_example_balances_before_and_after_a_failover() -> Result<()> {
+    let mut peers = Peers::make(3).await?;
+    let addresses = "address add 198.18.0.21/24 dev eth0\naddress add 198.18.0.22/24 dev eth0\n";
+    peers.lan.ip("router", addresses).await?;
+    let _servers = serve(&peers.lan, "router", 8080, "web").await?;
+    let file = std::fs::read_to_string(root().join("examples/standalone.yaml"))?;
+    for number in 1..=3 {
+        let local = format!("localPeer: {{id: lb{number}, address: 192.168.0.1{number}}}");
+        let file = file.replace("localPeer: {id: lb1, address: 192.168.0.11}", &local);
+        peers.start(&format!("n{number}"), &file.replace("192.168.0.", "198.18.0."))?;
+    }
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    let open = || Session::open(&peers.lan, SocketAddr::new(VIP, 80));
+    assert_eq!(wait::answer("an answer", SOON, open).await?.backend, "web");
+    let owner = watch.next_owner("", SOON).await?;
+    let _cut = peers.lan.cut(&owner).await?;
+    watch.next_owner(&owner, SOON).await?;
+    assert_eq!(wait::answer("an answer of the next owner", SOON, open).await?.backend, "web");
+    Ok(())
+}

@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# docs.sh [FOLDER]: builds the site of the manual into FOLDER, by default target/docs. The pages keep their places in the repository, so
+# the same links work on the site and in a checkout.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. packaging/common.sh
+
+SITE=$(realpath -m "${1:-target/docs}")
+MDBOOK=$(tools/program.sh mdbook)
+WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
+
+# A browser would download the files of the examples, so their page shows them, and its links lead there.
+examples_page() {
+  local file
+  sed -E ':next; s/\]\(([a-z0-9-]+)[\/.]([a-z0-9.-]*(yaml|conf))\)/](#\1\2)/; s/(\]\(#[a-z0-9-]*)\./\1/; t next' examples/README.md
+  while read -r file; do
+    # shellcheck disable=SC2016 # Markdown
+    printf '\n## %s\n\n```%s\n%s\n```\n' "$file" "${file##*.}" "$(cat "examples/$file")"
+  done < <(find examples -type f ! -name README.md -printf '%P\n' | LC_ALL=C sort)
+}
+
+# docs/README.md is the table of contents. Its links are relative to docs/, those of the site to the top.
+summary() {
+  printf '# Summary\n\n[Overview](index.md)\n'
+  sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\//; s/docs\/\.\.\///; s/\):.*/)/' docs/README.md
+}
+
+mkdir -p "$WORK/src/examples"
+cp -r docs LICENSE ./*.md "$WORK/src"
+examples_page >"$WORK/src/examples/README.md"
+summary >"$WORK/src/SUMMARY.md"
+mv "$WORK/src/docs/"{book.toml,site.css} "$WORK"
+# mdBook names the page of a README.md index.html, but not the links to it.
+find "$WORK/src" -name README.md -execdir mv README.md index.md ';'
+find "$WORK/src" -name '*.md' -exec sed -Ei 's/README\.md([)#])/index.md\1/g' {} +
+
+MDBOOK_LOG=warn "$MDBOOK" build --dest-dir "$SITE" "$WORK"
+say "built: $SITE/index.html"
