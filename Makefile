@@ -16,7 +16,7 @@ PROGRAMS := kube-vip kube-vip-cloud-provider
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
 .PHONY: help build demo demo-control-plane check test soak bench lint fuzz static images deb toolchain release publish release-page tag \
-	tools docs chart manifests clean
+	tools docs failover-chart manifests clean
 
 help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
@@ -25,13 +25,13 @@ build: ## builds both programs for this machine, not optimised: target/build
 	@packaging/static.sh native demo target/build $(PROGRAMS)
 	@echo "built: $(PROGRAMS:%=target/build/%)"
 
-demo: ## starts a test cluster, gives a Service an address, and shows failovers
+demo: ## starts a test cluster, gives a Service an address, and shows failovers; needs root
 	@tools/demo.sh demo
 
-demo-control-plane: ## starts three control planes behind one address, and shows a failover
+demo-control-plane: ## starts three control planes behind one address, and shows a failover; needs root
 	@BED_CONTROL_PLANES=3 tools/demo.sh demo-control-plane
 
-check: ## without root: format, clippy, unit tests, planner cases, repository checks, generated pages
+check: ## format, clippy, and the unit tests; needs no root
 	@tests/lint.sh rust
 	@tests/test.sh rules "unit tests"
 
@@ -62,7 +62,7 @@ static: ## builds optimised static programs: target/release; with PLATFORM=linux
 images: static ## builds both images: target/images; with PLATFORM=linux/arm64, target/linux-arm64/images
 	@packaging/images.sh $(IMAGES) $(BINARIES)
 
-deb: static ## builds the Debian package for hosts outside a cluster, in target/dist; PLATFORM as above
+deb: static ## builds the Debian package for hosts outside a cluster, in target/dist; PLATFORM=linux/arm64 for another processor
 	@packaging/deb.sh $(BINARIES) target/dist
 
 toolchain: ## installs the compilers for PLATFORM, or for all three
@@ -89,7 +89,7 @@ tools: ## builds the programs that run benchmarks and soak tests: target/release
 docs: ## builds the site of the manual: target/docs
 	@tools/docs.sh
 
-chart: ## draws docs/images/failover-times.svg from target/bench.json
+failover-chart: ## draws docs/images/failover-times.svg from target/bench.json
 	@cargo run --quiet --locked --package tools --bin failover-chart target/bench.json >target/failover-times.svg
 	@mv target/failover-times.svg docs/images/
 

@@ -21,7 +21,7 @@ spec:
       initContainers:
       - name: wait-for-egress   # so that no connection leaves with the address of the node
         image: busybox:1.37
-        command:
+        command:                # pods have to reach port 2112 of their node; with IPv6 write [$HOST_IP]
         - sh
         - -c
         - until wget -qO- "http://$HOST_IP:2112/egress" | grep -qF "$POD_UID"; do sleep 1; done

@@ -1,4 +1,5 @@
 # The Service of an ingress controller. Change the namespace, the selector and the names of the ports to those of its pods.
+# Leave the Namespace out if it exists.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -43,6 +43,8 @@ jobs:
         persist-credentials: false
     - uses: mamba-org/setup-micromamba@v2
     - run: make docs
+      env:
+        MDBOOK_OUTPUT__HTML__GIT_REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
     - uses: actions/upload-pages-artifact@v3
       with:
         path: target/docs

@@ -1,4 +1,4 @@
-# Names and defaults are those of kube-vip's own chart; only the image is another one.
+# Names and defaults are those of the original kube-vip's chart; only the image is another one.
 
 image:
   repository: localhost/kube-vip
