@@ -607,7 +607,7 @@ fn main_rules(options: &RbacOptions) -> Lines {
         "{services}- apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-{nodes}{networks}- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
+{nodes}{networks}- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by the original kube-vip
   resources: [leases]
   verbs: [list, watch]
 - apiGroups: [\"\"]

@@ -113,7 +113,7 @@ pub struct VipGroupStatus {
     pub owner_silent: bool,
     /// Time since the owner took over; for other nodes, since this node learned of it.
     pub since_seconds: Option<f64>,
-    /// Reason of the last takeover: `free`, `silence`, `given`, `released` or `lapsed`. For other nodes, only if it was
+    /// Reason of the last takeover: `free`, `silence`, `given`, `released`, `lapsed` or `restart`. For other nodes, only if it was
     /// observed here.
     pub cause: Option<String>,
     /// The same reason as a sentence.
