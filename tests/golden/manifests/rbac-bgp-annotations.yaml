@@ -16,7 +16,7 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list, watch]
-- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
+- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by the original kube-vip
   resources: [leases]
   verbs: [list, watch]
 - apiGroups: [""]

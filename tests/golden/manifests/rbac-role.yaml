@@ -23,7 +23,7 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
+- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by the original kube-vip
   resources: [leases]
   verbs: [list, watch]
 - apiGroups: [""]

@@ -28,7 +28,7 @@ rules:
 - apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs
   resources: [servicecidrs]
   verbs: [list, watch]
-- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by legacy kube-vip
+- apiGroups: [coordination.k8s.io]   # read ownership recorded by other nodes and by the original kube-vip
   resources: [leases]
   verbs: [list, watch]
 - apiGroups: [""]
