@@ -7,12 +7,16 @@ use tests::failover::client_probes::Watch;
 use tests::local::root;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
+use tests::process::output;
 
 #[tokio::test]
 async fn standalone_example_balances_before_and_after_a_failover() -> Result<()> {
     let mut peers = Peers::make(3).await?;
-    let addresses = "address add 198.18.0.21/24 dev eth0\naddress add 198.18.0.22/24 dev eth0\n";
-    peers.lan.ip("router", addresses).await?;
+    for address in ["198.18.0.21/24", "198.18.0.22/24"] {
+        let mut ip = peers.lan.on("router", "ip");
+        ip.args(["address", "add", address, "dev", "eth0"]);
+        output(ip).await?;
+    }
     let _servers = serve(&peers.lan, "router", 8080, "web").await?;
     let file = std::fs::read_to_string(root().join("examples/standalone.yaml"))?;
     for number in 1..=3 {
