@@ -22,7 +22,7 @@ examples_page() {
 
 # docs/README.md is the table of contents. Its links are relative to docs/, those of the site to the top.
 summary() {
-  printf '# Summary\n\n[Overview](index.md)\n[Contents](docs/index.md)\n'
+  printf '# Summary\n\n[Overview](index.md)\n[Contents](docs/README.md)\n'
   sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\//; s/docs\/\.\.\///; s/\):.*/)/' docs/README.md
 }
 

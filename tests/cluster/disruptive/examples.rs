@@ -124,7 +124,7 @@ async fn layer2_example_answers_on_the_first_address_of_its_pool() -> Result<()>
 async fn dual_stack_example_answers_on_both_families() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let example = Example::apply(&cluster, "dual-stack.yaml", "example-dual-stack").await?;
-    example.reach_web(&[ipv4(200), ipv6(0x200)]).await
+    example.reach_web(&[ipv4(200), ipv6(200)]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
