@@ -6,6 +6,8 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
 
 SITE=$(realpath -m "${1:-target/docs}")
+# mdBook empties the folder.
+[[ ! -d $SITE || -e $SITE/toc.html || -z $(ls -A "$SITE") ]] || die "$SITE has other files, which would be deleted; name an empty folder"
 MDBOOK=$(tools/program.sh mdbook)
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
@@ -23,7 +25,7 @@ examples_page() {
 # docs/README.md is the table of contents. Its links are relative to docs/, those of the site to the top.
 summary() {
   printf '# Summary\n\n[Overview](index.md)\n[Contents](docs/README.md)\n'
-  sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\//; s/docs\/\.\.\///; s/\):.*/)/' docs/README.md
+  sed -E '/^(## |\s*- )/!d; s/^## (.*)/\n# \1\n/; s/\]\(/](docs\//; s/docs\/\.\.\///' docs/README.md
 }
 
 mkdir -p "$WORK/src/examples"

@@ -31,6 +31,16 @@ fn targets(page: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
+fn folder_with_other_files_is_refused_and_kept() -> Result<()> {
+    let folder = ScratchFolder::new()?;
+    fs::write(folder.join("notes"), "mine")?;
+    let ended = Command::new(root().join("tools/docs.sh")).arg(folder.path()).output()?;
+    assert!(String::from_utf8(ended.stderr)?.contains("has other files"));
+    assert_eq!(fs::read_to_string(folder.join("notes"))?, "mine");
+    Ok(())
+}
+
+#[test]
 fn site_has_every_page_and_no_broken_link() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let site = folder.join("site");
