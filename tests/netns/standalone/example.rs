@@ -10,7 +10,7 @@ use tests::peers::{Peers, VIP};
 use tests::process::output;
 
 #[tokio::test]
-async fn standalone_example_balances_before_and_after_a_failover() -> Result<()> {
+async fn standalone_example_serves_before_and_after_a_failover() -> Result<()> {
     let mut peers = Peers::make(3).await?;
     for address in ["198.18.0.21/24", "198.18.0.22/24"] {
         let mut ip = peers.lan.on("router", "ip");
