@@ -27,6 +27,12 @@ async fn load(lan: &Lan, node: &str, file: &str) -> Result<()> {
     shell(lan, node, &format!("nft -f - <<'END'\n{file}\nEND")).await.map(drop)
 }
 
+/// Returns the line with the handle of the fence's table. Each new table has another one.
+async fn fence_handle(lan: &Lan, node: &str) -> Result<String> {
+    shell(lan, node, "nft --handle list ruleset | grep '^table netdev kube-vip-cp/eth0 .* handle'")
+        .await
+}
+
 #[tokio::test]
 async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> {
     let settings = [("enable_service_security", "true")];
@@ -80,7 +86,15 @@ async fn ruleset_of_previous_process_loads_and_is_replaced() -> Result<()> {
     single.start_balancer(backends).await?;
     let saved =
         save(&single.peers.lan, "n1", &["kube-vip.nat-", "kube-vip.counters-", "ours6"]).await?;
+    let former_fence = fence_handle(&single.peers.lan, "n1").await?;
     single.start_balancer(backends).await?;
+    // The address is there all the time, and the new process leaves an open fence alone until it is the owner.
+    single.peers.logs("n1", &["took over VIPs"]).await?;
+    wait::answer("the fence of the new process", SOON, || async {
+        ensure!(fence_handle(&single.peers.lan, "n1").await? != former_fence, "it is the old one");
+        Ok(())
+    })
+    .await?;
     let port = single.up(&[true, true]).await?.listeners.first().context("no listener")?.port();
     load(&single.peers.lan, "n1", &saved).await?;
     single.peers.logs("n1", &["reinstalling it", "fence"]).await?;
