@@ -285,8 +285,8 @@ fn dhcp_addresses_are_always_leased_and_no_lease_leaks() -> Result<()> {
 const EDITS_SHARE: u64 = 10;
 /// Seeds of those runs that have shown a fault.
 const EDITS_REGRESSIONS: &[u64] = &[
-    529, 601, 663, 982, 1_178, 1_451, 1_749, 1_759, 1_791, 1_863, 1_929, 1_965, 3_329, 3_832,
-    4_097, 7_162, 8_591, 9_371, 9_412,
+    529, 601, 663, 982, 1_178, 1_451, 1_749, 1_759, 1_791, 1_863, 1_929, 1_965, 3_184, 3_329,
+    3_832, 4_097, 7_162, 8_591, 9_371, 9_412,
 ];
 
 #[test]

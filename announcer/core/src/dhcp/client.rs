@@ -42,6 +42,9 @@ const MAX_FIRST_DELAY_V6: Duration = Duration::from_millis(100);
 const MIN_SILENCE_V6: Duration = Duration::from_secs(6);
 /// `SOL_MAX_RT`, unless a server says otherwise (RFC 8415 section 7.6).
 const MAX_SOLICIT_INTERVAL: Duration = Duration::from_secs(3_600);
+/// Pause until a lease that was taken over is confirmed again. Its former holder may release it after the first confirmation, if it
+/// sees later than this node that the Service has stopped asking for DHCP for a moment.
+const SECOND_CONFIRM_DELAY: Duration = Duration::from_secs(3);
 const MAX_CONFLICTS: u32 = 10;
 const RATE_LIMIT_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -71,6 +74,8 @@ pub enum Start {
     InUse(Vip),
     /// It has this lease.
     Running(Lease),
+    /// It has this lease from another process, and confirms it twice.
+    TakenOver(Lease),
 }
 
 /// Who else has an address.
@@ -158,6 +163,7 @@ pub struct Client {
     last_address: Option<Vip>,
     requested: Option<Vip>,
     is_announced: bool,
+    needs_second_confirm: bool,
     problem: Option<Problem>,
     attempts_until_problem: u32,
     max_solicit_interval: Duration,
@@ -177,12 +183,15 @@ impl Client {
         attempts_until_problem: u32,
         seed: u64,
     ) -> Self {
+        let needs_second_confirm = matches!(start, Start::TakenOver(_));
         // A Confirm of DHCPv6 is answered without times.
         let (confirms, requested, last_address, lease) = match start {
             Start::New(requested) => (false, requested, None, None),
             Start::Ended(address) => (false, None, Some(address), None),
             Start::InUse(address) => (family == Family::V4, None, Some(address), None),
-            Start::Running(lease) => (true, None, Some(lease.address), Some(lease)),
+            Start::Running(lease) | Start::TakenOver(lease) => {
+                (true, None, Some(lease.address), Some(lease))
+            }
         };
         let mut client = Self {
             family,
@@ -191,6 +200,7 @@ impl Client {
             last_address,
             requested,
             is_announced: false,
+            needs_second_confirm,
             problem: None,
             attempts_until_problem,
             max_solicit_interval: MAX_SOLICIT_INTERVAL,
@@ -342,7 +352,13 @@ impl Client {
             self.lease.as_ref().is_some_and(|current| current.address == lease.address);
         match user {
             Some(user) if !is_renewal => self.decline(now, lease, user),
-            _ if self.last_address == Some(lease.address) => self.bind(lease),
+            _ if self.last_address == Some(lease.address) => {
+                let again_at = lease.renew_at.min(now + SECOND_CONFIRM_DELAY);
+                self.bind(lease);
+                if std::mem::take(&mut self.needs_second_confirm) && is_renewal {
+                    self.begin_exchange(MessageKind::Confirm, again_at, self.last_address, None);
+                }
+            }
             _ => {
                 self.lease = None;
                 self.state =

@@ -404,7 +404,8 @@ impl DhcpLease {
             let running = self.running.iter().find(|lease| lease.address.family() == *family);
             let requested = spec.requested.iter().copied().find(|vip| vip.family() == *family);
             let start = match (running, self.record.addresses.get(family), requested) {
-                (Some(lease), ..) => Start::Running(lease.clone()),
+                (Some(lease), ..) if self.is_own_record => Start::Running(lease.clone()),
+                (Some(lease), ..) => Start::TakenOver(lease.clone()),
                 (None, Some(ended), _) => Start::Ended(ended.address),
                 (None, None, Some(address)) if spec.is_control_plane() => Start::InUse(address),
                 (None, None, requested) => Start::New(requested),

@@ -36,6 +36,10 @@ impl Fixture {
     }
 
     fn running(family: Family) -> Self {
+        Self::with_lease(family, Start::Running)
+    }
+
+    fn with_lease(family: Family, start: fn(Lease) -> Start) -> Self {
         let lease = Lease {
             address: address(family),
             server: server(1),
@@ -43,7 +47,7 @@ impl Fixture {
             rebind_at: at(1_400),
             expires_at: at(1_600),
         };
-        Self::new(family, Start::Running(lease))
+        Self::new(family, start(lease))
     }
 
     fn note(&mut self, frames: Vec<Outgoing>) {
@@ -116,6 +120,21 @@ fn discover_keeps_xid_and_third_attempt_is_reported() {
             |(at, message)| message.xid == all[0].1.xid && message.elapsed.as_secs_f64() == *at
         )
     );
+}
+
+#[test]
+fn lease_that_was_taken_over_is_confirmed_twice_and_usable_meanwhile() {
+    for family in [Family::V4, Family::V6] {
+        let mut fixture = Fixture::with_lease(family, Start::TakenOver);
+        for _ in 0..2 {
+            fixture.reply(ack(family));
+            assert!(fixture.client.lease().is_some());
+            fixture.step();
+        }
+        assert_eq!(fixture.times(Confirm).len(), 2);
+        fixture.assert_pauses(Confirm, &[3.], |_| 0.);
+        assert_eq!(fixture.times(Renew).len(), 1);
+    }
 }
 
 #[test]
