@@ -1,7 +1,8 @@
 //! Servers that are away, forget, refuse, or give addresses that are in use.
 
 use crate::dhcp::fixture::{
-    BOTH, IPV4, IPV6, expose, leased, record, renewed, served_at, shell, start, succeeds, warns,
+    BOTH, IPV4, IPV6, confirmed, expose, leased, record, renewed, served_at, shell, start,
+    succeeds, warns,
 };
 use anyhow::Result;
 use serde_json::json;
@@ -52,7 +53,8 @@ async fn status_follows_server_reset_and_pool_change() -> Result<()> {
     let server = DhcpServer::dnsmasq(&segment, 100..=120, SOON_RENEWED).await?;
     let service = expose(&segment, "web", IPV4, &[]).await?;
     let addresses = leased(&service, 1).await?;
-    renewed(&service).await?;
+    // dnsmasq refuses the renewal of a lease that it has forgotten, and ignores a confirmation.
+    confirmed(&service).await?;
     server.stop().await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, SOON_RENEWED).await?;
     warns(&service, "AwaitsDHCP", "NAK").await?;

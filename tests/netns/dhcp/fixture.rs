@@ -89,6 +89,12 @@ pub(crate) async fn renewed(service: &TestService) -> Result<()> {
         .map(drop)
 }
 
+/// Waits until the next request is a renewal: a node that has taken a lease over first confirms it twice.
+pub(crate) async fn confirmed(service: &TestService) -> Result<()> {
+    renewed(service).await?;
+    renewed(service).await
+}
+
 /// Waits until the client finds `address` at `mac` and gets a page from there; returns the node.
 pub(crate) async fn served_at(segment: &BareSegment, address: IpAddr, mac: &str) -> Result<String> {
     wait::answer(&format!("{address} at {mac}"), SOON, || async {

@@ -1,7 +1,7 @@
 //! The life of a lease with each server: obtained, published in DNS, moved, renewed, released.
 
 use crate::dhcp::fixture::{
-    BOTH, IPV4, expose, leased, record, renewed, served_at, shell, start, succeeds,
+    BOTH, IPV4, confirmed, expose, leased, record, renewed, served_at, shell, start, succeeds,
 };
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
@@ -53,8 +53,7 @@ async fn life_of_a_lease(
         assert_ne!(served_at(segment, *address, &mac).await?, owner);
     }
     if has_short_leases {
-        // The first may be the confirmation.
-        renewed(&service).await?;
+        confirmed(&service).await?;
         renewed(&service).await?;
     } else {
         server.logs(&["DHCPACK", &mac], 2).await?;
