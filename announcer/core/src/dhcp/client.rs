@@ -502,8 +502,10 @@ impl Client {
         if exchange.sent >= self.max_transmissions(kind)
             || self.deadline(&exchange).is_some_and(|deadline| now >= deadline)
         {
-            if let (MessageKind::Renew, Some(address)) = (kind, exchange.message.address) {
-                self.problem = Some(Problem::NotRenewed(address));
+            // A confirmation can take up all the time for renewals.
+            let has_asked = kind == MessageKind::Renew || exchange.sent > 0;
+            if let Some(lease) = self.lease.as_ref().filter(|it| has_asked && now >= it.rebind_at) {
+                self.problem = Some(Problem::NotRenewed(lease.address));
             }
             self.end_exchange(now, kind);
             return None;

@@ -138,6 +138,17 @@ fn lease_that_was_taken_over_is_confirmed_twice_and_usable_meanwhile() {
 }
 
 #[test]
+fn unanswered_confirmation_is_reported_at_t2() {
+    let mut fixture = Fixture::running(Family::V4);
+    let lease = fixture.client.lease().unwrap().clone();
+    fixture.client = Client::new(Family::V4, Start::TakenOver(lease), at(1_395), 3, 0);
+    fixture.run_until(1_399);
+    assert_eq!(fixture.client.problem(), None);
+    fixture.run_until(1_400);
+    assert_eq!(fixture.client.problem(), Some(&Problem::NotRenewed(address(Family::V4))));
+}
+
+#[test]
 fn inherited_lease_lasts_to_its_end_without_replies() {
     let mut fixture = Fixture::running(Family::V4);
     fixture.run_until(1_599);
