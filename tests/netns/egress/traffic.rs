@@ -11,7 +11,7 @@ use std::time::Duration;
 use tests::cluster::{SOON, wait};
 use tests::dsr::await_shares;
 use tests::e2e_hosts::{CLIENT, NODES};
-use tests::egress::{Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
+use tests::egress::{Flow, Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
 use tests::l2_cluster::netns_socket::{connect, on_host};
 use tests::process::run;
 use tests::routers::{Program, Router, neighbor};
@@ -159,6 +159,27 @@ async fn annotations_of_the_original_choose_the_destinations() -> Result<()> {
     service.change(&annotated(&[("egress-allowed-networks", "10.0.0.0/33")])).await?;
     warns(&service, "EgressUnavailable", "egress-allowed-networks: \"10.0.0.0/33\"").await?;
     scene.await_sources(&pod, node).await.map(drop)
+}
+
+#[tokio::test]
+async fn source_ports_choose_the_earlier_connections_to_flush() -> Result<()> {
+    let mut scene = Scene::make().await?;
+    scene.segment.start_announcers(&[])?;
+    let (pod, node) = (scene.add_pod("default", "n2").await?, node_ips("n2")?[0]);
+    let server = Server::listen(&scene.segment, SERVER, 25)?;
+    let flushed = server.await_source(&pod, SERVER_IPS[0], node).await?;
+    let kept = server.open(&pod, SERVER_IPS[0]).await?;
+    let entries =
+        |flow: &Flow| format!("conntrack -L -p tcp --reply-port-dst {}", flow.source.port());
+    // Masquerading may have changed the pod's port.
+    let entry = shell(&scene.segment, "n2", &entries(&flushed)).await?;
+    let port = entry.split(' ').find_map(|word| word.strip_prefix("sport=")).unwrap();
+    let ports = format!("tcp:{port}");
+    let annotations = [("flush-conntrack", "true"), ("egress-source-ports", &ports)];
+    scene.expose("mail", &VIPS, &annotations, std::slice::from_ref(&pod)).await?;
+    scene.await_sources(&pod, VIPS).await?;
+    succeeds(&scene.segment, "n2", &format!("! {} | grep 'dport=25 '", entries(&flushed))).await?;
+    ensure_kept(&mut [kept], "another connection was flushed").await
 }
 
 #[tokio::test]
