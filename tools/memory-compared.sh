@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# memory-compared.sh [COUNT [PROGRAM...]]: resident memory of kube-vip, the original kube-vip and MetalLB's speaker while each announces
-# COUNT Services (500) by ARP. PROGRAM is `this`, `original` or `speaker`.
+# memory-compared.sh [COUNT [PROGRAM...]]: memory and processor time of kube-vip, the original kube-vip and MetalLB's speaker while each
+# announces COUNT Services (500) by ARP. PROGRAM is `this`, `original` or `speaker`.
 #
 # Each runs with the settings of its manifest, beside an API server of its own, in namespaces that end with it. The Node and the endpoints
 # are objects without anything behind them. Needs root, `make static`, and Go's module proxy for the two other programs.
@@ -21,7 +21,7 @@ main() {
   trap 'exit 143' TERM
   trap clean_up EXIT
   WORK=$(mktemp -d)
-  printf '%-10s %8s %8s   MiB, median of three readings\n' program VmRSS RssAnon
+  printf '%-10s %8s %8s %8s   MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU
   for name in "${programs[@]}"; do
     PROGRAM=$(program "$name")
     mkdir "$WORK/$name"
@@ -65,7 +65,7 @@ metallb_crds() {
 
 # inside COUNT NAME: the measurement of one program.
 inside() {
-  local count=$1 name=$2 pid since
+  local count=$1 name=$2 pid since ticks
   cd "$HOME"
   mkdir run
   mount --bind run /run
@@ -84,12 +84,17 @@ inside() {
     sleep 1
   done
   sleep "$SETTLING"
+  ticks=$(processor_ticks "$pid")
   for _ in 1 2 3; do
     awk '/^VmRSS|^RssAnon/ { print $1, $2 / 1024 }' "/proc/$pid/status" >>readings
     sleep $((SETTLING / 3))
   done
-  printf '%-10s %8.1f %8.1f\n' "$name" "$(median VmRSS)" "$(median RssAnon)"
+  ticks=$(($(processor_ticks "$pid") - ticks))
+  printf '%-10s %8.1f %8.1f %8.2f\n' "$name" "$(median VmRSS)" "$(median RssAnon)" "$(awk "BEGIN { print $ticks / $SETTLING }")"
 }
+
+# processor_ticks PID: in user mode and in the kernel, in hundredths of a second.
+processor_ticks() { awk '{ print $14 + $15 }' "/proc/$1/stat"; }
 
 median() { awk -v key="$1:" '$1 == key { print $2 }' readings | sort -n | sed -n 2p; }
 

@@ -2,18 +2,19 @@
 
 use crate::idle_footprint::mebibytes;
 use crate::many_services::speaker::Speaker;
-use crate::many_services::{MOVES, create_services, move_pods, settle};
+use crate::many_services::{MOVES, address, create_services, move_pods, settle};
 use crate::report::{Report, Table, Unit};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tests::cluster::{LATER, wait};
 use tests::footprint::PodProcess;
 use tests::l2_cluster::BareSegment;
 use tests::process::output;
 use tests::released;
+use tests::scratch::ScratchFolder;
 use tests::segment::capture::Capture;
 use tests::segment::frame::Message;
 use tests::stats::{now, percentile};
@@ -68,7 +69,10 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
             all.push(steady(&segment, &PodProcess::outside(speaker.pid()?), count).await?);
         }
         hellos = hellos.or(all.first().map(|this| this.at_rest));
-        report.add(table(count, &all, hellos.unwrap_or_default()));
+        let mut table = table(count, &all, hellos.unwrap_or_default());
+        let by_ip = Unit::Milliseconds.of(add_with_ip(&segment, count).await?);
+        table.line("(`ip -batch` adds as many addresses in)", Unit::Milliseconds, &[by_ip]);
+        report.add(table);
         to_take.push(Vec::from_iter(all.iter().take(2).map(|figures| figures.takeover)));
     }
     let [.., thousand, most] = to_take.as_slice() else { return Ok(()) };
@@ -176,8 +180,21 @@ async fn announcer(
     })
 }
 
+/// Returns the time that the kernel needs for `count` addresses like ours, with nothing else to do.
+async fn add_with_ip(segment: &BareSegment, count: u32) -> Result<Duration> {
+    let folder = ScratchFolder::new()?;
+    let line =
+        |number| format!("address add {} dev eth0 valid_lft 60 preferred_lft 0\n", address(number));
+    std::fs::write(folder.join("batch"), String::from_iter((0..count).map(line)))?;
+    let mut ip = segment.on("n1", "ip");
+    ip.arg("-batch").arg(folder.join("batch"));
+    let start = Instant::now();
+    output(ip).await?;
+    Ok(start.elapsed())
+}
+
 async fn has_first(segment: &BareSegment, node: &str) -> Result<bool> {
-    Ok(segment.addresses(node).await?.contains(&[10, 200, 0, 1].into()))
+    Ok(segment.addresses(node).await?.contains(&address(0)))
 }
 
 /// Measures `process` at rest and, with most addresses, while pods move.

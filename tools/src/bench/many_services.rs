@@ -28,9 +28,10 @@ pub(crate) static MOVES: AtomicU32 = AtomicU32::new(0);
 /// Creates `count` Services, each with a pod on one of so many `nodes`.
 pub(crate) async fn create_services(segment: &BareSegment, count: u32, nodes: u32) -> Result<()> {
     let services = stream::iter(0..count).map(|number| async move {
-        let address = IpAddr::from(Ipv4Addr::from(0x0ac8_0001 + number));
         let without_node_ports = json!({"spec": {"allocateLoadBalancerNodePorts": false}});
-        segment.create_service(&service_name(number), &[address], &without_node_ports).await?;
+        segment
+            .create_service(&service_name(number), &[address(number)], &without_node_ports)
+            .await?;
         segment.create_endpoints(&service_name(number), &[node_name(number % nodes + 1)]).await
     });
     all(services.buffer_unordered(AT_ONCE)).await
@@ -52,6 +53,11 @@ pub(crate) async fn all(results: impl stream::Stream<Item = Result<()>>) -> Resu
 
 pub(crate) fn node_name(number: u32) -> String {
     format!("n{number}")
+}
+
+/// Returns the address of a Service.
+pub(crate) fn address(number: u32) -> IpAddr {
+    Ipv4Addr::from(0x0ac8_0001 + number).into()
 }
 
 fn service_name(number: u32) -> String {
