@@ -45,7 +45,7 @@ cluster_tests() {
   on_cluster cargo test --workspace --locked --test cluster -- --test-threads=1 "$1::"
 }
 
-# network_scenario VARIABLE=VALUE...: plays it on a bed with these settings.
+# network_scenario VARIABLE=VALUE...: plays it on a test cluster with these settings.
 network_scenario() {
   say "$*"
   env "$@" "$BED" run tests/on-bed.sh cargo test --workspace --locked --test cluster -- --nocapture --test-threads=1 networks:: "${ALSO[@]}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# demo.sh PROGRAM: builds what the demo needs, and runs it on the bed. The programs are not optimised, so that they are built in minutes.
+# demo.sh PROGRAM: builds what the demo needs, and runs it on the test cluster. The programs are not optimised, so that they are built in minutes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 FOLDER=$PWD/target/build

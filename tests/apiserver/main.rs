@@ -1,5 +1,5 @@
 //! The cloud provider against a real API server with nothing around it: etcd and kube-apiserver on loopback, no nodes.
-//! Needs the programs that `tests/bed/bed.sh build` makes and the cloud provider (`KUBE_VIP_BIN_DIR`); no root, no bed.
+//! Needs the programs that `tests/bed/bed.sh build` makes and the cloud provider (`KUBE_VIP_BIN_DIR`); no root, no test cluster.
 
 #![allow(
     clippy::expect_used,

@@ -10,9 +10,9 @@
 #   need                      install (as root) or name what is missing on this machine
 #   build [COMMAND...]        put Kubernetes, etcd and containerd into the cache, once: from packages in seconds, or else
 #                             compiled in minutes. COMMAND, a build of something else, runs at the same time
-#   up                        start the bed: half a minute
+#   up                        start the test cluster: half a minute
 #   down                      remove all of it but the cache
-#   run COMMAND...            up, COMMAND on the host admin, down; KEEP_BED=1 leaves the bed up, as does one up before
+#   run COMMAND...            up, COMMAND on the host admin, down; KEEP_BED=1 leaves the test cluster up, as does one up before
 #   status                    whether it stands
 #   env                       what a COMMAND finds in its environment, as shell assignments
 #   exec HOST COMMAND...      run COMMAND inside a node (in all its namespaces) or on a host (in its network)
@@ -29,8 +29,8 @@
 #   reset NODE                take it out of the cluster, and leave it as it was at first
 #   members                   the members of etcd, one line each
 #
-# The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a standing bed in $KUBE_VIP_BED_STATE (default
-# /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another bed, beside the first.
+# The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a running test cluster in $KUBE_VIP_BED_STATE (default
+# /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another test cluster, beside the first.
 # KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
 # family alone. BED_PROXY=iptables is the other mode of kube-proxy, and BED_NETWORK=flannel or cilium connects pods over VXLAN;
 # with BED_PROXY=none Cilium replaces kube-proxy.
@@ -60,7 +60,7 @@ BED_ENV=(
 )
 
 COMMAND='' # the process group that this script waits for
-MADE=''    # set as soon as the bed is this script's own: not one that stood before
+MADE=''    # set as soon as the test cluster is this script's own: not one that stood before
 
 # catch_signals FUNCTION: a signal ends the script as any exit does, and FUNCTION is its one way out.
 catch_signals() {
@@ -94,7 +94,7 @@ after_run() {
   STATUS=$?
   clean_up_calmly
   if [[ -n $MADE && -n ${KEEP_BED:-} ]]; then
-    say "the bed stays; \"$0 down\" removes it"
+    say "the test cluster stays; \"$0 down\" removes it"
   elif [[ -n $MADE ]]; then
     down
   fi

@@ -2,7 +2,7 @@
 # The whole bed: up, down, and whether it stands (sourced by bed.sh).
 
 up() {
-  [[ $EUID == 0 ]] || die 'the bed makes network namespaces and mounts: it needs root'
+  [[ $EUID == 0 ]] || die 'the test cluster makes network namespaces and mounts: it needs root'
   [[ $CONTROL_PLANES == [13] ]] || die "BED_CONTROL_PLANES is 1 or 3, not $CONTROL_PLANES"
   [[ -z $PEERS || $CONTROL_PLANES == 3 ]] || die 'BED_PEERS needs BED_CONTROL_PLANES=3'
   [[ $FAMILY =~ ^[46]?$ ]] || die "BED_FAMILY is 4 or 6, not $FAMILY"
@@ -15,14 +15,14 @@ up() {
   one_at_a_time bed
   if stands; then
     [[ $CONTROL_PLANES == "${BED_CONTROL_PLANES:-1}" ]] ||
-      die "a bed stands whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
-    [[ $PEERS == "${BED_PEERS:-}" ]] || die "a bed stands with another BED_PEERS; \"$0 down\" removes it"
-    [[ $FAMILY == "${BED_FAMILY:-}" ]] || die "a bed stands with another BED_FAMILY; \"$0 down\" removes it"
+      die "a test cluster is up whose number of control planes is $CONTROL_PLANES; \"$0 down\" removes it"
+    [[ $PEERS == "${BED_PEERS:-}" ]] || die "a test cluster is up with another BED_PEERS; \"$0 down\" removes it"
+    [[ $FAMILY == "${BED_FAMILY:-}" ]] || die "a test cluster is up with another BED_FAMILY; \"$0 down\" removes it"
     [[ $PROXY$NETWORK == "${BED_PROXY:-nftables}${BED_NETWORK:-routed}" ]] ||
-      die "a bed stands with another BED_PROXY or BED_NETWORK; \"$0 down\" removes it"
-    [[ $KUBERNETES == "$WANTED_KUBERNETES" ]] || die "a bed stands with Kubernetes $KUBERNETES; \"$0 down\" removes it"
-    is_healthy || die "a bed stands, but its cluster does not answer; \"$0 down\" removes it"
-    say 'the bed is up already'
+      die "a test cluster is up with another BED_PROXY or BED_NETWORK; \"$0 down\" removes it"
+    [[ $KUBERNETES == "$WANTED_KUBERNETES" ]] || die "a test cluster is up with Kubernetes $KUBERNETES; \"$0 down\" removes it"
+    is_healthy || die "a test cluster is up, but does not answer; \"$0 down\" removes it"
+    say 'the test cluster is up already'
     next_one
     return 0
   fi
@@ -57,7 +57,7 @@ start_bed() {
   wait_for_cluster
   [[ $NETWORK == routed ]] || "start_$NETWORK"
   touch "$BED_STATE/up"
-  say 'the bed is up'
+  say 'the test cluster is up'
 }
 
 # init NODE OPTION...: the first control plane of a cluster.
@@ -134,24 +134,24 @@ is_healthy() {
   admin kubectl wait --for=condition=Ready node "${MEMBERS[@]}" --timeout=5s >/dev/null 2>&1
 }
 
-# Something that carries the bed's names without being in its books belongs to another: hands off.
+# Something that carries the test cluster's names without being in its books belongs to another: hands off.
 refuse_foreign() {
   local foreign
   foreign=$(foreign_namespaces; foreign_cgroups)
   [[ -z $foreign ]] ||
-    die "made by somebody else, and not touched: ${foreign//$'\n'/ } (a bed with another state folder?)"
+    die "made by somebody else, and not touched: ${foreign//$'\n'/ } (a test cluster with another state folder?)"
 }
 
 down() {
   if [[ ! -d $BED_STATE ]]; then
-    say 'there is no bed'
+    say 'there is no test cluster'
     return 0
   fi
-  [[ $EUID == 0 ]] || die 'only root can remove the bed'
+  [[ $EUID == 0 ]] || die 'only root can remove the test cluster'
   one_at_a_time bed
   remove_all
   next_one
-  say 'the bed is gone'
+  say 'the test cluster is gone'
 }
 
 # Nothing here minds what an interrupted start has not made yet.

@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# What tests do to a standing bed (sourced by bed.sh).
+# What tests do to a running test cluster (sourced by bed.sh).
 
 # exec HOST COMMAND...: becomes the command, so that signals and the terminal are the command's.
 exec_on() {
   local host=$1 init
   shift
   [[ -n ${HOSTS[$host]:-} || $host == lan ]] || die "no such host: $host"
-  [[ -e $(namespace "$host") ]] || die 'the bed is not up'
+  [[ -e $(namespace "$host") ]] || die 'the test cluster is not up'
   if is_node "$host"; then
     init=$(init_of "$host") || die "node $host does not run"
     exec nsenter --target "$init" --all -- env PATH="$NODE_PATH" "$@"

@@ -13,7 +13,7 @@ BED_NAME=${BED_NAME:-}
 }
 BED_STATE=${KUBE_VIP_BED_STATE:-/var/tmp/kube-vip-bed}$BED_NAME
 
-# The newest that conda-forge has. A standing bed goes on with the version that it was started with.
+# The newest that conda-forge has. A running test cluster goes on with the version that it was started with.
 KUBERNETES=${KUBERNETES_VERSION:-1.34.3}
 KUBERNETES=${KUBERNETES#v}
 [[ $KUBERNETES != oldest ]] || KUBERNETES=1.24.3 # that is supported
@@ -30,7 +30,7 @@ BED_IMG=$BED_VERSIONS/img
 
 # One control plane and two workers, or three control planes behind a VIP and a node that nobody has joined yet.
 CONTROL_PLANES=${BED_CONTROL_PLANES:-1}
-[[ ! -e $BED_STATE/up ]] || CONTROL_PLANES=$(<"$BED_STATE/control-planes") # a standing bed is what it is
+[[ ! -e $BED_STATE/up ]] || CONTROL_PLANES=$(<"$BED_STATE/control-planes") # a running test cluster is what it is
 # Three control planes whose kube-vip are raft peers with a load balancer, and know nothing of the cluster.
 PEERS=${BED_PEERS:-}
 [[ ! -e $BED_STATE/up ]] || PEERS=$(cat "$BED_STATE/peers" 2>/dev/null || true)
@@ -44,7 +44,7 @@ PROXY=${BED_PROXY:-nftables}
 NETWORK=${BED_NETWORK:-routed}
 [[ ! -e $BED_STATE/up ]] || NETWORK=$(cat "$BED_STATE/network" 2>/dev/null || echo routed)
 
-# Every network namespace, and the one cgroup, that the bed makes starts with this: nothing else is ever touched.
+# Every network namespace, and the one cgroup, that the test cluster makes starts with this: nothing else is ever touched.
 PREFIX=kvb$BED_NAME
 # What the first bed changed on the machine and the last one puts back. It is forgotten at a restart, as the changes are.
 BED_CHANGES=/run/kube-vip-bed

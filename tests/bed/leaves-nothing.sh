@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# leaves-nothing.sh: starts the bed and removes it, in peace and interrupted, and compares the machine before and after:
+# leaves-nothing.sh: starts the test cluster and removes it, in peace and interrupted, and compares the machine before and after:
 # namespaces, mounts, processes, cgroups, sysctls, network, files. Prints what differs; fails if anything does.
 set -euo pipefail
 
@@ -26,7 +26,7 @@ look() {
   find /etc /opt /run /var/lib /var/log /var/tmp -xdev -maxdepth 2 -printf 'file %p\n' 2>/dev/null
 }
 
-# Namespaces that some process lives in, and processes that run one of the bed's programs.
+# Namespaces that some process lives in, and processes that run one of the test cluster's programs.
 look_at_processes() {
   local process kind
   for process in /proc/[0-9]*; do
@@ -34,7 +34,7 @@ look_at_processes() {
     for kind in net mnt pid uts ipc cgroup; do
       readlink "$process/ns/$kind" | sed 's/^/namespace of a process /'
     done
-    # an executable in a cache of the bed, or one that is gone with its root
+    # an executable in a cache of the test cluster, or one that is gone with its root
     readlink "$process/exe" | grep -E 'kube-vip-bed|/(kubelet|containerd|ctr|kube-[a-z-]*|etcd|pause|runc)( |$)' |
       sed 's/^/process /'
   done 2>/dev/null || true
@@ -53,7 +53,7 @@ compare() {
 
 [[ $EUID == 0 ]] || { echo 'leaves-nothing: needs root' >&2; exit 1; }
 if "$BED" status >/dev/null; then
-  echo 'leaves-nothing: a bed stands; remove it first' >&2
+  echo 'leaves-nothing: a test cluster is up; remove it first' >&2
   exit 1
 fi
 "$BED" build

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What has to be on the machine before the bed can be built and started, and before tests can run (sourced by bed.sh).
+# What has to be on the machine before the test cluster can be built and started, and before tests can run (sourced by bed.sh).
 
 # A program (or a file, where the path starts with a slash) and the Debian package that has it.
 declare -A PACKAGE=(
@@ -35,7 +35,7 @@ missing_packages() {
       type -P "$thing" >/dev/null || echo "${PACKAGE[$thing]}"
     fi
   done
-  # the shell of the bed's test image; a dynamic busybox would find no libraries in it
+  # the shell of the test cluster's test image; a dynamic busybox would find no libraries in it
   is_static "$(type -P busybox)" || echo busybox-static
 }
 

@@ -143,7 +143,7 @@ raise_limits() {
   done
 }
 
-# put_machine_back: what is the machine's own is as it was, once no bed is left.
+# put_machine_back: what is the machine's own is as it was, once no test cluster is left.
 put_machine_back() {
   local file old
   [[ -d $BED_CHANGES ]] && ! any_bed || return 0

@@ -6,7 +6,7 @@ NODE_PATH=$BED_BIN:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 # cgroup_roots: where the hierarchies lie; with version 1 there is one for each controller.
 cgroup_roots() { awk '$(NF-2) ~ /^cgroup2?$/ && $5 ~ "^/sys/fs/cgroup" {print $5}' /proc/self/mountinfo | sort -u; }
 
-# render FILE NODE: one of the bed's configuration files with its values in it.
+# render FILE NODE: one of the test cluster's configuration files with its values in it.
 render() {
   local addresses
   addresses=$(of_family "$(ipv4 "$2")" "$(ipv6 "$2")")

@@ -1,6 +1,6 @@
 //! The control plane's address: three API servers behind a VIP, made by kubeadm as the documents tell it, and what it survives.
 //!
-//! Runs inside a bed with `BED_CONTROL_PLANES=3`, one test after the other.
+//! Runs inside a test cluster with `BED_CONTROL_PLANES=3`, one test after the other.
 
 mod documentation;
 mod dynamic_dns;

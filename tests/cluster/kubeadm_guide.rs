@@ -1,4 +1,4 @@
-//! A cluster that kubeadm has made through raft peers and their load balancers: docs/guides/standalone.md. Runs inside the bed that
+//! A cluster that kubeadm has made through raft peers and their load balancers: docs/guides/standalone.md. Runs inside the test cluster that
 //! `BED_CONTROL_PLANES=3 BED_PEERS=1` makes.
 
 use anyhow::{Result, ensure};

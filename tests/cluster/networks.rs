@@ -1,4 +1,4 @@
-//! The scenario of [`tests::network_scenario`], on whichever bed stands. `make soak` plays it on several.
+//! The scenario of [`tests::network_scenario`], on whichever test cluster is up. `make soak` plays it on several.
 
 use anyhow::Result;
 use serde_json::json;

@@ -21,7 +21,7 @@ async fn every_request_is_granted_by_a_role() -> Result<()> {
             .collect();
         ensure!(
             !asked.is_empty(),
-            "{service_account} asked for nothing at all: did the cluster tests run on this bed?"
+            "{service_account} asked for nothing at all: did the cluster tests run on this test cluster?"
         );
         let granted = grants(file, service_account).await?;
         // An API server that has just started refuses for a moment what the roles grant: it has not read them yet. A

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # build.sh: prints a folder with the programs `e2e`, the specs, and `agnhost`, which runs in their pods. They are compiled from the Go module
-# of the bed's Kubernetes, into its cache: once, and again when this file or main.go changes.
+# of the test cluster's Kubernetes, into its cache: once, and again when this file or main.go changes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . tests/bed/common.sh

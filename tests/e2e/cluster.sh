@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the specs need of a cluster, added to a standing bed of one family (sourced by specs.sh).
+# What the specs need of a cluster, added to a running test cluster of one family (sourced by specs.sh).
 
 # Both families, so that it is the cloud provider that chooses.
 POOL=198.18.0.100-198.18.0.199,fd98:18::100-fd98:18::1ff
@@ -16,7 +16,7 @@ prepare_cluster() {
 }
 
 # The host `outside`, behind the router: a client in the nodes' /16 or /64 is taken for a node. It has no address of the other family,
-# and goes with the bed.
+# and goes with the test cluster.
 add_outside() {
   local network length flags=()
   network=$(of_family 198.19.0. fd98:19::) length=$(of_family 24 64)

@@ -11,7 +11,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 for family in "$@"; do [[ $family == [46] ]] || die "a family is 4 or 6, not \"$family\""; done
 
 BED=tests/bed/bed.sh
-! "$BED" status >/dev/null 2>&1 || die "the specs need a bed of their own, and one stands; \"$BED down\" removes it, BED_NAME=b makes another"
+! "$BED" status >/dev/null 2>&1 || die "the specs need a test cluster of their own, and one is up; \"$BED down\" removes it, BED_NAME=b makes another"
 "$BED" build
 type -P nc.openbsd >/dev/null || install_debs netcat-openbsd
 tools/program.sh coredns >/dev/null

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# specs.sh: runs the specs side by side, each once, and prints a line for each. For e2e.sh, which starts the bed and sets E2E. The output of
+# specs.sh: runs the specs side by side, each once, and prints a line for each. For e2e.sh, which starts the test cluster and sets E2E. The output of
 # each spec is kept in target/soak/e2e.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -46,7 +46,7 @@ pub struct ApiProxy {
 }
 
 impl ApiProxy {
-    /// A proxy for the cluster of `client`, on an address that every host of the bed reaches, with no rules yet.
+    /// A proxy for the cluster of `client`, on an address that every host of the test cluster reaches, with no rules yet.
     ///
     /// # Errors
     /// It cannot listen.

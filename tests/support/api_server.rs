@@ -75,7 +75,7 @@ impl Bare {
     /// manifests/cloud-provider.yaml.
     ///
     /// # Errors
-    /// The bed's programs are not built, or one of the two does not come up; its own words are in the sentence.
+    /// The test cluster's programs are not built, or one of the two does not come up; its own words are in the sentence.
     pub async fn start() -> Result<Self> {
         Self::start_with(Stack::Dual).await
     }

@@ -1,4 +1,4 @@
-//! The cluster of the bed: a client for it, the two programs in it, and the objects that tests make there.
+//! The test cluster: a client for it, the two programs in it, and the objects that tests make there.
 
 pub mod events;
 pub mod nodes;
@@ -38,15 +38,15 @@ pub const LATER: Duration = Duration::from_secs(60);
 pub struct Cluster {
     /// A client with every right.
     pub client: Client,
-    /// The bed it stands on.
+    /// Its hosts.
     pub bed: Bed,
 }
 
 impl Cluster {
-    /// The cluster of the bed that this process was started in.
+    /// The test cluster that this process was started in.
     ///
     /// # Errors
-    /// There is no bed; the sentence says what to type instead.
+    /// There is no test cluster; the sentence says what to type instead.
     pub async fn connect() -> Result<Self> {
         let bed = Bed::standing()?;
         drop(rustls::crypto::ring::default_provider().install_default());
@@ -57,7 +57,7 @@ impl Cluster {
     /// The same, with both programs installed from manifests/ and all of their pods ready.
     ///
     /// # Errors
-    /// There is no bed, or the programs do not come up.
+    /// There is no test cluster, or the programs do not come up.
     pub async fn ready() -> Result<Self> {
         let cluster = Self::connect().await?;
         programs::install(&cluster).await?;

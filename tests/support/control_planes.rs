@@ -1,4 +1,4 @@
-//! Three control planes behind a VIP, each with a member of etcd: the bed that BED_CONTROL_PLANES=3 asks for.
+//! Three control planes behind a VIP, each with a member of etcd: the test cluster that BED_CONTROL_PLANES=3 asks for.
 
 pub mod api_servers;
 pub mod failover;
@@ -33,21 +33,21 @@ pub struct ControlPlanes {
 }
 
 impl ControlPlanes {
-    /// Whether the bed that this process was started in has three.
+    /// Whether the test cluster that this process was started in has three.
     #[must_use]
     pub fn are_here() -> bool {
         std::env::var("BED_CONTROL_PLANES").is_ok_and(|count| count == "3")
     }
 
-    /// Those of the bed that this process was started in.
+    /// Those of the test cluster that this process was started in.
     ///
     /// # Errors
-    /// There is no bed, or it has one control plane; the sentence says what to type instead.
+    /// There is no test cluster, or it has one control plane; the sentence says what to type instead.
     pub async fn connect() -> Result<Self> {
         let cluster = Cluster::connect().await?;
         ensure!(
             Self::are_here(),
-            "this bed has one control plane: run `BED_CONTROL_PLANES=3 tests/bed/bed.sh run COMMAND...`"
+            "this test cluster has one control plane: run `BED_CONTROL_PLANES=3 tests/bed/bed.sh run COMMAND...`"
         );
         Ok(Self { cluster })
     }
@@ -155,7 +155,7 @@ impl ControlPlanes {
     /// The manifest of kube-vip's static pod on `node`, as this machine sees it.
     ///
     /// # Errors
-    /// Nobody said where the bed is.
+    /// Nobody said where the test cluster is.
     pub fn manifest(&self, node: &str) -> Result<PathBuf> {
         let Some(state) = std::env::var_os("BED_STATE") else { bail!("BED_STATE is not set") };
         let folder = PathBuf::from(state).join(node).join("etc/kubernetes/manifests");

@@ -1,4 +1,4 @@
-//! The bed from inside: its hosts, its cables, its processes. tests/bed/bed.sh makes it and says where it is.
+//! The test cluster from inside: its hosts, its cables, its processes. tests/bed/bed.sh makes it and says where it is.
 
 use crate::lan::Lan;
 use crate::process::{output, put_back};
@@ -10,14 +10,14 @@ use tokio::process::Command;
 
 /// The nodes; the first is the control plane.
 pub const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// The control plane's addresses, where the bed has three control planes.
+/// The control plane's addresses, where the test cluster has three control planes.
 pub const VIPS: [IpAddr; 2] = [ipv4(10), ipv6(10)];
 /// The host from which addresses are looked at.
 pub const CLIENT: &str = "client";
 /// The host on which tests run.
 pub const ADMIN: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 240);
 
-/// A bed that stands; its hosts and cables are those of its [`Lan`].
+/// A test cluster that is up; its hosts and cables are those of its [`Lan`].
 #[derive(Debug, Clone)]
 pub struct Bed {
     script: PathBuf,
@@ -34,7 +34,7 @@ impl Deref for Bed {
 }
 
 impl Bed {
-    /// The bed that this process was started in by `bed.sh run`.
+    /// The test cluster that this process was started in by `bed.sh run`.
     ///
     /// # Errors
     /// It was not; the sentence says what to type instead.
@@ -84,7 +84,7 @@ impl Bed {
 fn variable(name: &str) -> Result<PathBuf> {
     let value = std::env::var_os(name).map(PathBuf::from);
     value.with_context(|| {
-        format!("{name} is not set, so there is no bed: run `make test`, or `tests/bed/bed.sh run COMMAND...`")
+        format!("{name} is not set, so there is no test cluster: run `make test`, or `tests/bed/bed.sh run COMMAND...`")
     })
 }
 

@@ -1,4 +1,4 @@
-//! What a program in the bed takes of the machine: memory and processor time, from /proc (proc(5)).
+//! What a program in the test cluster takes of the machine: memory and processor time, from /proc (proc(5)).
 //!
 //! The nodes are namespaces of this machine, so their processes can be seen from outside; the cgroup says of which node.
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 /// The unit of processor times in /proc: hundredths of a second on every Linux that people run.
 const TICK: Duration = Duration::from_millis(10);
 
-/// A process of a pod in the bed.
+/// A process of a pod in the test cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodProcess {
     /// The node it runs on.
@@ -28,12 +28,13 @@ pub struct Memory {
     pub peak: u64,
 }
 
-/// The processes in the nodes of the bed whose binary is called `program`.
+/// The processes in the nodes of the test cluster whose binary is called `program`.
 ///
 /// # Errors
-/// There is none, or no bed.
+/// There is none, or no test cluster.
 pub fn running(program: &str) -> Result<Vec<PodProcess>> {
-    let bed = std::env::var("BED_PREFIX").context("BED_PREFIX is not set, so there is no bed")?;
+    let bed = std::env::var("BED_PREFIX")
+        .context("BED_PREFIX is not set, so there is no test cluster")?;
     let numbers =
         fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
     let found: Vec<_> = numbers.filter_map(|pid| inspect(pid, program, &bed)).collect();

@@ -70,7 +70,7 @@ impl BareSegment {
     /// A segment of `count` nodes (n1, n2, ...), known to the API server as ready, with no announcer yet.
     ///
     /// # Errors
-    /// Not root, or the bed's programs are not built.
+    /// Not root, or the test cluster's programs are not built.
     pub async fn make(count: usize) -> Result<Self> {
         Self::make_around(Bare::start(), count).await
     }

@@ -1,4 +1,4 @@
-//! Hosts on one Ethernet segment, each a network namespace; of the bed, or made here for a test.
+//! Hosts on one Ethernet segment, each a network namespace; of the test cluster, or made here for a test.
 //!
 //! ```text
 //!   PREFIX-n1 eth0 ---- p-n1 |                       every host has one cable, `eth0` to its port `p-HOST` of the bridge

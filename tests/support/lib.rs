@@ -1,7 +1,7 @@
-//! What the tests, the demo and the benchmark stand on: the bed, its cluster, its segment, and faults on purpose.
+//! What the tests, the demo and the benchmark stand on: the test cluster, its segment, and faults on purpose.
 //!
 //! ```text
-//!  cluster        objects in the bed's API server, and waiting  process     other programs, run or kept running
+//!  cluster        objects in the test cluster's API server, and waiting  process     other programs, run or kept running
 //!  segment        what a client host sees and reaches           local       our two programs as processes of this machine
 //!  lan            hosts, cables, and frames that are lost       routers     FRR, BIRD and GoBGP, and the routes they learned
 //!  failover       faults of an owner, judged by clients         api_server  an API server without a cluster around it

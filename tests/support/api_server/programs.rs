@@ -42,19 +42,19 @@ impl Stack {
     }
 }
 
-/// The programs that the bed is made of.
+/// The programs that the test cluster is made of.
 #[derive(Debug)]
 pub(super) struct Programs {
     folder: PathBuf,
 }
 
 impl Programs {
-    /// Where the bed's own script says.
+    /// Where the test cluster's own script says.
     pub(super) async fn built() -> Result<Self> {
         Self::of_bed(&[]).await
     }
 
-    /// Those of the oldest version that is supported. A bed that stands would go on with its own, so this one has a name.
+    /// Those of the oldest version that is supported. A test cluster that is up would go on with its own, so this one has a name.
     pub(super) async fn oldest() -> Result<Self> {
         Self::of_bed(&[("BED_NAME", "old"), ("KUBERNETES_VERSION", "oldest")]).await
     }

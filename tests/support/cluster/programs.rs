@@ -49,7 +49,7 @@ impl Cluster {
     /// [`ready`](Cluster::ready): sending them away and bringing them back takes longer than most tests.
     ///
     /// # Errors
-    /// There is no bed, or the programs do not come up.
+    /// There is no test cluster, or the programs do not come up.
     pub async fn ready_but_for_announcers() -> Result<Self> {
         let cluster = Self::connect().await?;
         let mut away = AWAY.lock().await;

@@ -1,4 +1,4 @@
-//! What scenarios on the bed are played with: a dual-stack Service of a workspace of its own, and the settings of the DaemonSet.
+//! What scenarios on the test cluster are played with: a dual-stack Service of a workspace of its own, and the settings of the DaemonSet.
 
 use super::client_probes::Watch;
 use crate::cluster::pools::Pool;

@@ -1,4 +1,4 @@
-//! The API server is away, on the bed.
+//! The API server is away, on the test cluster.
 
 use super::Verdict;
 use super::cable::REST;

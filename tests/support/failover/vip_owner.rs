@@ -108,7 +108,7 @@ impl VipOwner for Announcers<'_> {
     }
 }
 
-/// Our announcers as the bed's DaemonSet.
+/// Our announcers as the test cluster's DaemonSet.
 pub struct DaemonSetPods<'a>(pub &'a Cluster);
 
 impl VipOwner for DaemonSetPods<'_> {

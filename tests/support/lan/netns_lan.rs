@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The bed's numbers: node 1 is 198.18.0.11 and fd98:18::11.
+/// The test cluster's numbers: node 1 is 198.18.0.11 and fd98:18::11.
 const FIRST_NODE: usize = 11;
 /// More do not fit before the addresses that tests give away.
 const MOST: usize = 80;

@@ -55,7 +55,7 @@ async fn router(segment: &BareSegment, host: &str, bfd: Option<Bfd>) -> Result<R
     Router::start(Program::Bird, |program| segment.on(host, program), &[node]).await
 }
 
-/// As on the bed, where there are fewer nodes.
+/// As on the test cluster, where there are fewer nodes.
 fn number_of_host(host: &str) -> Result<u8> {
     let number = host.strip_prefix('n').and_then(|number| number.parse::<u8>().ok());
     number.map(|number| 10 + number).with_context(|| format!("{host} is no node"))

@@ -2,7 +2,7 @@
 //!
 //! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
 //! target/bench.json, PART is `allocator`, `large-cluster`, `addresses`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr`, `egress` or `segment`, or
-//! of that `cables`, `planned`, `connections` or `faults`. On a bed with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
+//! of that `cables`, `planned`, `connections` or `faults`. On a test cluster with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
 //! `rolling`, and FILE is target/bench-control-plane.json.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]

@@ -1,4 +1,4 @@
-//! Ten thousand Services, on an API server without a cluster: more than the nodes of the bed could bear.
+//! Ten thousand Services, on an API server without a cluster: more than the nodes of the test cluster could bear.
 
 use crate::report::{Table, Unit};
 use anyhow::{Context, Result};

@@ -65,7 +65,7 @@ async fn all_cables(cluster: &Cluster, scene: &ClusterScenario) -> Result<Table>
     Ok(table)
 }
 
-/// The addresses that keepalived keeps on the bed.
+/// The addresses that keepalived keeps on the test cluster.
 const fn keepalived_addresses() -> [IpAddr; 2] {
     [ipv4(199), ipv6(199)]
 }
