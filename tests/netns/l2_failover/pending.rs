@@ -29,6 +29,9 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
     let elsewhere = segment.expose_with("elsewhere", &[ipv4(102)], &nodes[2..], &local).await?;
     let interface = annotated(json!({"kube-vip.io/serviceInterface": "eth7"}));
     let nowhere = segment.expose_with("nowhere", &[ipv4(103)], &nodes, &interface).await?;
+    let class = json!({"spec": {"loadBalancerClass": "kube-vip.io/kube-vip-class"}});
+    let with_class =
+        segment.api.create(NAMESPACE, NewService::called("with-class").with(&class)).await?;
     let empty = segment.api.create(NAMESPACE, NewService::called("empty")).await?;
     for (service, host) in [(&early, 100), (&early_local, 101), (&elsewhere, 102), (&nowhere, 103)]
     {
@@ -43,6 +46,7 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
         (&elsewhere, "NotAnnounced", nodes[2].as_str()),
         (&nowhere, "NotAnnounced", "eth7"),
         (&empty, "NoAddress", "kube-vip-cloud-provider"),
+        (&with_class, "NoAddress", "KUBEVIP_ENABLE_LOADBALANCERCLASS"),
     ];
     for (service, reason, part) in expected {
         let message = service.event(reason, LATER).await?.message.unwrap_or_default();

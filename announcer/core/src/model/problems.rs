@@ -90,6 +90,11 @@ impl NotAnnouncedReason {
                 format!("annotation {IGNORE} is set: remove it to announce the Service")
             }
             Self::ForeignClass => match (&service.load_balancer_class, class.name.as_str()) {
+                // By default the cloud provider serves only Services without a class.
+                (Some(foreign), _) if class.accept_unset => format!(
+                    "loadBalancerClass {foreign} is left to another program: create the Service without a class to \
+                     announce it here"
+                ),
                 (Some(foreign), "") => {
                     format!("loadBalancerClass {foreign} is left to another program")
                 }

@@ -105,6 +105,12 @@ fn not_announced_warning(
         }
         // Another load balancer serves it.
         Reason::NoAddress if !service.ingress.is_empty() => return None,
+        Reason::NoAddress if service.load_balancer_class.is_some() => {
+            ServiceWarning::NoAddress(format!(
+                "it has no address: see the Events of kube-vip-cloud-provider, which serves a loadBalancerClass only with \
+                 KUBEVIP_ENABLE_LOADBALANCERCLASS, or set the annotation {LOADBALANCER_IPS}"
+            ))
+        }
         Reason::NoAddress => ServiceWarning::NoAddress(format!(
             "it has no address: see the Events of kube-vip-cloud-provider, check that it runs, or set the annotation \
              {LOADBALANCER_IPS}"

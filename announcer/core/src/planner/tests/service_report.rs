@@ -41,6 +41,17 @@ fn unannounced_service_has_a_reason() {
 }
 
 #[test]
+fn advice_about_a_class_fits_the_default_of_the_cloud_provider() {
+    let mut config = config();
+    (config.class.name, config.class.accept_unset) = ("ours".to_owned(), true);
+    let foreign = Service { load_balancer_class: Some("other".to_owned()), ..service("a", "") };
+    let reason = crate::model::problems::NotAnnouncedReason::ForeignClass;
+    assert!(reason.explanation(&foreign, &config.class).contains("without a class"));
+    config.class.accept_unset = false;
+    assert!(reason.explanation(&foreign, &config.class).contains("with class ours"));
+}
+
+#[test]
 fn unsupported_only_mode_announces_nothing() {
     let config = Config {
         arp: false,
