@@ -70,11 +70,12 @@ impl AnnouncerProcesses {
     }
 }
 
-/// One node has `address`, and it alone answers.
+/// One worker has `address`, and it alone answers.
 async fn await_one_node(cluster: &Cluster, address: IpAddr) -> Result<String> {
     let node = wait::answer(&format!("one node with {address}"), LATER, || async {
         let nodes = carrying(&cluster.bed, address).await?;
-        ensure!(nodes.len() == 1, "{nodes:?} have it");
+        // kubeadm has excluded n1: if it starts first, it takes the address and hands it over a moment later.
+        ensure!(nodes.len() == 1 && !nodes.contains("n1"), "{nodes:?} have it");
         nodes.into_iter().next().context("nobody")
     })
     .await?;
