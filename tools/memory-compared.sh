@@ -111,7 +111,9 @@ make_link() {
 start_api_server() {
   local key=certs/apiserver.key
   echo 'admin,admin,admin,system:masters' >tokens
-  "$BED_BIN/etcd" --data-dir etcd --unsafe-no-fsync --logger=zap --log-level=warn >etcd.log 2>&1 &
+  # The original watches without a resourceVersion, which waits until etcd reports its progress.
+  "$BED_BIN/etcd" --data-dir etcd --unsafe-no-fsync --logger=zap --log-level=warn --experimental-watch-progress-notify-interval=200ms \
+    >etcd.log 2>&1 &
   "$BED_BIN/kube-apiserver" --cert-dir=certs --service-account-key-file=$key --service-account-signing-key-file=$key \
     --token-auth-file=tokens --etcd-servers=http://127.0.0.1:2379 --bind-address=127.0.0.1 --advertise-address=198.18.0.11 \
     --authorization-mode=RBAC --service-account-issuer=https://kubernetes.default.svc --service-cluster-ip-range=10.96.0.0/12 \
