@@ -1,7 +1,7 @@
 //! What the two programs asked of the API server while everything else was tested, against what their roles grant: not
 //! one verb too few, and not one too many.
 //!
-//! Runs last, on the same bed: the audit log has to have seen all of it.
+//! Runs last, on the same test cluster: the audit log has to have seen all of it.
 
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;

@@ -1,5 +1,6 @@
 //! `seeds FILE`: plays SEEDS (100000) seeds of the simulations, on all processors. A seed that fails does not stop the others: all
 //! failures are listed at the end. FILE has how far it has come; the next run goes on there, and plays the failed seeds first.
+//! SIMULATION names a single one to play.
 //!
 //! `seeds --hash`: prints one hash over all that the elections on the segment do in SEEDS seeds.
 //!
@@ -45,15 +46,22 @@ fn main() -> Result<()> {
         println!("{:016x}", hashes.into_iter().fold(0, u64::wrapping_add));
         return Ok(());
     }
+    let only = std::env::var("SIMULATION").ok();
+    let mut simulations = SIMULATIONS.to_vec();
+    simulations.retain(|(name, _)| only.as_ref().is_none_or(|only| only == name));
+    let names = SIMULATIONS.map(|(name, _)| name).join(", ");
+    ensure!(!simulations.is_empty(), "SIMULATION must be one of: {names}");
+    // The progress of one says nothing about the others.
+    let path = only.map_or(path.clone(), |name| format!("{path}.{name}"));
     let (mut done, failed_before): (u64, Failures) = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Default::default(),
         read => serde_json::from_str(&read?).with_context(|| format!("cannot read {path}"))?,
     };
     let again: BTreeSet<u64> = failed_before.into_iter().map(|(seed, _)| seed).collect();
-    let mut failures = play_all(&Vec::from_iter(again))?;
+    let mut failures = play_all(&simulations, &Vec::from_iter(again))?;
     while done < count {
         let (start, end) = (Instant::now(), count.min(done.saturating_add(BATCH_SIZE)));
-        let new = play_all(&Vec::from_iter(done..end))?;
+        let new = play_all(&simulations, &Vec::from_iter(done..end))?;
         new.iter().for_each(|(_, failure)| println!("{failure}"));
         println!(
             "seeds {done} to {}: {} runs failed ({:.0?})",
@@ -67,17 +75,17 @@ fn main() -> Result<()> {
     }
     let lines: Vec<_> = failures.into_iter().map(|(_, failure)| failure).collect();
     ensure!(lines.is_empty(), "{} runs failed:\n{}", lines.len(), lines.join("\n"));
-    println!("{done} seeds pass in each of {} simulations", SIMULATIONS.len());
+    simulations.iter().for_each(|(name, _)| println!("{name}: {done} seeds pass"));
     Ok(std::fs::remove_file(&path)?)
 }
 
-/// Plays all simulations with each of these seeds.
-fn play_all(seeds: &[u64]) -> Result<Failures> {
-    Ok(in_parallel(seeds, |seed| Vec::from_iter(play(seed)))?.into_iter().flatten().collect())
+/// Plays each simulation with each of these seeds.
+fn play_all(simulations: &[(&str, Simulation)], seeds: &[u64]) -> Result<Failures> {
+    Ok(in_parallel(seeds, |seed| play(simulations, seed))?.into_iter().flatten().collect())
 }
 
 /// Calls `task` with each seed, on all processors. The results are in no particular order.
-fn in_parallel<T: Send>(seeds: &[u64], task: fn(u64) -> T) -> Result<Vec<T>> {
+fn in_parallel<T: Send>(seeds: &[u64], task: impl Fn(u64) -> T + Copy + Send) -> Result<Vec<T>> {
     let workers = thread::available_parallelism().map_or(1, NonZero::get);
     thread::scope(|scope| {
         let threads: Vec<_> = (0..workers)
@@ -91,12 +99,13 @@ fn in_parallel<T: Send>(seeds: &[u64], task: fn(u64) -> T) -> Result<Vec<T>> {
 }
 
 /// Returns the failures of `seed`.
-fn play(seed: u64) -> impl Iterator<Item = (u64, String)> {
-    SIMULATIONS.into_iter().filter_map(move |(name, simulation)| {
+fn play(simulations: &[(&str, Simulation)], seed: u64) -> Failures {
+    let failures = simulations.iter().filter_map(|(name, simulation)| {
         let failure = match catch_unwind(|| simulation(seed)) {
             Ok(result) => result.err()?.to_string(),
             Err(_) => format!("seed {seed} panics (SEED={seed} shows it again)"),
         };
         Some((seed, format!("{name}: {failure}")))
-    })
+    });
+    failures.collect()
 }

@@ -2,7 +2,7 @@
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens:
-- token: abcdef.0123456789abcdef # a test bed has no secrets
+- token: abcdef.0123456789abcdef # a test cluster has no secrets
 certificateKey: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
 localAPIEndpoint: {advertiseAddress: "@ADDRESS@", bindPort: 6443}
 patches: {directory: /etc/kubernetes/patches}
