@@ -5,11 +5,11 @@ use crate::edits::user::{Edit, Manifest};
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::StatusUpdate;
 use std::collections::BTreeMap;
-use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE, VIP_HOST};
+use types::annotations::{HWADDR, LOADBALANCER_IPS, REQUESTED_IP, SERVICE_INTERFACE, VIP_HOST};
 use types::dhcp::DhcpAnnotations;
 use types::kubernetes::{
-    EndpointSlice, FamilyPolicy, Ingress, ObjectKey, Protocol, ResourceVersion, Service,
-    ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
+    AppliedFields, EndpointSlice, FamilyPolicy, Ingress, ObjectKey, Protocol, ResourceVersion,
+    Service, ServiceKey, ServiceOptions, ServicePort, ServiceType, TrafficPolicy,
 };
 use types::port_mapping::PortMappingOptions;
 use types::status_conditions::StatusConditions;
@@ -22,6 +22,8 @@ struct Object {
     manifest: Manifest,
     annotations: BTreeMap<String, String>,
     is_managed: bool,
+    /// Set only where a manifest repeats what a node has written. In all other cases the nodes have to do without managed fields.
+    applied: AppliedFields,
     ingress: Vec<Ingress>,
     conditions: StatusConditions,
 }
@@ -51,6 +53,7 @@ impl Object {
                 vip_host: self.annotations.get(VIP_HOST).cloned(),
                 dhcp: DhcpAnnotations::read(&self.annotations).map(Box::new),
                 port_mapping: PortMappingOptions::parse(&self.annotations).map(Box::new),
+                applied: self.applied,
                 ..ServiceOptions::default()
             },
             ignored: false,
@@ -82,6 +85,12 @@ impl Object {
     }
 
     fn apply(&mut self, manifest: Manifest) {
+        let AppliedFields { hwaddr, requested_ip, .. } = &mut self.applied;
+        for (name, is_applied) in [(HWADDR, hwaddr), (REQUESTED_IP, requested_ip)] {
+            let is_of_node = *is_applied || !self.manifest.annotations.contains_key(name);
+            let written = self.annotations.get(name).filter(|_| is_of_node);
+            *is_applied = written.is_some() && written == manifest.annotations.get(name);
+        }
         self.annotations.retain(|name, _| !self.manifest.annotations.contains_key(name.as_str()));
         self.annotations.extend(
             manifest.annotations.iter().map(|(name, value)| ((*name).to_owned(), value.clone())),

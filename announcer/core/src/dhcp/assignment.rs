@@ -33,6 +33,8 @@ enum Standing {
     Established,
     /// It has the interface of another Service with its host name.
     JoinedByName,
+    /// It has the interface of another Service that went on with its `hwaddr`.
+    JoinedByMac,
     NewOrEdited,
 }
 
@@ -46,6 +48,7 @@ impl Request {
         match spec.record.as_ref().filter(|record| !record.names_other_network(spec)) {
             Some(record) if record.macvlan == spec.macvlan => Standing::Established,
             Some(_) if self.shared_name(spec).is_some() => Standing::JoinedByName,
+            Some(_) if self.written.hwaddr == Author::User => Standing::JoinedByMac,
             _ => Standing::NewOrEdited,
         }
     }

@@ -333,6 +333,11 @@ impl DhcpLease {
         };
         match new.record.as_ref().filter(is_news) {
             Some(record) if self.phase != Phase::Running => self.read_record(record, shared.clock),
+            // The clients ask for a lease that exists: its record was lost for a moment.
+            Some(record) if self.record.revision == 0 && record.revision > 0 => {
+                self.stop_clients(Phase::Standby);
+                self.read_record(record, shared.clock);
+            }
             Some(record) if old.record != new.record => self.confirm_against(now, record, shared),
             _ => {}
         }

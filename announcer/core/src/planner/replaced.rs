@@ -1,9 +1,13 @@
 //! Services that were replaced by their manifest (`kubectl replace`), which lacks the address that the cloud provider has written.
 //! They keep it until the cloud provider has written again: it is their user's intent neither to lose it nor to release its lease.
+//! A process that starts in between does not know what they had, and leaves their status and the record of their lease alone.
 
 use crate::model::state::cluster::{Cluster, ClusterEvent};
+use crate::planner::StatusUpdate;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use types::address::{AddressRequest, AddressSource};
+use types::annotations::DHCP_LEASE;
 use types::kubernetes::{Service, ServiceKey};
 use types::state_machine::Time;
 
@@ -14,6 +18,19 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct ReplacedServices {
     waiting: BTreeMap<ServiceKey, (Service, Time)>,
+    /// Those that were replaced before this process saw them.
+    unknown: BTreeMap<ServiceKey, Time>,
+}
+
+/// Returns whether the status of `service` has an address whose request, or whose lease and owner, its annotations lack.
+fn looks_replaced(service: &Service) -> bool {
+    let is_dhcp = |source: &_| matches!(source, AddressSource::Request(AddressRequest::Dhcp(_)));
+    let has_record = service.options.dhcp.as_ref().is_some_and(|dhcp| dhcp.record.is_some());
+    let is_bare = !has_record && service.options.vip_host.is_none();
+    !service.ingress.is_empty()
+        && service.address_sources().is_ok_and(|sources| {
+            sources.is_empty() || is_bare && (service.uses_ddns() || sources.iter().any(is_dhcp))
+        })
 }
 
 impl ReplacedServices {
@@ -26,11 +43,15 @@ impl ReplacedServices {
     ) {
         let Some(key) = event.service_key() else { return };
         let deadline = self.waiting.remove(key).map(|(_, deadline)| deadline);
+        let unknown_until = self.unknown.remove(key);
         let ClusterEvent::ServiceUpdated(service) = event else { return };
-        let Some(known) = cluster.service(&service.key).filter(|known| known.uid == service.uid)
-        else {
-            return;
-        };
+        let known = cluster.service(&service.key).filter(|known| known.uid == service.uid);
+        if let Some(until) = known.map_or(Some(now + ADDRESS_TIMEOUT), |_| unknown_until)
+            && looks_replaced(service)
+        {
+            self.unknown.insert(service.key.clone(), until);
+        }
+        let Some(known) = known else { return };
         let has_address = |service: &Service| {
             service.loadbalancer_ips.is_some() || service.load_balancer_ip.is_some()
         };
@@ -45,6 +66,24 @@ impl ReplacedServices {
         }
     }
 
+    /// Drops the `updates` that take the status or the record from a Service that was replaced before this process saw it.
+    pub(super) fn hold_back_removals(
+        &mut self,
+        updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
+        now: Time,
+    ) {
+        self.unknown.retain(|_, until| now < *until);
+        let removes = |update: &StatusUpdate| match update.annotations.get(DHCP_LEASE) {
+            Some(record) => record.is_none(),
+            None => update.ingress.as_ref().is_some_and(Vec::is_empty),
+        };
+        for key in self.unknown.keys() {
+            if updates.get(key).is_some_and(removes) {
+                updates.remove(key);
+            }
+        }
+    }
+
     /// Returns the Services that have waited in vain.
     pub(super) fn take_expired(&mut self, now: Time) -> Vec<Service> {
         let expired = self.waiting.extract_if(.., |_, (_, deadline)| *deadline <= now);
@@ -52,6 +91,45 @@ impl ReplacedServices {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        self.waiting.values().map(|(_, deadline)| *deadline).min()
+        self.waiting
+            .values()
+            .map(|(_, deadline)| deadline)
+            .chain(self.unknown.values())
+            .copied()
+            .min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::planner::tests::service;
+    use types::kubernetes::Ingress;
+
+    /// Returns whether the status of a Service that requests `addresses` may be emptied `seconds` after it was first seen.
+    fn may_empty_status(addresses: &str, owner: Option<&str>, seconds: u64) -> bool {
+        let mut service = service("web", addresses);
+        service.ingress = vec![Ingress { ip: [192, 0, 2, 7].into(), is_vip: true, ports: vec![] }];
+        service.options.vip_host = owner.map(str::to_owned);
+        let update = StatusUpdate { ingress: Some(vec![]), ..StatusUpdate::unchanged(&service) };
+        let mut updates = BTreeMap::from([(service.key.clone(), update)]);
+        let mut replaced = ReplacedServices::default();
+        let mut event = ClusterEvent::ServiceUpdated(service);
+        replaced.restore_address(&mut event, &Cluster::default(), Time::START);
+        replaced.hold_back_removals(&mut updates, Time::at(Duration::from_secs(seconds)));
+        assert_eq!(replaced.next_timeout().is_some(), updates.is_empty());
+        !updates.is_empty()
+    }
+
+    #[test]
+    fn leased_service_replaced_before_the_start_keeps_its_status_for_a_minute() {
+        assert!(!may_empty_status("0.0.0.0", None, 59));
+        assert!(may_empty_status("0.0.0.0", None, 60));
+    }
+
+    #[test]
+    fn static_or_edited_service_loses_its_status_at_once() {
+        assert!(may_empty_status("192.0.2.7", None, 0));
+        assert!(may_empty_status("0.0.0.0", Some("n1"), 0));
     }
 }

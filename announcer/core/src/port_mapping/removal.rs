@@ -4,7 +4,7 @@
 use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::state::State;
 use crate::port_mapping::plan::{PlannedMapping, PlannedMappings};
-use crate::port_mapping::record::{MappingKey, Outcomes};
+use crate::port_mapping::record::{MappingKey, MappingSpec, Outcomes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,6 +26,17 @@ struct Handover {
     /// The node that its Service named then.
     named: Option<String>,
     until: Time,
+}
+
+impl Handover {
+    fn new(interface: InterfaceName, spec: &MappingSpec, state: &State, now: Time) -> Self {
+        Self { interface, named: named_owner(spec, state).cloned(), until: now + HANDOVER_TIME }
+    }
+}
+
+/// Returns the node that the Service of a mapping names.
+fn named_owner<'a>(spec: &MappingSpec, state: &'a State) -> Option<&'a String> {
+    state.cluster.service(&spec.service)?.options.vip_host.as_ref()
 }
 
 /// Mappings that have left the plan.
@@ -50,9 +61,7 @@ impl MappingRemovals {
     ) -> BTreeSet<Vip> {
         let is_removed = |key: &_| outcomes.get(key).is_some_and(|outcome| outcome.removed);
         let previous = std::mem::replace(&mut self.previous, Arc::clone(current));
-        let named = |key: &MappingKey| {
-            state.cluster.service(&previous.get(key)?.spec.service)?.options.vip_host.as_ref()
-        };
+        let named = |key: &MappingKey| named_owner(&previous.get(key)?.spec, state);
         self.handed_over.retain(|key, handover| {
             let has_next_owner = named(key)
                 .is_some_and(|name| *name != node.0 && Some(name) != handover.named.as_ref());
@@ -61,9 +70,8 @@ impl MappingRemovals {
         for (key, mapping) in previous.iter().filter(|_| !Arc::ptr_eq(&previous, current)) {
             match (current.get(key), &mapping.interface) {
                 (Some(new), Some(interface)) if new.interface.as_ref() != Some(interface) => {
-                    let (interface, named, until) =
-                        (interface.clone(), named(key).cloned(), now + HANDOVER_TIME);
-                    self.handed_over.entry(*key).or_insert(Handover { interface, named, until });
+                    let handover = Handover::new(interface.clone(), &mapping.spec, state, now);
+                    self.handed_over.entry(*key).or_insert(handover);
                 }
                 (Some(_), _) => {}
                 (None, interface) => {
@@ -81,9 +89,14 @@ impl MappingRemovals {
         if self.pending.extract_if(.., |key, _| is_removed(key)).count() > 0 {
             self.pending.values_mut().for_each(|(_, deadline)| *deadline = now + REMOVAL_TIMEOUT);
         }
-        self.pending.retain(|key, (_, deadline)| {
-            now < *deadline && !current.contains_key(key) && !state.shutting_down
-        });
+        // Where a mapping is wanted again, but not from here, the router still has that of this node.
+        for (key, (mapping, _)) in self.pending.extract_if(.., |key, _| current.contains_key(key)) {
+            let has_moved = current.get(&key).is_some_and(|new| new.interface != mapping.interface);
+            if let Some(interface) = mapping.interface.filter(|_| has_moved) {
+                self.handed_over.insert(key, Handover::new(interface, &mapping.spec, state, now));
+            }
+        }
+        self.pending.retain(|_, (_, deadline)| now < *deadline && !state.shutting_down);
         self.pending.keys().map(|key| key.vip).collect()
     }
 
