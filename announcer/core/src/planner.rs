@@ -168,6 +168,7 @@ impl StateMachine for Planner {
             Event::Cluster(ClusterEvent::VipHostWritten(..)) => None,
             Event::Cluster(ClusterEvent::ServiceUpdated(service))
                 if self.config.update_status
+                    && !self.kept_vips.awaits_next_owner(&service.key)
                     && self.state.common.cluster.is_status_only_change(service) =>
             {
                 Some(REPORT_DELAY.max(self.status_limiter.burst_interval()))
@@ -202,7 +203,7 @@ impl StateMachine for Planner {
             .cluster
             .forget_written_hosts(&std::mem::take(&mut self.service_plan.no_longer_owned));
         self.state.common.ownership.forget_ended_conflicts(&plan.vip_groups);
-        self.replaced.hold_back_removals(&mut plan.status_updates, now);
+        self.replaced.hold_back_removals(&mut plan.status_updates, &self.service_plan.refused, now);
         self.removal_limiter.limit(&mut plan.status_updates, &self.service_plan.refused, now);
         self.first_route_delay.hold_back(&mut plan, now);
         self.route_drain.withdraw_drained(&mut plan, now);

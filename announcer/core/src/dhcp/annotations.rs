@@ -110,7 +110,7 @@ impl Written {
         }
     }
 
-    /// Returns the changes that bring the Service `uid` to `record`, if it has an older one. If tenants `are_isolated`, a hardware
+    /// Returns the changes that bring the Service `uid` to `record`, if it has an older or incomplete one. If tenants `are_isolated`, a hardware
     /// address that is not derived from the Service would count as a choice of the tenant.
     pub(super) fn changes_for(
         &self,
@@ -120,11 +120,15 @@ impl Written {
         are_isolated: bool,
     ) -> Option<AnnotationChanges> {
         let own = self.record.as_ref().filter(|own| own.mac == record.mac && !self.is_lost);
-        if own.map_or(0, |own| own.revision) >= record.revision {
-            return None;
-        }
         let hwaddr =
             (!are_isolated || record.mac == derived_mac(uid)).then(|| record.mac.to_string());
+        // Without these, a Service of a shared lease would not keep it when the others leave or are renamed.
+        let lacks_hwaddr = self.hwaddr == Author::Nobody && hwaddr.is_some();
+        let lacks_name = joined_as.is_some() && self.joined_as.is_none();
+        let is_incomplete = (lacks_hwaddr || lacks_name) && own.is_some_and(|own| **own == *record);
+        if own.map_or(0, |own| own.revision) >= record.revision && !is_incomplete {
+            return None;
+        }
         let values = [
             (HWADDR, self.hwaddr, hwaddr),
             (REQUESTED_IP, self.requested_ip, address_list(record)),

@@ -146,7 +146,21 @@ pub(super) fn assign_leases(
                     "a Service of another namespace has the same {MACVLAN_NAME} or {HOSTNAME}, use another"
                 ))
             }
-            Some(lease) => Ok(lease.join(key, spec)),
+            Some(lease) => {
+                // A lease without an interface name takes this one. Else a later Service with that name would draw this one away.
+                let is_unnamed =
+                    |key| requests.get(key).is_some_and(|other| !other.has_macvlan_name);
+                if request.has_macvlan_name
+                    && spec.record.is_some()
+                    && control_plane.is_none_or(|other| other.macvlan != spec.macvlan)
+                    && lease.spec.hostname.is_some()
+                    && lease.services.iter().all(is_unnamed)
+                {
+                    Arc::make_mut(&mut lease.spec).macvlan.clone_from(&spec.macvlan);
+                    by_macvlan.insert(&spec.macvlan, lease.spec.mac);
+                }
+                Ok(lease.join(key, spec))
+            }
             None => {
                 let has_left = assignment.leases.contains_key(&spec.mac)
                     && request.written.hwaddr != Author::User

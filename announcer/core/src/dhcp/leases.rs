@@ -303,6 +303,7 @@ impl DhcpLease {
         if self.may_release() && self.leaves_network(wanted, plan) {
             return self.release(now, &FAMILIES, now + FORMER_NETWORK_TIME, shared);
         }
+        let wanted = &self.with_recorded_identifier(wanted, plan);
         let (old, new) = (Arc::clone(&self.wanted.spec), &wanted.spec);
         // Until there is a record, the identifier follows the annotations.
         if self.running.is_empty()
@@ -332,7 +333,12 @@ impl DhcpLease {
             (only_follows || record.revision >= self.record.revision) && **record != self.record
         };
         match new.record.as_ref().filter(is_news) {
-            Some(record) if self.phase != Phase::Running => self.read_record(record, shared.clock),
+            Some(record) if self.phase != Phase::Running => {
+                // A record that came while its clients ran shows no next holder, so this node still has to release the lease.
+                let is_last_holder = self.is_own_record && old.record == new.record;
+                self.read_record(record, shared.clock);
+                self.is_own_record = is_last_holder;
+            }
             // The clients ask for a lease that exists: its record was lost for a moment.
             Some(record) if self.record.revision == 0 && record.revision > 0 => {
                 self.stop_clients(Phase::Standby);
@@ -364,6 +370,23 @@ impl DhcpLease {
         outputs
     }
 
+    /// Returns `wanted` with the client identifier of the running lease, if its Service has not got the record yet, and no
+    /// other lease has that identifier.
+    fn with_recorded_identifier(&self, wanted: &WantedLease, plan: &DhcpPlan) -> WantedLease {
+        let mut wanted = wanted.clone();
+        let name = &self.record.client_name;
+        let differs = (name, self.record.is_known_by_mac)
+            != (&wanted.spec.client_name, wanted.spec.is_known_by_mac);
+        let is_free =
+            || name.is_none() || plan.leases.values().all(|other| other.spec.client_name != *name);
+        if differs && wanted.spec.record.is_none() && !self.running.is_empty() && is_free() {
+            let spec = Arc::make_mut(&mut wanted.spec);
+            spec.client_name.clone_from(name);
+            spec.is_known_by_mac = self.record.is_known_by_mac;
+        }
+        wanted
+    }
+
     /// Forgets the addresses of another network, and those of hosts: anybody who may edit a Service can write a record.
     fn forget_unusable_addresses(&mut self, plan: &DhcpPlan) {
         let is_left =
@@ -385,7 +408,8 @@ impl DhcpLease {
                 recorded.address == own.address
                     && recorded.expires_at > shared.clock.to_unix_seconds(own.rebind_at)
             });
-            if !is_recorded || record.names_other_network(&self.wanted.spec) {
+            let spec = &self.wanted.spec;
+            if !is_recorded || record.names_other_network(spec) || record.macvlan != spec.macvlan {
                 *client =
                     shared.client(*family, Start::Running(own.clone()), now + RECONFIRM_DELAY);
             }
@@ -616,6 +640,8 @@ pub struct Leases {
     /// The last start of clients, and how many followed each other closely.
     recent_starts: (Time, u32),
     next_mac_check_at: Time,
+    /// Client names of leases that have left the plan, with the time until which their holders may still release them.
+    ending_names: BTreeMap<String, Time>,
 }
 
 impl Leases {
@@ -670,11 +696,14 @@ impl Leases {
             wanted.spec.client_name.is_some() && (wanted.spec.record.is_some() || is_granted(*mac))
         });
         let granted: Vec<&ClientSpec> = granted.map(|(_, wanted)| &*wanted.spec).collect();
+        self.ending_names.retain(|_, until| now < *until);
         self.by_mac.retain(|mac, lease| {
             if plan.leases.contains_key(mac) || lease.is_releasing() {
                 return true;
             }
             let spec = &lease.wanted.spec;
+            let name = spec.client_name.clone();
+            self.ending_names.extend(name.map(|name| (name, now + REPLACEMENT_DELAY)));
             let is_suspended =
                 spec.service_uids.iter().any(|uid| plan.suspended_uids.contains(uid));
             if spec.is_control_plane() || is_suspended || !lease.may_release() {
@@ -739,13 +768,14 @@ impl Leases {
                 } else {
                     0
                 };
-                let retry_at = if lease.wanted.spec.replaces_lease {
-                    retry_at.max(now + REPLACEMENT_DELAY)
-                } else {
-                    retry_at
-                };
-                lease.start_clients(retry_at.max(now + Duration::from_millis(delay)), self.shared);
                 let spec = Arc::clone(&lease.wanted.spec);
+                let released_at = if spec.replaces_lease {
+                    Some(now + REPLACEMENT_DELAY)
+                } else {
+                    spec.client_name.as_ref().and_then(|name| self.ending_names.get(name).copied())
+                };
+                let retry_at = retry_at.max(released_at.unwrap_or(now));
+                lease.start_clients(retry_at.max(now + Duration::from_millis(delay)), self.shared);
                 return lease.release_unwanted(now, &spec, self.shared.clock);
             }
             (Phase::AwaitsInterface(_) | Phase::Running, Err(error)) => {

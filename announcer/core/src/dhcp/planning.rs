@@ -270,6 +270,7 @@ impl KeptLeases {
         dhcp: &DhcpServices,
         plan: &Arc<DhcpPlan>,
         kept: &BTreeSet<Vip>,
+        is_in_use: impl Fn(Vip) -> bool,
     ) -> BTreeMap<Vip, Duration> {
         let previous = std::mem::replace(&mut self.previous, Arc::clone(plan));
         self.by_vip.retain(|vip, _| kept.contains(vip));
@@ -278,6 +279,8 @@ impl KeptLeases {
             self.by_vip.extend(vips.map(|vip| (*vip, lease.clone())));
         }
         let is_leased = |vip: &Vip| dhcp.addresses().any(|(leased, _)| leased == *vip);
+        // Another Service names the address, which is a static one from now on.
+        self.by_vip.retain(|vip, _| is_leased(vip) || !is_in_use(*vip));
         let unleased = self.by_vip.keys().copied().filter(|vip| !is_leased(vip));
         unleased
             .map(|vip| (vip, if dhcp.has_ended(vip) { ENDED_LEASE_TIME } else { Duration::ZERO }))

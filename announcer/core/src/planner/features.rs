@@ -398,9 +398,8 @@ impl KeptVips {
         );
         let groups = || plan.vip_groups.values().flat_map(|groups| groups.values());
         let is_in_use = |vip| groups().any(|group| group.vips.contains(&vip));
-        let mut unleased =
-            self.leases.update_and_list_unleased(&features.dhcp, &plan.dhcp, &wanted);
-        unleased.retain(|vip, _| !is_in_use(*vip));
+        let unleased =
+            self.leases.update_and_list_unleased(&features.dhcp, &plan.dhcp, &wanted, is_in_use);
         self.mapping_removals.limit(&unleased, now);
         for kept in self.mapping_removals.add_to(&mut plan.port_mappings, is_in_use, state) {
             if config.port_filter {
@@ -413,6 +412,11 @@ impl KeptVips {
                 plan.routed_vips.insert(kept);
             }
         }
+    }
+
+    /// Returns whether the name of another owner on `service` has to be seen before the next edit hides it.
+    pub(super) fn awaits_next_owner(&self, service: &ServiceKey) -> bool {
+        self.mapping_removals.is_handing_over(service)
     }
 
     pub(super) fn next_timeout(&self) -> Option<Time> {

@@ -4,7 +4,7 @@
 
 use crate::model::state::cluster::{Cluster, ClusterEvent};
 use crate::planner::StatusUpdate;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::address::{AddressRequest, AddressSource};
 use types::annotations::DHCP_LEASE;
@@ -19,7 +19,9 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct ReplacedServices {
     waiting: BTreeMap<ServiceKey, (Service, Time)>,
     /// Those that were replaced before this process saw them.
-    unknown: BTreeMap<ServiceKey, Time>,
+    unknown: BTreeSet<ServiceKey>,
+    /// The end of their time, which begins with the first Service that is listed.
+    unknown_until: Option<Time>,
 }
 
 /// Returns whether the status of `service` has an address whose request, or whose lease and owner, its annotations lack.
@@ -43,13 +45,12 @@ impl ReplacedServices {
     ) {
         let Some(key) = event.service_key() else { return };
         let deadline = self.waiting.remove(key).map(|(_, deadline)| deadline);
-        let unknown_until = self.unknown.remove(key);
+        let was_unknown = self.unknown.remove(key);
+        let unknown_until = *self.unknown_until.get_or_insert(now + ADDRESS_TIMEOUT);
         let ClusterEvent::ServiceUpdated(service) = event else { return };
         let known = cluster.service(&service.key).filter(|known| known.uid == service.uid);
-        if let Some(until) = known.map_or(Some(now + ADDRESS_TIMEOUT), |_| unknown_until)
-            && looks_replaced(service)
-        {
-            self.unknown.insert(service.key.clone(), until);
+        if (was_unknown || known.is_none()) && now < unknown_until && looks_replaced(service) {
+            self.unknown.insert(service.key.clone());
         }
         let Some(known) = known else { return };
         let has_address = |service: &Service| {
@@ -70,14 +71,17 @@ impl ReplacedServices {
     pub(super) fn hold_back_removals(
         &mut self,
         updates: &mut BTreeMap<ServiceKey, StatusUpdate>,
+        refused: &BTreeSet<ServiceKey>,
         now: Time,
     ) {
-        self.unknown.retain(|_, until| now < *until);
+        if self.unknown_until.is_some_and(|until| until <= now) {
+            self.unknown.clear();
+        }
         let removes = |update: &StatusUpdate| match update.annotations.get(DHCP_LEASE) {
             Some(record) => record.is_none(),
             None => update.ingress.as_ref().is_some_and(Vec::is_empty),
         };
-        for key in self.unknown.keys() {
+        for key in self.unknown.difference(refused) {
             if updates.get(key).is_some_and(removes) {
                 updates.remove(key);
             }
@@ -91,12 +95,8 @@ impl ReplacedServices {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Time> {
-        self.waiting
-            .values()
-            .map(|(_, deadline)| deadline)
-            .chain(self.unknown.values())
-            .copied()
-            .min()
+        let unknown_until = self.unknown_until.filter(|_| !self.unknown.is_empty());
+        self.waiting.values().map(|(_, deadline)| *deadline).chain(unknown_until).min()
     }
 }
 
@@ -116,7 +116,11 @@ mod tests {
         let mut replaced = ReplacedServices::default();
         let mut event = ClusterEvent::ServiceUpdated(service);
         replaced.restore_address(&mut event, &Cluster::default(), Time::START);
-        replaced.hold_back_removals(&mut updates, Time::at(Duration::from_secs(seconds)));
+        replaced.hold_back_removals(
+            &mut updates,
+            &BTreeSet::new(),
+            Time::at(Duration::from_secs(seconds)),
+        );
         assert_eq!(replaced.next_timeout().is_some(), updates.is_empty());
         !updates.is_empty()
     }

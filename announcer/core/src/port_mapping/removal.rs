@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::NodeName;
+use types::kubernetes::{NodeName, ServiceKey};
 use types::state_machine::Time;
 
 /// Limit of the time for a removal: enough for a search for the router and some retries.
@@ -137,6 +137,12 @@ impl MappingRemovals {
             }
         }
         sources
+    }
+
+    /// Returns whether this node would still remove mappings of `service`, whose VIP it has lost.
+    pub(crate) fn is_handing_over(&self, service: &ServiceKey) -> bool {
+        let mut mappings = self.handed_over.keys().filter_map(|key| self.previous.get(key));
+        mappings.any(|mapping| mapping.spec.service == *service)
     }
 
     /// Returns when the next removal is given up.
