@@ -90,6 +90,20 @@ async fn await_event(segment: &BareSegment, reason: &str) -> Result<()> {
     .await
 }
 
+/// Returns the metrics of n2 once they list an address that it cannot take, because the client has it.
+async fn metrics_with_unowned_address(segment: &BareSegment) -> Result<String> {
+    let address = ipv4(121);
+    on(segment, "client", "ip", &format!("address add {address}/32 dev eth0")).await?;
+    segment.expose("in-conflict", &[address], segment.nodes()).await?;
+    wait::answer("a series for the address without an owner", LATER, || async {
+        let metrics = page(segment, "n2", "/metrics").await?;
+        let mut unowned = metrics.lines().filter(|line| line.contains("address_unowned_info"));
+        ensure!(unowned.any(|line| line.contains("in-conflict")), "{metrics}");
+        Ok(metrics)
+    })
+    .await
+}
+
 /// Has every claim owned for some reason: which of them it is depends on who starts first.
 fn without_causes(mut status: Value) -> Value {
     for claim in status["claims"].as_array_mut().into_iter().flatten() {
@@ -166,6 +180,7 @@ async fn service_announcers_match_recording() -> Result<()> {
     await_event(&segment, "AddressMoved").await?;
     add_events(&mut facts, &segment.api.client).await?;
     metrics.add_metrics(&page(&segment, "n2", "/metrics").await?);
+    metrics.add_metrics(&metrics_with_unowned_address(&segment).await?);
     facts.settle()?;
     metrics.settle()?;
     kernel.settle()
