@@ -84,21 +84,7 @@ pub(super) fn assign_leases(
             None => {}
         }
     }
-    // A lease that runs is not taken by a Service that comes later, is edited, or has a copy of its annotations.
-    valid.sort_by_cached_key(|(_, request, spec)| {
-        let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
-        let standing = request.standing(spec);
-        let is_own = [spec.macvlan == default_macvlan(&request.uid), !spec.is_mac_preset];
-        let is_chosen = is_own.map(|is_own| !(is_own && standing == Standing::Established));
-        (
-            standing,
-            !request.is_confirmed,
-            is_chosen,
-            spec.record.is_none(),
-            has_no_identity,
-            request.created,
-        )
-    });
+    sort_by_precedence(&mut valid);
     let (mut by_macvlan, mut by_hostname, mut client_names) =
         (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
     client_names.extend(control_plane.and_then(|spec| spec.client_name.clone()));
@@ -188,6 +174,24 @@ pub(super) fn assign_leases(
         assignment.by_service.insert(key.clone(), result);
     }
     assignment
+}
+
+/// A lease that runs is not taken by a Service that comes later, is edited, or has a copy of its annotations.
+fn sort_by_precedence(valid: &mut [(&ServiceKey, &Request, &Arc<ClientSpec>)]) {
+    valid.sort_by_cached_key(|(_, request, spec)| {
+        let has_no_identity = spec.record.is_none() && !spec.is_mac_preset;
+        let standing = request.standing(spec);
+        let is_own = [spec.macvlan == default_macvlan(&request.uid), !spec.is_mac_preset];
+        let is_chosen = is_own.map(|is_own| !(is_own && standing == Standing::Established));
+        (
+            standing,
+            !request.is_confirmed,
+            is_chosen,
+            spec.record.is_none(),
+            has_no_identity,
+            request.created,
+        )
+    });
 }
 
 /// Returns the client of a Service that has left a shared lease. The hardware address stays with that lease, even if it is the one
