@@ -87,7 +87,11 @@ run() {
       # These count no moves, so they can run beside the other cluster, and give way to it.
       BED_NAME=cp BED_WEIGHT=2 BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh \
         "${TEST[@]}" --test cluster -- "${TIMES[@]}" --test-threads=1 \
-        control_plane::{documentation,dynamic_dns,generated_manifests,load_balancer,node_membership::kubeadm,pod_and_daemonset}
+        control_plane::{documentation,dynamic_dns,generated_manifests,node_membership::kubeadm,pod_and_daemonset}
+      ;;
+    lb_enable)
+      # No request may fail. Beside the other cluster, health checks can time out, and a VIP that moves resets its connections.
+      BED_CONTROL_PLANES=3 tests/bed/bed.sh run tests/on-bed.sh "${TEST[@]}" --test cluster -- "${TIMES[@]}" control_plane::load_balancer
       ;;
     "nothing left behind") tests/bed/leaves-nothing.sh ;;
     *) die "there is no stage \"$1\"" ;;
@@ -101,7 +105,7 @@ needs() {
     lints | "third-party programs") echo "tools of this machine" ;;
     images | kernel) printf '%s\n' "tools of this machine" programs ;;
     packaging | "nothing left behind") printf '%s\n' "tools of this machine" "third-party programs" ;;
-    cluster | "control plane") needs peers && echo images ;;
+    cluster | "control plane" | lb_enable) needs peers && echo images ;;
     *) needs images && echo "third-party programs" ;;
   esac
 }
@@ -223,7 +227,7 @@ stages kernel
 await_background
 stages "API server" # leaves no processor time
 beside idle rules simulation lints
-stages compatibility segment standalone platforms peers
+stages compatibility segment standalone platforms peers lb_enable
 beside normal "control plane"
 stages cluster
 await_background

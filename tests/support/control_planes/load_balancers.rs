@@ -64,7 +64,11 @@ pub async fn balances(control_planes: &ControlPlanes, port: u16) -> Result<()> {
     let paused = control_planes.break_api_server(&owner, Breakage::Paused).await?;
     healthy(&watch.owner().await?, 2).await?;
     for _ in 0..6 {
-        output(kubectl(&["get", "--raw", "/readyz/ping", "--request-timeout=5s"])).await?;
+        let request = kubectl(&["get", "--raw", "/readyz/ping", "--request-timeout=5s"]);
+        if let Err(error) = output(request).await {
+            // The logs go with the pods when the test ends.
+            return Err(error.context(format!("{owner} was the owner: {:?}", status(&owner).await)));
+        }
     }
     drop(paused);
     healthy(&watch.owner().await?, 3).await.map(drop)
