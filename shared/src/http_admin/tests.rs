@@ -106,9 +106,10 @@ async fn unspecified_address_means_this_host() {
 
 #[tokio::test]
 async fn connection_error_names_the_address() {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    // It does not listen, and keeps other tests from the port.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
     let error = http_get(address, "/status").await.unwrap_err();
     assert!(matches!(error, HttpGetError::ConnectFailed { .. }), "{error:?}");
     assert!(error.to_string().contains(&address.to_string()), "{error}");

@@ -28,8 +28,9 @@ fn bind(scene: &Scene, host: &str, port: u16) -> Result<UdpSocket> {
 
 /// Checks fragmented datagrams in both directions, an ICMP error, and echoes.
 async fn ensure_udp_and_icmp(scene: &Scene, pod: &Pod, ip: IpAddr, vip: IpAddr) -> Result<()> {
-    let (server, client) = (bind(scene, SERVER, 53)?, bind(scene, &pod.name, 0)?);
-    client.connect((ip, 53)).await?;
+    let (server, client) = (bind(scene, SERVER, 0)?, bind(scene, &pod.name, 0)?);
+    let target = (ip, server.local_addr()?.port());
+    client.connect(target).await?;
     let mut datagram = vec![0; 8_192];
     for length in [1, 4_000] {
         client.send(&vec![0; length]).await?;
@@ -42,9 +43,13 @@ async fn ensure_udp_and_icmp(scene: &Scene, pod: &Pod, ip: IpAddr, vip: IpAddr) 
         let answer = timeout(SOON, client.recv(&mut datagram)).await;
         ensure!(answer.with_context(|| format!("{length} bytes to {}", pod.name))?? == length);
     }
-    drop(server);
+    // Closing is not enough: a child process of another test has a copy of the socket until its exec. A connected socket refuses others.
+    server.connect(target).await?;
     client.send(&[0]).await?;
-    timeout(SOON, client.ready(tokio::io::Interest::ERROR)).await.context("no ICMP error")??;
+    let refused = timeout(SOON, client.ready(tokio::io::Interest::ERROR)).await;
+    refused.with_context(|| {
+        format!("no ICMP error from {ip} for {}\n{}", pod.name, scene.segment.last_lines())
+    })??;
     ensure!(client.take_error()?.map(|error| error.kind()) == Some(ErrorKind::ConnectionRefused));
     let pings = format!(
         "busybox ping -c1 -W5 {ip} && busybox ping -c1 -W5 -s 3000 {ip} && busybox traceroute -I -n -f2 -m2 -q1 {ip} | grep ' ms$'"

@@ -129,5 +129,6 @@ fn closing_socket_leaves_only_its_own_multicast_group() {
     assert!(joined(), "the link takes frames to the group");
     assert_eq!(igmp(), before);
     drop(listening);
-    assert!(!joined(), "and not any more");
+    // A child process of another test may have a copy of the socket until its exec.
+    eventually("the link to leave the group", || (!joined()).then_some(()));
 }
