@@ -5,7 +5,7 @@
 //! So it gets the VIP on `lo`, without our mark: the address is not owned, and expires by itself.
 
 use crate::forwarding::{RENEW_INTERVAL, RulesByInterface, TABLE_LIFETIME};
-use crate::net::addresses::{AddressClient, AddressMark};
+use crate::net::addresses::AddressClient;
 use crate::net::strict_arp::has_ipvs_with_strict_arp;
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::{InterfaceAddress, InterfaceName};
@@ -28,8 +28,8 @@ pub(crate) struct LoopbackVips {
 }
 
 impl LoopbackVips {
-    pub(crate) fn new(handle: rtnetlink::Handle) -> Self {
-        let client = AddressClient::new(handle, AddressMark::NONE).with_host_scope_on_loopback();
+    pub(crate) fn new(client: &AddressClient) -> Self {
+        let client = client.without_mark().with_host_scope_on_loopback();
         Self { client, renew_at: BTreeMap::new(), logged_errors: LogOnce::new() }
     }
 

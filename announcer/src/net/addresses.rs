@@ -12,13 +12,22 @@
 //! Success does not mean that an address is present: that is reported by [`crate::net::link_monitor`].
 
 use announcer_core::model::interface::InterfaceAddress;
-use futures::future::join_all;
+use futures::StreamExt;
+use rtnetlink::AddressMessageBuilder;
+use rtnetlink::packet_core::{
+    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST, NetlinkMessage,
+    NetlinkPayload,
+};
+use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::address::{
     AddressAttribute, AddressFlags, AddressHeaderFlags, AddressMessage, AddressScope, CacheInfo,
 };
-use rtnetlink::{AddressMessageBuilder, Handle};
+use rtnetlink::proto::ConnectionHandle;
+use rtnetlink::sys::{SocketAddr, protocols::NETLINK_ROUTE};
+use shared::tasks::AbortOnDrop;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The mark on our addresses: the kernel's `IFA_PROTO`, a number from 0 to 255 (Linux 5.18 and later).
@@ -59,20 +68,15 @@ impl AddressMark {
 
 /// The loopback interface.
 const LOOPBACK: &str = "lo";
-/// Requests that are sent before the first response is read; limits memory, not speed.
-const MAX_PENDING_REQUESTS: usize = 1_024;
-
-/// Whether an address is added or renewed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum AddMode {
-    Add,
-    Renew,
-}
+/// Requests in one datagram. After each system call that adds IPv4 addresses, a kernel thread checks the lifetimes of all. Many more
+/// would hold up hellos: a kernel without preemption needs half a millisecond for each, beside 10,000 others.
+const REQUESTS_PER_DATAGRAM: usize = 16;
 
 /// Changes the addresses of this network namespace.
 #[derive(Debug, Clone)]
 pub struct AddressClient {
-    handle: Handle,
+    handle: ConnectionHandle<RouteNetlinkMessage>,
+    _connection: Arc<AbortOnDrop<()>>,
     mark: AddressMark,
     loopback_scope: AddressScope,
 }
@@ -109,10 +113,21 @@ pub enum ChangeAddressError {
 }
 
 impl AddressClient {
-    /// Creates a client that uses `handle` and marks the addresses that it adds with `mark`.
+    /// Opens a client that marks the addresses that it adds with `mark`.
+    ///
+    /// # Errors
+    /// The netlink socket cannot be opened.
+    pub fn open(mark: AddressMark) -> io::Result<Self> {
+        let (mut connection, handle, _) = rtnetlink::proto::new_connection(NETLINK_ROUTE)?;
+        connection.set_forward_ack(true);
+        let _connection = Arc::new(AbortOnDrop::spawn("netlink", connection));
+        Ok(Self { handle, _connection, mark, loopback_scope: AddressScope::Universe })
+    }
+
+    /// Returns a client on the same socket that sets no mark.
     #[must_use]
-    pub const fn new(handle: Handle, mark: AddressMark) -> Self {
-        Self { handle, mark, loopback_scope: AddressScope::Universe }
+    pub fn without_mark(&self) -> Self {
+        Self { mark: AddressMark::NONE, ..self.clone() }
     }
 
     /// Gives addresses on `lo` the scope `host`, as kube-vip does.
@@ -123,8 +138,6 @@ impl AddressClient {
 
     /// Adds all of `adds`, to expire after `valid`. An address that exists already counts as added.
     ///
-    /// Requests are pipelined: the next is sent before the response to the last is read.
-    ///
     /// # Errors
     /// One [`ChangeAddressError`] for each address that was not added, in the order of `adds`; empty on success.
     pub async fn add_all(
@@ -132,7 +145,7 @@ impl AddressClient {
         adds: &[InterfaceAddress],
         valid: Duration,
     ) -> Vec<ChangeAddressError> {
-        self.add_or_renew(adds, valid, AddMode::Add).await
+        self.add_or_renew(adds, valid, NLM_F_EXCL).await
     }
 
     /// Sets the lifetime of all `addresses` to `valid` from now. One that has expired in the meantime is added again,
@@ -145,25 +158,27 @@ impl AddressClient {
         addresses: &[InterfaceAddress],
         valid: Duration,
     ) -> Vec<ChangeAddressError> {
-        self.add_or_renew(addresses, valid, AddMode::Renew).await
+        self.add_or_renew(addresses, valid, NLM_F_REPLACE).await
     }
 
     async fn add_or_renew(
         &self,
         addresses: &[InterfaceAddress],
         valid: Duration,
-        mode: AddMode,
+        flags: u16,
     ) -> Vec<ChangeAddressError> {
-        let mut errors = Vec::new();
-        for batch in addresses.chunks(MAX_PENDING_REQUESTS) {
-            errors.extend(
-                join_all(batch.iter().map(|address| self.add_or_renew_one(address, valid, mode)))
-                    .await
-                    .into_iter()
-                    .flatten(),
-            );
-        }
-        errors
+        let request =
+            |address: &_| RouteNetlinkMessage::NewAddress(self.new_address_message(address, valid));
+        let failures = self.request_each(addresses, NLM_F_CREATE | flags, request).await;
+        (failures.into_iter())
+            .filter(|(_, error)| error.raw_os_error() != Some(libc::EEXIST))
+            .map(|(address, source)| ChangeAddressError::Add {
+                interface: address.interface.0.clone(),
+                ip: address.ip,
+                length: address.prefix_len,
+                source,
+            })
+            .collect()
     }
 
     /// Removes all of `removes`. An address that does not exist, or whose interface is gone, counts as removed.
@@ -171,47 +186,54 @@ impl AddressClient {
     /// # Errors
     /// One [`ChangeAddressError`] for each address that was not removed, in the order of `removes`.
     pub async fn remove(&self, removes: &[InterfaceAddress]) -> Vec<ChangeAddressError> {
-        let mut errors = Vec::new();
-        for batch in removes.chunks(MAX_PENDING_REQUESTS) {
-            errors.extend(
-                join_all(batch.iter().map(|address| self.remove_one(address)))
-                    .await
-                    .into_iter()
-                    .flatten(),
-            );
-        }
-        errors
-    }
-
-    async fn add_or_renew_one(
-        &self,
-        address: &InterfaceAddress,
-        valid: Duration,
-        mode: AddMode,
-    ) -> Option<ChangeAddressError> {
-        let InterfaceAddress { interface, index, ip, prefix_len: length } = address;
-        let mut request = self.handle.address().add(*index, *ip, *length);
-        if mode == AddMode::Renew {
-            request = request.replace();
-        }
-        if interface.0 == LOOPBACK {
-            request.message_mut().header.scope = self.loopback_scope;
-        }
-        self.set_attributes(request.message_mut(), valid);
-        match request.execute().await.map_err(rtnetlink_io_error) {
-            Ok(()) => None,
-            Err(error) if error.raw_os_error() == Some(libc::EEXIST) => None,
-            Err(source) => Some(ChangeAddressError::Add {
-                interface: interface.0.clone(),
-                ip: *ip,
-                length: *length,
+        let request = |address: &_| RouteNetlinkMessage::DelAddress(address_message(address));
+        let failures = self.request_each(removes, 0, request).await;
+        (failures.into_iter())
+            .filter(|(_, error)| {
+                !matches!(error.raw_os_error(), Some(libc::EADDRNOTAVAIL | libc::ENODEV))
+            })
+            .map(|(address, source)| ChangeAddressError::Remove {
+                interface: address.interface.0.clone(),
+                ip: address.ip,
+                length: address.prefix_len,
                 source,
-            }),
-        }
+            })
+            .collect()
     }
 
-    /// Sets mark, lifetime and flags of a new address.
-    fn set_attributes(&self, message: &mut AddressMessage, valid: Duration) {
+    /// Sends a `request` for each of `addresses`, and returns those that have failed.
+    async fn request_each<'a>(
+        &self,
+        addresses: &'a [InterfaceAddress],
+        flags: u16,
+        request: impl Fn(&InterfaceAddress) -> RouteNetlinkMessage,
+    ) -> Vec<(&'a InterfaceAddress, io::Error)> {
+        let mut failures = Vec::new();
+        for batch in addresses.chunks(REQUESTS_PER_DATAGRAM) {
+            let mut messages = Vec::from_iter(batch.iter().map(&request).map(NetlinkMessage::from));
+            for message in &mut messages {
+                message.header.flags = NLM_F_REQUEST | NLM_F_ACK | flags;
+            }
+            let responses = self.handle.request_batch(messages, SocketAddr::new(0, 0));
+            let mut responses = futures::stream::iter(responses).flatten();
+            // The kernel answers each request in turn, also after one has failed.
+            for address in batch {
+                let error = match responses.next().await.map(|response| response.payload) {
+                    Some(NetlinkPayload::Error(answer)) => answer.code.map(|_| answer.to_io()),
+                    _ => Some(io::Error::other("no response on the netlink socket")),
+                };
+                failures.extend(error.map(|error| (address, error)));
+            }
+        }
+        failures
+    }
+
+    /// Builds the message for an address with our scope, mark, lifetime and flags.
+    fn new_address_message(&self, address: &InterfaceAddress, valid: Duration) -> AddressMessage {
+        let mut message = address_message(address);
+        if address.interface.0 == LOOPBACK {
+            message.header.scope = self.loopback_scope;
+        }
         let mut lifetime = CacheInfo::default();
         lifetime.ifa_preferred = 0;
         lifetime.ifa_valid = u32::try_from(valid.as_secs()).unwrap_or(u32::MAX).max(1);
@@ -222,36 +244,13 @@ impl AddressClient {
         message
             .attributes
             .push(AddressAttribute::Flags(AddressFlags::Nodad | AddressFlags::Noprefixroute));
-    }
-
-    async fn remove_one(&self, address: &InterfaceAddress) -> Option<ChangeAddressError> {
-        let InterfaceAddress { interface, index, ip, prefix_len: length } = address;
-        match self
-            .handle
-            .address()
-            .del(existing_address_message(*index, *ip, *length))
-            .execute()
-            .await
-            .map_err(rtnetlink_io_error)
-        {
-            Ok(()) => None,
-            Err(error)
-                if matches!(error.raw_os_error(), Some(libc::EADDRNOTAVAIL | libc::ENODEV)) =>
-            {
-                None
-            }
-            Err(source) => Some(ChangeAddressError::Remove {
-                interface: interface.0.clone(),
-                ip: *ip,
-                length: *length,
-                source,
-            }),
-        }
+        message
     }
 }
 
-/// Builds the message that identifies an existing address.
-fn existing_address_message(index: u32, ip: IpAddr, length: u8) -> AddressMessage {
+/// Builds the message that identifies an address.
+fn address_message(address: &InterfaceAddress) -> AddressMessage {
+    let &InterfaceAddress { index, ip, prefix_len: length, .. } = address;
     match ip {
         IpAddr::V4(ip) => {
             AddressMessageBuilder::<Ipv4Addr>::new().index(index).address(ip, length).build()

@@ -160,9 +160,7 @@ async fn run_vip_manager(
     outputs: VipManagerOutputs,
 ) -> anyhow::Result<()> {
     let mark = AddressMark::for_instance(&config.instance);
-    let (connection, handle, _) =
-        rtnetlink::new_connection().context("cannot open a netlink socket")?;
-    let _netlink = AbortOnDrop::spawn("netlink", connection);
+    let addresses = AddressClient::open(mark).context("cannot open a netlink socket")?;
     let (events_tx, events_rx) = mpsc::channel(INTERFACE_EVENT_QUEUE);
     let VipManagerOutputs { installed_tx, network_tx } = outputs;
     let network_rx = network_tx.subscribe();
@@ -211,7 +209,7 @@ async fn run_vip_manager(
     };
     let (wanted_tables_tx, wanted_tables_rx) = watch::channel(Arc::default());
     let tables_rx = tables.start(wanted_tables_rx)?;
-    let addresses = AddressClient::new(handle.clone(), mark);
+    let loopback_vips = LoopbackVips::new(&addresses);
     let addresses =
         if config.loopback_is_global { addresses } else { addresses.with_host_scope_on_loopback() };
     let manager = VipManager {
@@ -224,7 +222,7 @@ async fn run_vip_manager(
         waiting: BTreeMap::new(),
         leaving_fence: BTreeMap::new(),
         forwarding_rx,
-        loopback_vips: LoopbackVips::new(handle),
+        loopback_vips,
         needs_fence: own_hello.is_some(),
         unfenced_lifetime,
         expired: metrics.expired,

@@ -21,9 +21,7 @@ fn change(
     removes: Vec<InterfaceAddress>,
 ) -> Duration {
     let changing = namespace.start(move || async move {
-        let (connection, handle, _) = rtnetlink::new_connection().unwrap();
-        tokio::spawn(connection);
-        let addresses = AddressClient::new(handle, AddressMark::SERVICES);
+        let addresses = AddressClient::open(AddressMark::SERVICES).unwrap();
         let began = Instant::now();
         let mut errors = addresses.add_all(&adds, LIFE).await;
         errors.extend(addresses.remove(&removes).await);
@@ -141,11 +139,10 @@ fn add_and_remove_are_idempotent() {
 fn failed_add_names_the_address() {
     let segment = Segment::make();
     segment.node.sysctl("net/ipv6/conf/eth0/disable_ipv6", "1");
-    let adds = on_eth0(&segment.node, parsed(&["192.0.2.7", "fd00::7"]));
+    // In the middle of a datagram, and not of the first.
+    let adds = on_eth0(&segment.node, fours(35).chain(parsed(&["fd00::7", "192.0.2.7"])));
     let adding = segment.node.start(move || async move {
-        let (connection, handle, _) = rtnetlink::new_connection().unwrap();
-        tokio::spawn(connection);
-        AddressClient::new(handle, AddressMark::SERVICES).add_all(&adds, LIFE).await
+        AddressClient::open(AddressMark::SERVICES).unwrap().add_all(&adds, LIFE).await
     });
     let errors: Vec<String> = adding.finish().iter().map(ToString::to_string).collect();
     assert_eq!(errors.len(), 1, "{errors:?}");
