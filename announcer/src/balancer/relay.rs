@@ -5,9 +5,11 @@
 //!   bulk data        splice --> pipe --> splice                   never copied into this process
 //! ```
 //!
-//! A direction holds a buffer or pipe only while its receiver is not ready, and reads nothing more until then.
+//! A direction holds a buffer or pipe only while its receiver is not ready, and reads nothing more until then. Pipes are few, so it
+//! splices only what the receiver has room for.
 
 use crate::balancer::pipes::{LARGE_PIPE, Pipe, PipeBudget, Pipes};
+use crate::net::send_queue::free_bytes;
 use nix::fcntl::{SpliceFFlags, splice};
 use nix::sys::epoll::EpollFlags;
 use socket2::Socket;
@@ -17,6 +19,8 @@ use std::io::{self, Read};
 const BULK_THRESHOLD: usize = 16 << 10;
 /// Size of a read where splice is off.
 const COPY_SIZE: usize = 256 << 10;
+/// Size of a read for a receiver without room. It shows whether the stream has ended.
+const READ_AHEAD: usize = 1 << 10;
 /// Reads of one direction before other connections have their turn.
 const READS_PER_TURN: usize = 2;
 
@@ -153,22 +157,36 @@ impl Relay {
                 return Ok(Progress::Yielded);
             }
             reads += 1;
-            // splice(2) does not pass urgent data.
-            let splices = may_splice && self.is_bulk && !from.ready.contains(EpollFlags::EPOLLPRI);
-            let read = match splices.then(|| buffers.pipes.take()).flatten() {
-                Some(pipe) => self.splice_in(from, pipe),
-                None => {
-                    let size = if may_splice { BULK_THRESHOLD } else { COPY_SIZE };
-                    self.copy(from, to, buffers.bytes.get_mut(..size).unwrap_or_default())
-                }
-            };
+            let read = self.read(from, to, buffers, may_splice);
             *count += unless_blocked(read, from, EpollFlags::EPOLLIN)?.unwrap_or(0);
         }
     }
 
-    /// Fills `pipe`. The end of the stream is left for [`Self::copy`] to find.
-    fn splice_in(&mut self, from: &Endpoint, mut pipe: Pipe) -> io::Result<usize> {
-        let result = splice_without_blocking(&from.socket, &pipe.write_end, LARGE_PIPE);
+    /// Reads once, by splice or by copy.
+    fn read(
+        &mut self,
+        from: &mut Endpoint,
+        to: &mut Endpoint,
+        buffers: &mut Buffers,
+        may_splice: bool,
+    ) -> io::Result<usize> {
+        let mut size = if may_splice { BULK_THRESHOLD } else { COPY_SIZE };
+        // splice(2) does not pass urgent data.
+        if may_splice && self.is_bulk && !from.ready.contains(EpollFlags::EPOLLPRI) {
+            let room = free_bytes(&to.socket)?;
+            if room == 0 {
+                to.ready.remove(EpollFlags::EPOLLOUT);
+                size = READ_AHEAD;
+            } else if let Some(pipe) = buffers.pipes.take() {
+                return self.splice_in(from, pipe, room.clamp(BULK_THRESHOLD, LARGE_PIPE));
+            }
+        }
+        self.copy(from, to, buffers.bytes.get_mut(..size).unwrap_or_default())
+    }
+
+    /// Moves up to `limit` bytes into `pipe`. The end of the stream is left for [`Self::copy`] to find.
+    fn splice_in(&mut self, from: &Endpoint, mut pipe: Pipe, limit: usize) -> io::Result<usize> {
+        let result = splice_without_blocking(&from.socket, &pipe.write_end, limit);
         if let Ok(length) = result {
             pipe.length = length;
             self.is_bulk = length >= BULK_THRESHOLD;

@@ -64,6 +64,28 @@ async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()>
 }
 
 #[tokio::test]
+async fn stalled_downloads_leave_the_pipes_to_others() -> Result<()> {
+    const STALLED: usize = 40;
+    let mut single = Single::start(BOTH).await?;
+    let pid = single.peers.process("n1")?.pid()?;
+    let (before, mut stalled) = (pipes(pid)?, Vec::new());
+    for _ in 0..STALLED {
+        let mut stream = connect(&single.peers.lan, "client", FRONT).await?;
+        stream.write_all(b"D").await?;
+        timeout(SOON, stream.read_exact(&mut vec![0; 1 << 20])).await??;
+        stalled.push(stream);
+    }
+    // Each goes on beyond what the buffers of its sockets hold, while all others stall.
+    let mut data = vec![0; 16 << 20];
+    for stream in &mut stalled {
+        timeout(SOON, stream.read_exact(&mut data)).await??;
+    }
+    let made = (pipes(pid)? - before) / 2;
+    ensure!((1..STALLED / 2).contains(&made), "{made} pipes for {STALLED} downloads");
+    Ok(())
+}
+
+#[tokio::test]
 async fn killed_backend_fails_only_its_own_requests() -> Result<()> {
     let mut single = Single::start(BOTH).await?;
     let mut load =
