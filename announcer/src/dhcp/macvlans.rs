@@ -12,7 +12,7 @@ use announcer_core::dhcp::mac_translation::MacTranslations;
 use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
 use announcer_core::dhcp::services::default_macvlan;
 use announcer_core::model::host_network::HostNetwork;
-use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::interface::{Interface, InterfaceName};
 use futures::TryStreamExt;
 use nix::net::if_::if_nametoindex;
 use rtnetlink::packet_core::{DefaultNla, NLA_F_NESTED};
@@ -217,11 +217,7 @@ impl Macvlans {
                 self.create(lease.wanted(), spec).await
             }
             (Some(LinkState::Up(index, _)), true) => {
-                let is_listed = self
-                    .network_rx
-                    .borrow()
-                    .interface(&InterfaceName(spec.name.clone()))
-                    .is_some_and(|interface| interface.carrier);
+                let is_listed = self.listed_link(lease.wanted()).is_some_and(|link| link.carrier);
                 if is_listed {
                     Ok(LinkState::Up(index, None))
                 } else {
@@ -239,6 +235,15 @@ impl Macvlans {
         }
     }
 
+    /// Returns the interface with the hardware address of the lease and one of its two names, as the link monitor knows it.
+    fn listed_link(&self, wanted: &WantedLease) -> Option<Interface> {
+        let (spec, network) = (&wanted.spec, self.network_rx.borrow());
+        let named = |name| {
+            network.interface(&InterfaceName(name)).filter(|link| link.mac == Some(spec.mac))
+        };
+        named(spec.macvlan.clone()).or_else(|| named(spare_name(spec.mac))).cloned()
+    }
+
     /// Deletes the interface that a killed process with another instance name has left for this lease.
     async fn delete_link_of_former_instance(&self, wanted: &WantedLease) {
         // With another name and hardware address, it may be that of a process that runs.
@@ -250,11 +255,7 @@ impl Macvlans {
         {
             return;
         }
-        let network = Arc::clone(&self.network_rx.borrow());
-        let named = network.interface(&InterfaceName(wanted.spec.macvlan.clone()));
-        let Some(other) = named.filter(|interface| interface.mac == Some(wanted.spec.mac)) else {
-            return;
-        };
+        let Some(other) = self.listed_link(wanted) else { return };
         let mut links = self.handle.link().get().match_index(other.index).execute();
         let Ok(Ok(Some(link))) = tokio::time::timeout(NETLINK_TIMEOUT, links.try_next()).await
         else {
@@ -293,13 +294,18 @@ impl Macvlans {
             return Ok(foreign);
         }
         let (name, mac) = (spec.name.as_str(), wanted.spec.mac);
-        let link = LinkMacVlan::new(name, spec.parent.index, MacVlanMode::Source)
-            .address(mac.octets().to_vec());
-        let created = await_netlink_response(
-            self.handle.link().add(link.link_group(self.group).down().build()).execute(),
-        )
-        .await;
-        let index = created.and_then(|()| Ok(if_nametoindex(name)?)).map_err(|error| match error.kind() {
+        let mut created = self.add_link(name, &spec.parent, mac).await;
+        // An edit of the name, or a move to a node where it is taken, must not end a lease, which other Services may share.
+        if let (Err(error), Some(_)) = (&created, &wanted.spec.record)
+            && matches!(error.raw_os_error(), Some(libc::EEXIST | libc::EINVAL))
+        {
+            let spare = spare_name(mac);
+            if let Ok(index) = self.add_link(&spare, &spec.parent, mac).await {
+                tracing::warn!(wanted = name, interface = spare, %error, "macvlan interface has another name, change {MACVLAN_NAME}");
+                created = Ok(index);
+            }
+        }
+        let index = created.map_err(|error| match error.kind() {
             io::ErrorKind::AlreadyExists => format!("interface {name} belongs to another program, use another {MACVLAN_NAME}"),
             _ => format!("cannot create the macvlan interface {name}: {error}; dhcp_node_mac or {DHCP_NODE_MAC} needs none"),
         })?;
@@ -316,6 +322,20 @@ impl Macvlans {
             }
         }
         self.set_up(index).await
+    }
+
+    /// Adds an interface that is down, and returns its index.
+    async fn add_link(
+        &self,
+        name: &str,
+        parent: &ParentInterface,
+        mac: MacAddress,
+    ) -> io::Result<u32> {
+        let link = LinkMacVlan::new(name, parent.index, MacVlanMode::Source)
+            .address(mac.octets().to_vec());
+        let request = self.handle.link().add(link.link_group(self.group).down().build());
+        await_netlink_response(request.execute()).await?;
+        Ok(if_nametoindex(name)?)
     }
 
     /// Sets an interface up, and creates it again if somebody has deleted it.
@@ -364,6 +384,11 @@ impl Macvlans {
         }
         by_parent
     }
+}
+
+/// Returns the name for the interface of a lease whose own is refused. It is longer than those derived from a UID.
+fn spare_name(mac: MacAddress) -> String {
+    format!("vip-{:010x}", hash64(&mac.octets()) >> 24)
 }
 
 /// Returns `IFLA_INET_CONF` with `IPV4_DEVCONF_RP_FILTER` alone; the library cannot send one value that is zero.

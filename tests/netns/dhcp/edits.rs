@@ -52,6 +52,32 @@ async fn address_left_by_upstream_or_by_another_instance_name_is_kept() -> Resul
 }
 
 #[tokio::test]
+async fn lease_is_renewed_when_the_kernel_refuses_its_new_interface_name() -> Result<()> {
+    let mut segment = BareSegment::make(1).await?;
+    segment.start_announcers(&[])?;
+    let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
+    let web = expose(&segment, "web", IPV4, &[]).await?;
+    let (address, mac) = (web.address().await?, record(&web).await?.mac.to_string());
+    for name in ["lo", "web0", "default"] {
+        web.change(&annotated(&[("macvlanName", name)])).await?;
+        // The record changes with the server's acknowledgement.
+        wait::answer("a record with the new name", SOON, || async {
+            ensure!(record(&web).await?.macvlan == name);
+            Ok(())
+        })
+        .await?;
+        served_at(&segment, address, &mac).await?;
+    }
+    // The killed process leaves its interface, and a fence that keeps the address silent until it expires.
+    segment.announcer("n1")?.kill().await?;
+    web.change(&annotated(&[("macvlanName", "web0")])).await?;
+    segment.start_announcers(&[("instance_name", "second")])?;
+    succeeds(&segment, "n1", "ip link show web0 && ! ip link | grep ' vip-'").await?;
+    assert_eq!(server.leases()?, [address]);
+    Ok(())
+}
+
+#[tokio::test]
 async fn port_mapping_follows_a_reservation_and_another_hwaddr() -> Result<()> {
     const OPTIONS: &str = "--no-ping --dhcp-authoritative --dhcp-option=option:T1,5";
     let mut home = Home::make(1).await?;

@@ -80,8 +80,12 @@ fn check_leases_behind_bpf(facts: &Facts, plan: &Plan) -> Option<Finding> {
 
 /// kube-vip gives its macvlan interfaces no address, not even a link-local one.
 fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
-    let addresses = facts.planner.state().common.network.addresses();
-    let names = plan.dhcp.leases.values().map(|lease| &lease.spec.macvlan);
+    let network = &facts.planner.state().common.network;
+    let addresses = network.addresses();
+    let names = plan.dhcp.leases.iter().filter_map(|(mac, lease)| {
+        let interface = network.interface(&InterfaceName(lease.spec.macvlan.clone()))?;
+        (interface.mac == Some(*mac)).then_some(&lease.spec.macvlan)
+    });
     let managed: Vec<_> = names
         .filter(|name| addresses.iter().any(|address| address.interface.0 == **name))
         .collect();

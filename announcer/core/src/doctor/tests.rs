@@ -272,11 +272,15 @@ fn vip_used_as_node_address_is_reported() {
 }
 
 fn interface(name: &str) -> Event {
+    interface_with_mac(name, mac(9))
+}
+
+fn interface_with_mac(name: &str, mac: MacAddress) -> Event {
     let name = InterfaceName(name.to_owned());
     Event::Network(NetworkEvent::InterfaceUpdated(Interface {
         name,
         index: 9,
-        mac: Some(mac(9)),
+        mac: Some(mac),
         carrier: true,
     }))
 }
@@ -299,8 +303,11 @@ fn dhcp_lease_with_tc_plugin_or_network_manager_is_reported() {
         assert_eq!(checks_of_other_programs("0.0.0.0", vec![interface(name)]), ["networkPlugin"]);
         assert_eq!(checks_of_other_programs("10.0.0.8", vec![interface(name)]), [""; 0]);
     }
-    let managed = vec![interface("vip-01234567"), address("vip-01234567", "fe80::1", 64)];
-    assert_eq!(checks_of_other_programs("0.0.0.0", managed), ["networkManager"]);
+    let managed =
+        |mac| vec![interface_with_mac("vip-01234567", mac), address("vip-01234567", "fe80::1", 64)];
+    let of_lease = types::dhcp::derived_mac("01234567-89ab");
+    assert_eq!(checks_of_other_programs("0.0.0.0", managed(of_lease)), ["networkManager"]);
+    assert_eq!(checks_of_other_programs("0.0.0.0", managed(mac(9))), [""; 0]);
 }
 
 #[test]
