@@ -28,7 +28,8 @@ struct Table {
 #[derive(Deserialize)]
 struct Line {
     what: String,
-    values: Vec<f64>,
+    /// JSON has `null` for an infinite time.
+    values: Vec<Option<f64>>,
 }
 
 /// One line of the table, in milliseconds, of the slower address family.
@@ -44,8 +45,12 @@ fn bars(json: &str) -> Result<Vec<Bar>> {
         table.title.starts_with(TABLE) && table.columns.contains(&"v4 worst".into())
     };
     let table = report.tables.iter().find(is_wanted).context("the part `cables` has not run")?;
+    ensure!(
+        table.lines.iter().all(|line| !line.values.contains(&None)),
+        "a failover has not ended"
+    );
     let highest = |line: &Line, kind: &str| {
-        let cells = table.columns.iter().zip(&line.values);
+        let cells = table.columns.iter().zip(line.values.iter().flatten());
         cells.filter(|(column, _)| column.ends_with(kind)).fold(0.0, |max, cell| cell.1.max(max))
     };
     let bar = |line: &Line| Bar {
@@ -105,7 +110,8 @@ mod tests {
     fn bars_are_to_scale_and_show_the_slower_family() -> Result<()> {
         let json = r#"{"tables": [{"title": "The owner's cable pulled, 20 times",
             "columns": ["v4 worst", "v4 median", "v6 worst", "v6 median"],
-            "lines": [{"what": "ours", "values": [150, 100, 200, 90]}, {"what": "keepalived", "values": [400, 300, 1, 1]}]}]}"#;
+            "lines": [{"what": "ours", "values": [150, 100, 200, 90]}, {"what": "keepalived", "values": [400, 300, 1, 1]}]},
+            {"title": "Another", "columns": ["after"], "lines": [{"what": "never", "values": [null]}]}]}"#;
         let svg = chart(&bars(json)?)?;
         let widths = svg.split(r#"" width=""#).skip(2).filter_map(|rest| rest.split('"').next());
         assert_eq!(widths.collect::<Vec<_>>(), ["160", "80", "320", "240"]);
