@@ -5,10 +5,10 @@
 //!   bulk data        splice --> pipe --> splice                   never copied into this process
 //! ```
 //!
-//! A direction holds a buffer or pipe only while its receiver is not ready, and reads nothing more until then. Pipes are few, so it
-//! splices only what the receiver has room for.
+//! A direction holds a buffer or pipe only while its receiver is not ready, and reads nothing more until then. When pipes are scarce,
+//! it splices only what the receiver has room for, which is slower but leaves the pipe empty.
 
-use crate::balancer::pipes::{LARGE_PIPE, Pipe, PipeBudget, Pipes};
+use crate::balancer::pipes::{PIPE_SIZE, Pipe, PipeBudget, Pipes};
 use crate::net::send_queue::free_bytes;
 use nix::fcntl::{SpliceFFlags, splice};
 use nix::sys::epoll::EpollFlags;
@@ -21,8 +21,12 @@ const BULK_THRESHOLD: usize = 16 << 10;
 const COPY_SIZE: usize = 256 << 10;
 /// Size of a read for a receiver without room. It shows whether the stream has ended.
 const READ_AHEAD: usize = 1 << 10;
-/// Reads of one direction before other connections have their turn.
-const READS_PER_TURN: usize = 2;
+/// Short splices in a row that end bulk data. A single one is mostly the rest that a full pipe has left.
+const SHORT_SPLICES: u8 = 4;
+/// Bytes after which other connections have their turn. With short turns, receive queues grow to the limit of `net.ipv4.tcp_mem`.
+const BYTES_PER_TURN: usize = 2 << 20;
+/// Reads after which they have it, too.
+const READS_PER_TURN: usize = 64;
 
 /// A socket, with what epoll has reported of it and has not been used up.
 #[derive(Debug)]
@@ -91,6 +95,8 @@ impl Progress {
 pub(super) struct Relay {
     backlog: Backlog,
     is_bulk: bool,
+    /// In a row.
+    short_splices: u8,
     /// The end of the stream was read.
     is_at_end: bool,
     pub(super) progress: Progress,
@@ -114,7 +120,14 @@ impl Relay {
             return 0;
         }
         let mut count = 0;
+        // The kernel splices a few pages at a time, and an ACK in between would send a partial segment.
+        let is_corked =
+            may_splice && self.can_send_bulk(from, to) && to.socket.set_tcp_cork(true).is_ok();
         let progress = self.transfer(from, to, buffers, may_splice, &mut count);
+        if is_corked {
+            // A failure of the socket is reported by epoll.
+            let _ = to.socket.set_tcp_cork(false);
+        }
         self.progress = progress.unwrap_or_else(|_| {
             self.discard(buffers);
             Progress::Failed
@@ -132,6 +145,11 @@ impl Relay {
         if let Backlog::Pipe(pipe) = std::mem::take(&mut self.backlog) {
             buffers.pipes.give_back(pipe);
         }
+    }
+
+    const fn can_send_bulk(&self, from: &Endpoint, to: &Endpoint) -> bool {
+        let has_data = !self.is_empty() || from.ready.contains(EpollFlags::EPOLLIN);
+        self.is_bulk && has_data && to.ready.contains(EpollFlags::EPOLLOUT)
     }
 
     fn transfer(
@@ -153,7 +171,7 @@ impl Relay {
             if !from.ready.contains(EpollFlags::EPOLLIN) {
                 return Ok(Progress::Waiting);
             }
-            if reads == READS_PER_TURN {
+            if reads == READS_PER_TURN || *count >= BYTES_PER_TURN {
                 return Ok(Progress::Yielded);
             }
             reads += 1;
@@ -173,12 +191,12 @@ impl Relay {
         let mut size = if may_splice { BULK_THRESHOLD } else { COPY_SIZE };
         // splice(2) does not pass urgent data.
         if may_splice && self.is_bulk && !from.ready.contains(EpollFlags::EPOLLPRI) {
-            let room = free_bytes(&to.socket)?;
+            let room = if buffers.pipes.are_scarce() { free_bytes(&to.socket)? } else { PIPE_SIZE };
             if room == 0 {
                 to.ready.remove(EpollFlags::EPOLLOUT);
                 size = READ_AHEAD;
             } else if let Some(pipe) = buffers.pipes.take() {
-                return self.splice_in(from, pipe, room.clamp(BULK_THRESHOLD, LARGE_PIPE));
+                return self.splice_in(from, pipe, room.clamp(BULK_THRESHOLD, PIPE_SIZE));
             }
         }
         self.copy(from, to, buffers.bytes.get_mut(..size).unwrap_or_default())
@@ -189,7 +207,9 @@ impl Relay {
         let result = splice_without_blocking(&from.socket, &pipe.write_end, limit);
         if let Ok(length) = result {
             pipe.length = length;
-            self.is_bulk = length >= BULK_THRESHOLD;
+            self.short_splices =
+                if length < BULK_THRESHOLD { self.short_splices.saturating_add(1) } else { 0 };
+            self.is_bulk = length > 0 && self.short_splices < SHORT_SPLICES;
         }
         self.backlog = Backlog::Pipe(pipe);
         result
@@ -203,6 +223,7 @@ impl Relay {
     ) -> io::Result<usize> {
         let length = (&from.socket).read(buffer)?;
         self.is_bulk = length == buffer.len();
+        self.short_splices = 0;
         self.is_at_end = length == 0;
         // A short read has emptied the socket, unless it has stopped at urgent data or before an error.
         if !self.is_bulk && !from.ready.intersects(EpollFlags::EPOLLPRI | EpollFlags::EPOLLERR) {
@@ -280,3 +301,6 @@ fn unless_blocked(
         Err(error) => Err(error),
     }
 }
+
+#[cfg(test)]
+mod tests;

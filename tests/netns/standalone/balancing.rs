@@ -66,7 +66,13 @@ async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()>
 #[tokio::test]
 async fn stalled_downloads_leave_the_pipes_to_others() -> Result<()> {
     const STALLED: usize = 40;
-    let mut single = Single::start(BOTH).await?;
+    let mut single = Single::backends().await?;
+    // One worker with 24 pipes, whatever this machine has.
+    let cpu = nix::sched::sched_getcpu()?;
+    let limits =
+        format!("taskset -c {cpu} prlimit --nofile=1536 setpriv --bounding-set=-sys_resource");
+    single.peers.wrapper = limits.split(' ').map(Into::into).collect();
+    single.start_balancer(BOTH).await?;
     let pid = single.peers.process("n1")?.pid()?;
     let (before, mut stalled) = (pipes(pid)?, Vec::new());
     for _ in 0..STALLED {
