@@ -219,14 +219,13 @@ impl Connection {
         self.client_ack = self.client_ack.after(sent > 0, received > 0);
         self.backend_ack = self.backend_ack.after(received > 0, sent > 0);
         let after = [to_backend.progress, to_client.progress];
-        let is_over = |sender: &Endpoint, its_data: Progress, data_for_it: Progress| {
-            its_data.has_ended() && (sender.has_failed() || data_for_it == Progress::Failed)
-        };
+        let is_over =
+            |sender: &Endpoint, its_data: Progress| sender.has_failed() && its_data.has_ended();
         if after == [Progress::Finished; 2] {
             return Next::Close;
         }
-        let survivor = is_over(client, after[0], after[1]).then_some(Side::Backend);
-        let survivor = survivor.or(is_over(backend, after[1], after[0]).then_some(Side::Client));
+        let survivor = is_over(client, after[0]).then_some(Side::Backend);
+        let survivor = survivor.or(is_over(backend, after[1]).then_some(Side::Client));
         for ((before, after), receiver) in before.into_iter().zip(after).zip([backend, client]) {
             if after == Progress::Finished && before != after {
                 // A failure is reported by epoll, too.

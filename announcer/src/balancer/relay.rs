@@ -35,11 +35,13 @@ pub(super) struct Endpoint {
     /// Tells its events from those of a closed socket that had the same place.
     pub(super) serial: u32,
     pub(super) ready: EpollFlags,
+    /// It has failed before its peer had closed it. The kernel tells only one call; later reads find a normal end.
+    is_cut_off: bool,
 }
 
 impl Endpoint {
     pub(super) const fn new(socket: Socket, serial: u32) -> Self {
-        Self { socket, serial, ready: EpollFlags::empty() }
+        Self { socket, serial, ready: EpollFlags::empty(), is_cut_off: false }
     }
 
     /// Returns whether the connection was reset or has timed out.
@@ -166,7 +168,7 @@ impl Relay {
                 return Ok(Progress::Waiting);
             }
             if self.is_at_end {
-                return Ok(Progress::Finished);
+                return Ok(if from.is_cut_off { Progress::Failed } else { Progress::Finished });
             }
             if !from.ready.contains(EpollFlags::EPOLLIN) {
                 return Ok(Progress::Waiting);
@@ -175,8 +177,7 @@ impl Relay {
                 return Ok(Progress::Yielded);
             }
             reads += 1;
-            let read = self.read(from, to, buffers, may_splice);
-            *count += unless_blocked(read, from, EpollFlags::EPOLLIN)?.unwrap_or(0);
+            *count += self.read(from, to, buffers, may_splice)?;
         }
     }
 
@@ -203,7 +204,12 @@ impl Relay {
     }
 
     /// Moves up to `limit` bytes into `pipe`. The end of the stream is left for [`Self::copy`] to find.
-    fn splice_in(&mut self, from: &Endpoint, mut pipe: Pipe, limit: usize) -> io::Result<usize> {
+    fn splice_in(
+        &mut self,
+        from: &mut Endpoint,
+        mut pipe: Pipe,
+        limit: usize,
+    ) -> io::Result<usize> {
         let result = splice_without_blocking(&from.socket, &pipe.write_end, limit);
         if let Ok(length) = result {
             pipe.length = length;
@@ -212,7 +218,7 @@ impl Relay {
             self.is_bulk = length > 0 && self.short_splices < SHORT_SPLICES;
         }
         self.backlog = Backlog::Pipe(pipe);
-        result
+        Ok(unless_blocked(result, from, EpollFlags::EPOLLIN)?.unwrap_or(0))
     }
 
     fn copy(
@@ -221,7 +227,8 @@ impl Relay {
         to: &mut Endpoint,
         buffer: &mut [u8],
     ) -> io::Result<usize> {
-        let length = (&from.socket).read(buffer)?;
+        let result = (&from.socket).read(buffer);
+        let Some(length) = unless_blocked(result, from, EpollFlags::EPOLLIN)? else { return Ok(0) };
         self.is_bulk = length == buffer.len();
         self.short_splices = 0;
         self.is_at_end = length == 0;
@@ -286,7 +293,8 @@ fn splice_without_blocking(
     Ok(splice(from, None, to, None, length, SpliceFFlags::SPLICE_F_NONBLOCK)?)
 }
 
-/// Returns `None` if a call on `endpoint` would have blocked, and forgets that it was `ready`: epoll reports when it is again.
+/// Returns `None` if a call on `endpoint` would have blocked, and forgets that it was `ready`: epoll reports when it is again. Any other
+/// error marks it as failed.
 fn unless_blocked(
     result: io::Result<usize>,
     endpoint: &mut Endpoint,
@@ -298,7 +306,12 @@ fn unless_blocked(
             endpoint.ready.remove(ready);
             Ok(None)
         }
-        Err(error) => Err(error),
+        Err(error) => {
+            endpoint.ready |= EpollFlags::EPOLLERR;
+            // A reset that follows a FIN gives EPIPE.
+            endpoint.is_cut_off |= error.kind() != io::ErrorKind::BrokenPipe;
+            Err(error)
+        }
     }
 }
 

@@ -261,3 +261,33 @@ async fn backend_may_send_first() -> Result<()> {
     assert_eq!(timeout(SOON, client.read_u8()).await??, b'2');
     Ok(())
 }
+
+/// The kernel reports a reset to one call only. If that is a write, the next read finds a normal end of the stream.
+#[tokio::test]
+async fn reset_follows_the_last_data_although_the_other_side_sends() -> Result<()> {
+    let mut single = Single::backends().await?;
+    let backend = listen(&single.peers.lan, "n2", "198.18.0.12:8003".parse()?)?;
+    single
+        .start_balancer("healthCheck: {type: none}, backends: [{address: 198.18.0.12, port: 8003}]")
+        .await?;
+    for failing in ["backend", "client"] {
+        let mut client = connect(&single.peers.lan, "client", FRONT).await?;
+        let (mut server, _) = timeout(SOON, backend.accept()).await??;
+        client.write_all(b"?").await?;
+        timeout(SOON, server.read_u8()).await??;
+        let (mut broken, mut survivor) =
+            if failing == "backend" { (server, client) } else { (client, server) };
+        single.peers.process("n1")?.signal("STOP").await?;
+        survivor.write_all(b"more").await?;
+        broken.set_nodelay(true)?;
+        broken.write_all(b"last").await?;
+        socket2::SockRef::from(&broken).set_linger(Some(Duration::ZERO))?;
+        drop(broken);
+        single.peers.process("n1")?.signal("CONT").await?;
+        let mut received = Vec::new();
+        let end = timeout(SOON, survivor.read_to_end(&mut received)).await?;
+        assert_eq!(end.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset), "{failing}");
+        assert_eq!(received, b"last", "{failing}");
+    }
+    Ok(())
+}

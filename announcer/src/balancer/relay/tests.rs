@@ -18,7 +18,7 @@ fn connected() -> (Endpoint, TcpStream) {
     peer.set_nodelay(true).unwrap();
     let socket = Socket::from(listener.accept().unwrap().0);
     socket.set_nonblocking(true).unwrap();
-    (Endpoint { socket, serial: 0, ready: EpollFlags::EPOLLOUT }, peer)
+    (Endpoint { ready: EpollFlags::EPOLLOUT, ..Endpoint::new(socket, 0) }, peer)
 }
 
 struct Fixture {
