@@ -22,8 +22,8 @@ use tests::peers::backends::{Load, Session, serve};
 use tests::peers::{Peers, address_of, haproxy};
 use tests::process::Running;
 
-/// Runs of each load balancer; the median counts.
-const RUNS: usize = 10;
+/// Runs of each load balancer; the median counts. Each of the four is the first equally often.
+const RUNS: usize = 20;
 /// Time of one measurement.
 const TIME: Duration = Duration::from_millis(600);
 /// Clients that connect at once.
