@@ -97,16 +97,27 @@ fn health_by_vip(
     refusing: &BTreeSet<Frontend>,
 ) -> HealthByPeerVip {
     let Some(standalone) = config.mode.standalone() else { return HealthByPeerVip::new() };
+    let planner = &config.planner;
+    // Elsewhere a peer that is not healthy gives the VIP up even if no other takes it, which would end UDP that works.
+    let only_hands_over =
+        planner.bgp.is_none() && planner.routing_table.is_none() && !planner.routed_by_cloud;
     let health = |vip: &PeerVip| {
         let balancers = || {
             let all = config.load_balancers.iter();
             all.filter(|balancer| balancer.vip.as_ref().is_none_or(|tied| tied.name == vip.name))
         };
-        let can_serve = balancers().next().is_none()
-            || balancers().any(|balancer| !refusing.contains(&balancer.frontend));
+        // One with a passive check never refuses, and would hide the dead backends of the others.
+        let counts = |balancer: &&LoadBalancerConfig| {
+            !only_hands_over
+                || balancer.health_check.kind != CheckKind::Passive
+                || refusing.contains(&balancer.frontend)
+        };
+        let mut counted = balancers().filter(counts).peekable();
+        let can_serve = counted.peek().is_none()
+            || counted.any(|balancer| !refusing.contains(&balancer.frontend));
         let own_check = standalone.checks.get(&vip.name).map(|check| &check.settings);
         let checks = balancers().map(|balancer| &balancer.health_check).chain(own_check);
-        let active = checks.filter(|check| check.kind != CheckKind::None);
+        let active = checks.filter(|check| check.kind.is_active());
         let delays = active.map(|check| disagreement_time(check.interval, check.rise));
         let of_url = config.health_check.as_ref().map(|check| disagreement_time(check.period, 1));
         PeerVipHealth {

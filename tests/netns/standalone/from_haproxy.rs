@@ -7,6 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 use tests::api_server::Bare;
 use tests::cluster::{SOON, wait};
+use tests::failover::client_probes::Watch;
 use tests::l2_cluster::netns_socket::{connect, listen, on_host};
 use tests::local::{program, root};
 use tests::peers::backends::{Session, serve};
@@ -239,8 +240,12 @@ async fn mariadb_file_has_one_writer_and_its_checks_are_no_failed_logins() -> Re
 
 /// Starts dnsmasq, which answers every query with the address of its host.
 async fn dnsmasq(peers: &Peers, host: &str) -> Result<Running> {
+    dnsmasq_on_port(peers, host, 53).await
+}
+
+async fn dnsmasq_on_port(peers: &Peers, host: &str, port: u16) -> Result<Running> {
     let words = format!(
-        "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --address=/test/{}",
+        "dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --port={port} --address=/test/{}",
         address_of(host)
     );
     server(peers, host, &words, "started").await
@@ -290,6 +295,26 @@ async fn dns_file_loses_no_query_to_a_dead_server_and_notices_a_hung_one() -> Re
     second.signal("STOP").await?;
     asked_until([Up, Down]).await?;
     peers.logs("n1", &["backend is down", "198.18.0.13:53", "no answer"]).await
+}
+
+#[tokio::test]
+async fn dns_file_moves_the_vip_from_a_peer_that_reaches_no_server() -> Result<()> {
+    let mut peers = Peers::make(2).await?;
+    let mut servers = std::collections::BTreeMap::new();
+    for node in ["n1", "n2"] {
+        servers.insert(node, dnsmasq_on_port(&peers, node, 5353).await?);
+    }
+    // Each peer asks a server of its own.
+    let file = load_balancers("DNS")?.replace("198.18.0.", "127.0.0.").replace("53}", "5353}");
+    peers.start_all(&file)?;
+    let watch = Watch::start(&peers.lan, &[VIP]).await?;
+    let first = watch.steady(Duration::from_secs(1)).await?;
+    servers.get_mut(first.as_str()).context("no such peer")?.kill().await?;
+    // By the interval of the passive check, the owner would wait for 20 seconds.
+    let second = watch.next_owner(&first, Duration::from_secs(15)).await?;
+    let answer = query(&peers, &mut 10_000, SOON)?;
+    assert_eq!(Ipv4Addr::new(198, 18, 0, answer), address_of(&second));
+    Ok(())
 }
 
 #[tokio::test]
