@@ -10,7 +10,7 @@ use crate::net::addresses::rtnetlink_io_error;
 use announcer_core::dhcp::leases::{DhcpLease, Leases};
 use announcer_core::dhcp::mac_translation::MacTranslations;
 use announcer_core::dhcp::plan::{ParentInterface, WantedLease};
-use announcer_core::dhcp::services::default_macvlan;
+use announcer_core::dhcp::services::{default_macvlan, spare_macvlan};
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::interface::{Interface, InterfaceName};
 use futures::TryStreamExt;
@@ -241,7 +241,7 @@ impl Macvlans {
         let named = |name| {
             network.interface(&InterfaceName(name)).filter(|link| link.mac == Some(spec.mac))
         };
-        named(spec.macvlan.clone()).or_else(|| named(spare_name(spec.mac))).cloned()
+        named(spec.macvlan.clone()).or_else(|| named(spare_macvlan(spec.mac))).cloned()
     }
 
     /// Deletes the interface that a killed process with another instance name has left for this lease.
@@ -299,7 +299,7 @@ impl Macvlans {
         if let (Err(error), Some(_)) = (&created, &wanted.spec.record)
             && matches!(error.raw_os_error(), Some(libc::EEXIST | libc::EINVAL))
         {
-            let spare = spare_name(mac);
+            let spare = spare_macvlan(mac);
             if let Ok(index) = self.add_link(&spare, &spec.parent, mac).await {
                 tracing::warn!(wanted = name, interface = spare, %error, "macvlan interface has another name, change {MACVLAN_NAME}");
                 created = Ok(index);
@@ -384,11 +384,6 @@ impl Macvlans {
         }
         by_parent
     }
-}
-
-/// Returns the name for the interface of a lease whose own is refused. It is longer than those derived from a UID.
-fn spare_name(mac: MacAddress) -> String {
-    format!("vip-{:010x}", hash64(&mac.octets()) >> 24)
 }
 
 /// Returns `IFLA_INET_CONF` with `IPV4_DEVCONF_RP_FILTER` alone; the library cannot send one value that is zero.

@@ -12,6 +12,7 @@ use types::annotations::{
     DHCP_LEASE, HOSTNAME, HWADDR, MACVLAN_NAME, REQUESTED_IP, RP_FILTER, SERVICE_INTERFACE,
 };
 use types::dhcp::{DhcpAnnotations, derived_mac};
+use types::hash::hash64;
 use types::kubernetes::Service;
 
 /// Longest host name that fits into one option 81.
@@ -273,4 +274,10 @@ pub(super) fn parse_client(
 #[must_use]
 pub fn default_macvlan(uid: &str) -> String {
     "vip-".chars().chain(uid.chars().filter(char::is_ascii_alphanumeric).take(8)).collect()
+}
+
+/// Returns the name for the interface of a lease whose own is refused. It is longer than those derived from a UID.
+#[must_use]
+pub fn spare_macvlan(mac: MacAddress) -> String {
+    format!("vip-{:010x}", hash64(&mac.octets()) >> 24)
 }

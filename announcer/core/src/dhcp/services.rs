@@ -19,7 +19,7 @@ use types::dhcp::{DhcpAnnotations, derived_mac};
 use types::hash::hash64;
 use types::kubernetes::{Service, ServiceKey, ServiceType};
 
-pub use crate::dhcp::annotations::default_macvlan;
+pub use crate::dhcp::annotations::{default_macvlan, spare_macvlan};
 pub use crate::dhcp::assignment::MAX_LEASES;
 
 /// Returns the client for the control-plane address, if that is one DNS name and `vip_ddns` is set.

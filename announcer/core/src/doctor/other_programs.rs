@@ -1,6 +1,7 @@
 //! Other programs of the node and the cluster: those that announce addresses, network plugins and network managers.
 
 use super::{Facts, Finding, announced_vips};
+use crate::dhcp::services::spare_macvlan;
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::net::IpAddr;
@@ -83,8 +84,10 @@ fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let network = &facts.planner.state().common.network;
     let addresses = network.addresses();
     let names = plan.dhcp.leases.iter().filter_map(|(mac, lease)| {
-        let interface = network.interface(&InterfaceName(lease.spec.macvlan.clone()))?;
-        (interface.mac == Some(*mac)).then_some(&lease.spec.macvlan)
+        [lease.spec.macvlan.clone(), spare_macvlan(*mac)].into_iter().find_map(|name| {
+            let interface = network.interface(&InterfaceName(name))?;
+            (interface.mac == Some(*mac)).then_some(&interface.name.0)
+        })
     });
     let managed: Vec<_> = names
         .filter(|name| addresses.iter().any(|address| address.interface.0 == **name))

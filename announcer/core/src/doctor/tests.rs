@@ -303,11 +303,12 @@ fn dhcp_lease_with_tc_plugin_or_network_manager_is_reported() {
         assert_eq!(checks_of_other_programs("0.0.0.0", vec![interface(name)]), ["networkPlugin"]);
         assert_eq!(checks_of_other_programs("10.0.0.8", vec![interface(name)]), [""; 0]);
     }
-    let managed =
-        |mac| vec![interface_with_mac("vip-01234567", mac), address("vip-01234567", "fe80::1", 64)];
     let of_lease = types::dhcp::derived_mac("01234567-89ab");
-    assert_eq!(checks_of_other_programs("0.0.0.0", managed(of_lease)), ["networkManager"]);
-    assert_eq!(checks_of_other_programs("0.0.0.0", managed(mac(9))), [""; 0]);
+    for name in ["vip-01234567", &crate::dhcp::services::spare_macvlan(of_lease)] {
+        let managed = |mac| vec![interface_with_mac(name, mac), address(name, "fe80::1", 64)];
+        assert_eq!(checks_of_other_programs("0.0.0.0", managed(of_lease)), ["networkManager"]);
+        assert_eq!(checks_of_other_programs("0.0.0.0", managed(mac(9))), [""; 0]);
+    }
 }
 
 #[test]
