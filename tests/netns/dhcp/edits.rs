@@ -7,6 +7,7 @@ use crate::port_mapping::fixture::{ENABLED, Home, PUBLIC, await_record};
 use announcer_core::port_mapping::record::Method;
 use anyhow::{Result, ensure};
 use serde_json::json;
+use tests::cluster::service::TestService;
 use tests::cluster::{SOON, wait};
 use tests::dhcp_servers::DhcpServer;
 use tests::e2e_hosts::{CLIENT, ipv4};
@@ -51,6 +52,16 @@ async fn address_left_by_upstream_or_by_another_instance_name_is_kept() -> Resul
     Ok(())
 }
 
+async fn rename_interface(service: &TestService, name: &str) -> Result<()> {
+    service.change(&annotated(&[("macvlanName", name)])).await?;
+    // The record changes with the server's acknowledgement.
+    wait::answer("a record with the new name", SOON, || async {
+        ensure!(record(service).await?.macvlan == name);
+        Ok(())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn lease_is_renewed_when_the_kernel_refuses_its_new_interface_name() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
@@ -59,13 +70,7 @@ async fn lease_is_renewed_when_the_kernel_refuses_its_new_interface_name() -> Re
     let web = expose(&segment, "web", IPV4, &[]).await?;
     let (address, mac) = (web.address().await?, record(&web).await?.mac.to_string());
     for name in ["lo", "web0", "default"] {
-        web.change(&annotated(&[("macvlanName", name)])).await?;
-        // The record changes with the server's acknowledgement.
-        wait::answer("a record with the new name", SOON, || async {
-            ensure!(record(&web).await?.macvlan == name);
-            Ok(())
-        })
-        .await?;
+        rename_interface(&web, name).await?;
         served_at(&segment, address, &mac).await?;
     }
     // The killed process leaves its interface, and a fence that keeps the address silent until it expires.
@@ -73,6 +78,22 @@ async fn lease_is_renewed_when_the_kernel_refuses_its_new_interface_name() -> Re
     web.change(&annotated(&[("macvlanName", "web0")])).await?;
     segment.start_announcers(&[("instance_name", "second")])?;
     succeeds(&segment, "n1", "ip link show web0 && ! ip link | grep ' vip-'").await?;
+    assert_eq!(server.leases()?, [address]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn lease_with_a_refused_interface_name_is_confirmed_by_the_next_owner() -> Result<()> {
+    let mut segment = start(&[]).await?;
+    let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
+    let web = expose(&segment, "web", IPV4, &[]).await?;
+    let (address, mac) = (web.address().await?, record(&web).await?.mac.to_string());
+    rename_interface(&web, "lo").await?;
+    let owner = served_at(&segment, address, &mac).await?;
+    let acknowledged = server.count(&["DHCPACK"]);
+    segment.announcer(&owner)?.kill().await?;
+    server.logs(&["DHCPACK"], acknowledged + 2).await?;
+    assert_ne!(served_at(&segment, address, &mac).await?, owner);
     assert_eq!(server.leases()?, [address]);
     Ok(())
 }
@@ -152,21 +173,44 @@ async fn bridge_with_netfilter_tracks_connections_to_a_leased_address() -> Resul
     Ok(())
 }
 
-#[tokio::test]
-async fn lease_follows_its_service_to_an_interface_that_the_default_owner_lacks() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+/// Connects `node` to the router by `eth1`, and starts a server for both networks.
+async fn serve_second_network(segment: &BareSegment, node: &str) -> Result<DhcpServer> {
     let cable = format!(
         "ip link add eth1 type veth peer name eth1 netns {} && ip address add 198.18.1.1/24 dev eth1 && ip link set eth1 up",
-        segment.namespace("n2")
+        segment.namespace(node)
     );
-    shell(&segment, "router", &cable).await?;
-    shell(&segment, "n2", "ip link set eth1 up").await?;
-    let server = DhcpServer::dnsmasq(
-        &segment,
+    shell(segment, "router", &cable).await?;
+    shell(segment, node, "ip link set eth1 up").await?;
+    DhcpServer::dnsmasq(
+        segment,
         100..=100,
         "--no-ping --interface=eth1 --dhcp-range=198.18.1.100,198.18.1.100,1h",
     )
-    .await?;
+    .await
+}
+
+#[tokio::test]
+async fn shared_address_stays_on_the_interface_of_a_lease_without_pods() -> Result<()> {
+    let mut segment = BareSegment::make(1).await?;
+    let _server = serve_second_network(&segment, "n1").await?;
+    segment.start_announcers(&[])?;
+    let web = expose(&segment, "web", IPV4, &[("serviceInterface", "eth1")]).await?;
+    let address = web.address().await?;
+    let port = json!({"spec": {"ports": [{"port": 82}]}});
+    segment.expose_with("second", &[address], segment.nodes(), &port).await?.address().await?;
+    segment.set_endpoints("web", &[]).await?;
+    // One watch brings all endpoints in order, so this address shows that the change above is applied.
+    expose(&segment, "later", &[ipv4(50)], &[]).await?;
+    served_at(&segment, ipv4(50), &segment.mac("n1").await?).await?;
+    let line = format!("ip -oneline address show to {address} | cut -d ' ' -f 2");
+    assert_eq!(shell(&segment, "n1", &line).await?.trim(), "eth1");
+    Ok(())
+}
+
+#[tokio::test]
+async fn lease_follows_its_service_to_an_interface_that_the_default_owner_lacks() -> Result<()> {
+    let mut segment = BareSegment::make(2).await?;
+    let server = serve_second_network(&segment, "n2").await?;
     segment.start_announcer("n1", &[])?;
     let web = expose(&segment, "web", IPV4, &[]).await?;
     assert_eq!(web.address().await?, ipv4(100));
