@@ -106,7 +106,7 @@ fn health_by_vip(
             let all = config.load_balancers.iter();
             all.filter(|balancer| balancer.vip.as_ref().is_none_or(|tied| tied.name == vip.name))
         };
-        // One with a passive check never refuses, and would hide the dead backends of the others.
+        // One with a passive check accepts even with dead backends, so only its refusal says something.
         let counts = |balancer: &&LoadBalancerConfig| {
             !only_hands_over
                 || balancer.health_check.kind != CheckKind::Passive
