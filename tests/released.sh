@@ -13,7 +13,8 @@ CACHE=${KUBE_VIP_RELEASED_CACHE:-$USER_CACHE/kube-vip-released}
 # The commits that versions were released from.
 case ${1:-} in
   0.1.0) COMMIT=152c5d9 ;;
-  0.2.0 | last) COMMIT=3012ec5 ;;
+  0.2.0) COMMIT=3012ec5 ;;
+  0.3.0 | last) COMMIT=e6de102 ;;
   *)
     echo "released.sh: no version \"${1:-}\" was released" >&2
     exit 2

@@ -1,4 +1,4 @@
-# For a tag such as v0.3.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
+# For a tag such as v0.4.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
 # and the manual to GitHub Pages.
 name: release
 on:

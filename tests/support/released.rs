@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::process::Command;
 
 /// The last one.
-pub const LAST: &str = "0.2.0";
+pub const LAST: &str = "0.3.0";
 /// Versions that do not understand each other both answer for longer, and until somebody ends it.
 pub const LONGEST_OVERLAP: Duration = Duration::from_secs(1);
 /// Longer than any move takes; a lost address does not come back at all.
