@@ -22,4 +22,5 @@ esac
 [[ -z ${REGISTRY:-} ]] || export KUBE_VIP_IMAGE=$IMAGE_REGISTRY/kube-vip:v$VERSION
 packaging/cargo.sh "$PLATFORM" build --locked --profile "$PROFILE" "${PACKAGES[@]}" "${BINARIES[@]}"
 mkdir -p "$FOLDER"
-for program in "$@"; do install --compare -m 755 "${CARGO_TARGET_DIR:-target}/$TARGET/$PROFILE/$program" "$FOLDER/"; done
+BUILT=${CARGO_TARGET_DIR:-target}/$TARGET/${PROFILE/#dev/debug} # cargo calls the folder of dev "debug"
+for program in "$@"; do install --compare -m 755 "$BUILT/$program" "$FOLDER/"; done
