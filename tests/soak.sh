@@ -13,6 +13,7 @@ BED=tests/bed/bed.sh
 ALSO=() # tests beside the scenario of networks
 PARTS=(
   'seeds          SEEDS (100000) runs of the simulations'
+  'properties     the property tests with PROPERTY_SEEDS (20) random seeds'
   'providers      STOPS (300) stops of one of two cloud providers'
   'faults         FAULTS (300) faults on a segment alone'
   'limits         memory with 200 Services at every limit'
@@ -20,7 +21,7 @@ PARTS=(
   'cuts           CUTS (100) pulled cables on the cluster, with each of two hello intervals'
   'control-plane  all tests with three control planes, also those that count moves'
   'kubeadm        a cluster that kubeadm makes through raft peers'
-  'upgrade        a cluster is rolled from 0.1.0 and back'
+  'upgrade        nodes beside those of 0.2.0; a cluster is rolled from 0.2.0 and from 0.1.0, and back'
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
@@ -59,10 +60,37 @@ booted_tests() {
   tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
 }
 
+# Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
+vary_property_seeds() {
+  local round seed
+  local command=(cargo test --locked --quiet --lib -p announcer-core -p ipam -p shared -p types)
+  "${command[@]}" --no-run
+  for ((round = 1; round <= ${PROPERTY_SEEDS:-20}; round++)); do
+    seed=$((RANDOM << 15 | RANDOM))
+    say "round $round, seed $seed"
+    if ! PROPTEST_RNG_SEED=$seed "${command[@]}"; then
+      echo "the soak stops at seed $seed; again with: PROPTEST_RNG_SEED=$seed ${command[*]}"
+      return 1
+    fi
+  done
+}
+
+upgrade_from_older_releases() {
+  local version
+  "$BED" build
+  build static
+  for version in 0.2.0 0.1.0; do
+    tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
+    UPGRADE_FROM=$version cluster_tests disruptive::upgrade
+  done
+  cargo test --workspace --locked --test netns -- --test-threads=1 0_2_0
+}
+
 # run PART
 run() {
   case $1 in
     seeds) cargo run --locked --release --package simulation --bin seeds -- "$OUTPUT/seeds-progress.json" ;;
+    properties) vary_property_seeds ;;
     providers | faults)
       "$BED" build
       build static tools
@@ -79,7 +107,7 @@ run() {
       ;;
     control-plane) BED_CONTROL_PLANES=3 cluster_tests control_plane ;;
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
-    upgrade) UPGRADE_FROM=0.1.0 cluster_tests disruptive::upgrade ;;
+    upgrade) upgrade_from_older_releases ;;
     e2e)
       build images
       tests/e2e/e2e.sh
