@@ -16,7 +16,7 @@ PROGRAMS := kube-vip kube-vip-cloud-provider
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
 .PHONY: help build demo demo-control-plane check test soak bench lint fuzz static images deb toolchain release publish release-page tag \
-	tools docs failover-chart manifests clean
+	tools docs failover-chart manifests advisories clean
 
 help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
@@ -53,6 +53,9 @@ bench: ## measures speed and memory; prints tables and writes target/bench*.json
 lint: ## checks format, clippy, documentation, shell scripts, workflows, licences
 	@tests/lint.sh
 
+advisories: ## checks the dependencies for known vulnerabilities; needs the internet
+	@"$$(tools/program.sh cargo-deny)" --locked check advisories
+
 fuzz: ## fuzzes every decoder for SECONDS_EACH (60); needs a nightly toolchain
 	@tests/fuzz.sh $${SECONDS_EACH:-60}
 
@@ -70,6 +73,7 @@ toolchain: ## installs the compilers for PLATFORM, or for all three
 
 release: tag toolchain ## builds binaries, packages, images, charts, manifests, SBOM and checksums for REGISTRY: target/dist
 	@for platform in $(PLATFORMS); do $(MAKE) --no-print-directory static PLATFORM=$$platform; done
+	@packaging/smoke-test.sh $(foreach platform,$(PLATFORMS),$(call folder_of,$(platform)))
 	@rm -rf target/dist
 	@packaging/sbom.sh target/dist
 	@packaging/release.sh target/dist $(foreach platform,$(PLATFORMS),$(call folder_of,$(platform)))
