@@ -8,6 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 export KUBE_VIP_BIN_DIR=$PWD/target/release KUBE_VIP_IMAGES=$PWD/target/images RUST_BACKTRACE=0
 unset REGISTRY KUBE_VIP_IMAGE PLATFORM MAKEFLAGS # the programs are for this machine, and the manifests name localhost
+PATH=$(tests/setup.sh path):$PATH
 OUTPUT=target/soak
 BED=tests/bed/bed.sh
 ALSO=() # tests beside the scenario of networks
