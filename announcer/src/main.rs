@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use tokio::runtime::Builder;
 
 fn main() -> ExitCode {
+    shared::resolver::disable_nss_modules();
     // Hellos and VIPs must never be late and have their own threads. A second worker here would only add wake-ups.
     let runtime = match Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,

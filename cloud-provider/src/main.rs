@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 #[tokio::main(worker_threads = 2)]
 async fn main() -> ExitCode {
+    shared::resolver::disable_nss_modules();
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let environment = shared::cli::environment_variables();
     if let Some(exit_code) = commands::run_command(&arguments, &environment).await {

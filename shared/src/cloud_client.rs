@@ -5,6 +5,7 @@
 pub mod secrets;
 
 use crate::cloud_client::secrets::Secrets;
+use crate::resolver::SystemResolver;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -78,6 +79,7 @@ impl CloudClient {
         let client = builder
             .user_agent(concat!("kube-vip/", env!("CARGO_PKG_VERSION")))
             .redirect(Policy::custom(follow_within_origin))
+            .dns_resolver(SystemResolver)
             .referer(false)
             .retry(reqwest::retry::never())
             .connect_timeout(CONNECT_TIMEOUT)

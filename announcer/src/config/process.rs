@@ -3,7 +3,8 @@
 use crate::config::ADMIN_CONF;
 use shared::kube_client::ServerAddress;
 use shared::log::LogLevel;
-use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
+use shared::resolver::resolve_blocking;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use types::address::is_dns_subdomain;
 use types::define_settings;
 use types::settings::{parse_as, parse_text};
@@ -56,7 +57,7 @@ fn parse_log_level(text: &str) -> Result<LogLevel, String> {
 }
 
 const fn all_interfaces(port: u16) -> SocketAddr {
-    SocketAddr::new(std::net::IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
+    SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), port)
 }
 
 /// Parses an address as Go's `net.Listen` does: without a host it means all interfaces, and a host may be a name.
@@ -65,11 +66,12 @@ pub(super) fn parse_http_address(text: &str) -> Result<SocketAddr, String> {
     match text.rsplit_once(':') {
         Some(("", number)) => port(number).map(all_interfaces),
         Some((host, number)) if is_host_name(host) => {
-            let resolved = (host, port(number)?).to_socket_addrs();
+            let port = port(number)?;
+            let resolved = resolve_blocking(host);
             let resolved = resolved.map_err(|error| format!("cannot resolve {host}: {error}"))?;
             // Go prefers IPv4, too.
-            let address = resolved.min_by_key(SocketAddr::is_ipv6);
-            address.ok_or_else(|| format!("{host} has no address"))
+            let ip = resolved.into_iter().min_by_key(IpAddr::is_ipv6);
+            ip.map(|ip| SocketAddr::new(ip, port)).ok_or_else(|| format!("{host} has no address"))
         }
         _ => parse_as(text, "an address and port, such as :2112"),
     }

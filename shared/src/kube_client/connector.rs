@@ -8,6 +8,7 @@
 
 use crate::kube_client::format_error_chain;
 use crate::kube_client::proxy::{Proxy, TcpConnector};
+use crate::resolver::SystemResolver;
 use crate::tasks::send_if_changed;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
@@ -236,8 +237,8 @@ fn build_connector(
     config.rustls_https_connector_with_connector(tcp)
 }
 
-fn tcp_connector(time_limit: Duration) -> HttpConnector {
-    let mut tcp = HttpConnector::new();
+fn tcp_connector(time_limit: Duration) -> HttpConnector<SystemResolver> {
+    let mut tcp = HttpConnector::new_with_resolver(SystemResolver);
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(Some(time_limit));

@@ -2,6 +2,7 @@
 
 use crate::kube_client::connector::base_url;
 use crate::kube_client::format_error_chain;
+use crate::resolver::SystemResolver;
 use hyper::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
@@ -48,7 +49,7 @@ impl Proxy {
     }
 
     /// Connects through the proxy with `tcp`.
-    pub(super) fn wrap(&self, tcp: HttpConnector) -> TcpConnector {
+    pub(super) fn wrap(&self, tcp: HttpConnector<SystemResolver>) -> TcpConnector {
         let proxy = self.0.uri().clone();
         if proxy.scheme_str().is_some_and(|scheme| scheme.starts_with("socks5")) {
             let socks = SocksV5::new(proxy, tcp);
