@@ -5,7 +5,7 @@ use crate::config::DaemonConfig;
 use crate::config::vips::{CheckSubject, VipCheck};
 use crate::context::Context;
 use crate::daemon::Daemon;
-use crate::subprocess;
+use crate::subprocess::{self, Failure};
 use announcer_core::balancer::{
     Backends, CheckKind, Frontend, HealthCheck, LoadBalancerConfig, Protocol,
 };
@@ -14,7 +14,6 @@ use announcer_core::model::peer_vip::{HealthByPeerVip, PeerVip, PeerVipHealth};
 use announcer_core::planner::state::Event;
 use shared::tasks::{AbortOnDrop, send_if_changed};
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -138,14 +137,23 @@ fn disagreement_time(interval: Duration, rise: u8) -> Duration {
 async fn run_check(name: String, check: VipCheck, results_tx: watch::Sender<CheckResults>) {
     let VipCheck { subject, settings } = check;
     let mut monitor = VipCheckMonitor::new(settings.rise, settings.fall);
-    let mut record = |result: Result<(), String>| {
+    let mut record = |result: Result<(), Failure>| {
         if !monitor.record(result.is_ok()) {
             return;
         }
         match &result {
             Ok(()) => tracing::info!(vip = name, "health check of the VIP succeeded"),
-            Err(error) => tracing::warn!(vip = name, error, "health check of the VIP failed"),
+            Err(Failure { reason, stderr }) => {
+                tracing::warn!(
+                    vip = name,
+                    error = reason,
+                    stderr,
+                    "health check of the VIP failed"
+                );
+            }
         }
+        // The status is served to anybody, so what a command has printed stays in the log.
+        let result = result.map_err(|failure| failure.reason);
         results_tx.send_modify(|results| drop(results.insert(name.clone(), result)));
     };
     match subject {
@@ -157,7 +165,7 @@ async fn run_check(name: String, check: VipCheck, results_tx: watch::Sender<Chec
             let Some(target) = CheckTarget::new(&config, address, None) else { return };
             let mut checker = Checker::new(target);
             loop {
-                record(checker.next_result().await);
+                record(checker.next_result().await.map_err(Failure::from));
             }
         }
         CheckSubject::Command { program, arguments } => {
@@ -167,8 +175,8 @@ async fn run_check(name: String, check: VipCheck, results_tx: watch::Sender<Chec
             loop {
                 ticks.tick().await;
                 let mut command = subprocess::command(&program);
-                command.args(&arguments).stdout(Stdio::null()).stderr(Stdio::null());
-                record(subprocess::run(command, timeout).await);
+                command.args(&arguments);
+                record(subprocess::run_quietly(command, timeout).await);
             }
         }
     }
