@@ -5,10 +5,18 @@
 # The images are taken from $KUBE_VIP_RELEASED/COMMIT (the same names with .tar.xz). Without that variable they are built from the
 # commit, once, which takes minutes. What is printed is
 # kept in $KUBE_VIP_RELEASED_CACHE (default ~/.cache/kube-vip-released).
+#
+# Before VERSION, --cached only asks whether it is kept there, and --available whether it can be had without compiling.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=../packaging/common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/../packaging/common.sh"
 CACHE=${KUBE_VIP_RELEASED_CACHE:-$USER_CACHE/kube-vip-released}
+
+QUESTION=''
+if [[ ${1:-} == --cached || ${1:-} == --available ]]; then
+  QUESTION=$1
+  shift
+fi
 
 # The commits that versions were released from.
 case ${1:-} in
@@ -24,15 +32,34 @@ esac
 # build FOLDER: the images of the commit, as it makes them itself, but with little optimisation and so without its limit of their size.
 build() {
   local source=$1/source
+  git -c safe.directory="$REPOSITORY" -C "$REPOSITORY" cat-file -e "$COMMIT^{commit}" 2>/dev/null ||
+    die "commit $COMMIT is not here, as in a source archive or a shallow clone. Use a full clone (git fetch --unshallow)," \
+      "or set KUBE_VIP_RELEASED to a folder with $COMMIT/kube-vip.tar.xz and $COMMIT/kube-vip-cloud-provider.tar.xz"
+  PATH=$("$REPOSITORY/tests/setup.sh" path):$PATH
+  type -P buildah >/dev/null || die 'buildah is missing; run "tests/setup.sh fetch" first'
   echo "released.sh: building $COMMIT; this takes minutes" >&2
   mkdir "$source"
   git -c safe.directory="$REPOSITORY" -C "$REPOSITORY" archive "$COMMIT" | tar -x -C "$source"
-  sed -i 's/^SMALLER_THAN=.*/SMALLER_THAN=1000000000/' "$source/tests/images.sh"
-  sed -i -E 's/opt-level = "[sz]"/opt-level = 1/; s/^lto = .*/lto = "off"/; s/^codegen-units = 1$/codegen-units = 16/' "$source/Cargo.toml"
-  env -u CARGO_TARGET_DIR -u RUSTC_BOOTSTRAP make --no-print-directory -C "$source" images >&2
+  # Up to 0.2.0.
+  [[ ! -e $source/tests/images.sh ]] || sed -i 's/^SMALLER_THAN=.*/SMALLER_THAN=1000000000/' "$source/tests/images.sh"
+  sed -i -E 's/opt-level = "[sz]"/opt-level = 1/' "$source/Cargo.toml"
+  env -u CARGO_TARGET_DIR -u RUSTC_BOOTSTRAP -u REGISTRY -u KUBE_VIP_IMAGE -u PLATFORM -u MAKEFLAGS \
+    CARGO_PROFILE_RELEASE_OPT_LEVEL=1 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
+    make --no-print-directory -C "$source" images >&2
   mv "$source"/target/images/*.tar "$1"
   rm -rf "$source"
 }
+
+has_archives() {
+  local program
+  [[ -n ${KUBE_VIP_RELEASED:-} ]] || return 1
+  for program in "${PROGRAMS[@]}"; do [[ -r $KUBE_VIP_RELEASED/$COMMIT/$program.tar.xz ]] || return 1; done
+}
+
+if [[ -n $QUESTION ]]; then
+  [[ -e $CACHE/$COMMIT ]] || { [[ $QUESTION == --available ]] && has_archives; }
+  exit
+fi
 
 mkdir -p "$CACHE"
 exec 9>"$CACHE/lock"
@@ -42,6 +69,7 @@ if [[ ! -e $CACHE/$COMMIT ]]; then
   rm -rf "$NEW"
   mkdir "$NEW"
   if [[ -n ${KUBE_VIP_RELEASED:-} ]]; then
+    has_archives || die "$KUBE_VIP_RELEASED/$COMMIT lacks one of ${PROGRAMS[*]/%/.tar.xz}; without KUBE_VIP_RELEASED they are built"
     for program in "${PROGRAMS[@]}"; do xz --decompress --stdout "$KUBE_VIP_RELEASED/$COMMIT/$program.tar.xz" >"$NEW/$program.tar"; done
   else
     build "$NEW"

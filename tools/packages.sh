@@ -1,6 +1,11 @@
 # shellcheck shell=bash
 # Programs out of packages of conda-forge and Debian (sourced after packaging/common.sh, never run).
 
+# What is unpacked fits the libraries of one release of one distribution.
+# shellcheck source=/dev/null
+UNPACKED=$TOOLS/$(. /etc/os-release 2>/dev/null || true; echo "${ID:-linux}-${VERSION_ID:-rolling}")
+APT_LISTS=$UNPACKED/apt
+
 # conda_client: prints the first one on the PATH; fails if there is none.
 conda_client() { type -P micromamba || type -P mamba || type -P conda; }
 
@@ -40,20 +45,52 @@ from_debian() {
   return "$status"
 }
 
-# download_debs FOLDER PACKAGE...: a fresh machine has no lists of packages, and an old list names files that are gone.
+# own_apt PROGRAM ARGUMENT...: apt-get or apt-cache with the sources of this machine, and with lists in the cache, which need no root.
+own_apt() {
+  [[ -e $APT_LISTS/updated ]] || update_own_apt || return
+  "$1" --config-file "$APT_LISTS/apt.conf" "${@:2}"
+}
+
+update_own_apt() (
+  mkdir -p "$APT_LISTS/lists/partial" "$APT_LISTS/archives/partial"
+  exec 9>"$APT_LISTS/update.lock"
+  flock 9
+  # The machine's hooks would write to /var, and apt's own user cannot enter a home folder.
+  cat >"$APT_LISTS/apt.conf.new" <<CONF
+#clear APT::Update;
+Dir::State::lists "$APT_LISTS/lists";
+Dir::Cache "$APT_LISTS";
+Dir::Cache::pkgcache "pkgcache.bin";
+Dir::Cache::srcpkgcache "srcpkgcache.bin";
+Dir::Log::Planner "/dev/null";
+APT::Sandbox::User "root";
+Acquire::Languages "none";
+CONF
+  mv "$APT_LISTS/apt.conf.new" "$APT_LISTS/apt.conf"
+  # One source that does not answer is no reason to do without the others.
+  apt-get --config-file "$APT_LISTS/apt.conf" -qq update >&2 || true
+  compgen -G "$APT_LISTS/lists/*_Packages*" >/dev/null && touch "$APT_LISTS/updated"
+)
+
+# with_current_lists COMMAND...: once more after an update if it fails, because an old list names files that are gone.
+with_current_lists() { "$@" || { update_own_apt && "$@"; }; }
+
+# is_offered PACKAGE
+is_offered() { own_apt apt-cache pkgnames "$1" | grep -xF "$1" >/dev/null; }
+
+# download_debs FOLDER PACKAGE...
 download_debs() (
-  cd "$1" || return
-  shift
-  apt-get download --quiet "$@" || { apt-get update --quiet && apt-get download --quiet "$@"; }
+  cd "$1" && with_current_lists own_apt apt-get -qq download "${@:2}"
 )
 
 as_root() { if ((EUID == 0)); then "$@"; else sudo "$@"; fi; }
 
-# install_debs PACKAGE...: installs them on this machine.
+# install_debs PACKAGE...: installs them on this machine, unless apt would remove another package for that.
 install_debs() {
-  local apt=(as_root env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+  local apt=(as_root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq) # needrestart would restart services
   say "installing with apt-get: $*"
-  { "${apt[@]}" update && "${apt[@]}" install --yes --no-install-recommends "$@"; } >/dev/null </dev/null || die "cannot install $*"
+  "${apt[@]}" update >/dev/null </dev/null || true
+  "${apt[@]}" install --yes --no-remove --no-upgrade --no-install-recommends "$@" >/dev/null </dev/null || die "cannot install $*"
 }
 
 # open_foreign_apt FOLDER ARCHITECTURE...: reads the sources of this machine for these architectures, into lists of its own in FOLDER.

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# program.sh NAME: prints the path of a third-party program that tests, lints, the site or a release use. It comes from a package of Debian or
-# conda-forge where one can be had, and is compiled otherwise; once, outside the checkout.
+# program.sh [--cached] NAME: prints the path of a third-party program that tests, lints, the site or a release use. It comes from a package of Debian or
+# conda-forge where one can be had, and is compiled otherwise; once, outside the checkout. With PACKAGES_ONLY=1 nothing is compiled,
+# and with --cached nothing is fetched.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
 . tools/packages.sh
 
+require_compiling_allowed() { [[ -z ${PACKAGES_ONLY:-} ]] || die "$NAME is not to be had from a package; COMPILE_TOOLS=1 compiles it"; }
+
 # from_go PACKAGE [FLAG...]: in a module that only requires the program, for `go install` refuses modules with replaced dependencies.
 from_go() (
+  require_compiling_allowed
   type -P go >/dev/null || die "$NAME needs Go, or micromamba, mamba or conda where conda-forge has it"
   say "compiling $NAME $RELEASE, once"
   export GOFLAGS='-mod=mod -buildvcs=false' GOTOOLCHAIN=local CGO_ENABLED=0
@@ -43,6 +47,7 @@ cilium_from_go() (
 
 # These have little to do, so they are not optimised.
 from_cargo() {
+  require_compiling_allowed
   say "compiling $NAME $RELEASE, once"
   env -u CARGO_TARGET_DIR cargo install --quiet --debug --locked --version "$RELEASE" --root "$NEW" "$NAME" && mv "$NEW/bin/$NAME" "$NEW/"
 }
@@ -60,7 +65,13 @@ fetch() {
         RELEASE=0.316.0 from_go github.com/prometheus/prometheus/cmd/prometheus -tags remove_all_sd,enable_kubernetes_sd
       ;;
     # conda-forge has none. It is a package of its own since Debian 13.
-    promtool) from_debian "$NEW" "$(apt-cache pkgnames promtool | grep -x promtool || echo prometheus)" promtool ;;
+    promtool)
+      if type -P apt-get >/dev/null; then
+        from_debian "$NEW" "$(is_offered promtool && echo promtool || echo prometheus)" promtool
+      else
+        type -P promtool >/dev/null && cp "$(type -P promtool)" "$NEW/"
+      fi
+      ;;
     coredns) from_conda "$NEW" "coredns=$RELEASE" coredns || RELEASE=1.12.1 from_go github.com/coredns/coredns ;;
     flannel) flannel_from_go ;;
     cilium) cilium_from_go ;;
@@ -69,6 +80,11 @@ fetch() {
   esac
 }
 
+CACHED=''
+if [[ ${1:-} == --cached ]]; then
+  CACHED=yes
+  shift
+fi
 NAME=${1:-}
 case $NAME in
   helm) RELEASE=4.2.0 ;;
@@ -88,6 +104,7 @@ esac
 PROGRAM=$TOOLS/$NAME-$RELEASE/$NAME
 
 if [[ ! -x $PROGRAM ]]; then
+  [[ -z $CACHED ]] || exit 1
   mkdir -p "$TOOLS"
   exec 9>"$TOOLS/$NAME.lock"
   flock 9 # one fetches, the others wait

@@ -7,7 +7,7 @@
 # static pod, and n4 is a node that nobody has joined yet. With BED_PEERS=1 beside it, those pods are raft peers with a load balancer,
 # and the cluster is made through vip.mycluster.local:8443.
 #
-#   need                      install (as root) or name what is missing on this machine
+#   need                      get or name what is missing on this machine (tests/setup.sh)
 #   build [COMMAND...]        put Kubernetes, etcd and containerd into the cache, once: from packages in seconds, or else
 #                             compiled in minutes. COMMAND, a build of something else, runs at the same time
 #   up                        start the test cluster: half a minute
@@ -31,7 +31,7 @@
 #
 # The cache is in $KUBE_VIP_BED_CACHE (default ~/.cache/kube-vip-bed), a running test cluster in $KUBE_VIP_BED_STATE (default
 # /var/tmp/kube-vip-bed). Needs root, but for need and build. BED_NAME=b makes or means another test cluster, beside the first.
-# KUBERNETES_VERSION chooses the version. BED_DEMO=1 installs only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
+# KUBERNETES_VERSION chooses the version. BED_DEMO=1 fetches only what a demo needs. BED_FAMILY=4 or 6 makes a cluster of that
 # family alone. BED_PROXY=iptables is the other mode of kube-proxy, and BED_NETWORK=flannel or cilium connects pods over VXLAN;
 # with BED_PROXY=none Cilium replaces kube-proxy.
 set -euo pipefail
@@ -42,7 +42,7 @@ for part in common ../../tools/packages need progress build compile image networ
   . "$HERE/$part.sh"
 done
 
-PATH=$BED_BIN:$PATH:/usr/local/sbin:/usr/sbin:/sbin # a user's PATH on Debian lacks the sbin folders
+PATH=$BED_BIN:$PATH # need.sh has added the folders of "tests/setup.sh path"
 
 BED_ENV=(
   "KUBECONFIG=$BED_STATE/kubeconfig"

@@ -15,6 +15,7 @@ build() {
     rm -rf "$BED_VERSIONS"
     mkdir -p "$BED_BIN" "$BED_IMG" "$BED_VERSIONS/src"
     if ! unpack; then
+      [[ -z ${PACKAGES_ONLY:-} ]] || die "Kubernetes $KUBERNETES is not to be had from packages; COMPILE_TOOLS=1 compiles it"
       need_go
       say "Kubernetes $KUBERNETES, etcd and containerd are compiled, once: on two cores this takes about 20 minutes"
       compiles=yes
@@ -34,7 +35,7 @@ build() {
 is_built() { [[ -e $BED_VERSIONS/complete ]]; }
 
 unpack() {
-  conda_client >/dev/null || return 1
+  conda_client >/dev/null && has_apt || return 1
   say "unpacking Kubernetes $KUBERNETES of conda-forge, etcd and containerd of Debian"
   from_conda "$BED_BIN" "kubernetes-server=$KUBERNETES kubernetes-client=$KUBERNETES" "${KUBERNETES_PROGRAMS[@]}" &&
     from_debian "$BED_BIN" 'etcd-server containerd' etcd "${CONTAINERD_PROGRAMS[@]}"

@@ -1,79 +1,122 @@
 #!/usr/bin/env bash
-# leaves-nothing.sh: starts the test cluster and removes it, in peace and interrupted, and compares the machine before and after:
-# namespaces, mounts, processes, cgroups, sysctls, network, files. Prints what differs; fails if anything does.
+# leaves-nothing.sh: starts a test cluster and removes it, in peace and interrupted, and compares before and after: namespaces, mounts,
+# processes, cgroups, sysctls, network, files. Prints what differs; fails if anything does.
+#
+# It runs in network, mount and PID namespaces of its own, with a layer above the machine's folders. All that changes there is the work of
+# this cluster, whatever else the machine does at the time.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "$0")" && pwd)
 BED=$HERE/bed.sh
-WORK=$(mktemp -d)
-trap 'rm -rf "$WORK"' EXIT
-PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
+export BED_NAME=left BED_DEMO=1 BED_WEIGHT=1
+unset KEEP_BED BED_CONTROL_PLANES BED_PEERS
+# shellcheck source=tests/bed/common.sh
+. "$HERE/common.sh"
+PATH=$("$HERE/../setup.sh" path):$PATH
+LAYERS=/run/layers
 
-# sysctls that count something, and change by themselves
-COUNTERS='random|conntrack_count|ns_last_pid|pty\.nr|(dentry|inode)-state|(file|inode|aio)-nr|fs\.quota|cdrom'
+# Those that the cluster's scripts, a kubelet or kube-proxy set.
+SYSCTLS='^(vm\.(overcommit_memory|panic_on_oom)|kernel\.(panic|keys)|net\.ipv[46]\.(ip_forward|conf\.(all|default)|neigh\.default))'
+
+isolate() {
+  local folder family number
+  mount --no-mtab -t tmpfs -o mode=755 none /run
+  mkdir /run/mount # mount(8) makes it when it likes
+  for folder in /etc /opt /var/lib /var/log; do
+    # A layer would hide what is mounted below it, and the locks of other clusters.
+    [[ -d $folder && ":$REPOSITORY:$TOOLS:$BED_CACHE:$BED_STATE" != *":$folder/"* ]] || continue
+    mkdir -p "$LAYERS"/{upper,work}"$folder"
+    mount -t overlay -o "lowerdir=$folder,upperdir=$LAYERS/upper$folder,workdir=$LAYERS/work$folder" overlay "$folder"
+  done
+  # Only the machine's first network namespace has the limits of neighbour tables, and other clusters change them. Files take their place.
+  for family in ipv4 ipv6; do
+    folder=/proc/sys/net/$family/neigh
+    mount -t tmpfs none "$folder"
+    mkdir "$folder/default"
+    for number in 1 2 3; do echo $((number * 128)) >"$folder/default/gc_thresh$number"; done
+  done
+  ip link set lo up
+}
 
 # Each line names what it is about, so that a difference reads by itself.
 look() {
-  ip netns list | sed 's/ (id.*//; s/^/network namespace /'
   awk '{print "mount", $5, $4, $(NF-2), $(NF-1)}' /proc/self/mountinfo
-  look_at_processes
-  find /sys/fs/cgroup -type d \( -path '*/kvb*' -o -name 'kube*' -o -name 'containerd*' \) -printf 'cgroup %p\n'
-  sysctl -a 2>/dev/null | grep -vE "$COUNTERS" | sed 's/^/sysctl /'
-  ip -oneline link | sed 's/^[0-9]*: /link /; s/ .*mtu/ mtu/'
-  ip route show table all | sed 's/^/route /; s/ expires [^ ]*//'
-  ip -6 route show table all | sed 's/^/route /; s/ expires [^ ]*//'
+  find /sys/fs/cgroup -maxdepth 2 -name "$PREFIX" -printf 'cgroup %p\n' 2>/dev/null || true
+  sysctl --all --pattern "$SYSCTLS" 2>/dev/null | sed 's/^/sysctl /'
+  # A module for tunnels puts a link without Ethernet into every namespace when it is loaded.
+  ip -brief link | awk '$1 !~ /@NONE$/ { print "link", $1 }'
+  ip route show table all | sed 's/^/route /'
   nft list ruleset | sed 's/^/nft /'
-  find /etc /opt /run /var/lib /var/log /var/tmp -xdev -maxdepth 2 -printf 'file %p\n' 2>/dev/null
+  find /run -path "$LAYERS/work" -prune -o -printf 'file %p\n' | sed "s#$LAYERS/upper/#/#"
+  [[ ! -e $BED_STATE ]] || echo "file $BED_STATE"
 }
 
-# Namespaces that some process lives in, and processes that run one of the test cluster's programs.
-look_at_processes() {
-  local process kind
-  for process in /proc/[0-9]*; do
-    readlink "$process/exe" >/dev/null || continue # a kernel's thread, or dead
-    for kind in net mnt pid uts ipc cgroup; do
-      readlink "$process/ns/$kind" | sed 's/^/namespace of a process /'
-    done
-    # an executable in a cache of the test cluster, or one that is gone with its root
-    readlink "$process/exe" | grep -E 'kube-vip-bed|/(kubelet|containerd|ctr|kube-[a-z-]*|etcd|pause|runc)( |$)' |
-      sed 's/^/process /'
-  done 2>/dev/null || true
+# Without another process, which would count itself. This script is the first of its namespace.
+no_process_is_left() {
+  local processes=(/proc/[0-9]*)
+  ((${#processes[@]} == 1))
 }
 
-# compare WHAT: the machine now against the one before.
+# compare WHAT: now against before.
 compare() {
-  look | sort -u >"$WORK/after"
-  if ! diff "$WORK/before" "$WORK/after" >"$WORK/difference"; then
-    grep '^[<>]' "$WORK/difference"
-    echo "leaves-nothing: differs after $1 (< before, > after)" >&2
-    exit 1
-  fi
+  local after difference limit=$((SECONDS + 10))
+  until no_process_is_left; do # one that was killed takes a moment to end
+    ((SECONDS < limit)) || die "processes are left after $1:"$'\n'"$(ps -e -o pid,args)"
+    sleep 0.1
+  done
+  after=$(look | sort -u)
+  # Mounts that were there before are those of others, who may remove them.
+  difference=$(diff <(echo "$BEFORE") - <<<"$after" | grep '^[<>]' | grep -v '^< mount ' || true)
+  [[ -z $difference ]] || die "differs after $1 (< before, > after):"$'\n'"$difference"
   echo "leaves-nothing: nothing is left after $1"
 }
 
-[[ $EUID == 0 ]] || { echo 'leaves-nothing: needs root' >&2; exit 1; }
-if "$BED" status >/dev/null; then
-  echo 'leaves-nothing: a test cluster is up; remove it first' >&2
-  exit 1
+# has_made PID FILE
+has_made() {
+  [[ -e /proc/$1 ]] || die "the start has ended before it made $2"
+  [[ -e $2 ]]
+}
+
+# interrupt_at FILE WHEN: interrupts a start as soon as it has made FILE. Its command never ends, so the signal is never too late.
+interrupt_at() {
+  local run status=0
+  env --default-signal=INT "$BED" run sleep infinity &
+  run=$!
+  until_true 600 "$1" has_made "$run" "$1" # clusters start one after the other
+  kill -INT "$run"
+  wait "$run" || status=$?
+  ((status == 130)) || die "run ended with $status instead of 130"
+  compare "an interruption $2"
+}
+
+clean_up() {
+  jobs -p | xargs -r kill 2>/dev/null || true
+  wait
+  [[ ! -e $BED_STATE ]] || "$BED" down
+}
+
+((EUID == 0)) || die 'needs root'
+if (($$ != 1)); then
+  "$BED" build
+  exec flock --no-fork "$BED_CACHE/leaves-nothing.lock" unshare --net --mount --pid --fork --kill-child --mount-proc -- "$0"
 fi
-"$BED" build
-"$BED" down
-look | sort -u >"$WORK/before"
+
+isolate
+trap 'exit 130' INT
+trap 'exit 143' TERM
+trap clean_up EXIT
+"$BED" down # what a killed run has left
+BEFORE=$(look | sort -u)
 
 "$BED" up
-"$BED" exec admin kubectl create deployment web --image=docker.io/library/busybox:bed --replicas=3 -- sleep 1d
-"$BED" exec admin kubectl rollout status deployment/web --timeout=60s
+[[ $(look | grep gc_thresh | sort) != "$(grep gc_thresh <<<"$BEFORE")" ]] || die 'the raised limits of neighbour tables are not seen'
 "$BED" exec client sleep 1d &
 disown # its end is not worth a message
+"$BED" exec admin kubectl create deployment web --image=docker.io/library/busybox:bed --replicas=3 -- sleep 1d
+"$BED" exec admin kubectl rollout status deployment/web --timeout=60s
 "$BED" down
 compare 'up and down'
 
-for seconds in 2 8 14; do
-  env --default-signal=INT "$BED" run true &
-  sleep "$seconds"
-  kill -INT $!
-  status=0
-  wait $! || status=$?
-  ((status == 130)) || { echo "leaves-nothing: run ended with $status instead of 130" >&2; exit 1; }
-  compare "an interruption after $seconds s"
-done
+interrupt_at "$BED_STATE/namespaces" 'while the segment is made'
+interrupt_at "$BED_STATE/n1/pid" 'while the nodes start'
+interrupt_at "$BED_STATE/n1/var/lib/etcd/member" 'while the control plane starts'

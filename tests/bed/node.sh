@@ -2,7 +2,7 @@
 # node.sh NAME: pid 1 of a node, already in its own network, mount, pid, uts, ipc and cgroup namespaces.
 #
 # It gives the node a root file system of its own and then runs containerd, the kubelet and kube-proxy, as a service
-# manager would. BED_STATE, BED_BIN and BED_IMG come from the environment; the node's folder is $BED_STATE/NAME.
+# manager would. The variables BED_* come from the environment; the node's folder is $BED_STATE/NAME.
 set -euo pipefail
 
 name=$1
@@ -21,10 +21,14 @@ make_root() {
     mkdir -p "$folder/$path" "$tree/$path"
     mount --bind "$folder/$path" "$tree/$path"
   done
-  for path in "$BED_STATE" "$BED_BIN" "$BED_IMG"; do
+  for path in "$BED_STATE" "$BED_BIN" "$BED_IMG" "$BED_UNPACKED"; do
     mkdir -p "$tree$path"
     mount --bind "$path" "$tree$path"
   done
+  if [[ $BED_CNI != /usr/lib/cni ]]; then
+    mkdir -p "$tree/usr/lib/cni"
+    ln -sf "$BED_CNI"/* "$tree/usr/lib/cni/"
+  fi
   mount --rbind /dev "$tree/dev"
   mount -t proc proc "$tree/proc"
   mount -t sysfs sysfs "$tree/sys" # so that /sys/class/net is this namespace's

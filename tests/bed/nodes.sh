@@ -1,16 +1,18 @@
 # shellcheck shell=bash
 # Nodes: their processes, and the cgroups by which these are known (sourced by bed.sh).
 
-NODE_PATH=$BED_BIN:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+NODE_PATH=$BED_BIN:$WRAPPERS:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 # cgroup_roots: where the hierarchies lie; with version 1 there is one for each controller.
 cgroup_roots() { awk '$(NF-2) ~ /^cgroup2?$/ && $5 ~ "^/sys/fs/cgroup" {print $5}' /proc/self/mountinfo | sort -u; }
 
 # render FILE NODE: one of the test cluster's configuration files with its values in it.
 render() {
-  local addresses
+  local addresses leader_elect=true
+  # A single scheduler or controller manager would only wait for its own old Lease after a restart.
+  [[ $CONTROL_PLANES != 1 ]] || leader_elect=false
   addresses=$(of_family "$(ipv4 "$2")" "$(ipv6 "$2")")
-  sed -e "s/@NODE@/$2/g; s/@PROXY@/$PROXY/g; s/@IPV4@/$(ipv4 "$2")/g" \
+  sed -e "s/@NODE@/$2/g; s/@PROXY@/$PROXY/g; s/@LEADER_ELECT@/$leader_elect/g; s/@IPV4@/$(ipv4 "$2")/g" \
     -e "s/@ENDPOINT@/$(endpoint)/g; s/@VIP4@/$VIP4/g; s/@VIP6@/$VIP6/g; s/@KUBERNETES@/$KUBERNETES/g; s/@ETCD@/$(etcd_tag)/g" \
     -e "s/@ADDRESS@/${addresses%,*}/g; s/@ADDRESSES@/$addresses/g" \
     -e "s#@PODS@#$(of_family 10.244.0.0/16 fd44::/48)#g; s#@SERVICES@#$(of_family 10.96.0.0/16 fd96::/112)#g" \
@@ -74,7 +76,7 @@ start_node() {
   (
     # No process substitution: nobody would wait for it, and init_of would take it for pid 1.
     while read -r root; do echo 0 >"$root/$PREFIX/$node/cgroup.procs"; done <<<"$(cgroup_roots)"
-    exec env -i PATH="$NODE_PATH" HOME=/root \
+    exec env -i PATH="$NODE_PATH" HOME=/root BED_UNPACKED="$UNPACKED" BED_CNI="$(cni_folder)" \
       BED_STATE="$BED_STATE" BED_BIN="$BED_BIN" BED_IMG="$BED_IMG" BED_PREFIX="$PREFIX" \
       setsid nsenter --net="$(namespace "$node")" \
       unshare --mount --uts --ipc --pid --cgroup --fork --kill-child --propagation private \

@@ -6,6 +6,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . packaging/common.sh
 . tools/packages.sh
+PATH=$(tests/setup.sh path):$PATH
 
 (($# > 0)) || set -- 4 6
 for family in "$@"; do [[ $family == [46] ]] || die "a family is 4 or 6, not \"$family\""; done

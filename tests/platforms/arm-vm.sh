@@ -8,7 +8,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . tests/bed/common.sh
 . tools/packages.sh
-PATH=$PATH:/usr/sbin:/sbin
+. tests/setup/unpack.sh
+for set in tools vm; do unpack_set "$set"; done
 
 (($# == 2)) || die "arguments are ARM NATIVE"
 ARM=$1 NATIVE=$2

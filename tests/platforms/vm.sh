@@ -7,7 +7,7 @@ HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$HERE/../../packaging/common.sh"
 # shellcheck source=tools/packages.sh
 . "$HERE/../../tools/packages.sh"
-PATH=$PATH:/usr/sbin:/sbin
+. "$REPOSITORY/tests/setup/unpack.sh"
 KERNEL=$TOOLS/debian-11-kernel
 
 unpack_kernel() {
@@ -15,8 +15,8 @@ unpack_kernel() {
   rm -rf "$new"
   mkdir -p "$new/apt/none"
   # shellcheck disable=SC2016 # for apt
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sort -u | sed -n 1p)
-  [[ -n $mirror ]] || die 'apt knows no mirror of Debian: run "apt-get update"'
+  mirror=$(own_apt apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Label: Debian' | sort -u | sed -n 1p)
+  [[ -n $mirror ]] || die 'apt knows no mirror of Debian'
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror bullseye main" >"$new/apt/sources.list"
   FOREIGN_SOURCES=(-o "Dir::Etc::sourcelist=$new/apt/sources.list" -o "Dir::Etc::sourceparts=$new/apt/none")
   open_foreign_apt "$new/apt" amd64
@@ -52,6 +52,7 @@ INIT
     cat <<COMMAND
 ln -s /proc/self/fd /dev/fd
 mkdir -p /lib/modules && mount --bind ${KERNEL@Q}/lib/modules /lib/modules
+type -P modprobe >/proc/sys/kernel/modprobe
 ip link set lo up
 echo "Linux \$(uname -r)"
 cd ${PWD@Q} && ${*@Q}
@@ -62,6 +63,7 @@ COMMAND
   (cd "$root" && find . | cpio --quiet -o -H newc) >"$WORK/initrd"
 }
 
+for set in tools vm; do unpack_set "$set"; done
 [[ -d $KERNEL ]] || unpack_kernel
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT

@@ -41,8 +41,9 @@ impl DhcpServer {
             .args(["--pdeathsig", "KILL", "--"])
             .args(line.split_whitespace())
             .current_dir(self.folder.path());
-        command
-            .envs(["KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR"].map(|name| (name, self.folder.path())));
+        for name in ["KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR", "KEA_DHCP_DATA_DIR"] {
+            command.env(name, self.folder.path());
+        }
         let mut process = Running::start(command)?;
         process.line(0, |line| line.contains(ready).then_some(()), ready, SOON).await?;
         self.processes.push(process);

@@ -14,6 +14,7 @@ mod frr;
 mod gobgp;
 mod path;
 
+pub use frr::start_daemons as start_frr;
 pub use path::Path;
 
 use crate::cluster::wait;
@@ -140,12 +141,12 @@ impl Router {
     ) -> Result<Self> {
         let folder = ScratchFolder::new()?;
         let mut running = match program {
-            Program::Frr => frr::start(on, &folder, config).await?,
+            Program::Frr => frr::start(on, &folder, config)?,
             Program::Bird => bird::start(on, &folder, config)?,
             Program::Gobgp => gobgp::start(on, &folder, config)?,
         };
         let sign = match program {
-            Program::Frr => "bgpd 8",
+            Program::Frr => "starting: vty@0, bgp@",
             Program::Bird => "<INFO> Started",
             Program::Gobgp => "Finished reading the config file",
         };

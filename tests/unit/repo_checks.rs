@@ -6,6 +6,7 @@ mod docs_annotations;
 mod docs_commands;
 mod docs_links;
 mod election_rules;
+mod test_setup;
 
 use anyhow::{Context, Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};

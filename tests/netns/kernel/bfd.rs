@@ -12,6 +12,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 use tests::netns::{Capture, Namespace, Segment, WAIT_TIMEOUT};
 use tests::process::{Running, output};
+use tests::routers::start_frr;
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -203,21 +204,11 @@ async fn session_with_bird_works_both_ways() {
     breaks(&mut watched, "a dead BIRD").await;
 }
 
-/// zebra knows the links, and bfdd watches. Both end with the shell, the first process of a PID namespace.
-const FRR: &str = "chown --recursive frr:frr \"$0\" && cd \"$0\" && export PATH=/usr/lib/frr:$PATH
-common=\"--vty_socket $0 -z $0/zserv.api -P 0 --log stdout -f $0/frr.conf\"
-zebra $common -i $0/zebra.pid &
-until [ -S zserv.api ]; do sleep 0.01; done
-bfdd $common -i $0/bfdd.pid --bfdctl $0/bfdd.sock &
-wait";
-
+/// zebra knows the links, and bfdd watches.
 fn frr(host: &Namespace) -> Router {
     let folder = ScratchFolder::new().unwrap();
     let config = "bfd\n peer 192.0.2.1 interface eth0\n  transmit-interval 100\n  receive-interval 100\n  detect-multiplier 5\n";
-    std::fs::write(folder.join("frr.conf"), config).unwrap();
-    let mut command = on(host, "unshare");
-    command.args(["--pid", "--fork", "--kill-child", "--", "sh", "-c", FRR]).arg(folder.path());
-    let daemon = Running::start(command).expect("FRR runs (Debian package frr)");
+    let daemon = start_frr(|program| on(host, program), &folder, config, &["bfdd"]).unwrap();
     Router { daemon, folder }
 }
 

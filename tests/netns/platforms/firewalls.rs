@@ -9,20 +9,17 @@ use tests::e2e_hosts::{authority, ipv6};
 use tests::l2_cluster::netns_socket::on_host;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
+use tests::process::output;
 
 const WITH_LOCAL: &str =
     "backends: [{address: 198.18.0.11, port: 80}, {address: 198.18.0.12, port: 8002}]";
 
 /// Runs ufw on `node`, with settings of its own, and without changing parameters of the kernel or loading modules.
 async fn ufw(peers: &Peers, node: &str, arguments: &str) -> Result<String> {
-    let own = peers.path(&format!("ufw-{node}"));
-    let own = own.display();
-    let script = format!(
-        "[ -d {own} ] || {{ mkdir {own} && cp -a /etc/ufw {own}/ && sed '/^IPT_SYSCTL=/d; /^IPT_MODULES=/d' /etc/default/ufw >{own}/default; }}
-         unshare --mount sh -ec 'mount --bind {own}/ufw /etc/ufw; mount --bind {own}/default /etc/default/ufw; mount -t tmpfs none /run
-           ufw logging off; ufw {arguments}'"
-    );
-    shell(&peers.lan, node, &script).await
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/netns/platforms/ufw.sh");
+    let mut command = peers.lan.on(node, script);
+    command.arg(peers.path(&format!("ufw-{node}"))).args(arguments.split(' '));
+    output(command).await
 }
 
 #[tokio::test]

@@ -12,20 +12,12 @@ use tests::process::{Running, run};
 /// Starts systemd-networkd on `node` with a profile for all interfaces but its own, as Flatcar has one. With a read-only /sys it does not
 /// wait for udev.
 fn networkd(segment: &BareSegment, node: &str) -> Result<Running> {
-    let script = r#"mount -t tmpfs none /run; mount -t sysfs -o ro sysfs /sys; mkdir -p /run/systemd/network
+    let script = r#"mount -t sysfs -o ro sysfs /sys; mkdir -p /run/systemd/network
+        [ ! -d /etc/systemd ] || mount -t tmpfs none /etc/systemd
         printf '[Match]\nName=!eth0 lo\n[Network]\nDHCP=yes\n[DHCPv4]\nClientIdentifier=mac\n' >/run/systemd/network/zz-default.network
-        SYSTEMD_LOG_TARGET=console exec timeout --signal KILL 120 /lib/systemd/systemd-networkd"#;
-    let mut command = segment.on(node, "unshare");
-    command.args([
-        "--mount",
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-        "sh",
-        "-ec",
-        script,
-    ]);
+        SYSTEMD_LOG_TARGET=console exec timeout --signal KILL 120 systemd-networkd"#;
+    let mut command = segment.on(node, concat!(env!("CARGO_MANIFEST_DIR"), "/setup/isolated.sh"));
+    command.args(["sh", "-ec", script]);
     Running::start(command)
 }
 

@@ -13,36 +13,35 @@ use std::fmt::Write;
 use tokio::process::Command;
 use types::address::Family;
 
-/// All daemons die with the shell that started them: it is the first process of a PID namespace. (They change their user, and
-/// with it forget that they are to die with their parent.)
-const SCRIPT: &str = "cd \"$0\" && export PATH=/usr/lib/frr:$PATH
-common=\"--vty_socket $0 -z $0/zserv.api -P 0 --log stdout\"
-zebra $common -i $0/zebra.pid -f $0/zebra.conf &
-until [ -S zserv.api ]; do sleep 0.01; done
-if [ -n \"$1\" ]; then bfdd $common -i $0/bfdd.pid -f $0/zebra.conf --bfdctl $0/bfdd.sock & fi
-bgpd $common -i $0/bgpd.pid -f $0/bgpd.conf &
-wait";
+/// Starts zebra and `daemons`. Each takes what it understands of `config`, and says what it does not.
+///
+/// # Errors
+/// The folder cannot be written, or the process does not start.
+pub fn start_daemons(
+    on: impl Fn(&str) -> Command,
+    folder: &ScratchFolder,
+    config: &str,
+    daemons: &[&str],
+) -> Result<Running> {
+    std::fs::write(folder.join("frr.conf"), config)?;
+    let mut command = on("setpriv");
+    command
+        .args(["--pdeathsig", "KILL", "--", "env", "--chdir"])
+        .arg(folder.path())
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/setup/isolated.sh"))
+        .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/support/routers/frr.sh"))
+        .args(daemons);
+    Running::start(command)
+}
 
-/// Each daemon takes what it understands of `config`, and says what it does not.
-pub(super) async fn start(
+/// Starts a router, with BFD if `config` asks for it.
+pub(super) fn start(
     on: impl Fn(&str) -> Command,
     folder: &ScratchFolder,
     config: &str,
 ) -> Result<Running> {
-    std::fs::write(folder.join("zebra.conf"), config)?;
-    std::fs::write(folder.join("bgpd.conf"), config)?;
-    // Its user is frr, and has to make sockets in here.
-    let mut owner = Command::new("chown");
-    owner.args(["--recursive", "frr:frr"]).arg(folder.path());
-    output(owner).await.context("Debian package frr")?;
     let bfd = config.lines().any(|line| line.contains(" bfd "));
-    let mut command = on("setpriv");
-    command
-        .args(["--pdeathsig", "KILL", "--", "unshare", "--pid", "--fork", "--kill-child"])
-        .args(["--", "sh", "-c", SCRIPT])
-        .arg(folder.path())
-        .arg(if bfd { "bfd" } else { "" });
-    Running::start(command)
+    start_daemons(on, folder, config, if bfd { &["bfdd", "bgpd"] } else { &["bgpd"] })
 }
 
 /// The configuration for these peers.

@@ -1,0 +1,134 @@
+# shellcheck shell=bash
+# What this machine lacks, each with its remedy (sourced by setup.sh). Nothing here changes anything.
+
+MANUAL=docs/development/test-setup.md
+WITHOUT_CONDA='put micromamba, mamba or conda on the PATH, or set COMPILE_TOOLS=1 to compile with Go and cargo'
+
+# lacking KEY: lines of "what; remedy", or nothing.
+lacking() {
+  case $1 in
+    root) lacking_root ;;
+    tools)
+      lacking_installed
+      lacking_set tools fetch
+      ;;
+    servers) PATH=$PATH:/usr/lib/frr:/usr/libexec/frr:/usr/lib/systemd lacking_set servers fetch ;;
+    kubernetes) has_kubernetes || echo "etcd, kube-apiserver and kubectl; $(kubernetes_remedy fetch)" ;;
+    old-kubernetes) with_oldest has_kubernetes || echo "the oldest supported Kubernetes; $(kubernetes_remedy 'fetch extended')" ;;
+    cluster)
+      lacking_cgroups
+      has_kubernetes || echo "containerd and the kubelet; $(kubernetes_remedy fetch)"
+      lacking_installed
+      lacking_set cluster fetch
+      cni_folder >/dev/null || echo "the CNI plugins; $(apt_remedy fetch)"
+      ;;
+    helm) lacking_program helm fetch ;;
+    prometheus)
+      lacking_program prometheus fetch
+      has_program promtool || echo "promtool; $(apt_remedy fetch)"
+      ;;
+    release) tests/released.sh --cached last || release_remedy ;;
+    vm)
+      kernel_obstacle | grep . && return
+      lacking_set vm 'fetch extended'
+      has_kernel || echo "a kernel of Debian; $(fetch_remedy 'fetch extended')"
+      ;;
+    packaging)
+      lacking_set cluster fetch
+      lacking_set packaging 'fetch extended'
+      lacking_program mdbook 'fetch extended'
+      ;;
+    lint-tools)
+      lacking_set lint 'fetch extended'
+      lacking_program actionlint 'fetch extended'
+      lacking_program cargo-deny 'fetch extended'
+      { cargo clippy --version && cargo fmt --version; } &>/dev/null || echo 'clippy or rustfmt; run "rustup component add clippy rustfmt"'
+      ;;
+  esac
+}
+
+# by_remedy: makes one line of the lines of `lacking`, with each remedy once.
+by_remedy() {
+  awk -F '; ' '
+    { what = what (NR > 1 ? ", " : "") $1 }
+    !seen[$2]++ { remedies = remedies "; " $2 }
+    END { if (NR) print what remedies }'
+}
+
+has_program() { tools/program.sh --cached "$1" >/dev/null; }
+
+# The test cluster's settings say which version that is, and where.
+has_kubernetes() { bash -c '. tests/bed/common.sh && . tests/bed/build.sh && is_built'; }
+
+# with_oldest COMMAND...: by another name, because a cluster that is up keeps its version.
+with_oldest() { BED_NAME=old KUBERNETES_VERSION=oldest "$@"; }
+
+fetch_remedy() { echo "run \"tests/setup.sh $1\", which says why if it fails"; }
+
+apt_remedy() { if has_apt; then fetch_remedy "$1"; else echo "there is no apt, so install them by hand ($MANUAL)"; fi; }
+
+conda_remedy() { if conda_client >/dev/null; then fetch_remedy "$1"; else echo "$WITHOUT_CONDA"; fi; }
+
+kubernetes_remedy() { if has_apt; then conda_remedy "$1"; else echo 'there is no apt, so set COMPILE_TOOLS=1 to compile with Go'; fi; }
+
+release_remedy() {
+  echo 'the images of the last release; build them with "tests/released.sh last" in a full clone, or name their folder in KUBE_VIP_RELEASED'
+}
+
+# lacking_program NAME FETCH
+lacking_program() { has_program "$1" || echo "$1; $(conda_remedy "$2")"; }
+
+# lacking_set SET FETCH
+lacking_set() {
+  local programs
+  programs=$(lacking_programs "${PACKAGE_SETS[$1]}")
+  [[ -z $programs ]] || echo "${programs//$'\n'/, }; $(apt_remedy "$2")"
+}
+
+lacking_installed() {
+  local packages
+  packages=$(packages_to_install | xargs)
+  [[ -n $packages ]] || return 0
+  if has_apt; then
+    echo "${packages// /, }; as root, run \"apt-get install --no-remove $packages\""
+  else
+    echo "${packages// /, }; $(apt_remedy fetch)"
+  fi
+}
+
+lacking_root() {
+  if ((EUID != 0)); then
+    echo 'root; run the tests as root, with cargo on the PATH'
+  elif ! unshare --net --mount true 2>/dev/null; then
+    echo 'network and mount namespaces; run the tests in a virtual machine or a privileged container'
+  fi
+}
+
+lacking_cgroups() {
+  local root=/sys/fs/cgroup
+  [[ -e $root/cgroup.controllers ]] || root=$root/cpu # version 1
+  [[ -w $root/cgroup.procs ]] || echo 'writable cgroups; run the tests as root, in a virtual machine or a privileged container if need be'
+}
+
+# Without any of these nothing can be compiled: the one build of the tests is static.
+lacking_compilers() {
+  cargo --version &>/dev/null || echo 'Rust; install it with rustup, and put cargo on the PATH'
+  if ! type -P cc >/dev/null; then
+    echo 'a C compiler; install build-essential (Fedora: gcc and glibc-static)'
+  elif [[ $(cc -print-file-name=libc.a) != /* ]]; then
+    echo 'the static glibc; install libc6-dev (Fedora: glibc-static)'
+  fi
+}
+
+# obstacles: what `fetch` cannot mend.
+obstacles() {
+  lacking_root
+  ((EUID != 0)) || lacking_cgroups
+  has_apt || echo "apt, for servers and tools; install them by hand ($MANUAL)"
+  can_install || lacking_installed
+  if ! conda_client >/dev/null && [[ -z ${COMPILE_TOOLS:-} ]]; then
+    { has_kubernetes && has_program helm && has_program prometheus; } || echo "a conda client, for Kubernetes, Helm and Prometheus; $WITHOUT_CONDA"
+  fi
+  tests/released.sh --available last || release_remedy
+  kernel_obstacle | sed 's/;/ (make test-extended only);/'
+}
