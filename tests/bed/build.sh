@@ -8,7 +8,7 @@ CONTAINERD_PROGRAMS=(containerd containerd-shim-runc-v2 ctr)
 build() {
   local crates_known=yes compiles=''
   # cargo passes over what it compiled before, and does not say in advance how much that is.
-  ! compgen -G "${CARGO_TARGET_DIR:-$HERE/../../target}/*/demo" >/dev/null || crates_known=''
+  ! compgen -G "${CARGO_TARGET_DIR:-$HERE/../../target}/*/debug" >/dev/null || crates_known=''
   (($# == 0)) || start "$@"
   is_built || one_at_a_time build
   if ! is_built; then
