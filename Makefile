@@ -15,14 +15,14 @@ BED := tests/bed/bed.sh
 PROGRAMS := kube-vip kube-vip-cloud-provider
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
-.PHONY: help build demo demo-control-plane check test soak bench lint fuzz static images deb toolchain release publish release-page tag \
+.PHONY: help build demo demo-control-plane check test test-extended soak bench lint fuzz static images deb toolchain release publish release-page tag \
 	tools docs failover-chart manifests advisories clean
 
 help: ## lists the targets
 	@sed -n 's/^\([a-z-]*\):[^#]*## \(.*\)/make \1#\2/p' $(MAKEFILE_LIST) | awk -F '#' '{ printf "%-25s%s\n", $$1, $$2 }'
 
 build: ## builds both programs for this machine, not optimised: target/build
-	@packaging/static.sh native demo target/build $(PROGRAMS)
+	@tools/build.sh target/build $(PROGRAMS)
 	@echo "built: $(PROGRAMS:%=target/build/%)"
 
 demo: ## starts a test cluster, gives a Service an address, and shows failovers; needs root
@@ -32,23 +32,20 @@ demo-control-plane: ## starts three control planes behind one address, and shows
 	@BED_CONTROL_PLANES=3 tools/demo.sh demo-control-plane
 
 check: ## format, clippy, and the unit tests; needs no root
-	@tests/lint.sh rust
-	@tests/test.sh rules "unit tests"
+	@tests/lint.sh format clippy
+	@tests/test.sh --check
 
-test: ## all of `check`, and simulations, network and cluster tests; needs root
+test: ## unit tests, simulations, labs with real peers, and a real cluster; as root for all of them
 	@tests/test.sh
+
+test-extended: ## lints, other kernels, packaging, faults of a cluster, three control planes
+	@tests/test.sh --extended
 
 soak: ## long test runs and other platforms; PART=seeds runs one part, PART=list names them
 	@tests/soak.sh $(PART)
 
-bench: export KUBE_VIP_BIN_DIR := $(CURDIR)/target/release
-bench: export KUBE_VIP_IMAGES := $(CURDIR)/target/images
-bench: ## measures speed and memory; prints tables and writes target/bench*.json
-	@$(BED) build
-	@tools/program.sh speaker >/dev/null && tests/released.sh last >/dev/null # the test cluster has no route to the outside
-	@$(MAKE) --no-print-directory images tools
-	@$(BED) run tests/on-bed.sh target/release/bench
-	@BED_CONTROL_PLANES=3 $(BED) run tests/on-bed.sh target/release/bench
+bench: ## measures the figures of the README; PART=balancer runs one part, PART=list names them; results: target/bench
+	@tools/bench.sh $(PART)
 
 lint: ## checks format, clippy, documentation, shell scripts, workflows, licences
 	@tests/lint.sh
@@ -93,8 +90,9 @@ tools: ## builds the programs that run benchmarks and soak tests: target/release
 docs: ## builds the site of the manual: target/docs
 	@tools/docs.sh
 
-failover-chart: ## draws docs/images/failover-times.svg from target/bench.json
-	@cargo run --quiet --locked --package tools --bin failover-chart target/bench.json >target/failover-times.svg
+failover-chart: ## draws docs/images/failover-times.svg from the last `make bench`, or its part cables
+	@tools/build.sh target/build failover-chart
+	@target/build/failover-chart target/bench/cables.json >target/failover-times.svg
 	@mv target/failover-times.svg docs/images/
 
 manifests: ## regenerates the generated files in manifests/

@@ -2,6 +2,7 @@
 # memory-compared.sh [COUNT [PROGRAM...]]: memory and processor time of kube-vip, the original kube-vip and MetalLB's speaker while each
 # announces COUNT Services (500) by ARP. PROGRAM is `this`, `original` or `speaker`.
 #
+# They run at the same time, because most of it is waiting.
 # Each runs with the settings of its manifest, beside an API server of its own, in namespaces that end with it. The Node and the endpoints
 # are objects without anything behind them. Needs root, `make static`, and Go's module proxy for the two other programs.
 set -euo pipefail
@@ -12,7 +13,7 @@ SETTLING=60 # seconds from the last announcement to the first reading, and a thi
 SUBNET=198.18.0.0/16
 
 main() {
-  local count=${1:-500} programs=("${@:2}") name
+  local count=${1:-500} programs=("${@:2}") name home homes=() pid pids=()
   ((EUID == 0)) || die 'network namespaces need root'
   [[ $count =~ ^[0-9]{1,4}$ && $count -gt 0 ]] || die "COUNT is from 1 to 9999, not \"$count\""
   ((${#programs[@]} > 0)) || programs=(this original speaker)
@@ -21,28 +22,28 @@ main() {
   trap 'exit 143' TERM
   trap clean_up EXIT
   WORK=$(mktemp -d)
-  printf '%-10s %8s %8s %8s   MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU
+  for name in "${programs[@]}"; do program "$name" >/dev/null; done # nothing is compiled during a measurement
   for name in "${programs[@]}"; do
     PROGRAM=$(program "$name")
-    mkdir "$WORK/$name"
-    # in the background, because bash acts on a signal during `wait` only
-    env -i PATH="$PATH" HOME="$WORK/$name" KUBE_VIP_BED_CACHE="$BED_CACHE" PROGRAM="$PROGRAM" METALLB="$(metallb_crds "$name")" \
-      unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" &
-    INSIDE=$!
-    wait "$INSIDE"
-    INSIDE=''
-    rm -rf "${WORK:?}/$name"
+    home=$(mktemp -d "$WORK/$name.XXXXXX")
+    homes+=("$home")
+    env -i PATH="$PATH" HOME="$home" KUBE_VIP_BED_CACHE="$BED_CACHE" PROGRAM="$PROGRAM" METALLB="$(metallb_crds "$name")" \
+      TOGETHER="${#programs[@]}" \
+      unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" >"$home/result" &
+    pids+=($!)
   done
+  for pid in "${pids[@]}"; do wait "$pid"; done
+  printf '%-10s %8s %8s %8s   with %d addresses: MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU "$count"
+  cat "${homes[@]/%//result}"
 }
 
-INSIDE='' WORK=''
+WORK=''
 
-# The first process of the namespace takes all others with it, and `unshare` ends after them.
+# The first process of a namespace takes all others with it, and `unshare` ends after them.
 clean_up() {
-  if [[ -n $INSIDE ]]; then
-    pkill -KILL -P "$INSIDE" || true
-    wait "$INSIDE" || true
-  fi
+  local pid
+  for pid in $(jobs -pr); do pkill -KILL -P "$pid" || true; done
+  wait
   rm -rf "$WORK"
 }
 
@@ -67,6 +68,7 @@ metallb_crds() {
 inside() {
   local count=$1 name=$2 pid since ticks
   cd "$HOME"
+  trap 'touch started' EXIT # the others do not wait for one that has failed
   mkdir run
   mount --bind run /run
   mount -t sysfs sysfs /sys
@@ -83,6 +85,8 @@ inside() {
     [[ -e /proc/$pid/exe && $SECONDS -lt $((since + 300)) ]] || die "$name does not announce all Services: $(tail -n 5 "$name.log")"
     sleep 1
   done
+  touch started
+  until_true 600 'the other programs' have_all_started
   sleep "$SETTLING"
   ticks=$(processor_ticks "$pid")
   for _ in 1 2 3; do
@@ -91,6 +95,12 @@ inside() {
   done
   ticks=$(($(processor_ticks "$pid") - ticks))
   printf '%-10s %8.1f %8.1f %8.2f\n' "$name" "$(median VmRSS)" "$(median RssAnon)" "$(awk "BEGIN { print $ticks / $SETTLING }")"
+}
+
+# A start keeps the processors busy, so no measurement begins before the last one is over.
+have_all_started() {
+  local started=(../*/started)
+  ((${#started[@]} == TOGETHER))
 }
 
 # processor_ticks PID: in user mode and in the kernel, in hundredths of a second.

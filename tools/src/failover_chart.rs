@@ -1,4 +1,4 @@
-//! `failover-chart FILE`: draws the failover times in the JSON file of `make bench` as an SVG, on standard output.
+//! `failover-chart FILE`: draws the failover times in the JSON file of `make bench PART=cables` as an SVG, on standard output.
 
 #![allow(clippy::print_stdout, reason = "the chart is the output")]
 

@@ -275,10 +275,11 @@ fn median(values: impl Iterator<Item = f64>) -> f64 {
 }
 
 pub(crate) async fn measure(report: &mut Report) -> Result<()> {
-    println!("\nthe load balancer and HAProxy in turn, each with and without splice, {RUNS} runs");
+    let runs = crate::runs(RUNS)?;
+    println!("\nthe load balancer and HAProxy in turn, each with and without splice, {runs} runs");
     let mut stage = Stage::make().await?;
     let mut all: BTreeMap<Figure, Vec<[f64; 4]>> = BTreeMap::new();
-    for run in 0..RUNS {
+    for run in 0..runs {
         for (figure, values) in stage.run(run).await? {
             all.entry(figure).or_default().push(values);
         }

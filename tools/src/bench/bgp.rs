@@ -29,6 +29,8 @@ const THEIRS: AsNumber = AsNumber(65_002);
 /// Services that are timed one by one, and nodes that are cut off.
 const SERVICES: u8 = 50;
 const CUTS: usize = 10;
+/// Announcers that are stopped on purpose.
+const STOPS: usize = 5;
 /// What is asked for, in milliseconds.
 const ASKED_SERVICE: f64 = 50.0;
 const ASKED_GONE: f64 = 200.0;
@@ -41,6 +43,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
     println!("\nBGP with three routers, on a segment without a cluster");
     report.add(single().await?);
     report.add(gone().await?);
+    report.add(stopped().await?);
     report.add(many::measure().await?);
     Ok(())
 }
@@ -125,6 +128,29 @@ async fn single() -> Result<Table> {
     Ok(table)
 }
 
+/// From SIGTERM to the moment at which the router has no route to the node any more.
+async fn stopped() -> Result<Table> {
+    let mut segment = BareSegment::make(3).await?;
+    let router = router(&segment, "n3", None).await?;
+    let vip = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
+    segment.expose("web", &[vip], &[NODE.to_owned()]).await?;
+    let mut times = Vec::new();
+    for _ in 0..STOPS {
+        announce(&mut segment, NODE, &["n3"], "")?;
+        moment(&router, vip, true).await.with_context(|| segment.last_lines())?;
+        let _fault = segment.begin_fault().await?;
+        let start = Instant::now();
+        segment.announcer(NODE)?.signal("TERM").await?;
+        times.push(moment(&router, vip, false).await?.duration_since(start));
+        segment.announcer(NODE)?.ended(LATER).await?;
+    }
+    let mut table = Table::new(format!("{STOPS} times kube-vip is stopped"), &["worst", "median"]);
+    let unit = Unit::Milliseconds;
+    let values = [100, 50].map(|percent| unit.of(percentile(&times, percent)));
+    table.line("SIGTERM -> the route is withdrawn", unit, &values);
+    Ok(table)
+}
+
 /// From the moment at which a node cannot be reached to that at which the router has no way there any more.
 async fn gone() -> Result<Table> {
     let mut segment = BareSegment::make(5).await?;
@@ -139,6 +165,8 @@ async fn gone() -> Result<Table> {
     for _ in 0..CUTS {
         moment(&router, vip, true).await.with_context(|| segment.last_lines())?;
         router.bfd_is_up().await?;
+        // Before the time starts, because it waits until the nodes have settled.
+        let _fault = segment.begin_fault().await?;
         let start = Instant::now();
         let cut = segment.detach(NODE).await?;
         times.push(moment(&router, vip, false).await?.duration_since(start));

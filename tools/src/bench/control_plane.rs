@@ -1,7 +1,7 @@
 //! The control plane's address: how long it is away, beside keepalived on the same bed, turn by turn.
 
 use crate::report::{Report, Table, Unit};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use std::time::Duration;
 use tests::cluster::LATER;
 use tests::control_planes::static_pods::StaticPods;
@@ -22,29 +22,22 @@ mod start;
 
 /// How often each cable is pulled.
 const CUTS: usize = 10;
-/// What the issue asks for, in milliseconds.
+/// The goal, in milliseconds.
 const ASKED: f64 = 200.0;
 
-/// Adds the tables of each part that is wanted.
+/// Adds the tables of one part.
 pub(crate) async fn measure(
     control_planes: &ControlPlanes,
-    wanted: impl Fn(&str) -> bool,
+    part: &str,
     report: &mut Report,
 ) -> Result<()> {
-    if wanted("at-rest") {
-        report.add(rest::measure(control_planes).await?);
-    }
-    if wanted("start") {
-        report.add(start::measure(control_planes).await?);
-    }
-    if wanted("cables") {
-        report.add(cables(control_planes).await?);
-    }
-    if wanted("api-servers") {
-        api_servers::measure(control_planes, report).await?;
-    }
-    if wanted("rolling") {
-        rolling::measure(control_planes, report).await?;
+    match part {
+        "cp-at-rest" => report.add(rest::measure(control_planes).await?),
+        "cp-start" => report.add(start::measure(control_planes).await?),
+        "cp-cables" => report.add(cables(control_planes).await?),
+        "cp-api-servers" => api_servers::measure(control_planes, report).await?,
+        "cp-rolling" => rolling::measure(control_planes, report).await?,
+        _ => bail!("the control plane has no part {part:?}"),
     }
     Ok(())
 }

@@ -236,8 +236,11 @@ impl Scene {
                 connections.extend(
                     open(self.bed(), CLIENT, self.echo(), CONNECTIONS - connections.len()).await?,
                 );
+                // Before the time starts, because it waits until the nodes have settled.
+                let settled = self.bed().begin_fault().await?;
                 let cut_at = Instant::now();
                 let cable = self.bed().cut(lost).await?;
+                drop(settled);
                 let failed =
                     new_connections(self.bed(), self.address, sleep(Duration::from_millis(700)))
                         .await;

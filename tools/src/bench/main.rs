@@ -1,9 +1,6 @@
-//! `make bench`: how fast and how small, as tables for people and as JSON for machines.
+//! `bench PART FILE`: measures one part of the benchmark, prints its tables, and writes them to FILE as JSON.
 //!
-//! `bench [SERVICES] [--json FILE] [--only PART]`; SERVICES (50) is how many are timed one by one, FILE is
-//! target/bench.json, PART is `allocator`, `large-cluster`, `addresses`, `bgp`, `dhcp`, `balancer`, `peers`, `cloud`, `services`, `dsr`, `egress` or `segment`, or
-//! of that `cables`, `planned`, `connections` or `faults`. On a test cluster with three control planes it is `at-rest`, `start`, `cables`, `api-servers` or
-//! `rolling`, and FILE is target/bench-control-plane.json.
+//! tools/bench.sh lists the parts, and provides what each needs. `RUNS` sets the repetitions of `balancer`, `cables` and `services`.
 
 #![allow(clippy::print_stdout, reason = "tables are printed on standard output")]
 
@@ -21,26 +18,25 @@ mod large_cluster;
 mod many_addresses;
 mod many_services;
 mod peers;
+mod pool_edit;
 mod report;
 mod scale;
 mod segment;
 mod service_latency;
 mod speaker;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use bulk_create::{BulkServices, Room};
 use report::Report;
-use std::path::{Path, PathBuf};
+use std::num::NonZeroUsize;
+use std::path::Path;
 use std::process::ExitCode;
-use std::time::Instant;
 use tests::cluster::Cluster;
 use tests::control_planes::ControlPlanes;
-use tests::local::root;
-use tests::stats::written;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    match measure().await {
+    match run().await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("the benchmark ends here: {error:#}");
@@ -49,67 +45,66 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn measure() -> Result<()> {
-    let wanted = Wanted::read(std::env::args().skip(1))?;
-    let start = Instant::now();
+async fn run() -> Result<()> {
+    let arguments: Vec<_> = std::env::args().skip(1).collect();
+    let [part, file] = arguments.as_slice() else { bail!("usage: bench PART FILE") };
     let mut report = Report::default();
-    if ControlPlanes::are_here() {
-        let control_planes = ControlPlanes::ready().await?;
-        control_plane::measure(&control_planes, |part| wanted.part(part), &mut report).await?;
-        return finish(&report, &wanted.json, start);
-    }
-    if wanted.part("allocator") {
-        report.add(allocator::times()?);
-        report.add(allocator::instructions()?);
-        for table in scale::measure().await? {
-            report.add(table);
-        }
-    }
-    if wanted.part("large-cluster") {
-        large_cluster::measure(&mut report).await?;
-    }
-    if wanted.part("addresses") {
-        many_addresses::measure(&mut report).await?;
-    }
-    if wanted.part("bgp") {
-        bgp::measure(&mut report).await?;
-    }
-    if wanted.part("dhcp") {
-        dhcp::measure(&mut report).await?;
-    }
-    if wanted.part("balancer") {
-        balancer::measure(&mut report).await?;
-    }
-    if wanted.part("peers") {
-        peers::measure(&mut report).await?;
-    }
-    if wanted.part("cloud") {
-        cloud::measure(&mut report).await?;
-    }
-    if wanted.part("services") {
-        services(&Cluster::ready().await?, wanted.services, &mut report).await?;
-    }
-    if wanted.part("dsr") {
-        dsr::measure(&Cluster::ready().await?, &mut report).await?;
-    }
-    if wanted.part("egress") {
-        egress::measure(&Cluster::ready().await?, &mut report).await?;
-    }
-    let is_wanted = |part: &str| wanted.part("segment") || wanted.part(part);
-    if segment::PARTS.into_iter().any(is_wanted) {
-        segment::measure(&Cluster::ready().await?, is_wanted, &mut report).await?;
-    }
-    finish(&report, &wanted.json, start)
+    let measured = measure(part, &mut report).await;
+    // The tables before a failure are kept, too.
+    let saved = report.save(Path::new(file));
+    measured.and(saved)
 }
 
-fn finish(report: &Report, json: &Path, start: Instant) -> Result<()> {
-    report.save(json)?;
-    println!("\nall of it in {}, also as {}", written(start.elapsed()), json.display());
+async fn measure(part: &str, report: &mut Report) -> Result<()> {
+    match part {
+        "allocator" => allocation(report).await,
+        "large-cluster" => large_cluster::measure(report).await,
+        "addresses" => many_addresses::measure(report).await,
+        "processor" => many_addresses::measure_steady(report).await,
+        "bgp" => bgp::measure(report).await,
+        "dhcp" => dhcp::measure(report).await,
+        "balancer" => balancer::measure(report).await,
+        "peers" => peers::measure(report).await,
+        "cloud" => cloud::measure(report).await,
+        "pool-edit" => pool_edit::measure(report).await,
+        "services" => services(&Cluster::ready().await?, report).await,
+        "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
+        "egress" => egress::measure(&Cluster::ready().await?, report).await,
+        "cables" | "planned" | "connections" | "faults" => {
+            segment::measure(&Cluster::ready().await?, part, report).await
+        }
+        "cp-at-rest" | "cp-start" | "cp-cables" | "cp-api-servers" | "cp-rolling" => {
+            control_plane::measure(&ControlPlanes::ready().await?, part, report).await
+        }
+        _ => bail!("there is no part {part:?}; `make bench PART=list` names them"),
+    }
+}
+
+/// The number of repetitions in the variable `RUNS`, or else `default`.
+fn runs(default: usize) -> Result<usize> {
+    let text = std::env::var("RUNS").unwrap_or_default();
+    if text.is_empty() {
+        return Ok(default);
+    }
+    let runs: NonZeroUsize =
+        text.parse().with_context(|| format!("RUNS={text} is no positive number"))?;
+    Ok(runs.get())
+}
+
+/// The allocator alone, and the cloud provider with many Services.
+async fn allocation(report: &mut Report) -> Result<()> {
+    report.add(allocator::times()?);
+    report.add(allocator::instructions()?);
+    for table in scale::measure().await? {
+        report.add(table);
+    }
     Ok(())
 }
 
 /// Services of the cluster: one by one, and many.
-async fn services(cluster: &Cluster, count: usize, report: &mut Report) -> Result<()> {
+async fn services(cluster: &Cluster, report: &mut Report) -> Result<()> {
+    let count = runs(50)?;
+    ensure!(count <= service_latency::MOST, "RUNS is {} at most", service_latency::MOST);
     report.add(service_latency::measure(cluster, count).await?);
     let waiting = BulkServices::gather(cluster, Room::After).await?;
     report.add(waiting.speed());
@@ -121,44 +116,4 @@ async fn services(cluster: &Cluster, count: usize, report: &mut Report) -> Resul
     report.add(idle_footprint::memory(cluster).await?);
     report.add(idle_footprint::at_rest(cluster).await?);
     crowd.disperse().await
-}
-
-/// What the command line asks for.
-struct Wanted {
-    services: usize,
-    only: Option<String>,
-    json: PathBuf,
-}
-
-impl Wanted {
-    /// Whether `part` is to be measured.
-    fn part(&self, part: &str) -> bool {
-        self.only.as_ref().is_none_or(|only| only == part)
-    }
-
-    fn read(mut arguments: impl Iterator<Item = String>) -> Result<Self> {
-        let file =
-            if ControlPlanes::are_here() { "bench-control-plane.json" } else { "bench.json" };
-        let json = root().join("target").join(file);
-        let mut wanted = Self { services: 50, only: None, json };
-        while let Some(argument) = arguments.next() {
-            match argument.as_str() {
-                "--json" => wanted.json = arguments.next().context("--json FILE")?.into(),
-                "--only" => wanted.only = Some(arguments.next().context("--only PART")?),
-                number => {
-                    wanted.services = number
-                        .parse()
-                        .context("usage: bench [SERVICES] [--json FILE] [--only PART]")?
-                }
-            }
-        }
-        if !(1..=service_latency::MOST).contains(&wanted.services) {
-            bail!(
-                "{} Services one by one are not possible, 1 to {} are",
-                wanted.services,
-                service_latency::MOST
-            );
-        }
-        Ok(wanted)
-    }
 }

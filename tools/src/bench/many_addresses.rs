@@ -64,9 +64,7 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         let last = announcer(&mut segment, Some(program), count, &mut nodes).await?;
         let mut all = vec![this, last];
         if [500, MOST].contains(&count) {
-            let speaker = Speaker::start(&segment, "n1", count).await?;
-            settle(&segment, false).await?;
-            all.push(steady(&segment, &PodProcess::outside(speaker.pid()?), count).await?);
+            all.push(speaker(&segment, count).await?);
         }
         hellos = hellos.or(all.first().map(|this| this.at_rest));
         let mut table = table(count, &all, hellos.unwrap_or_default());
@@ -84,6 +82,29 @@ pub(crate) async fn measure(report: &mut Report) -> Result<()> {
         Table::new("To take 10,000 addresses, against 1,000", &["this", released::LAST]);
     let ratios = Vec::from_iter(most.iter().zip(thousand).map(ratio));
     table.bounded_line("processor time in user mode, times", Unit::Count, &ratios, 12.0);
+    report.add(table);
+    Ok(())
+}
+
+/// Measures only what the README has of this: the owner of most addresses beside MetalLB's speaker, without takeovers.
+pub(crate) async fn measure_steady(report: &mut Report) -> Result<()> {
+    println!("\n{MOST} addresses on an API server without a cluster");
+    let mut segment = BareSegment::make(NODES as usize).await?;
+    create_services(&segment, MOST, NODES).await?;
+    let nodes = ["n1", "n2"];
+    let owner = start_announcers(&mut segment, nodes, MOST).await?;
+    let this = steady(&segment, &owner, MOST).await?;
+    remove_announcers(&mut segment, nodes).await?;
+    let both = [this, speaker(&segment, MOST).await?];
+    let of = |figure: fn(&Figures) -> f64| both.each_ref().map(figure);
+    let mut table = Table::new(format!("The owner of {MOST} addresses"), &["this", "MetalLB"]);
+    table.line("at rest, of one core", Unit::Percent, &of(|figures| figures.at_rest));
+    table.line(
+        "with changes of EndpointSlices",
+        Unit::Percent,
+        &of(|figures| figures.with_changes),
+    );
+    table.line("those changes", Unit::PerSecond, &of(|figures| figures.changes));
     report.add(table);
     Ok(())
 }
@@ -145,7 +166,31 @@ async fn announcer(
     nodes: &mut [&str; 2],
 ) -> Result<Figures> {
     segment.program = program;
-    let [owner, standby] = *nodes;
+    let process = start_announcers(segment, *nodes, count).await?;
+    let start = process.user_and_kernel_time()?;
+    let figures =
+        if count == 1_000 { Figures::default() } else { steady(segment, &process, count).await? };
+    let mut takeovers = Vec::new();
+    for _ in 0..if count == 1 { SINGLE_TAKEOVERS } else { 1 } {
+        takeovers.push(take_over(segment, *nodes, count).await?);
+        nodes.reverse();
+    }
+    remove_announcers(segment, *nodes).await?;
+    let times = Vec::from_iter(takeovers.iter().map(|takeover| takeover.last_announced));
+    let last = takeovers.pop().unwrap_or_default();
+    Ok(Figures {
+        takeover: Takeover { last_announced: percentile(&times, 50), ..last },
+        start,
+        ..figures
+    })
+}
+
+/// Starts both, and returns the owner's process once it has reported all Services.
+async fn start_announcers(
+    segment: &mut BareSegment,
+    [owner, standby]: [&str; 2],
+    count: u32,
+) -> Result<PodProcess> {
     segment.start_announcer(owner, &[])?;
     wait::answer("all addresses on the owner", LATER * 2, || async {
         let installed = segment.addresses(owner).await?.len();
@@ -156,28 +201,25 @@ async fn announcer(
     .with_context(|| segment.last_lines())?;
     segment.start_announcer(standby, &[])?;
     settle(segment, true).await.with_context(|| segment.last_lines())?;
-    let process = PodProcess::outside(segment.announcer(owner)?.pid()?);
-    let start = process.user_and_kernel_time()?;
-    let figures =
-        if count == 1_000 { Figures::default() } else { steady(segment, &process, count).await? };
-    let mut takeovers = Vec::new();
-    for _ in 0..if count == 1 { SINGLE_TAKEOVERS } else { 1 } {
-        takeovers.push(take_over(segment, *nodes, count).await?);
-        nodes.reverse();
-    }
-    for node in *nodes {
+    Ok(PodProcess::outside(segment.announcer(owner)?.pid()?))
+}
+
+/// Kills them, and removes what they leave in the kernel.
+async fn remove_announcers(segment: &mut BareSegment, nodes: [&str; 2]) -> Result<()> {
+    for node in nodes {
         segment.announcer(node)?.kill().await?;
         let mut flush = segment.on(node, "sh");
         flush.args(["-c", "ip address flush dev eth0 to 10.200.0.0/16 && nft flush ruleset"]);
         output(flush).await?;
     }
-    let times = Vec::from_iter(takeovers.iter().map(|takeover| takeover.last_announced));
-    let last = takeovers.pop().unwrap_or_default();
-    Ok(Figures {
-        takeover: Takeover { last_announced: percentile(&times, 50), ..last },
-        start,
-        ..figures
-    })
+    Ok(())
+}
+
+/// Measures MetalLB's speaker.
+async fn speaker(segment: &BareSegment, count: u32) -> Result<Figures> {
+    let speaker = Speaker::start(segment, "n1", count).await?;
+    settle(segment, false).await?;
+    steady(segment, &PodProcess::outside(speaker.pid()?), count).await
 }
 
 /// Returns the time that the kernel needs for `count` addresses like ours, with nothing else to do.
@@ -227,6 +269,8 @@ async fn take_over(
 ) -> Result<Takeover> {
     let process = PodProcess::outside(segment.announcer(standby)?.pid()?);
     let (capture, mac) = (Capture::start(segment).await?, segment.mac(standby).await?);
+    // Before the time starts, because it waits until the nodes have settled.
+    let _fault = segment.begin_fault().await?;
     let [user, kernel] = process.user_and_kernel_time()?;
     let cut_at = now();
     if count > 1 {

@@ -1,7 +1,7 @@
 //! The segment: how long an address is away, beside keepalived on the same bed, turn by turn.
 
 use crate::report::{Report, Table, Unit};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use std::net::IpAddr;
 use std::time::Duration;
 use tests::cluster::Cluster;
@@ -22,44 +22,33 @@ mod planned;
 const POOL: &str = "198.18.0.140/32,fd98:18::1140/128";
 /// How often each cable is pulled.
 const CUTS: usize = 20;
-/// What the issue asks for, in milliseconds: with the default hello, and with one of 10 ms.
+/// The goals, in milliseconds: with the default hello, and with one of 10 ms.
 const ASKED: [f64; 2] = [200.0, 50.0];
 /// The workers: their cables are not the API server's.
 const WORKERS: [&str; 2] = ["n2", "n3"];
 
-/// What is measured.
-pub(crate) const PARTS: [&str; 4] = ["cables", "planned", "connections", "faults"];
-
-/// Adds the tables about the segment.
-pub(crate) async fn measure(
-    cluster: &Cluster,
-    is_wanted: impl Fn(&str) -> bool,
-    report: &mut Report,
-) -> Result<()> {
+/// Adds the tables of one part about the segment.
+pub(crate) async fn measure(cluster: &Cluster, part: &str, report: &mut Report) -> Result<()> {
     let scene = ClusterScenario::set(cluster, "segment", POOL).await?;
-    if is_wanted("cables") {
-        report.add(all_cables(cluster, &scene).await?);
-    }
-    if is_wanted("planned") {
-        planned::measure(&scene, report).await?;
-    }
-    if is_wanted("connections") {
-        connections::measure(&scene, report).await?;
-    }
-    if is_wanted("faults") {
-        faults::measure(&scene, report).await?;
+    match part {
+        "cables" => report.add(all_cables(cluster, &scene).await?),
+        "planned" => planned::measure(&scene, report).await?,
+        "connections" => connections::measure(&scene, report).await?,
+        "faults" => faults::measure(&scene, report).await?,
+        _ => bail!("the segment has no part {part:?}"),
     }
     Ok(())
 }
 
 async fn all_cables(cluster: &Cluster, scene: &ClusterScenario) -> Result<Table> {
+    let cuts = crate::runs(CUTS)?;
     let mut table = Table::new(
-        format!("The owner's cable pulled, {CUTS} times: nothing answers"),
+        format!("The owner's cable pulled, {cuts} times: nothing answers"),
         &["v4 worst", "v4 median", "v6 worst", "v6 median"],
     );
-    cables(scene, "0.1", "default hello", ASKED[0], &mut table).await?;
+    cables(scene, cuts, "0.1", "default hello", ASKED[0], &mut table).await?;
     let fast = AnnouncerSetting::set(cluster, "vip_hello_interval", "10ms").await?;
-    cables(scene, "0.01", "10 ms hello", ASKED[1], &mut table).await?;
+    cables(scene, cuts, "0.01", "10 ms hello", ASKED[1], &mut table).await?;
     drop(fast);
     cluster.await_announcers().await?;
     Ok(table)
@@ -81,17 +70,18 @@ async fn keepalived(cluster: &Cluster, advert_int: &str) -> Result<(Keepalived, 
 /// Ours and keepalived's cables, in turn.
 async fn cables(
     scene: &ClusterScenario,
+    cuts: usize,
     advert_int: &str,
     ours: &str,
     asked: f64,
     table: &mut Table,
 ) -> Result<()> {
     let cluster = &scene.workspace.cluster;
-    println!("\npulling the owner's cable {CUTS} times: ours ({ours}), keepalived ({advert_int})");
+    println!("\npulling the owner's cable {cuts} times: ours ({ours}), keepalived ({advert_int})");
     let mut pods = DaemonSetPods(cluster);
     let (mut theirs, mut their_watch) = keepalived(cluster, advert_int).await?;
     let (mut our_cuts, mut their_cuts) = (Vec::new(), Vec::new());
-    for _ in 0..CUTS {
+    for _ in 0..cuts {
         let mut watch = scene.watch().await?;
         our_cuts.push(one_cut("ours", &mut pods, &mut watch).await?);
         drop(watch);

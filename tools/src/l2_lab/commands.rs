@@ -105,8 +105,8 @@ impl Lab {
             ["api", way, nodes @ ..] => {
                 let way = way_called(way)?;
                 match nodes {
-                    [] => segment.api_way_of_all(way),
-                    nodes => nodes.iter().try_for_each(|node| segment.api_way(node, way))?,
+                    [] => segment.api_way_of_all(way).await?,
+                    nodes => drop(futures::future::try_join_all(nodes.iter().map(|node| segment.api_way(node, way))).await?),
                 }
                 Ok(())
             }

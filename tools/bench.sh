@@ -1,0 +1,191 @@
+#!/usr/bin/env bash
+# bench.sh [PART,...]: runs parts of the benchmark; by default those with the figures of the README. `list` names all. It builds, fetches
+# and starts only what these parts need. One that fails does not stop the others; the run ends with a list of all failures.
+#
+#   RESULTS            the folder for PART.log and PART.json (target/bench)
+#   RUNS               repetitions in the parts balancer (20), cables (20) and services (50)
+#   KUBE_VIP_BIN_DIR   a folder with both programs, to be measured in the place of a new release build
+#   KUBE_VIP_IMAGES    the same with both images; without it they are made of the programs
+#   BENCH_TOOLS        a folder with the programs of `make tools`, which are then not built
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. packaging/common.sh
+. tools/packages.sh
+. tests/setup/unpack.sh
+
+unset REGISTRY KUBE_VIP_IMAGE PLATFORM MAKEFLAGS # the programs are for this machine, and the manifests name localhost
+export RUST_BACKTRACE=0
+BED=tests/bed/bed.sh
+
+# The name, what it needs (see `provide`), and what it measures.
+PARTS='
+cables          cluster,servers                       a pulled cable, beside keepalived
+memory          programs,kubernetes,original,speaker  500 addresses, beside the original kube-vip and MetalLB
+processor       programs,kubernetes,speaker           processor time with 10,000 addresses, beside MetalLB
+addresses       programs,kubernetes,speaker,released  1 to 10,000 addresses and their takeover, beside MetalLB and the last release
+large-cluster   programs,kubernetes,speaker           1,000 Nodes and 10,000 Services, beside MetalLB
+allocator       programs,kubernetes,valgrind          the cloud provider with 10,000 Services, and one allocation
+pool-edit       programs,kubernetes                   from a larger pool to the address of a waiting Service
+bgp             programs,kubernetes,servers           routes advertised and withdrawn, beside GoBGP
+dhcp            programs,kubernetes,servers           leased addresses
+cloud           programs,kubernetes                   from a takeover to the request to a cloud
+balancer        programs,servers                      the load balancer, beside HAProxy
+peers           programs                              faults of raft peers
+services        cluster                               Services one by one, and 1,000 at once
+dsr             cluster,speaker                       direct server return, beside MetalLB
+egress          cluster                               egress from the address of a Service
+planned         cluster,servers                       planned moves
+connections     cluster,servers                       open connections during planned moves
+faults          cluster,servers                       killed processes and lost packets, beside keepalived
+cp-at-rest      cluster                               three control planes: memory and processor time
+cp-start        cluster,programs                      three control planes: from the start to the first answer
+cp-cables       cluster,servers                       three control planes: a pulled cable, beside keepalived
+cp-api-servers  cluster                               three control planes: API servers that fail
+cp-rolling      cluster                               three control planes: rolling restarts'
+
+declare -A PART_GROUPS=(
+  [readme]='cables memory processor'
+  [segment]='cables planned connections faults'
+  [control-plane]='cp-at-rest cp-start cp-cables cp-api-servers cp-rolling'
+  [all]=$(awk 'NF { printf "%s ", $1 }' <<<"$PARTS")
+)
+
+list() {
+  local name description
+  while read -r name _ description; do
+    [[ -z $name ]] || printf '%-16s%s\n' "$name" "$description"
+  done <<<"$PARTS"
+  for name in readme segment control-plane; do printf '%-16s= %s\n' "$name" "${PART_GROUPS[$name]}"; done
+  printf '%-16s= %s\n' all 'every part'
+}
+
+# needs_of PART: nothing if there is no such part.
+needs_of() { awk -v part="$1" '$1 == part { gsub(",", " ", $2); print $2 }' <<<"$PARTS"; }
+
+build() { make --no-print-directory "$@"; }
+
+# has_files FOLDER FILE...
+has_files() {
+  local file
+  for file in "${@:2}"; do [[ -f $1/$file ]] || die "there is no $file in $1"; done
+}
+
+# provide NEED: builds or fetches it, once in a run. Inside the test cluster there is no route to the outside.
+provide() {
+  [[ ! -e $WORK/$1.provided ]] || return 0
+  [[ ! -e $WORK/$1.tried ]] || die "\"$1\" could not be built or fetched for an earlier part"
+  touch "$WORK/$1.tried"
+  case $1 in
+    machine)
+      install_tools
+      unpack_set tools
+      ;;
+    tools) if [[ -n ${BENCH_TOOLS:-} ]]; then has_files "$BENCH_TOOLS" bench probe; else build tools; fi ;;
+    programs) if [[ -n $GIVEN_PROGRAMS ]]; then has_files "$KUBE_VIP_BIN_DIR" kube-vip; else build static; fi ;;
+    kubernetes) "$BED" build ;;
+    cluster)
+      provide kubernetes
+      if [[ -z $GIVEN_IMAGES ]]; then
+        provide programs
+        packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR"
+      fi
+      has_files "$KUBE_VIP_IMAGES" "${PROGRAMS[@]/%/.tar}"
+      ;;
+    servers) unpack_set servers ;;
+    original) tools/program.sh kube-vip >/dev/null ;;
+    speaker) tools/program.sh speaker >/dev/null ;;
+    released) tests/released.sh last >/dev/null ;;
+    valgrind) type -P valgrind >/dev/null || install_debs valgrind ;;
+    *) die "nothing provides \"$1\"" ;;
+  esac
+  touch "$WORK/$1.provided"
+}
+
+# prepare PART
+prepare() {
+  local need
+  for need in machine $(needs_of "$1"); do provide "$need"; done
+  [[ $1 == memory ]] || provide tools
+}
+
+# measure PART: each gets a cluster of its own, so that it does not depend on what another one has left behind.
+measure() {
+  local bench=("${BENCH_TOOLS:-target/release}/bench" "$1" "$RESULTS/$1.json")
+  if [[ $1 == memory ]]; then
+    tools/memory-compared.sh
+  elif [[ $1 == cp-* ]]; then
+    BED_CONTROL_PLANES=3 "$BED" run tests/on-bed.sh "${bench[@]}"
+  elif [[ $(needs_of "$1") == *cluster* ]]; then
+    "$BED" run tests/on-bed.sh "${bench[@]}"
+  else
+    "${bench[@]}"
+  fi
+}
+
+# logged FUNCTION PART: runs it, and notes a failure. Not as a condition, in which it would go on after a command that fails.
+logged() {
+  local status
+  set +e
+  # After Ctrl-C, tee has to stay until the test cluster is removed.
+  (set -e; "$1" "$2") 2>&1 | tee --append --ignore-interrupts "$RESULTS/$2.log"
+  status=$?
+  set -e
+  ((status == 0)) || FAILED+=("$2")
+}
+
+has_failed() { [[ " ${FAILED[*]} " == *" $1 "* ]]; }
+
+read -ra NAMES <<<"${*//,/ }"
+((${#NAMES[@]} > 0)) || NAMES=(readme)
+if [[ ${NAMES[*]} == list ]]; then
+  list
+  exit
+fi
+WANTED=()
+for name in "${NAMES[@]}"; do
+  read -ra members <<<"${PART_GROUPS[$name]:-$name}"
+  for part in "${members[@]}"; do
+    [[ -n $(needs_of "$part") ]] || die "there is no part \"$part\"; \"make bench PART=list\" names them"
+    [[ " ${WANTED[*]} " == *" $part "* ]] || WANTED+=("$part")
+  done
+done
+[[ ${RUNS:-1} =~ ^[1-9][0-9]{0,3}$ ]] || die "RUNS is from 1 to 9999, not \"$RUNS\""
+[[ ${NAMES[*]} != readme ]] || export RUNS=${RUNS:-10} # a round of cables takes 20 seconds
+((EUID == 0)) || die 'the benchmark needs root, for network namespaces'
+
+WORK=$(mktemp -d)
+trap 'rm -rf "$WORK"' EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+GIVEN_PROGRAMS=${KUBE_VIP_BIN_DIR:-}
+GIVEN_IMAGES=${KUBE_VIP_IMAGES:-}
+KUBE_VIP_BIN_DIR=$(realpath -m "${GIVEN_PROGRAMS:-target/release}")
+KUBE_VIP_IMAGES=$(realpath -m "${GIVEN_IMAGES:-$WORK/images}")
+PATH=$(tests/setup.sh path):$PATH
+export KUBE_VIP_BIN_DIR KUBE_VIP_IMAGES
+export BED_DEMO=1 # the servers are unpacked only for the parts that need them
+RESULTS=${RESULTS:-target/bench}
+mkdir -p "$RESULTS"
+
+FAILED=() SUMMARY=()
+for part in "${WANTED[@]}"; do
+  rm -f "$RESULTS/$part".{log,json}
+  logged prepare "$part"
+done
+for part in "${WANTED[@]}"; do
+  since=$SECONDS
+  if ! has_failed "$part"; then
+    say "== $part"
+    logged measure "$part"
+  fi
+  if has_failed "$part"; then result=FAILED; else result=measured; fi
+  SUMMARY+=("$(printf '%6d s  %-16s%s' $((SECONDS - since)) "$part" "$result")")
+done
+
+printf '%s\n' '' "${SUMMARY[@]}"
+for part in "${FAILED[@]}"; do
+  printf '\n%s failed; again with "make bench PART=%s". From %s:\n' "$part" "$part" "$RESULTS/$part.log"
+  grep '^the benchmark ends here' "$RESULTS/$part.log" || tail -n 5 "$RESULTS/$part.log"
+done
+echo "bench: $((${#WANTED[@]} - ${#FAILED[@]})) measured, ${#FAILED[@]} failed; the results are in $RESULTS"
+((${#FAILED[@]} == 0))
