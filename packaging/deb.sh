@@ -15,7 +15,7 @@ install -D -m 755 "$BINARY" "$ROOT/usr/bin/kube-vip"
 install -D -m 644 -t "$ROOT/lib/systemd/system" packaging/debian/kube-vip.service
 install -D -m 644 -t "$ROOT/usr/share/doc/kube-vip" docs/reference/{standalone,load-balancers,cloud-api-file}.md
 install -D -m 644 -t "$ROOT/usr/share/kube-vip/cloud-api" manifests/cloud-api/*.yaml
-install -m 644 LICENSE "$ROOT/usr/share/doc/kube-vip/copyright"
+packaging/notices.sh >"$ROOT/usr/share/doc/kube-vip/copyright"
 install -d "$ROOT/etc/kube-vip"
 install -D -m 755 -t "$ROOT/DEBIAN" packaging/debian/{postinst,prerm,postrm}
 cat >"$ROOT/DEBIAN/control" <<CONTROL

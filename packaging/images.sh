@@ -56,6 +56,7 @@ WORK=$(mktemp -d)
 # The folders of layers are read-only, which stops any user but root.
 trap 'chmod -R u+w "$WORK" && rm -rf "$WORK" ${NOTES:+"$NOTES"}' EXIT
 install -D -m 644 "$AUTHORITIES" "$WORK/context/ca-certificates.crt"
+"$REPOSITORY/packaging/notices.sh" >"$WORK/context/NOTICES.txt"
 echo '{"default": [{"type": "insecureAcceptAnything"}]}' >"$WORK/policy.json" # images that were made a moment ago
 image kube-vip Dockerfile.announcer
 image kube-vip-cloud-provider Dockerfile.ccm

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # release.sh FOLDER BINARIES...: lays out FOLDER as a release page needs it, from folders with the static binaries of one platform each:
 # these binaries, a Debian package for each platform, one image of each program for all platforms (an OCI archive), the charts, the
-# manifests, and SHA256SUMS of everything there. Images, charts and manifests name $REGISTRY (localhost). Files of other versions go.
+# manifests, the licences, and SHA256SUMS of everything there. Images, charts and manifests name $REGISTRY (localhost).
+# Files of other versions go.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
@@ -16,6 +17,7 @@ trap 'rm -rf "$WORK"' EXIT
 mkdir -p "$FOLDER"
 find "$FOLDER" -mindepth 1 -maxdepth 1 ! -name "*-v${VERSION}[-.]*" -exec rm -r {} +
 manifests/print.sh "$IMAGE_REGISTRY" >"$FOLDER/manifests-v$VERSION.yaml"
+REQUIRE_ALL=1 packaging/notices.sh >"$FOLDER/NOTICES-v$VERSION.txt"
 FORMAT=oci-archive packaging/images.sh "$WORK" "$@" | sed "s#  $WORK.*##"
 for binaries in "$@"; do
   packaging/deb.sh "$binaries" "$FOLDER" >/dev/null

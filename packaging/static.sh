@@ -21,6 +21,10 @@ esac
 [[ -n ${KUBE_VIP_IMAGE:-} ]] || unset KUBE_VIP_IMAGE
 [[ -z ${REGISTRY:-} ]] || export KUBE_VIP_IMAGE=$IMAGE_REGISTRY/kube-vip:v$VERSION
 packaging/cargo.sh "$PLATFORM" build --locked --profile "$PROFILE" "${PACKAGES[@]}" "${BINARIES[@]}"
+# Only since 2.34 can glibc read /etc/hosts and ask DNS servers without modules.
+GLIBC=$(getconf GNU_LIBC_VERSION)
+printf '%s\n' 'glibc 2.34' "$GLIBC" | sort --version-sort --check=quiet ||
+  say "warning: built with $GLIBC, the programs resolve names only on hosts that have the same, and not in images. $WITH_DOCKER"
 mkdir -p "$FOLDER"
 BUILT=${CARGO_TARGET_DIR:-target}/$TARGET/${PROFILE/#dev/debug} # cargo calls the folder of dev "debug"
 for program in "$@"; do install --compare -m 755 "$BUILT/$program" "$FOLDER/"; done

@@ -5,7 +5,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use tests::local::root;
+use tests::local::{binary, root};
 use tests::scratch::ScratchFolder;
 
 const PROGRAMS: [&str; 2] = ["kube-vip", "kube-vip-cloud-provider"];
@@ -56,8 +56,8 @@ fn document(archive: &Path, name: &str) -> Result<Value> {
     Ok(serde_json::from_slice(&stdout(Command::new("tar").arg("-xOf").arg(archive).arg(path))?)?)
 }
 
-/// Checks the archive of `program`: one image under `name`, with each binary under its platform.
-fn check_image(archive: &Path, name: &str, program: &str) -> Result<()> {
+/// Checks the archive of `program`: one image under `name`, with each binary and the `notices` under its platform.
+fn check_image(archive: &Path, name: &str, program: &str, notices: &str) -> Result<()> {
     let follow = |link: &Value| document(archive, link["digest"].as_str().unwrap_or_default());
     let index = document(archive, "index.json")?;
     let [image] = index["manifests"].as_array().context("no images")?.as_slice() else {
@@ -78,11 +78,49 @@ fn check_image(archive: &Path, name: &str, program: &str) -> Result<()> {
         assert_eq!(config["config"]["Labels"]["org.opencontainers.image.version"], VERSION);
         assert_eq!(config["config"]["Entrypoint"][0], format!("/{program}"));
         let layer = manifest["layers"][0]["digest"].as_str().context("no layer")?;
-        let mut extract = Command::new("sh");
-        extract.args(["-c", r#"tar -xOf "$0" "blobs/sha256/${1#sha256:}" | tar -xzO "$2""#]);
-        let binary = stdout(extract.arg(archive).args([layer, program]))?;
-        assert_eq!(binary, self::program(class, machine), "{platform}");
+        let file = |path: &str| {
+            let mut extract = Command::new("sh");
+            extract.args(["-c", r#"tar -xOf "$0" "blobs/sha256/${1#sha256:}" | tar -xzO "$2""#]);
+            stdout(extract.arg(archive).args([layer, path]))
+        };
+        assert_eq!(file(program)?, self::program(class, machine), "{platform}");
+        ensure!(file("licenses/NOTICES.txt")? == notices.as_bytes(), "{platform}: other notices");
     }
+    Ok(())
+}
+
+/// Checks that `notices` has our licence and a text of each kind of part.
+fn check_notices(notices: &str) -> Result<()> {
+    ensure!(notices.contains(&fs::read_to_string(root().join("LICENSE"))?), "ours is missing");
+    for text in [
+        "\nopenraft 0.", // a crate without a licence file
+        "Tokio Contributors",
+        "/third_party/fiat/LICENSE", // of others' code in a crate
+        "The Rust Standard Library",
+        "GNU LESSER GENERAL PUBLIC LICENSE",
+        "Mozilla Public License Version 2.0",
+    ] {
+        ensure!(notices.contains(text), "the notices lack {text:?}");
+    }
+    ensure!(!notices.contains("\nproptest "), "a crate of the tests is named");
+    Ok(())
+}
+
+#[test]
+fn smoke_test_passes_only_programs_that_start() -> Result<()> {
+    let smoke_test = |binaries: &Path| {
+        let mut command = Command::new(root().join("packaging/smoke-test.sh"));
+        stdout(command.arg(binaries).env_remove("REGISTRY"))
+    };
+    let announcer = binary("kube-vip")?;
+    smoke_test(&announcer.with_file_name(""))?;
+
+    let folder = ScratchFolder::new()?;
+    let mut truncate = Command::new("sh");
+    truncate.args(["-c", r#"head -c 64 "$0" >"$1" && chmod +x "$1""#]);
+    stdout(truncate.arg(announcer).arg(folder.join("kube-vip")))?;
+    let error = smoke_test(folder.path()).err().context("a truncated program has passed")?;
+    ensure!(error.to_string().contains("kube-vip --version ends with status"), "{error}");
     Ok(())
 }
 
@@ -91,6 +129,7 @@ fn release_has_one_multi_platform_image_per_program() -> Result<()> {
     let folder = ScratchFolder::new()?;
     let page = release(&folder, "registry.example.com/Team/")?;
     let mut expected = vec!["SHA256SUMS".to_owned(), format!("manifests-v{VERSION}.yaml")];
+    expected.push(format!("NOTICES-v{VERSION}.txt"));
     for program in PROGRAMS {
         expected.push(format!("{program}-{VERSION}.tgz"));
         expected.push(format!("{program}-v{VERSION}.oci.tar"));
@@ -107,11 +146,21 @@ fn release_has_one_multi_platform_image_per_program() -> Result<()> {
     let check = ["--check", "--strict", "--quiet", "SHA256SUMS"];
     stdout(Command::new("sha256sum").args(check).current_dir(&page))?;
 
+    let notices = fs::read_to_string(page.join(format!("NOTICES-v{VERSION}.txt")))?;
+    check_notices(&notices)?;
+    for (platform, ..) in PLATFORMS {
+        let mut extract = Command::new("sh");
+        extract.args(["-c", r#"dpkg-deb --fsys-tarfile "$0" | tar -xO "$1""#]);
+        extract.arg(page.join(format!("kube-vip-v{VERSION}-{platform}.deb")));
+        let copyright = stdout(extract.arg("./usr/share/doc/kube-vip/copyright"))?;
+        ensure!(copyright == notices.as_bytes(), "the package for {platform} has other notices");
+    }
+
     let manifests = fs::read_to_string(page.join(format!("manifests-v{VERSION}.yaml")))?;
     ensure!(!manifests.contains("localhost/"), "{manifests}");
     for program in PROGRAMS {
         let name = format!("registry.example.com/team/{program}:v{VERSION}");
-        check_image(&page.join(format!("{program}-v{VERSION}.oci.tar")), &name, program)?;
+        check_image(&page.join(format!("{program}-v{VERSION}.oci.tar")), &name, program, &notices)?;
         ensure!(manifests.contains(&format!("image: \"{name}\"\n")), "{name} is not named");
     }
     Ok(())

@@ -8,13 +8,15 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . packaging/common.sh
 . tools/packages.sh
+PATH=$(tests/setup.sh path):$PATH
 
 (($# > 0)) || set -- native linux/arm64
 BED_DEMO=1 tests/bed/bed.sh need
 type -P qemu-aarch64-static qemu-arm-static >/dev/null || install_debs qemu-user-static
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
-own_buildah() { buildah --root "$WORK/storage" --runroot "$WORK/run" --storage-driver vfs "$@"; }
+# It keeps the cache mounts in TMPDIR.
+own_buildah() { TMPDIR=$WORK buildah --root "$WORK/storage" --runroot "$WORK/run" --storage-driver vfs "$@"; }
 
 MOUNTS=()
 make_stand_in() {
@@ -23,6 +25,7 @@ make_stand_in() {
   root=$(own_buildah mount "$container")
   cp -d /bin /lib* /sbin "$root/" # links into /usr
   install -D -m 644 -t "$root/etc/ssl/certs" /etc/ssl/certs/ca-certificates.crt
+  install -m 644 -t "$root/etc" /etc/os-release
   install -d -m 1777 "$root/tmp"
   mkdir -p target "$TOOLS"
   for path in /usr /etc/alternatives "$cargo_home" "$rustup_home" "$TOOLS" "$PWD/target"; do MOUNTS+=(--volume "$path:$path"); done
@@ -51,7 +54,8 @@ for platform in "$@"; do
     [[ $described == "$(cut -d / -f 2 <<<"$PLATFORM") [/$program]" ]] || die "$program for $PLATFORM is described as $described"
     root=$(own_buildah mount "$(own_buildah from --pull-never --platform "$PLATFORM" "$(<"$WORK/id")")")
     files=$(find "$root" -type f -printf '%P\n' | sort | xargs)
-    [[ $files == "etc/ssl/certs/ca-certificates.crt $program" ]] || die "the image of $program has $files"
+    [[ $files == "etc/ssl/certs/ca-certificates.crt $program licenses/NOTICES.txt" ]] || die "the image of $program has $files"
+    grep -q '^-------- tokio-.*/LICENSE$' "$root/licenses/NOTICES.txt" || die "the image of $program lacks the licences of crates"
     is_static "$root/$program" || die "$program is no static binary"
     [[ $(platform_of "$root/$program") == "$PLATFORM" ]] || die "$program is not for $PLATFORM"
     [[ $("${emulator[@]}" "$root/$program" --version) == *"$VERSION"* ]] || die "$program for $PLATFORM does not tell its version"
