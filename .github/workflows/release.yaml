@@ -1,26 +1,54 @@
 # For a tag such as v0.4.0: images and charts go to the registry of whoever owns the repository, all of `make release` to a release page,
-# and the manual to GitHub Pages.
+# and the manual to GitHub Pages. Nothing is published before the tests have passed.
 name: release
 on:
   push:
     tags: ["v*"]
 permissions:
-  contents: write
-  packages: write
+  contents: read
+env:
+  REGISTRY: ghcr.io/${{ github.repository_owner }}
+  TAG: ${{ github.ref_name }}
 jobs:
-  release:
+  test:
+    uses: ./.github/workflows/test.yaml
+  build:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    env:
-      REGISTRY: ghcr.io/${{ github.repository_owner }}
-      TAG: ${{ github.ref_name }}
+    container:
+      # The glibc and the linkers that the tests and the Dockerfiles have.
+      image: rust:1.95-bookworm
+      options: --privileged # for buildah
     steps:
     - uses: actions/checkout@v4
       with:
         persist-credentials: false
-    - uses: dtolnay/rust-toolchain@1.95.0
     - uses: mamba-org/setup-micromamba@v2
-    - run: make release
+    - run: apt-get update && apt-get install --yes --no-install-recommends buildah
+    - run: packaging/toolchain.sh --rustup linux/amd64 linux/arm64 linux/arm/v7
+    - run: make release # also starts each binary
+    - uses: actions/upload-artifact@v4
+      with:
+        name: dist
+        path: target/dist
+        if-no-files-found: error
+        overwrite: true
+  release:
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    steps:
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: mamba-org/setup-micromamba@v2
+    - uses: actions/download-artifact@v4
+      with:
+        name: dist
+        path: target/dist
     - run: make publish
       env:
         REGISTRY_USER: ${{ github.actor }}
