@@ -12,6 +12,7 @@ async fn packaged_service_is_enabled_and_works_with_its_capabilities() -> Result
     let peers = Peers::make(1).await?;
     let mut pack = Command::new(root().join("packaging/deb.sh"));
     pack.arg(binary("kube-vip")?.with_file_name("")).arg(peers.path("dist"));
+    pack.env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
     let (package, host) = (output(pack).await?, peers.path("host"));
     std::fs::create_dir_all(host.join("var/lib/dpkg/updates"))?;
     let dpkg = async |arguments: &[&str]| {
@@ -35,8 +36,9 @@ async fn packaged_service_is_enabled_and_works_with_its_capabilities() -> Result
 
     let value =
         |key: &str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key.to_owned());
-    let capabilities =
-        value("CapabilityBoundingSet=")?.to_lowercase().replace("cap_", "+").replace(' ', ",");
+    // The others are for commands, and the manual says that they can be taken away.
+    let own: Vec<_> = value("CapabilityBoundingSet=")?.split(' ').take(3).collect();
+    let capabilities = own.join(",").to_lowercase().replace("cap_", "+");
     let config = host.join("etc/kube-vip/config.yaml");
     std::fs::write(
         &config,
