@@ -160,6 +160,8 @@ impl RaftTask {
     async fn run_alone(&mut self) -> End {
         self.options.status_tx.send_replace(None);
         self.options.metrics.has_leader.set(0);
+        // The term tells alerts that there is a group which could have a leader.
+        self.options.metrics.term.set(0);
         self.channels.view_tx.send_replace(None);
         tokio::select! {
             Ok(()) = self.options.config_rx.changed() => End::Restart,

@@ -2,6 +2,47 @@
 groups:
 - name: kube-vip
   rules:
+  - alert: KubeVipAnnouncersAbsent
+    expr: absent(kube_vip_build_info)
+    for: 2m
+    labels:
+      severity: critical
+    annotations:
+      summary: No announcer of kube-vip answers Prometheus
+      description: >-
+        Either no address is announced, or Prometheus cannot reach the nodes and no other alert about them can fire. Look at the pods
+        of kube-vip, and at the targets of Prometheus.
+  # One that was there within the last hour, or a target that is down. An announcer has the address of its node, so a new pod is the
+  # same instance.
+  - alert: KubeVipAnnouncerDown
+    expr: >-
+      group by (instance) (
+        last_over_time(kube_vip_build_info[1h])
+        or up{pod=~".*kube-vip.*", pod!~".*cloud-provider.*"} == 0
+        or up{job="kube-vip", pod=""} == 0
+      )
+      unless on (instance) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: The announcer at {{ $labels.instance }} does not answer Prometheus
+      description: >-
+        Its node may be unable to take over addresses. Look at the node, and at its pod or service. If the node was removed on
+        purpose, the alert ends after an hour.
+  # Silent where no cloud provider is installed.
+  - alert: KubeVipCloudProviderWithoutLeader
+    expr: >-
+      (group(last_over_time(kube_vip_cloud_provider_leader[1d])) or group(up{pod=~".*kube-vip-cloud-provider.*"}))
+      unless group(kube_vip_cloud_provider_leader == 1)
+    for: 5m
+    labels:
+      severity: critical
+    annotations:
+      summary: No cloud provider of kube-vip is the leader
+      description: >-
+        New Services get no address, and deleted ones wait for their finalizer. Look at the pods of kube-vip-cloud-provider; their log
+        says why they cannot take the Lease.
   - alert: KubeVipAddressWithoutOwner
     expr: >-
       max by (address, service_namespace, service_name) (kube_vip_address_unowned_info)
@@ -70,3 +111,116 @@ groups:
       summary: "Services that are refused an address ({{ $labels.reason }}): {{ $value }}"
       description: >-
         A Warning Event on each of them says why. "kube-vip-cloud-provider pools" lists them.
+  - alert: KubeVipAddressNotAnnounced
+    expr: >-
+      (kube_vip_owned_addresses - kube_vip_announced_addresses > 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 2m
+    labels:
+      severity: critical
+    annotations:
+      summary: Node {{ $labels.node }} owns addresses that are not on its interfaces
+      description: >-
+        Clients cannot reach them. The log of kube-vip on the node has the error of the kernel.
+  - alert: KubeVipBgpPrefixesNotAdvertised
+    expr: >-
+      (kube_vip_bgp_prefixes_unadvertisable > 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 10m
+    labels:
+      severity: info
+    annotations:
+      summary: Node {{ $labels.node }} cannot advertise all prefixes to {{ $labels.peer }}
+      description: >-
+        Mostly the session lacks their address family, or a next hop of it; the log says which. This is harmless if another session
+        carries that family.
+  - alert: KubeVipCloudFailing
+    expr: >-
+      (kube_vip_cloud_failing == 1)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: The cloud API or the notify command fails on node {{ $labels.node }}
+      description: >-
+        The node cannot move or check addresses, so a failover to it may not reach clients. Its log has the error.
+  - alert: KubeVipCloudAddressUnassigned
+    expr: >-
+      (kube_vip_cloud_addresses_unassigned > 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: critical
+    annotations:
+      summary: Node {{ $labels.node }} owns addresses that the cloud has not assigned to it
+      description: >-
+        Their traffic goes to another server, or the notify command has not succeeded. The log of kube-vip on the node says why.
+  - alert: KubeVipConfigFileFaulty
+    expr: >-
+      (kube_vip_config_file_faulty == 1)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: The configuration file of {{ $labels.node }} has faults
+      description: >-
+        The former configuration is in use, and kube-vip would not start again. Its log and --dry-run name the faults.
+  - alert: KubeVipBalancerNotAccepting
+    expr: >-
+      (kube_vip_balancer_accepting == 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 1m
+    labels:
+      severity: critical
+    annotations:
+      summary: Load balancer {{ $labels.listener }} on {{ $labels.node }} takes no connections
+      description: >-
+        It has no healthy backend, or cannot listen on its port. "kube-vip status" on the node shows which.
+  - alert: KubeVipBalancerBackendDown
+    expr: >-
+      (kube_vip_balancer_backend_up == 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: Backend {{ $labels.backend }} of {{ $labels.listener }} is down for {{ $labels.node }}
+      description: >-
+        It fails its health check, and gets no new connections. The log of kube-vip on the node has the cause.
+  # Without raft peers both gauges are 0.
+  - alert: KubeVipRaftWithoutLeader
+    expr: >-
+      (kube_vip_raft_has_leader == 0 and kube_vip_raft_term > 0)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 2m
+    labels:
+      severity: warning
+    annotations:
+      summary: Peer {{ $labels.node }} has no raft leader
+      description: >-
+        It reaches no majority of the peers. Look for peers that are down, a closed port, or keys that differ; "kube-vip status" shows
+        each peer.
+  - alert: KubeVipEgressPortsNearlyExhausted
+    expr: >-
+      (kube_vip_egress_port_usage_ratio >= 0.9)
+      * on (job, instance) group_left (node) kube_vip_build_info
+    for: 2m
+    labels:
+      severity: warning
+    annotations:
+      summary: Node {{ $labels.node }} runs out of egress ports of {{ $labels.address }}
+      description: >-
+        When all are in use, new connections to the busiest server fail. Let the pods reuse their connections, or spread them over
+        more nodes.
+  # They are counted once an hour.
+  - alert: KubeVipReservationsUnused
+    expr: max(kube_vip_cloud_provider_reservations_unused) > 0
+    for: 2h
+    labels:
+      severity: info
+    annotations:
+      summary: "Reservations at Equinix Metal that belong to no Service: {{ $value }}"
+      description: >-
+        They cost money. The log of the cloud provider names them; KUBEVIP_FREE_UNUSED_RESERVATIONS gives them back.

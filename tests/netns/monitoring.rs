@@ -1,8 +1,9 @@
-//! manifests/monitoring/ in a real Prometheus that scrapes both programs: each panel has data, and each fault raises its alert.
+//! manifests/monitoring/ in a real Prometheus that scrapes both programs: panels have data, and faults raise their alerts.
 //! Needs root, the programs, `tests/bed/bed.sh build`, nftables and the Debian package frr.
 
 #![expect(clippy::indexing_slicing, reason = "what a JSON value lacks is null")]
 
+mod alerts;
 mod files;
 mod fixture;
 mod prometheus;
@@ -18,10 +19,17 @@ use tests::cluster::{LATER, SOON};
 /// Moves of an address that count as flapping, and one more than is needed for the alert.
 const MOVES: usize = 6;
 
+/// Whether the lab runs the feature that a panel shows; `alerts` checks the other panels.
+fn is_panel_of_lab(title: &str) -> bool {
+    !["Load balancers:", "Raft:", "Egress:"].iter().any(|feature| title.starts_with(feature))
+}
+
 #[tokio::test]
 async fn panels_have_data_and_faults_raise_alerts() -> Result<()> {
     let mut monitored = Monitored::start().await?;
-    for (panel, query) in files::panel_queries()? {
+    let mut queries = files::panel_queries("10s")?;
+    queries.retain(|(title, _)| is_panel_of_lab(title));
+    for (panel, query) in queries {
         wait::answer(&format!("data of the panel {panel:?}"), LATER, || async {
             let rows = monitored.prometheus.query(&query).await?;
             ensure!(!rows.is_empty(), "no rows for {query}");

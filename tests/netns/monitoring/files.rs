@@ -19,6 +19,33 @@ pub(crate) fn documents(file: &str) -> Result<Vec<Value>> {
     Ok(serde_saphyr::from_multiple(&read(file)?)?)
 }
 
+/// The alerts of rules.yaml.
+pub(crate) fn rules() -> Result<Vec<Value>> {
+    documents("rules.yaml")?[0]["groups"][0]["rules"].as_array().cloned().context("no rules")
+}
+
+/// A row of the tables of metrics, which are generated from the programs.
+pub(crate) struct Metric {
+    pub(crate) name: String,
+    pub(crate) kind: String,
+    pub(crate) labels: String,
+    pub(crate) is_deprecated: bool,
+}
+
+pub(crate) fn documented_metrics() -> Result<Vec<Metric>> {
+    let page = std::fs::read_to_string(root().join("docs/reference/metrics.md"))?.replace('`', "");
+    let metric = |row: &str| {
+        let mut cells = row.split('|').skip(1).map(|cell| cell.trim().to_owned());
+        Some(Metric {
+            name: cells.next()?,
+            kind: cells.next()?,
+            labels: cells.next()?,
+            is_deprecated: cells.next()?.starts_with("Deprecated"),
+        })
+    };
+    Ok(page.lines().filter(|line| line.starts_with("| kube_vip_")).filter_map(metric).collect())
+}
+
 fn panels() -> Result<Vec<Value>> {
     let dashboard: Value = serde_json::from_str(&read("dashboard.json")?)?;
     let panels = dashboard["panels"].as_array().context("no panels")?;
@@ -27,14 +54,14 @@ fn panels() -> Result<Vec<Value>> {
 }
 
 /// The title and query of each panel, with the interval that Grafana would insert.
-pub(crate) fn panel_queries() -> Result<Vec<(String, String)>> {
+pub(crate) fn panel_queries(interval: &str) -> Result<Vec<(String, String)>> {
     let mut queries = Vec::new();
     for panel in panels()? {
         let title = panel["title"].as_str().context("a panel without title")?;
         let targets = panel["targets"].as_array().with_context(|| format!("{title}: no query"))?;
         for target in targets {
             let query = target["expr"].as_str().with_context(|| format!("{title}: no query"))?;
-            queries.push((title.to_owned(), query.replace("$__rate_interval", "10s")));
+            queries.push((title.to_owned(), query.replace("$__rate_interval", interval)));
         }
     }
     Ok(queries)
@@ -57,8 +84,22 @@ fn dashboard_works_with_any_data_source_and_job_name() -> Result<()> {
         assert!(panel["fieldConfig"]["defaults"]["unit"].is_string(), "{title} has no unit");
         assert!(panel["description"].as_str().is_some_and(|text| !text.is_empty()), "{title}");
     }
-    for (title, query) in panel_queries()? {
+    for (title, query) in panel_queries("5m")? {
         assert!(!query.contains("job=") && !query.contains('$'), "{title}: {query}");
+    }
+    Ok(())
+}
+
+#[test]
+fn guide_lists_each_alert_with_its_severity_and_wait() -> Result<()> {
+    let guide = std::fs::read_to_string(root().join("docs/guides/monitoring.md"))?;
+    for rule in rules()? {
+        let name = rule["alert"].as_str().context("no name")?;
+        let severity = rule["labels"]["severity"].as_str().context("no severity")?;
+        let wait =
+            rule["for"].as_str().unwrap_or("at once").replace('m', " min").replace('h', " h");
+        let row = format!("| `{name}` | {severity} | {wait} |");
+        ensure!(guide.contains(&row), "the guide lacks {row}");
     }
     Ok(())
 }

@@ -128,7 +128,7 @@ impl Monitored {
         self.segment.set_cordoned(owner, false).await
     }
 
-    /// Causes every fault that there is an alert for, except a flapping address.
+    /// Causes the faults of BGP, a fence, an address and a pool.
     pub(crate) async fn break_everything(&mut self) -> Result<()> {
         drop(self.router.take());
         let mut command = self.segment.on("n2", "nft");

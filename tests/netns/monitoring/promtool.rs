@@ -1,7 +1,7 @@
-//! Rule tests of promtool, made from metrics that programs gave.
+//! Rule tests of promtool, made from scrapes.
 
 use super::files;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -20,7 +20,9 @@ pub(crate) async fn program(name: &str) -> Result<String> {
 pub(crate) async fn run(arguments: &[&OsStr]) -> Result<()> {
     let mut command = Command::new(program("promtool").await?);
     command.args(arguments);
-    output(command).await.map(drop)
+    let ended = tests::process::run(command).await?;
+    ensure!(ended.status.success(), "promtool: {}{}", ended.stdout, ended.stderr);
+    Ok(())
 }
 
 /// The value of each series at one time.
@@ -52,13 +54,6 @@ impl Timeline {
 
     /// Checks which alerts fire in the given minutes; their names are without `KubeVip`.
     pub(crate) async fn check_firing(&self, expected: &[(usize, &[&str])]) -> Result<()> {
-        let all: BTreeSet<&String> = self.0.iter().flat_map(|(_, scrape)| scrape.keys()).collect();
-        let series = all.into_iter().map(|series| {
-            let values = self.0.iter().flat_map(|(minutes, scrape)| {
-                std::iter::repeat_n(scrape.get(series).map_or("_", String::as_str), *minutes)
-            });
-            json!({"series": series, "values": values.collect::<Vec<_>>().join(" ")})
-        });
         let firing = expected.iter().map(|(minute, names)| {
             let sample = |name: &&str| json!({"labels": format!("{{alertname=\"KubeVip{name}\"}}"), "value": 1});
             json!({
@@ -67,13 +62,40 @@ impl Timeline {
                 "exp_samples": names.iter().map(sample).collect::<Vec<_>>(),
             })
         });
+        self.check(firing.collect()).await
+    }
+
+    /// Checks whether the queries of panels have data in that minute.
+    pub(crate) async fn check_data(
+        &self,
+        queries: &[(String, String)],
+        minute: usize,
+        has_data: bool,
+    ) -> Result<()> {
+        let samples = if has_data { json!([{"labels": "{}", "value": 1}]) } else { json!([]) };
+        let tests = queries.iter().map(|(_, query)| {
+            json!({"expr": format!("group({query})"), "eval_time": format!("{minute}m"), "exp_samples": samples})
+        });
+        self.check(tests.collect()).await
+    }
+
+    async fn check(&self, expression_tests: Vec<Value>) -> Result<()> {
+        ensure!(!expression_tests.is_empty(), "nothing to check");
+        let all: BTreeSet<&String> = self.0.iter().flat_map(|(_, scrape)| scrape.keys()).collect();
+        let series = all.into_iter().map(|series| {
+            let values = self.0.iter().flat_map(|(minutes, scrape)| {
+                // Prometheus marks a series as stale as soon as a scrape lacks it.
+                std::iter::repeat_n(scrape.get(series).map_or("stale", String::as_str), *minutes)
+            });
+            json!({"series": series, "values": values.collect::<Vec<_>>().join(" ")})
+        });
         let test: Value = json!({
             "rule_files": [files::path("rules.yaml").canonicalize().context("no rules")?],
             "evaluation_interval": "1m",
             "tests": [{
                 "interval": "1m",
                 "input_series": series.collect::<Vec<_>>(),
-                "promql_expr_test": firing.collect::<Vec<_>>(),
+                "promql_expr_test": expression_tests,
             }],
         });
         let file = ScratchFile::with(&test.to_string())?;
