@@ -38,14 +38,14 @@ jobs:
           ~/.cache/kube-vip-bed
           ~/.cache/kube-vip-tools
         key: programs-${{ hashFiles('tests/setup.sh', 'tests/setup/**', 'tests/bed/*.sh', 'tests/packaging/*.sh', 'tools/*.sh') }}
-    - run: tests/setup.sh
+    - run: tests/setup.sh fetch extended
     - uses: actions/cache/restore@v4
       id: released
       with:
         path: ~/.cache/kube-vip-released
         key: released-${{ hashFiles('tests/released.sh') }}
     - name: Build the images of the last release
-      run: PATH="$(tests/setup.sh path):$PATH" tests/released.sh last
+      run: tests/released.sh last
     # At once, so that a failing test does not lose them.
     - uses: actions/cache/save@v4
       if: steps.released.outputs.cache-hit != 'true'

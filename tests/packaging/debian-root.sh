@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# debian-root.sh 11|13: prints a folder with the C library, getent and NSS modules of that release of Debian. That of 13 also has systemd
-# and the usual programs of health checks. The packages are unpacked into the cache, once.
+# debian-root.sh 11|13 [--cached]: prints a folder with the C library, getent and NSS modules of that release of Debian. That of 13 also has
+# systemd and the usual programs of health checks. The packages are unpacked into the cache, once; --cached only asks whether they are.
 #
 # They come from the mirror of this machine's apt. Another distribution needs DEBIAN_MIRROR, and the package debian-archive-keyring.
 set -euo pipefail
@@ -35,6 +35,11 @@ unpack() {
   rm -rf "$new/apt" "$new"/usr/share/{doc,locale,man}
   mv "$new" "$ROOT"
 }
+
+if [[ ${2:-} == --cached ]]; then
+  [[ -d $ROOT ]]
+  exit
+fi
 
 mkdir -p "$TOOLS"
 exec 9>"$ROOT.lock"

@@ -48,7 +48,8 @@ for platform in "$@"; do
   [[ $(rustc --print host-tuple) == "$TARGET" ]] || emulator=("qemu-${GNU%%-*}-static")
   for pair in kube-vip:Dockerfile.announcer kube-vip-cloud-provider:Dockerfile.ccm; do
     program=${pair%:*}
-    own_buildah build --isolation chroot --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
+    # With runc: for a chroot buildah starts itself without variables, and an unpacked one then misses its libraries.
+    own_buildah build --isolation oci --network host --platform "$PLATFORM" --build-arg "RUST_IMAGE=$RUST_IMAGE" "${MOUNTS[@]}" \
       --build-arg "BUILDPLATFORM=$BUILD_PLATFORM" --file "${pair#*:}" --iidfile "$WORK/id" .
     described=$(own_buildah inspect --type image --format '{{.OCIv1.Architecture}} {{.OCIv1.Config.Entrypoint}}' "$(<"$WORK/id")")
     [[ $described == "$(cut -d / -f 2 <<<"$PLATFORM") [/$program]" ]] || die "$program for $PLATFORM is described as $described"
