@@ -3,6 +3,7 @@
 //! flags, variables and rights of its chart.
 
 mod helm;
+mod rights;
 mod surroundings;
 
 use announcer::config::{Environment, parse_config};
@@ -205,26 +206,6 @@ async fn charts_default_to_resources_and_priority_of_manifests() -> Result<()> {
         settings(&objects, "Deployment")?[0],
         of_manifest("cloud-provider.yaml", "StatefulSet")?[0]
     );
-    Ok(())
-}
-
-#[tokio::test]
-async fn tenant_isolation_lets_announcer_read_pools() -> Result<()> {
-    let values = json!({"env": {"tenant_isolation": true, "KUBEVIP_CONFIG_MAP": "pools"}});
-    let objects = Helm::built()
-        .await?
-        .render(ANNOUNCER, ANNOUNCER, &values)
-        .await?
-        .map_err(anyhow::Error::msg)?;
-    let arguments = ["rbac", "--tenantIsolation", "--poolsConfigMap=pools"].map(str::to_owned);
-    let manifest =
-        announcer::commands::manifest::generate("manifest", &arguments, &Environment::default())?;
-    let expected = rules(&serde_saphyr::from_multiple::<Value>(&manifest.yaml)?);
-    ensure!(
-        expected.iter().any(|rule| rule.contains("configmaps") && rule.contains("pools")),
-        "{expected:?}"
-    );
-    assert_eq!(rules(&objects), expected);
     Ok(())
 }
 

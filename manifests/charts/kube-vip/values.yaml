@@ -62,7 +62,7 @@ podAnnotations: {}
 podSecurityContext: {}
 
 # What is not set here is restricted further: read-only root file system, no privilege escalation, default seccomp profile.
-# With env.bgp_listen: "true" add NET_BIND_SERVICE.
+# NET_BIND_SERVICE is added for bgp_listen, and for a load balancer on a port below 1024.
 securityContext:
   capabilities:
     add:

@@ -111,12 +111,11 @@ seccompProfile: {type: RuntimeDefault}
 
 {{/* Those of the values; if these are empty, those of the manifest; if they are null, none. The socket buffers of a load balancer count as its memory, so that has no limit. */}}
 {{- define "kube-vip.resources" -}}
-{{- $env := .Values.env | default dict -}}
 {{- if or .Values.resources (kindIs "invalid" .Values.resources) -}}
 {{- toYaml (.Values.resources | default dict) -}}
 {{- else -}}
 requests: {cpu: 100m, memory: 32Mi}
-{{- if not (and (include "kube-vip.isTrue" $env.cp_enable) (include "kube-vip.isTrue" $env.lb_enable)) }}
+{{- if not (include "kube-vip.features" . | fromJson).loadBalancer }}
 limits: {memory: 128Mi}
 {{- end }}
 {{- end -}}

@@ -91,7 +91,7 @@ spec:
         resources:
           {{- include "kube-vip.resources" . | nindent 10 }}
         securityContext:
-          {{- include "kube-vip.override" (list (include "kube-vip.restrictions" . | fromYaml) .Values.securityContext) | nindent 10 }}
+          {{- include "kube-vip.securityContext" . | nindent 10 }}
         {{- with .Values.volumeMounts }}
         volumeMounts:
           {{- toYaml . | nindent 10 }}

@@ -1,7 +1,7 @@
 {{- /* The rules are those of "kube-vip manifest rbac". */ -}}
 {{- $name := include "kube-vip.name" . -}}
 {{- $namespace := include "kube-vip.namespace" . -}}
-{{- $env := .Values.env | default dict -}}
+{{- $features := include "kube-vip.features" . | fromJson -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -21,6 +21,7 @@ metadata:
   labels:
     {{- include "kube-vip.labels" . | nindent 4 }}
 rules:
+{{- if $features.services }}
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch]
@@ -30,15 +31,18 @@ rules:
 - apiGroups: [""]   # egress: whose the addresses in EndpointSlices are
   resources: [pods]
   verbs: [list, watch]
-- apiGroups: [discovery.k8s.io]
-  resources: [endpointslices]
-  verbs: [list, watch]
-- apiGroups: [""]
-  resources: [nodes]
-  verbs: [list, watch{{ if include "kube-vip.isTrue" $env.enable_node_labeling }}, patch{{ end }}]
 - apiGroups: [networking.k8s.io]   # egress: the network of cluster IPs
   resources: [servicecidrs]
   verbs: [list, watch]
+{{- end }}
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
+{{- if $features.readsNodes }}
+- apiGroups: [""]
+  resources: [nodes]
+  verbs: [list, watch{{ if $features.labelsNode }}, patch{{ end }}]
+{{- end }}
 - apiGroups: [coordination.k8s.io]   # ownership recorded by other nodes
   resources: [leases]
   verbs: [list, watch]
@@ -60,18 +64,13 @@ subjects:
 - kind: ServiceAccount
   name: {{ $name }}
   namespace: {{ $namespace }}
-{{- /* The name of a Lease may have a namespace before it. */ -}}
-{{- $leaseNamespaces := list $namespace -}}
-{{- range list $env.svc_leasename $env.vip_leasename -}}
-{{- if contains "/" (toString .) }}{{ $leaseNamespaces = append $leaseNamespaces (splitList "/" . | first) }}{{ end -}}
-{{- end -}}
-{{- range uniq $leaseNamespaces }}
+{{- range $features.leaseNamespaces }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   labels:
     {{- include "kube-vip.labels" $ | nindent 4 }}
 rules:
@@ -83,7 +82,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  namespace: {{ . }}
+  namespace: {{ quote . }}
   labels:
     {{- include "kube-vip.labels" $ | nindent 4 }}
 roleRef:
@@ -95,27 +94,26 @@ subjects:
   name: {{ $name }}
   namespace: {{ $namespace }}
 {{- end }}
-{{- if include "kube-vip.isTrue" $env.tenant_isolation }}
-{{- $poolsNamespace := $env.KUBEVIP_NAMESPACE | default "kube-system" }}
+{{- if $features.readsPools }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}-pools
-  namespace: {{ $poolsNamespace }}
+  namespace: {{ quote $features.poolsNamespace }}
   labels:
     {{- include "kube-vip.labels" . | nindent 4 }}
 rules:
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [{{ $env.KUBEVIP_CONFIG_MAP | default "kubevip" | quote }}]
+  resourceNames: [{{ quote $features.poolsConfigMap }}]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}-pools
-  namespace: {{ $poolsNamespace }}
+  namespace: {{ quote $features.poolsNamespace }}
   labels:
     {{- include "kube-vip.labels" . | nindent 4 }}
 roleRef:
