@@ -117,7 +117,8 @@ wrap() {
       variables+=("PYTHONPATH=$root/usr/lib/python3/dist-packages")
       [[ ! -x $root/usr/bin/python3 ]] || command=("$root/usr/bin/python3" "$file")
       ;;
-    vtysh)
+    vtysh) # installed, it asks for no password by a file in /etc/pam.d
+      echo 'username root nopassword' >"$root/etc/frr/vtysh.conf"
       variables+=(VTYSH_HISTFILE=/dev/null)
       command+=(--config_dir "$root/etc/frr")
       ;;

@@ -110,7 +110,8 @@ impl HomeRouter {
         self.daemon = Some(Running::start(command)?);
         wait::answer("the last socket of miniupnpd", SOON, || async {
             let sockets = self.run("router", "ss", "-lun").await?;
-            ensure!(sockets.contains("[::]:5351"), "{sockets}");
+            // Newer versions bind it to the interface.
+            ensure!(sockets.replace("%eth0", "").contains("[::]:5351"), "{sockets}");
             Ok(())
         })
         .await

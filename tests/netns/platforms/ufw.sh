@@ -8,10 +8,12 @@ shift
 PACKAGE=$(dirname "$(type -P ufw)")/../servers
 [[ -d $PACKAGE ]] || PACKAGE=/
 
-own_ufw() { ufw --rootdir="$PACKAGE" --datadir="$OWN" "$@"; }
+own_ufw() { ufw --rootdir="$OWN" --datadir="$OWN" "$@"; }
 
 if [[ ! -d $OWN ]]; then
-  mkdir -p "$OWN"/{etc/default,etc/ufw/applications.d,lib/ufw,usr/lib/ufw}
+  mkdir -p "$OWN"/{etc/default,etc/ufw/applications.d,usr/lib}
+  ln -s usr/lib "$OWN/lib"
+  cp -r "$PACKAGE/lib/ufw" "$OWN/lib/"
   cp "$PACKAGE"/usr/share/ufw/{ufw.conf,iptables/*.rules} "$OWN/etc/ufw/"
   sed '/^IPT_SYSCTL=/d; /^IPT_MODULES=/d' "$PACKAGE/etc/default/ufw" >"$OWN/etc/default/ufw"
   own_ufw logging off

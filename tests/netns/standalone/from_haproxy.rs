@@ -77,7 +77,7 @@ async fn forward(listener: TcpListener, target: SocketAddr) -> Result<()> {
 
 #[tokio::test]
 async fn k3s_file_serves_an_api_server_and_notices_when_it_hangs() -> Result<()> {
-    let (mut peers, api) = tokio::try_join!(Peers::make(3), Bare::start())?;
+    let (mut peers, api) = tokio::try_join!(Peers::with_slow_hellos(3), Bare::start_own())?;
     let mut tasks = JoinSet::new();
     let listener = listen(&peers.lan, "n2", SocketAddr::new(address_of("n2"), 6443))?;
     tasks.spawn(forward(listener, api.address()));
@@ -86,9 +86,9 @@ async fn k3s_file_serves_an_api_server_and_notices_when_it_hangs() -> Result<()>
     let mut curl = peers.lan.on("client", "curl");
     curl.args(["--silent", "--insecure", "--noproxy", "*", &format!("https://{VIP}:6443/version")]);
     ensure!(output(curl).await?.contains("gitVersion"));
-    api.api_server().signal("STOP").await?;
+    api.api_server()?.signal("STOP").await?;
     let noticed = states(&peers, &[Down, Down]).await;
-    api.api_server().signal("CONT").await?;
+    api.api_server()?.signal("CONT").await?;
     noticed?;
     states(&peers, &[Up, Down]).await
 }
@@ -113,7 +113,7 @@ async fn patroni(
 #[tokio::test]
 async fn patroni_file_follows_the_primary_and_ends_sessions_before_there_is_a_new_one() -> Result<()>
 {
-    let (mut peers, mut tasks, mut databases) = (Peers::make(3).await?, JoinSet::new(), Vec::new());
+    let (mut peers, mut tasks, mut databases) = (Peers::with_slow_hellos(3).await?, JoinSet::new(), Vec::new());
     let (primary_tx, primary_rx) = watch::channel("n2");
     for node in ["n2", "n3"] {
         databases.push(serve(&peers.lan, node, 5432, node).await?);
@@ -151,7 +151,7 @@ async fn redis(peers: &Peers, address: std::net::IpAddr, command: &str) -> Resul
 
 #[tokio::test]
 async fn redis_file_sends_writes_to_the_primary_and_keeps_its_password() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let _servers = tokio::try_join!(redis_server(&peers, "n2"), redis_server(&peers, "n3"))?;
     start(&mut peers, &load_balancers("Redis")?).await?;
     for (primary, replica, expected) in [("n2", "n3", [Up, Down]), ("n3", "n2", [Down, Up])] {
@@ -170,7 +170,7 @@ async fn redis_file_sends_writes_to_the_primary_and_keeps_its_password() -> Resu
 
 #[tokio::test]
 async fn busy_redis_passes_the_default_check() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     let _server = redis_server(&peers, "n2").await?;
     start(
         &mut peers,
@@ -189,7 +189,7 @@ async fn mariadb_server(peers: &Peers, host: &str, id: u8) -> Result<Running> {
     std::fs::create_dir_all(&folder)?;
     let words = format!(
         "mariadbd --no-defaults --user=root --datadir={0} --socket={0}/socket --server-id={id} --skip-grant-tables \
-         --skip-name-resolve --skip-innodb --default-storage-engine=Aria --aria-pagecache-buffer-size=8M",
+         --skip-name-resolve --skip-ssl --skip-innodb --default-storage-engine=Aria --aria-pagecache-buffer-size=8M",
         folder.display()
     );
     server(peers, host, &words, "ready for connections").await
@@ -197,7 +197,9 @@ async fn mariadb_server(peers: &Peers, host: &str, id: u8) -> Result<Running> {
 
 async fn sql(peers: &Peers, address: std::net::IpAddr, query: &str) -> Result<String> {
     let mut client = peers.lan.on("client", "mariadb");
-    client.args(["--no-defaults", "--skip-column-names", "-h", &address.to_string(), "-e", query]);
+    // Since MariaDB 11.4 a client without a password refuses the certificate that a server makes itself.
+    client.args(["--no-defaults", "--skip-ssl"]);
+    client.args(["--skip-column-names", "-h", &address.to_string(), "-e", query]);
     Ok(output(client).await?.trim().to_owned())
 }
 
@@ -211,7 +213,7 @@ async fn half_open_resets(peers: &Peers, host: &str) -> Result<u32> {
 
 #[tokio::test]
 async fn mariadb_file_has_one_writer_and_its_checks_are_no_failed_logins() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let (mut writer, _spare) =
         tokio::try_join!(mariadb_server(&peers, "n2", 2), mariadb_server(&peers, "n3", 3))?;
     start(&mut peers, &load_balancers("MariaDB and Galera")?).await?;
@@ -265,7 +267,7 @@ fn query(peers: &Peers, port: &mut u16, wait: Duration) -> Result<u8> {
 
 #[tokio::test]
 async fn dns_file_loses_no_query_to_a_dead_server_and_notices_a_hung_one() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let (mut first, second) = tokio::try_join!(dnsmasq(&peers, "n2"), dnsmasq(&peers, "n3"))?;
     start(&mut peers, &load_balancers("DNS")?).await?;
     states(&peers, &[Up, Up]).await?;
@@ -299,7 +301,7 @@ async fn dns_file_loses_no_query_to_a_dead_server_and_notices_a_hung_one() -> Re
 
 #[tokio::test]
 async fn dns_file_moves_the_vip_from_a_peer_that_reaches_no_server() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     let mut servers = std::collections::BTreeMap::new();
     for node in ["n1", "n2"] {
         servers.insert(node, dnsmasq_on_port(&peers, node, 5353).await?);
@@ -319,7 +321,7 @@ async fn dns_file_moves_the_vip_from_a_peer_that_reaches_no_server() -> Result<(
 
 #[tokio::test]
 async fn resolver_with_a_new_port_for_each_query_is_not_cut_off() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let _servers = tokio::try_join!(dnsmasq(&peers, "n2"), dnsmasq(&peers, "n3"))?;
     // Both get a limit, or the one for TCP takes nearly all open files.
     let file =
