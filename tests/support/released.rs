@@ -4,15 +4,10 @@ use crate::local::root;
 use crate::process::output;
 use anyhow::Result;
 use std::path::PathBuf;
-use std::time::Duration;
 use tokio::process::Command;
 
-/// The last one.
+/// The last one. A test that needs an older one has that in its name, as `0_2_0`, and runs in `make soak`.
 pub const LAST: &str = "0.3.0";
-/// Versions that do not understand each other both answer for longer, and until somebody ends it.
-pub const LONGEST_OVERLAP: Duration = Duration::from_secs(1);
-/// Longer than any move takes; a lost address does not come back at all.
-pub const LONGEST_GAP: Duration = Duration::from_secs(3);
 
 /// The folder with the programs and images of `version`.
 ///

@@ -1,5 +1,6 @@
 //! The Ethernet segment as its client host sees it: what is announced there, who answers, and what can be reached.
 
+pub mod address_history;
 pub mod address_log;
 pub mod arp_observer;
 pub mod capture;

@@ -6,38 +6,46 @@ use announcer_core::port_mapping::record::Method;
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt;
+use kube::api::DeleteParams;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER, MANIFESTS};
-use tests::cluster::service::{ECHO, NewService, TestService, reported};
+use tests::cluster::install::SLOW_HELLO_INTERVAL;
+use tests::cluster::service::{NewService, TestService, reported};
 use tests::cluster::workspace::Workspace;
-use tests::cluster::{Cluster, LATER, SYSTEM, apply, wait};
+use tests::cluster::{Cluster, LATER, SOON, apply, apply_object, merge, wait};
 use tests::dhcp_servers::DhcpServer;
-use tests::failover::Verdict;
-use tests::failover::client_probes::{Mark, Watch};
-use tests::failover::e2e::ClusterScenario;
-use tests::failover::planned::{cordon, rest};
+use tests::dsr::{self, Connection, NAMED_ECHO, local_service};
+use tests::e2e_hosts::{CLIENT, NODES};
+use tests::egress::{self, Flow, Server};
+use tests::failover::planned::Cordoned;
 use tests::home_router::{HomeRouter, PUBLIC};
-use tests::local::{ScratchFile, root};
-use tests::process::{kubectl, output, put_back};
-use tests::released::{self, LONGEST_GAP, LONGEST_OVERLAP};
-use tests::segment::reachability::Reach;
-use types::annotations::{DHCP_LEASE, FORWARD_UPNP, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST};
+use tests::lan::Lan;
+use tests::local::root;
+use tests::released;
+use tests::segment::address_history::{AddressHistory, AddressRecorder, only_holder};
+use types::annotations::{
+    DHCP_LEASE, DSR, EGRESS, FORWARD_UPNP, LEASE_NAME, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST,
+};
+
+/// The nodes that own addresses: kubeadm excludes n1 from load balancers.
+const WORKERS: [&str; 2] = ["n2", "n3"];
+/// Connections after which each worker has had one, in all but one of 500 million runs.
+const DSR_CONNECTIONS: usize = 30;
 
 /// The version that clusters are rolled from: the last one, or that in `UPGRADE_FROM`.
 fn version() -> String {
     std::env::var("UPGRADE_FROM").unwrap_or_else(|_| released::LAST.to_owned())
 }
 
-/// A cluster that knows the images of both versions; this version's manifests are applied when it is dropped.
+/// A cluster that knows the images of both versions.
 struct Upgrade {
     cluster: Cluster,
 }
 
 impl Upgrade {
-    async fn prepare() -> Result<Self> {
-        let cluster = Cluster::ready().await?;
+    async fn prepare(cluster: Cluster) -> Result<Self> {
         let folder = released::folder(&version()).await?;
         let images = ["kube-vip.tar", "kube-vip-cloud-provider.tar"].map(|file| folder.join(file));
         let [announcer, provider] = images.each_ref().map(|path| path.to_string_lossy());
@@ -45,22 +53,25 @@ impl Upgrade {
         Ok(Self { cluster })
     }
 
-    /// Applies the announcer's manifest of one version, and waits until all nodes run it.
-    async fn roll_announcers(&self, manifests: &Path) -> Result<()> {
-        let mut manifest = std::fs::read_to_string(manifests.join("announcer.yaml"))?;
-        if has_home_features() {
-            let variable = "        env:\n        - {name: enable_upnp, value: \"true\"}\n";
-            manifest = manifest.replace("        env:\n", variable);
+    /// Applies `manifest`, and waits until all nodes run its image.
+    async fn roll(&self, manifest: &AnnouncerManifest) -> Result<()> {
+        manifest.apply("RollingUpdate").await?;
+        for node in NODES {
+            self.await_image(node, manifest).await?;
         }
-        apply(ScratchFile::with(&manifest)?.path()).await?;
-        let set = format!("daemonset/{ANNOUNCER}");
-        output(kubectl(&["-n", SYSTEM, "rollout", "status", &set, "--timeout=120s"])).await?;
         self.cluster.await_announcers().await
     }
 
-    /// Has `node` alone run the image that the DaemonSet names now.
-    async fn replace_on(&self, node: &str, image: &str) -> Result<()> {
-        self.cluster.delete_announcer(node).await?;
+    /// Applies `manifest` to `node` alone.
+    async fn replace_on(&self, node: &str, manifest: &AnnouncerManifest) -> Result<()> {
+        manifest.apply("OnDelete").await?;
+        let pod = self.cluster.announcer_pod(node).await?;
+        self.cluster.pods().delete(&pod.name_any(), &DeleteParams::default()).await?;
+        self.await_image(node, manifest).await
+    }
+
+    async fn await_image(&self, node: &str, manifest: &AnnouncerManifest) -> Result<()> {
+        let image = manifest.image()?;
         wait::answer(&format!("{image} on {node}"), LATER, || async {
             let pod = self.cluster.announcer_pod(node).await?;
             ensure!(image_of(&pod) == image && is_ready(&pod), "{:?}", pod.status);
@@ -70,14 +81,45 @@ impl Upgrade {
     }
 }
 
-impl Drop for Upgrade {
-    fn drop(&mut self) {
-        for file in MANIFESTS {
-            put_back("kubectl", &["apply", "-f", &today().join(file).to_string_lossy()]);
+/// The objects in the file `announcer.yaml` of one version.
+struct AnnouncerManifest {
+    daemon_set: Value,
+    others: Vec<Value>,
+}
+
+impl AnnouncerManifest {
+    const CONTAINER: &str = "/spec/template/spec/containers/0";
+
+    fn read(folder: &Path) -> Result<Self> {
+        let text = std::fs::read_to_string(folder.join("announcer.yaml"))?;
+        let mut others: Vec<Value> = serde_saphyr::from_multiple(&text)?;
+        let index = others.iter().position(|object| object["kind"] == "DaemonSet");
+        Ok(Self { daemon_set: others.remove(index.context("no DaemonSet")?), others })
+    }
+
+    /// The same with slow hellos, port mapping, and a frequent readiness probe: a rollout waits for that on each node.
+    fn for_rollout(folder: &Path) -> Result<Self> {
+        let mut manifest = Self::read(folder)?;
+        let container = manifest.daemon_set.pointer_mut(Self::CONTAINER).context("no container")?;
+        merge(container, &json!({"readinessProbe": {"periodSeconds": 1}}));
+        let variables = container["env"].as_array_mut().context("no variables")?;
+        variables.push(json!({"name": "vip_hello_interval", "value": SLOW_HELLO_INTERVAL}));
+        if has_home_features() {
+            variables.push(json!({"name": "enable_upnp", "value": "true"}));
         }
-        for set in [format!("daemonset/{ANNOUNCER}"), format!("statefulset/{CLOUD_PROVIDER}")] {
-            put_back("kubectl", &["-n", SYSTEM, "rollout", "status", &set, "--timeout=120s"]);
-        }
+        Ok(manifest)
+    }
+
+    fn image(&self) -> Result<&str> {
+        let container = self.daemon_set.pointer(Self::CONTAINER).context("no container")?;
+        container["image"].as_str().context("no image")
+    }
+
+    async fn apply(&self, update_strategy: &str) -> Result<()> {
+        let mut daemon_set = self.daemon_set.clone();
+        merge(&mut daemon_set, &json!({"spec": {"updateStrategy": {"type": update_strategy}}}));
+        let items: Vec<_> = self.others.iter().chain([&daemon_set]).collect();
+        apply_object(&json!({"apiVersion": "v1", "kind": "List", "items": items})).await
     }
 }
 
@@ -102,13 +144,14 @@ fn is_ready(pod: &Pod) -> bool {
         .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// No address was lost, and none had two owners, but for the moment in which one hands over to the other.
-#[expect(clippy::print_stdout, reason = "what was measured is told also when all is well")]
-fn judge(what: &str, verdict: &Verdict) -> Result<()> {
-    println!("{what}: {}", verdict.told());
-    ensure!(verdict.gap() < LONGEST_GAP, "{what}: an address was lost: {verdict:?}");
-    ensure!(verdict.overlap < LONGEST_OVERLAP, "{what}: two owners: {verdict:?}");
-    Ok(())
+/// Direct server return and egress came with 0.3.0.
+fn has_dsr_and_egress() -> bool {
+    !["0.1.0", "0.2.0"].contains(&version().as_str())
+}
+
+/// How often an address may move while a pod is replaced. Since 0.2.0 it waits on its node for the next one.
+fn moves_per_restart() -> usize {
+    usize::from(version() == "0.1.0")
 }
 
 /// DHCP and port mapping came with 0.2.0.
@@ -119,7 +162,7 @@ fn has_home_features() -> bool {
 /// A Service whose address is leased from the router, which also forwards its port.
 struct LeasedService {
     service: TestService,
-    ping: Reach,
+    address: IpAddr,
     /// The Service and the mappings of the router, as they were at first.
     before: Value,
     server: DhcpServer,
@@ -138,9 +181,10 @@ impl LeasedService {
             [leased, PUBLIC] if service.annotations().contains_key(PORT_MAPPINGS) => Some(leased),
             _ => None,
         };
-        let mut ping = Reach::ping(bed, service.becomes("a mapping", LATER, mapped).await?)?;
-        ping.first_answer(LATER).await?;
-        let mut leased = Self { service, ping, before: Value::Null, server, router };
+        let address = service.becomes("a mapping", LATER, mapped).await?;
+        let mut leased = Self { service, address, before: Value::Null, server, router };
+        wait::answer("kube-proxy to know the address", SOON, || leased.router.fetch(PUBLIC, 80))
+            .await?;
         leased.before = leased.state().await?;
         Ok(leased)
     }
@@ -167,7 +211,6 @@ impl LeasedService {
         let now = self.state().await?;
         ensure!(now == self.before, "it was {}, and is {now}", self.before);
         self.router.fetch(PUBLIC, 80).await?;
-        ensure!(self.ping.worst(0) < LONGEST_GAP, "{:?}", self.ping.gaps());
         let log = self.server.log().join("\n");
         ensure!(["RELEASE", "DECLINE", "NAK"].iter().all(|word| !log.contains(word)), "{log}");
         ensure!(self.router.logged("mapping removed") == 0, "{}", self.router.last_lines());
@@ -175,61 +218,239 @@ impl LeasedService {
     }
 }
 
-async fn judge_since(
-    what: &str,
-    watch: &mut Watch,
-    mark: &Mark,
-    leased: Option<&LeasedService>,
-) -> Result<()> {
-    rest(watch, Duration::ZERO).await.with_context(|| what.to_owned())?;
-    if let Some(leased) = leased {
-        leased.is_unchanged().await.with_context(|| what.to_owned())?;
+/// Connections to a Service with direct server return, and of pods with egress. All have to last to the end of the test.
+struct Traffic {
+    /// As `namespace/name`.
+    dsr_service: String,
+    dsr_target: SocketAddr,
+    connections: Vec<Connection>,
+    egress_address: IpAddr,
+    pods: Vec<egress::Pod>,
+    server: Server,
+    flows: Vec<Flow>,
+}
+
+impl Traffic {
+    async fn prepare(
+        workspace: &Workspace,
+        dsr: &TestService,
+        egress: &TestService,
+    ) -> Result<Self> {
+        let traffic = Self {
+            dsr_service: format!("{}/{}", dsr.namespace, dsr.name),
+            dsr_target: SocketAddr::new(dsr.address().await?, NAMED_ECHO),
+            connections: Vec::new(),
+            egress_address: egress.address().await?,
+            pods: workspace.pod_networks("web").await?,
+            server: Server::listen(&workspace.cluster.bed, "router", 443)?,
+            flows: Vec::new(),
+        };
+        for pod in &traffic.pods {
+            traffic.server.await_source(pod, PUBLIC, traffic.egress_address).await?;
+        }
+        Ok(traffic)
     }
-    judge(what, &watch.since(mark))
+
+    /// Opens more connections through both workers, and checks all.
+    async fn check(&mut self, lan: &Lan, step: &str) -> Result<()> {
+        for node in NODES {
+            dsr::await_shares(lan, node, &self.dsr_service, &WORKERS).await?;
+        }
+        let new = dsr::open(lan, CLIENT, self.dsr_target, DSR_CONNECTIONS).await?;
+        let counts = dsr::count(new.iter().map(|connection| &connection.node));
+        ensure!(counts.keys().eq(&WORKERS), "connections have reached {counts:?}");
+        self.connections.extend(new);
+        for pod in &self.pods {
+            let flow = self.server.open(pod, PUBLIC).await?;
+            ensure!(flow.source.ip() == self.egress_address, "{pod:?} comes from {}", flow.source);
+            self.flows.push(flow);
+        }
+        dsr::ensure_kept(&mut self.connections, step).await?;
+        egress::ensure_kept(&mut self.flows, step).await
+    }
+}
+
+/// A Service of each kind that the released version knows.
+struct Services {
+    lan: Lan,
+    /// Those with addresses of the pool, and what they got at first.
+    from_pool: Vec<(TestService, Vec<IpAddr>)>,
+    leased: Option<LeasedService>,
+    traffic: Option<Traffic>,
+}
+
+impl Services {
+    async fn create(workspace: &Workspace) -> Result<Self> {
+        let both = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
+        let mut all = vec![workspace.create(NewService::called("static").with(&both)).await?];
+        for name in ["grouped-1", "grouped-2"] {
+            all.push(
+                workspace.create(NewService::called(name).annotated(LEASE_NAME, "group")).await?,
+            );
+        }
+        let mut leased = None;
+        if has_home_features() {
+            leased = Some(LeasedService::create(workspace).await?);
+        }
+        let mut traffic = None;
+        if has_dsr_and_egress() {
+            let dsr = NewService::called("dsr").annotated(DSR, "true").with(&local_service());
+            let dsr = workspace.create(dsr).await?;
+            let egress =
+                workspace.create(NewService::called("egress").annotated(EGRESS, "true")).await?;
+            traffic = Some(Traffic::prepare(workspace, &dsr, &egress).await?);
+            all.extend([dsr, egress]);
+        }
+        let mut from_pool = Vec::new();
+        for service in all {
+            let addresses = service.addresses_within(LATER).await?;
+            from_pool.push((service, addresses));
+        }
+        Ok(Self { lan: Lan::clone(&workspace.cluster.bed), from_pool, leased, traffic })
+    }
+
+    fn addresses(&self) -> Vec<IpAddr> {
+        let from_pool = self.from_pool.iter().flat_map(|(_, addresses)| addresses).copied();
+        from_pool.chain(self.leased.as_ref().map(|leased| leased.address)).collect()
+    }
+
+    /// Waits until each address is on one of `owners` alone, and all announcers hear each other and name that node.
+    async fn settled(&self, owners: &[&str]) -> Result<()> {
+        wait::answer(&format!("all addresses to rest on {owners:?}"), LATER, || async {
+            let mut statuses = Vec::new();
+            for node in NODES {
+                statuses.push(status_with_all_members(&self.lan, node).await?);
+            }
+            for address in self.addresses() {
+                let holder = only_holder(&self.lan, address).await?;
+                ensure!(owners.contains(&holder.as_str()), "{holder} has {address}");
+                let named: Vec<_> =
+                    statuses.iter().map(|status| owner_in(status, address)).collect();
+                let is_agreed = named.iter().all(|owner| *owner == Some(holder.as_str()));
+                ensure!(is_agreed, "{holder} has {address}, and the nodes name {named:?}");
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Cordons the worker `from` until all addresses are on the worker `to`.
+    async fn hand_over(&self, from: &str, to: &str) -> Result<()> {
+        let before = status_with_all_members(&self.lan, to).await?;
+        let cordoned = Cordoned::new(from).await?;
+        self.settled(&[to]).await?;
+        drop(cordoned);
+        wait::answer(&format!("{from} to be healthy again"), SOON, || async {
+            let now = status_with_all_members(&self.lan, to).await?;
+            ensure!(health_of_members(&now) == health_of_members(&before), "{now}");
+            Ok(())
+        })
+        .await
+    }
+
+    async fn record(&self) -> Result<AddressRecorder> {
+        AddressRecorder::start(&self.lan, &self.addresses()).await
+    }
+
+    /// Checks that `step` has lost and changed nothing, and has moved no address more than `max_moves` times.
+    #[expect(clippy::print_stdout, reason = "a failure shows the steps before it")]
+    async fn check(
+        &mut self,
+        step: &str,
+        recorder: AddressRecorder,
+        max_moves: usize,
+    ) -> Result<Vec<AddressHistory>> {
+        println!("{step}");
+        self.settled(&WORKERS).await?;
+        if let Some(traffic) = &mut self.traffic {
+            traffic.check(&self.lan, step).await?;
+        }
+        if let Some(leased) = &self.leased {
+            leased.is_unchanged().await?;
+        }
+        for (service, before) in &self.from_pool {
+            let now = reported(&service.now().await?);
+            ensure!(now == *before, "{} had {before:?}, and has {now:?}", service.name);
+        }
+        let histories = recorder.finish().await?;
+        histories.iter().for_each(|history| println!("  {history:?}"));
+        for history in &histories {
+            history.ensure_served(max_moves)?;
+            history.ensure_always_held()?;
+        }
+        Ok(histories)
+    }
+}
+
+/// Returns the status of `node` if that hears all others. Its fields are read by the names that all versions print.
+async fn status_with_all_members(lan: &Lan, node: &str) -> Result<Value> {
+    let status: Value = serde_json::from_str(&egress::page(lan, node, "/status").await?)?;
+    let heard = items(&status, "members").filter(|member| member["silent"] == false);
+    let heard: BTreeSet<_> = heard.filter_map(|member| member["node"].as_str()).collect();
+    ensure!(heard.len() == NODES.len() - 1, "{node} hears {heard:?}");
+    ensure!(items(&status, "links").all(|link| link["settled"] == true), "{node} is starting");
+    Ok(status)
+}
+
+fn health_of_members(status: &Value) -> Vec<&Value> {
+    items(status, "members").map(|member| &member["standing"]).collect()
+}
+
+/// Returns the owner of `address`, unless that is silent or provisional.
+fn owner_in(status: &Value, address: IpAddr) -> Option<&str> {
+    let has_address =
+        |group: &&Value| items(group, "addresses").any(|entry| entry["address"] == json!(address));
+    let group = items(status, "claims").find(has_address)?;
+    if group["ownerSilent"] == true || group["epoch"] == 0 {
+        return None;
+    }
+    group["owner"].as_str()
+}
+
+fn items<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
+    object[field].as_array().into_iter().flatten()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn announcer_upgrade_and_rollback_keep_addresses() -> Result<()> {
-    let upgrade = Upgrade::prepare().await?;
+    let upgrade = Upgrade::prepare(Cluster::without_announcers().await?).await?;
     let cluster = &upgrade.cluster;
-    let new = image_of(&cluster.announcer_pod("n1").await?).to_owned();
-    upgrade.roll_announcers(&released()).await?;
-    let old = image_of(&cluster.announcer_pod("n1").await?).to_owned();
-    ensure!(old != new, "both versions are {new}: nothing was rolled");
-    let scene =
-        ClusterScenario::set(cluster, "versions", "198.18.0.146/32,fd98:18::1146/128").await?;
-    let mut watch = scene.watch().await?;
-    watch.visit(80, ECHO).await?;
-    let mut leased = None;
-    if has_home_features() {
-        leased = Some(LeasedService::create(&scene.workspace).await?);
-    }
+    let old = AnnouncerManifest::for_rollout(&released())?;
+    let new = AnnouncerManifest::for_rollout(&today())?;
+    ensure!(old.image()? != new.image()?, "both versions have one image");
+    let workspace = Workspace::empty(cluster, "versions").await?;
+    let range = "198.18.0.230-198.18.0.234,fd98:18::1146-fd98:18::1146";
+    let _pool = cluster.pool(&format!("range-{}", workspace.name), range).await?;
+    tokio::try_join!(
+        upgrade.roll(&old),
+        workspace.place_pods("n2", 1, 0),
+        workspace.place_pods("n3", 1, 0),
+    )?;
+    let mut services = Services::create(&workspace).await?;
+    services.settled(&WORKERS).await?;
+    services.hand_over("n3", "n2").await?;
 
-    // From here on nodes change one by one, and the owner hands over to the other version each time.
-    let set = format!("daemonset/{ANNOUNCER}");
-    let by_hand = json!({"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}});
-    output(kubectl(&["-n", SYSTEM, "patch", &set, "--patch", &by_hand.to_string()])).await?;
-    output(kubectl(&["-n", SYSTEM, "set", "image", &set, &format!("*={new}")])).await?;
-    for node in ["n3", "n2"] {
-        let mark = watch.mark();
-        upgrade.replace_on(node, &new).await?;
-        let what = format!("{node} is of this version");
-        judge_since(&what, &mut watch, &mark, leased.as_ref()).await?;
-        for _ in 0..2 {
-            let verdict = cordon(&mut watch).await?;
-            judge("handed over between versions", &verdict)?;
-            ensure!(verdict.moves == 1, "not one move: {verdict:?}");
+    let recorder = services.record().await?;
+    upgrade.replace_on("n3", &new).await?;
+    services.check("the upgrade of a standby", recorder, 0).await?;
+
+    for (from, to) in [("n2", "n3"), ("n3", "n2")] {
+        let recorder = services.record().await?;
+        services.hand_over(from, to).await?;
+        let step = format!("the handover between versions from {from} to {to}");
+        for history in services.check(&step, recorder, 1).await? {
+            ensure!(history.moves() == 1, "not one move: {history:?}");
         }
     }
 
-    for (manifests, what) in [(today(), "on to this version"), (released(), "and back")] {
-        let mark = watch.mark();
-        upgrade.roll_announcers(&manifests).await?;
-        judge_since(what, &mut watch, &mark, leased.as_ref()).await?;
-        ensure!(scene.service.addresses().await? == scene.addresses, "the addresses have changed");
+    for (manifest, step) in [(&new, "the upgrade"), (&old, "the rollback")] {
+        let recorder = services.record().await?;
+        upgrade.roll(manifest).await?;
+        services.check(step, recorder, WORKERS.len() * moves_per_restart()).await?;
     }
+
     // While server and router are there to be told.
-    if let Some(leased) = leased {
+    if let Some(leased) = services.leased {
         leased.service.delete().await?;
         leased.router.await_open_ports(0).await?;
         leased.server.logs(&["DHCPRELEASE"], 1).await?;
@@ -246,7 +467,7 @@ fn allocation(service: &Service) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn provider_upgrade_and_rollback_keep_addresses() -> Result<()> {
-    let upgrade = Upgrade::prepare().await?;
+    let upgrade = Upgrade::prepare(Cluster::with_slow_hellos().await?).await?;
     let cluster = &upgrade.cluster;
     let workspace = Workspace::with_backend(cluster, "providers").await?;
     let pool = "198.18.0.168/29,fd98:18::1168/125";

@@ -56,14 +56,13 @@ async fn node_whose_kernel_lacks_a_feature_gets_no_share() -> Result<()> {
 }
 
 #[tokio::test]
-async fn owner_of_the_last_release_serves_alone_and_keeps_the_connections_of_others() -> Result<()>
-{
+async fn owner_of_0_2_0_serves_alone_and_keeps_the_connections_of_others() -> Result<()> {
     let mut scene = Scene::make().await?;
     scene.segment.set_cordoned("n3", true).await?;
     for node in ["n1", "n2"] {
         scene.segment.start_announcer(node, &[])?;
     }
-    scene.segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
+    scene.segment.program = Some(released::folder("0.2.0").await?.join("kube-vip"));
     scene.segment.start_announcer("n3", &[])?;
     let service = scene.expose(&VIPS).await?;
     warns(&service, EVENT, "no share for n3: no DSR hellos arrive").await?;
@@ -78,6 +77,19 @@ async fn owner_of_the_last_release_serves_alone_and_keeps_the_connections_of_oth
         "ip address | grep 198.18.0.100/ && ip address | grep fd98:18::100/",
     )
     .await?;
-    ensure_kept(&mut connections, "a move to the last release").await?;
+    ensure_kept(&mut connections, "a move to a version without DSR").await?;
     scene.connect(&VIPS, &["n3"]).await.map(drop)
+}
+
+#[tokio::test]
+async fn node_of_the_last_release_needs_no_fallback() -> Result<()> {
+    let mut scene = Scene::make().await?;
+    for node in ["n1", "n2"] {
+        scene.segment.start_announcer(node, &[])?;
+    }
+    scene.segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
+    scene.segment.start_announcer("n3", &[])?;
+    scene.expose(&VIPS).await?;
+    scene.await_shares(&NODES, &NODES).await?;
+    scene.connect(&VIPS, &NODES).await.map(drop)
 }

@@ -154,9 +154,10 @@ async fn node_that_is_alone_keeps_its_connections_when_a_node_without_pods_takes
     ensure_kept(&mut flows, "a second node has come").await
 }
 
+/// 0.2.0 knows no egress, and so may have the Service in another group.
 async fn upgrade_keeps_one_owner(policy: &str) -> Result<()> {
     let mut scene = Scene::make().await?;
-    scene.segment.program = Some(released::folder(released::LAST).await?.join("kube-vip"));
+    scene.segment.program = Some(released::folder("0.2.0").await?.join("kube-vip"));
     scene.segment.start_announcers(&[])?;
     let pods = scene.add_pods(&NODES).await?;
     let mut change = annotated(&[("egress", "true")]);
@@ -188,11 +189,11 @@ async fn upgrade_keeps_one_owner(policy: &str) -> Result<()> {
 }
 
 #[tokio::test]
-async fn upgrade_with_policy_local_keeps_one_owner() -> Result<()> {
+async fn upgrade_from_0_2_0_with_policy_local_keeps_one_owner() -> Result<()> {
     upgrade_keeps_one_owner("Local").await
 }
 
 #[tokio::test]
-async fn upgrade_with_policy_cluster_keeps_one_owner() -> Result<()> {
+async fn upgrade_from_0_2_0_with_policy_cluster_keeps_one_owner() -> Result<()> {
     upgrade_keeps_one_owner("Cluster").await
 }

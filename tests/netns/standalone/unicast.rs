@@ -1,5 +1,6 @@
 //! Peers on a segment that drops multicast.
 
+use crate::standalone::upgrade::settled_owner;
 use anyhow::{Result, ensure};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use tests::local::binary;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::released;
+use tests::segment::address_history::AddressRecorder;
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
 
@@ -31,36 +33,45 @@ async fn vip_follows_backends_and_fails_over_without_multicast() -> Result<()> {
     assert_eq!(Session::open(&peers.lan, SocketAddr::new(VIP, 80)).await?.backend, second);
     let verdict = pull(&mut peers, &mut watch, Cut::Cable).await?.verdict;
     println!("without multicast: {}", verdict.told());
-    // A record lasts five seconds.
-    ensure!(verdict.moves == 1 && verdict.gap() < Duration::from_secs(2), "{}", verdict.told());
+    ensure!(verdict.moves == 1, "{}", verdict.told());
+    // Without hellos the next owner would have waited for the record to expire, and would say `lapsed`.
+    let status = peers.status(&watch.owner().await?, "a status", |_| true).await?;
+    let causes: Vec<_> = status.groups.iter().map(|group| group.cause.as_deref()).collect();
+    assert_eq!(causes, [Some("silence")]);
     Ok(())
 }
 
-#[tokio::test]
-async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+/// `max_moves` is the limit for the upgrade of the owner; that of a standby moves nothing.
+async fn upgrade_keeps_one_owner(version: &str, max_moves: usize) -> Result<()> {
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let _filter = peers.lan.drop_ipv4_multicast().await?;
-    peers.program = released::folder(released::LAST).await?.join("kube-vip");
+    peers.program = released::folder(version).await?.join("kube-vip");
     peers.start_all("")?;
-    let watch = Watch::start(&peers.lan, &[VIP]).await?;
-    let mut owner = peers.recorded_owner().await?;
-    peers.recorded(&ALL, &owner).await?;
+    let mut owner = settled_owner(&peers, &[VIP]).await?;
     peers.program = binary("kube-vip")?;
     // Each version gets to be a standby beside an owner of the other.
     let standbys: Vec<_> = ALL.into_iter().filter(|node| *node != owner).collect();
     let first_owner = owner.clone();
     for node in [standbys[0], &first_owner, standbys[1]] {
-        let (mark, was_owner) = (watch.mark(), node == owner);
+        let max_moves = if node == owner { max_moves } else { 0 };
+        let recorder = AddressRecorder::start(&peers.lan, &[VIP]).await?;
         peers.replace(node).await?;
-        peers.status(node, "a status", |_| true).await?;
-        watch.steady(Duration::from_millis(1_500)).await?;
-        owner = peers.recorded_owner().await?;
-        peers.recorded(&ALL, &owner).await?;
-        let verdict = watch.since(&mark);
-        println!("{node} is upgraded: {}", verdict.told());
-        // Peers of two versions do not hear each other, so both may take what the owner has left, until the record decides.
-        ensure!(verdict.moves <= 2 * usize::from(was_owner), "{node}: {}", verdict.told());
-        ensure!(verdict.overlap < released::LONGEST_OVERLAP, "{node}: {}", verdict.told());
+        owner = settled_owner(&peers, &[VIP]).await?;
+        for history in recorder.finish().await? {
+            println!("{node} is upgraded: {history:?}");
+            history.ensure_served(max_moves)?;
+        }
     }
     Ok(())
+}
+
+#[tokio::test]
+async fn upgrade_without_multicast_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner(released::LAST, 1).await
+}
+
+/// 0.2.0 sends no hellos by unicast, so both standbys may take what the owner has left, until the record decides.
+#[tokio::test]
+async fn upgrade_from_0_2_0_without_multicast_keeps_one_owner() -> Result<()> {
+    upgrade_keeps_one_owner("0.2.0", 2).await
 }

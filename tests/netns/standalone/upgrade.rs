@@ -1,47 +1,57 @@
-//! Raft peers are rolled from the last released version to this one and back, one after the other.
+//! Raft peers are rolled from a released version to this one and back, one after the other.
 
-use anyhow::{Result, ensure};
-use std::net::SocketAddr;
+use anyhow::{Context, Result, ensure};
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::time::Duration;
-use tests::cluster::{LATER, SOON, wait};
+use tests::cluster::{LATER, wait};
 use tests::dhcp_servers::{DhcpServer, resolve};
 use tests::e2e_hosts::{NODES, ipv6};
-use tests::failover::client_probes::Watch;
 use tests::failover::vip_owner::VipOwner;
 use tests::local::binary;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
-use tests::released::{self, LONGEST_GAP, LONGEST_OVERLAP};
-use tests::segment::reachability::Reach;
+use tests::released;
+use tests::segment::address_history::{AddressRecorder, only_holder};
 
-/// Replaces the process on `node` by `program`, and waits until all peers have one leader and one owner on record.
-async fn replace(peers: &mut Peers, node: &str, program: &Path) -> Result<String> {
+/// Replaces the process on `node` by `program`. The `vips` have to be served meanwhile, and only those of `node` may move, once.
+async fn replace(peers: &mut Peers, node: &str, program: &Path, vips: &[IpAddr]) -> Result<()> {
+    let was_owner = settled_owner(peers, vips).await? == node;
+    let recorder = AddressRecorder::start(&peers.lan, vips).await?;
     peers.program = program.to_owned();
     peers.replace(node).await?;
-    agreed_owner(peers).await
+    settled_owner(peers, vips).await?;
+    for history in recorder.finish().await? {
+        println!("{node} runs {}: {history:?}", program.display());
+        history.ensure_served(usize::from(was_owner))?;
+        history.ensure_always_held()?;
+    }
+    Ok(())
 }
 
-async fn agreed_owner(peers: &Peers) -> Result<String> {
-    wait::answer("one leader and one owner on record", SOON, || async {
+/// Waits until all peers may own VIPs, and have one leader and one owner on record, which alone has the `vips`. Returns that owner.
+pub(super) async fn settled_owner(peers: &Peers, vips: &[IpAddr]) -> Result<String> {
+    wait::answer("one leader and one owner on record", LATER, || async {
         let mut views = Vec::new();
         for node in NODES {
-            let raft = peers.status(node, "a status", |_| true).await?.raft;
-            views.push(raft.and_then(|raft| raft.leader.zip(raft.recorded_owner)));
+            let status = peers.status(node, "a status", |_| true).await?;
+            let interface = status.interfaces.first().context("no interface")?;
+            ensure!(interface.settled, "{node} still looks for the others");
+            views.push(status.raft.and_then(|raft| raft.leader.zip(raft.recorded_owner)));
         }
         views.dedup();
-        match views.as_slice() {
-            [Some((_, owner))] => Ok(owner.clone()),
-            _ => anyhow::bail!("{views:?}"),
+        let [Some((_, owner))] = views.as_slice() else { anyhow::bail!("{views:?}") };
+        for vip in vips {
+            let holder = only_holder(&peers.lan, *vip).await?;
+            ensure!(holder == *owner, "{holder} has {vip}, and {owner} is on record");
         }
+        Ok(owner.clone())
     })
     .await
 }
 
-#[tokio::test]
-async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> {
-    let old = released::folder(released::LAST).await?.join("kube-vip");
-    let mut peers = Peers::make(3).await?;
+async fn roll_with_static_addresses(version: &str) -> Result<()> {
+    let old = released::folder(version).await?.join("kube-vip");
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let _backend = serve(&peers.lan, "router", 8001, "a").await?;
     std::fs::write(peers.path("key"), "a secret that all peers of this test share\n")?;
     let more = format!(
@@ -54,27 +64,18 @@ async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> 
         let both = format!("'{},{}'", vips[0], vips[1]);
         peers.start(node, &(peers.peer_file(node).replace(&VIP.to_string(), &both) + &more))?;
     }
-    let watch = Watch::start(&peers.lan, &vips).await?;
-    agreed_owner(&peers).await?;
     for program in [binary("kube-vip")?, old] {
         for node in NODES {
-            let mark = watch.mark();
-            replace(&mut peers, node, &program).await?;
-            peers.recorded(&NODES, &watch.steady(Duration::from_millis(500)).await?).await?;
-            let verdict = watch.since(&mark);
-            let what = format!("{node} runs {}: {}", program.display(), verdict.told());
-            ensure!(verdict.gap() < LONGEST_GAP && verdict.overlap < LONGEST_OVERLAP, "{what}");
-            ensure!(verdict.moves <= 1, "{what}");
+            replace(&mut peers, node, &program, &vips).await?;
             Session::open(&peers.lan, SocketAddr::new(VIP, 80)).await?.echo().await?;
         }
     }
     Ok(())
 }
 
-#[tokio::test]
-async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
-    let old = released::folder(released::LAST).await?.join("kube-vip");
-    let mut peers = Peers::make(3).await?;
+async fn roll_with_leased_address(version: &str) -> Result<()> {
+    let old = released::folder(version).await?.join("kube-vip");
+    let mut peers = Peers::with_slow_hellos(3).await?;
     let server = DhcpServer::dnsmasq(&peers.lan, 100..=120, "--no-ping").await?;
     peers.use_router_for_dns()?;
     peers.program = old.clone();
@@ -89,8 +90,6 @@ async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
         resolve(&peers.lan, "api").await?.pop().ok_or_else(|| anyhow::anyhow!(peers.last_lines()))
     })
     .await?;
-    let mut ping = Reach::ping(&peers.lan, address)?;
-    ping.first_answer(LATER).await?;
     // Each peer has to know the address before it can be handed to it.
     let knows = |status: &announcer_core::status::Status| {
         serde_json::to_string(status).is_ok_and(|text| text.contains(&address.to_string()))
@@ -100,12 +99,10 @@ async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
             for other in NODES {
                 peers.status(other, "the leased address", knows).await?;
             }
-            replace(&mut peers, node, &program).await?;
-            Reach::ping(&peers.lan, address)?.first_answer(SOON).await?;
+            replace(&mut peers, node, &program, &[address]).await?;
             assert_eq!(resolve(&peers.lan, "api").await?, [address]);
         }
     }
-    ensure!(ping.worst(0) < LONGEST_GAP, "{:?}", ping.gaps());
     let log = server.log().join("\n");
     ensure!(["RELEASE", "DECLINE", "NAK"].iter().all(|word| !log.contains(word)), "{log}");
     let acknowledged = server.count(&["DHCPACK"]);
@@ -114,4 +111,24 @@ async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
         "{log}"
     );
     Ok(())
+}
+
+#[tokio::test]
+async fn static_addresses_survive_upgrade_and_rollback_with_key() -> Result<()> {
+    roll_with_static_addresses(released::LAST).await
+}
+
+#[tokio::test]
+async fn static_addresses_survive_upgrade_from_0_2_0_and_rollback_with_key() -> Result<()> {
+    roll_with_static_addresses("0.2.0").await
+}
+
+#[tokio::test]
+async fn leased_address_survives_upgrade_and_rollback() -> Result<()> {
+    roll_with_leased_address(released::LAST).await
+}
+
+#[tokio::test]
+async fn leased_address_survives_upgrade_from_0_2_0_and_rollback() -> Result<()> {
+    roll_with_leased_address("0.2.0").await
 }
