@@ -58,6 +58,7 @@ fetch_extended() {
     attempt qemu unpack_set vm
     attempt 'a kernel for qemu' unpack_kernel
   fi
+  for name in 11 13; do attempt "a root of Debian $name" tests/packaging/debian-root.sh "$name"; done
   attempt 'the oldest Kubernetes' with_oldest fetch_kubernetes
   for name in mdbook actionlint cargo-deny; do attempt "$name" tools/program.sh "$name"; done
 }

@@ -37,6 +37,8 @@ lacking() {
       lacking_set cluster fetch
       lacking_set packaging 'fetch extended'
       lacking_program mdbook 'fetch extended'
+      lacking_debian_root 11
+      lacking_debian_root 13
       ;;
     lint-tools)
       lacking_set lint 'fetch extended'
@@ -84,6 +86,9 @@ lacking_set() {
   programs=$(lacking_programs "${PACKAGE_SETS[$1]}")
   [[ -z $programs ]] || echo "${programs//$'\n'/, }; $(apt_remedy "$2")"
 }
+
+# lacking_debian_root RELEASE
+lacking_debian_root() { tests/packaging/debian-root.sh "$1" --cached || echo "a root of Debian $1; $(fetch_remedy 'fetch extended')"; }
 
 lacking_installed() {
   local packages

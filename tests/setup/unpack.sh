@@ -91,7 +91,7 @@ library_path() {
   echo "$path"
 }
 
-# wrap ROOT PROGRAM: writes a script that replaces itself with the program, and needs nothing of its environment.
+# wrap ROOT PROGRAM: writes a script that replaces itself with the program, and needs nothing of its environment but PATH.
 wrap() {
   local root=$1 new=$WRAPPERS/.$2 file command variables
   file=$(file_of "$root" "$2") || return
@@ -107,6 +107,12 @@ wrap() {
     buildah | skopeo) # they look for a signature policy in /etc and in the home folder alone
       install -D -m 644 "$root/etc/containers/policy.json" "$root/home/.config/containers/policy.json" || return
       variables+=("HOME=$root/home")
+      ;;
+    keepalived) # that of Debian 13 does not start without this file, and no option names another place
+      if [[ -e $root/etc/keepalived/keepalived.config-opts ]]; then
+        # shellcheck disable=SC2016 # for the inner shell
+        command=(unshare --mount sh -c 'mount --no-mtab -t overlay -o "lowerdir=$0:/etc" overlay /etc && exec "$@"' "$root/etc" "$file")
+      fi
       ;;
     qemu-system-x86_64)
       variables+=("QEMU_MODULE_DIR=$root/usr/lib/$(uname -m)-linux-gnu/qemu")

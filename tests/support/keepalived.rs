@@ -82,6 +82,9 @@ impl Keepalived {
             .arg(file("pid"))
             .arg("--vrrp_pid")
             .arg(file("vrrp.pid"));
+        // Version 2.3 locks these at its start even with --vrrp; in /run, two nodes would meet.
+        command.arg("--checkers_pid").arg(file("checkers.pid"));
+        command.arg("--bfd_pid").arg(file("bfd.pid"));
         let running = Running::start(command).context("Debian package keepalived")?;
         self.nodes.insert(node.to_owned(), running);
         Ok(())
