@@ -106,8 +106,10 @@ async fn metrics_with_unowned_address(segment: &BareSegment) -> Result<String> {
 
 /// Has every claim owned for some reason: which of them it is depends on who starts first.
 fn without_causes(mut status: Value) -> Value {
-    for claim in status["claims"].as_array_mut().into_iter().flatten() {
-        claim["cause"] = json!("one of several");
+    for list in ["groups", "claims"] {
+        for group in status[list].as_array_mut().into_iter().flatten() {
+            group["cause"] = json!("one of several");
+        }
     }
     status
 }
@@ -115,10 +117,10 @@ fn without_causes(mut status: Value) -> Value {
 #[tokio::test]
 async fn service_announcers_match_recording() -> Result<()> {
     let mut segment = BareSegment::make(2).await?;
+    let cable = format!("link add eth1 type veth peer name eth1 netns {}", segment.namespace("n2"));
+    on(&segment, "n1", "ip", &cable).await?;
     for node in segment.nodes() {
-        on(&segment, node, "ip", "link add eth1 type veth peer name eth1-end").await?;
         on(&segment, node, "ip", "link set eth1 up").await?;
-        on(&segment, node, "ip", "link set eth1-end up").await?;
     }
     // Labels of Nodes need a right that manifests/announcer.yaml leaves out.
     let account = "--serviceaccount=kube-system:kube-vip";
@@ -144,6 +146,7 @@ async fn service_announcers_match_recording() -> Result<()> {
     for reason in ["AddressInvalid", "AwaitsDHCP", "AddressTaken"] {
         await_event(&segment, reason).await?;
     }
+    segment.settled().await?;
     let leased = segment.api.services(NAMESPACE).get("by-dhcp").await?.uid().context("no UID")?;
     facts.replace(&derived_mac(&leased).to_string(), "<MAC address derived from the UID>");
     let cluster = told(&segment, "n1", "status").await?.to_string();
@@ -178,6 +181,7 @@ async fn service_announcers_match_recording() -> Result<()> {
     facts.add_fields("status", &without_causes(told(&segment, "n2", "status").await?));
     add_kernel(&mut kernel, &segment, "n2").await?;
     await_event(&segment, "AddressMoved").await?;
+    await_event(&segment, "NoAddress").await?;
     add_events(&mut facts, &segment.api.client).await?;
     metrics.add_metrics(&page(&segment, "n2", "/metrics").await?);
     metrics.add_metrics(&metrics_with_unowned_address(&segment).await?);

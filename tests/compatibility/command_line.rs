@@ -1,7 +1,7 @@
 //! What is typed: flags, variables, keys of files, the values that they take, what they are when nobody says anything, and the exit
 //! status; and the manifests that come of it.
 
-use crate::facts::{Facts, read, recording, versions};
+use crate::facts::{Facts, read, recording, recording_folder, versions};
 use anyhow::{Context, Result, ensure};
 use futures::stream::{StreamExt, TryStreamExt, iter};
 use nix::sched::{CloneFlags, unshare};
@@ -102,7 +102,8 @@ fn add_help(facts: &mut Facts, command: &str, help: &str) {
 #[tokio::test]
 async fn flags_variables_and_defaults_match_recording() -> Result<()> {
     let mut facts = facts_about("flags").await?;
-    for words in [&["--help"][..], &["status", "--help"], &["bgp", "--help"]] {
+    for words in [&["--help"][..], &["status", "--help"], &["bgp", "--help"], &["doctor", "--help"]]
+    {
         let name = ["kube-vip", words[0]].join(" ").replace(" --help", "");
         add_help(&mut facts, &name, &kube_vip(words, &[]).await?.stdout);
     }
@@ -363,7 +364,7 @@ const ODD: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: kubevip}, 
 const BAD: &str = "{apiVersion: v1, kind: ConfigMap, metadata: {name: kubevip, namespace: kube-system}, data: {cidr-global: 192.0.2.0/33}}";
 
 /// What scripts may type, but for files.
-const COMMANDS: [(&str, &str); 28] = [
+const COMMANDS: [(&str, &str); 31] = [
     ("kube-vip", "version"),
     ("kube-vip", "--version"),
     ("kube-vip", "help"),
@@ -377,6 +378,9 @@ const COMMANDS: [(&str, &str); 28] = [
     ("kube-vip", "service --services --dry-run"),
     ("kube-vip", "status"),
     ("kube-vip", "status --nope"),
+    ("kube-vip", "doctor --nope"),
+    ("kube-vip", "doctor -c /nowhere.yaml"),
+    ("kube-vip", "sample config"),
     ("kube-vip", "bgp"),
     ("kube-vip", "bgp --nope"),
     ("kube-vip", "manifest pod --address 192.0.2.7 --interface eth0"),
@@ -427,7 +431,7 @@ async fn exit_statuses_match_recording() -> Result<()> {
 }
 
 /// Entries of a ConfigMap with pools, each of which means something or has a finding of its own.
-const ENTRIES: [(&str, &str); 28] = [
+const ENTRIES: [(&str, &str); 29] = [
     ("cidr-global", "192.0.2.0/28"),
     ("cidr-shop", "192.0.2.0/28,2001:db8::/120"),
     ("cidr-global", "0.0.0.0/32"),
@@ -441,6 +445,7 @@ const ENTRIES: [(&str, &str); 28] = [
     ("allow-share-global", "true"),
     ("allow-share-shop", "true"),
     ("allow-share-shop", "maybe"),
+    ("allow-features-shop", "everything"),
     ("interface-global", "eth1"),
     ("interface-shop", "eth1"),
     ("interface-shop", "eth 1"),
@@ -469,6 +474,10 @@ async fn pool_keys_match_recording() -> Result<()> {
         ("twice".to_owned(), format!("{GOOD}\n---\n{GOOD}\n")),
         ("a number".to_owned(), config_map(&json!({"cidr-global": 1})).to_string()),
         ("no pools".to_owned(), config_map(&json!({})).to_string()),
+        (
+            "all features of tenants".to_owned(),
+            config_map(&json!({"cidr-global": "192.0.2.0/28", "allow-features-global": "dhcp,mac-address,interface,port-mapping,egress"})).to_string(),
+        ),
         ("binary".to_owned(), GOOD.replace(" data:", " binaryData: {a: YQ==}, data:")),
         (
             "both kinds and an overlap".to_owned(),
@@ -496,7 +505,7 @@ async fn pool_keys_match_recording() -> Result<()> {
 }
 
 /// Manifests that people have.
-const MANIFESTS: [&str; 12] = [
+const MANIFESTS: [&str; 16] = [
     "manifest pod --interface eth0 --address 192.0.2.7 --controlplane --arp --leaderElection",
     "manifest pod --interface eth0 --address 192.0.2.7 --controlplane --services",
     "manifest pod --services --inCluster",
@@ -505,7 +514,11 @@ const MANIFESTS: [&str; 12] = [
     "manifest daemonset --services --bgp --localAS 65000 --bgppeers 192.0.2.1:65001:secret",
     "manifest daemonset --services --helloKeyFile=/etc/kube-vip/key",
     "manifest daemonset --services --table --healthCheckPort=8080",
+    "manifest daemonset --services --servicesDSR --tenantIsolation",
     "manifest rbac",
+    "manifest rbac --role",
+    "manifest rbac --role --rolebinding",
+    "manifest rbac --tenantIsolation",
     "manifest rbac --interface eth0 --address 192.0.2.7 --controlplane",
     "kubeadm init --interface eth0 --address 192.0.2.7",
     "kubeadm join --interface eth0 --address 192.0.2.7",
@@ -562,8 +575,9 @@ async fn manifest_objects_match_recording() -> Result<()> {
         }
         own.lines().for_each(|line| facts.add(format!("{typed}: {line}")));
     }
+    let manifests = recording_folder().unwrap_or_else(|| root().join("manifests"));
     for file in ["cloud-provider.yaml", "announcer.yaml"] {
-        for object in parts(&fs::read_to_string(root().join("manifests").join(file))?)? {
+        for object in parts(&fs::read_to_string(manifests.join(file))?)? {
             add_object(&mut facts, &object);
         }
     }

@@ -86,6 +86,12 @@ impl Facts {
         }
     }
 
+    /// The same for the metrics called `kube_vip_FEATURE_…` alone.
+    pub(crate) fn add_metrics_of(&mut self, feature: &str, page: &str) {
+        let prefix = format!("kube_vip_{feature}_");
+        page.lines().filter(|line| line.contains(&prefix)).for_each(|line| self.add_metrics(line));
+    }
+
     fn add_label(&mut self, series: &str, label: &str, value: &str) {
         self.add(format!("series {series} has {label}"));
         if CHOICES.contains(&label) {
@@ -142,12 +148,16 @@ pub(crate) fn recording() -> bool {
     std::env::var_os(RECORD).is_some()
 }
 
+/// The folder of the version that is being recorded.
+pub(crate) fn recording_folder() -> Option<PathBuf> {
+    std::env::var_os(RECORD).map(|version| recordings().join(version))
+}
+
 /// Writes `text` into the file `name` of the version that is being recorded.
 pub(crate) fn write(name: &str, text: &str) -> Result<()> {
-    let version = std::env::var_os(RECORD).context("nothing is being recorded")?;
-    let folder = recordings().join(version);
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join(name), text).with_context(|| format!("cannot write {name}"))
+    let path = recording_folder().context("nothing is being recorded")?.join(name);
+    fs::create_dir_all(path.parent().context("no folder")?)?;
+    fs::write(path, text).with_context(|| format!("cannot write {name}"))
 }
 
 /// The file `name` of each version that has it, or the files in the folder `name`; each with its path from the recordings.

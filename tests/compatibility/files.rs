@@ -32,6 +32,11 @@ async fn peer_and_balancer_files_keep_their_meaning() -> Result<()> {
         let printed: serde_json::Value = serde_json::from_str(&ended.stdout)?;
         let warnings = printed["warnings"].as_array().context("no warnings")?;
         facts.add(format!("{name} has {} warnings", warnings.len()));
+        for entry in printed["keys"].as_array().context("no keys")? {
+            let key = entry["key"].as_str().context("no key")?;
+            let origin = if entry["from"] == "default" { " by default" } else { "" };
+            facts.add(format!("{name}: {key} = {}{origin}", entry["value"]));
+        }
         for setting in settings(&ended)? {
             if let Some(("file", key)) = setting.said.as_ref().map(|(from, key)| (&**from, key)) {
                 facts.add(format!("{name}: {key} is {} = {}", setting.name, setting.value));

@@ -73,6 +73,8 @@ async fn leases(facts: &mut Facts) -> Result<Vec<String>> {
         let keys: Vec<_> =
             text.split(' ').filter_map(|pair| Some(pair.split_once('=')?.0)).collect();
         keys.iter().for_each(|key| facts.add(format!("the lease of {name} has the key {key}")));
+        let written = text.split(' ').find(|pair| pair.starts_with("written="));
+        facts.extend(written.map(|pair| format!("the lease of {name} has {pair}")));
         records.push(text.clone());
     }
     server.logs(&["client ", "identifier"], 6).await?;
@@ -145,6 +147,8 @@ fn recorded_annotations_round_trip() -> Result<()> {
         ensure!(recorded.values().all(|texts| texts.len() > 1), "{name}: {recorded:?}");
         for text in &recorded[DHCP_LEASE] {
             let (_uid, lease) = text.split_once(' ').context("no UID")?;
+            // Like the UID it is about the Service, and no part of the lease. `dhcp.txt` has its values.
+            let lease = lease.split_once(" written=").map_or(lease, |(lease, _)| lease);
             assert_eq!(
                 DhcpLeaseRecord::parse(text).context("not read")?.to_string(),
                 lease,

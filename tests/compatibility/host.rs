@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::File;
 use tests::cluster::{LATER, SOON, wait};
-use tests::l2_cluster::netns_socket::listen;
 use tests::lan::Lan;
 use tests::lan::netns_lan::MadeLan;
+use tests::lan::netns_socket::listen;
 use tests::local::{ScratchFile, binary, kubeconfig};
 use tests::process::{Running, output};
 use tests::routers::{Program, Router};
@@ -130,7 +130,7 @@ pub(crate) async fn add_kernel(facts: &mut Facts, lan: &Lan, node: &str) -> Resu
     Ok(())
 }
 
-/// Every address of `node` that somebody but the kernel has marked: its protocol (`IFA_PROTO`), which older `ip` do not show.
+/// Every address of `node` that somebody but the kernel has marked: its protocol (`IFA_PROTO`), which older `ip` do not show, and its metric.
 fn marks(lan: &Lan, node: &str) -> Result<Vec<String>> {
     let path = lan.path(node);
     let thread = std::thread::spawn(move || {
@@ -139,13 +139,13 @@ fn marks(lan: &Lan, node: &str) -> Result<Vec<String>> {
             let (connection, handle, _) = rtnetlink::new_connection()?;
             tokio::spawn(connection);
             let all: Vec<_> = handle.address().get().execute().try_collect().await?;
-            anyhow::Ok(all.iter().filter_map(mark).collect())
+            anyhow::Ok(all.iter().filter_map(mark).flatten().collect())
         })
     });
     thread.join().map_err(|_| anyhow!("nobody entered the network of {node}"))?
 }
 
-fn mark(message: &AddressMessage) -> Option<String> {
+fn mark(message: &AddressMessage) -> Option<[String; 2]> {
     let protocol = message.attributes.iter().find_map(|attribute| match attribute {
         AddressAttribute::Protocol(AddressProtocol::Other(protocol)) => Some(protocol),
         _ => None,
@@ -155,7 +155,14 @@ fn mark(message: &AddressMessage) -> Option<String> {
         _ => None,
     })?;
     let (length, scope) = (message.header.prefix_len, u8::from(message.header.scope));
-    Some(format!("address {address}/{length} has protocol {protocol} and scope {scope}"))
+    let metric = message.attributes.iter().find_map(|attribute| match attribute {
+        AddressAttribute::RoutePriority(metric) => Some(*metric),
+        _ => None,
+    });
+    Some([
+        format!("address {address}/{length} has protocol {protocol} and scope {scope}"),
+        format!("address {address}/{length} has metric {}", metric.unwrap_or_default()),
+    ])
 }
 
 /// What the announcer on `node` answers at `path`.
@@ -307,14 +314,14 @@ fn meaning(frame: &[u8]) -> Result<String> {
     Ok(text)
 }
 
-fn octets(hex: &str) -> Result<Vec<u8>> {
+pub(crate) fn octets(hex: &str) -> Result<Vec<u8>> {
     let digits: Vec<_> = hex.chars().collect();
     let pairs = digits.chunks(2).map(|pair| pair.iter().collect::<String>());
     pairs.map(|pair| Ok(u8::from_str_radix(&pair, 16)?)).collect()
 }
 
 /// The frames that `tcpdump -xx` has printed, in hex.
-fn frames(lines: &[String]) -> Vec<String> {
+pub(crate) fn frames(lines: &[String]) -> Vec<String> {
     let mut frames = Vec::new();
     for line in lines {
         let shown = line.trim_start().strip_prefix("0x").and_then(|rest| rest.split_once(':'));

@@ -10,6 +10,10 @@
 //!   files.rs          files of peers, load balancers and cloud APIs; tags of reservations; the notify command
 //!   home_network.rs   identities and annotations of DHCP leases and port mappings
 //!   raft.rs           messages between raft peers
+//!   peers.rs          several VIPs, and the hash of a load balancer
+//!   shared_addresses.rs  direct server return, egress, and conditions of Services
+//!   datagrams.rs      signed hellos, and the messages of direct server return and egress
+//!   reference.rs      all documented metrics, annotations and reasons of Events
 //! ```
 //!
 //! `RECORD=VERSION cargo test --workspace --test compatibility` records the programs in `KUBE_VIP_BIN_DIR` instead.
@@ -26,10 +30,14 @@
 mod allocation;
 mod announcer;
 mod command_line;
+mod datagrams;
 mod facts;
 mod files;
 mod home_network;
 mod host;
 mod leases;
 mod objects;
+mod peers;
 mod raft;
+mod reference;
+mod shared_addresses;

@@ -34,6 +34,16 @@ pub(crate) fn add_service(facts: &mut Facts, service: &Service) -> Result<()> {
     Ok(())
 }
 
+/// Adds the conditions in the status of a Service. Other nodes read what follows the last colon of a message.
+pub(crate) fn add_conditions(facts: &mut Facts, name: &str, conditions: &Value) {
+    for condition in conditions.as_array().into_iter().flatten() {
+        let [kind, status, reason, message] = ["type", "status", "reason", "message"]
+            .map(|field| condition[field].as_str().unwrap_or_default());
+        let value = message.rsplit(": ").next().unwrap_or_default();
+        facts.add(format!("{name} condition {kind} is {status} for {reason}: {value}"));
+    }
+}
+
 /// Adds the Leases `names`, wherever they are: what is annotated, and which fields are set.
 pub(crate) async fn add_leases(facts: &mut Facts, client: &Client, names: &[&str]) -> Result<()> {
     let leases: Api<Lease> = Api::all(client.clone());
