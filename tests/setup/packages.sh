@@ -23,7 +23,8 @@ declare -A PACKAGE_SETS=(
   [cluster]='
     buildah buildah
     golang-github-containers-common
-    containernetworking-plugins'
+    containernetworking-plugins
+    netavark'
   [servers]='
     bind9 named
     bind9-dnsutils dig

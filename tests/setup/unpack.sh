@@ -106,7 +106,7 @@ wrap() {
       ;;
     buildah | skopeo) # they look for a signature policy in /etc and in the home folder alone
       install -D -m 644 "$root/etc/containers/policy.json" "$root/home/.config/containers/policy.json" || return
-      variables+=("HOME=$root/home")
+      variables+=("HOME=$root/home" "CONTAINERS_HELPER_BINARY_DIR=$root/usr/lib/podman") # netavark
       ;;
     keepalived) # that of Debian 13 does not start without this file, and no option names another place
       if [[ -e $root/etc/keepalived/keepalived.config-opts ]]; then
@@ -118,6 +118,7 @@ wrap() {
       variables+=("QEMU_MODULE_DIR=$root/usr/lib/$(uname -m)-linux-gnu/qemu")
       command+=(-L "$root/usr/share/qemu" -L "$root/usr/share/seabios")
       ;;
+    systemd-analyze) variables+=("SYSTEMD_UNIT_PATH=$root/lib/systemd/system") ;;
     tcpdump) command+=(-Z root) ;; # there is no user tcpdump
     ufw)
       variables+=("PYTHONPATH=$root/usr/lib/python3/dist-packages")
