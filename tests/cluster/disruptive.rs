@@ -2,7 +2,6 @@
 //!
 //! Runs inside the test cluster, one test after the other.
 
-mod announcer_faults;
 mod api_server_outage;
 mod bgp_mode;
 mod cloud_provider_failover;
@@ -10,7 +9,6 @@ mod deleted_pools;
 mod documentation;
 mod examples;
 mod failover;
-mod reference_roles;
-mod segment;
+mod planned_moves;
 mod upgrade;
 mod upstream_manifests;

@@ -1,4 +1,4 @@
-//! Tests on the test cluster (tests/bed). Each module needs a kind of cluster and an order of its own: tests/test.sh has them.
+//! Tests on the test cluster (tests/bed). Each module needs a kind of cluster and an order of its own: tests/suites.txt has them.
 
 mod control_plane;
 mod disruptive;

@@ -1,28 +1,28 @@
 //! What the two programs asked of the API server while everything else was tested, against what their roles grant: not
 //! one verb too few, and not one too many.
 //!
-//! Runs last, on the same test cluster: the audit log has to have seen all of it.
+//! Both pass alone. The check for refused requests covers all tests that ran before it on the same cluster, so it runs last.
 
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use tests::audit::{AuditEntry, entries, grants};
-use tests::e2e_hosts::Bed;
+use tests::cluster::service::NewService;
+use tests::cluster::workspace::Workspace;
+use tests::cluster::{Cluster, LATER, wait};
+use types::annotations::LOADBALANCER_IPS;
 
 const PROGRAMS: [(&str, &str); 2] =
     [("announcer.yaml", "kube-vip"), ("cloud-provider.yaml", "kube-vip-cloud-controller")];
 
 #[tokio::test]
 async fn every_request_is_granted_by_a_role() -> Result<()> {
-    let bed = Bed::standing()?;
+    let bed = Cluster::with_slow_hellos().await?.bed;
     for (file, service_account) in PROGRAMS {
         let asked: Vec<_> = entries(bed.audit_log())?
             .into_iter()
             .filter(|entry| entry.is_from(service_account))
             .collect();
-        ensure!(
-            !asked.is_empty(),
-            "{service_account} asked for nothing at all: did the cluster tests run on this test cluster?"
-        );
+        ensure!(!asked.is_empty(), "{service_account} asked for nothing at all");
         let granted = grants(file, service_account).await?;
         // An API server that has just started refuses for a moment what the roles grant: it has not read them yet. A
         // program whose first patch of a Service is refused so tries `update`, for the roles of kube-vip, and reads the
@@ -47,19 +47,30 @@ async fn every_request_is_granted_by_a_role() -> Result<()> {
 
 #[tokio::test]
 async fn every_granted_permission_is_used() -> Result<()> {
-    let bed = Bed::standing()?;
+    let cluster = Cluster::with_slow_hellos().await?;
+    let workspace = Workspace::with_backend(&cluster, "privilege").await?;
+    // Both programs write this Service, and egress has the announcers watch pods and the network of cluster IPs.
+    let egress = NewService::called("egress")
+        .annotated(LOADBALANCER_IPS, "198.18.0.154")
+        .annotated("kube-vip.io/egress", "true");
+    workspace.create(egress).await?;
+    // An Event from each program: there is no pool, and no DHCP server.
+    workspace.expose("pooled").await?;
+    workspace.create(NewService::called("leased").annotated(LOADBALANCER_IPS, "0.0.0.0")).await?;
+
     for (file, service_account) in PROGRAMS {
-        let asked: Vec<_> = entries(bed.audit_log())?
-            .into_iter()
-            .filter(|entry| entry.is_from(service_account))
-            .collect();
         let granted = grants(file, service_account).await?;
         ensure!(!granted.is_empty(), "{file} grants nothing to {service_account}");
-        let unused = granted.iter().filter(|grant| {
-            !asked.iter().any(|entry| !entry.is_forbidden() && grant.covers(entry))
-        });
-        let unused: Vec<_> = unused.map(ToString::to_string).collect();
-        assert_eq!(unused, [] as [String; 0], "granted to {service_account} and never used");
+        wait::answer(&format!("the use of all that {file} grants"), LATER, || async {
+            let mut asked = entries(cluster.bed.audit_log())?;
+            asked.retain(|entry| entry.is_from(service_account) && !entry.is_forbidden());
+            let unused =
+                granted.iter().filter(|grant| !asked.iter().any(|entry| grant.covers(entry)));
+            let unused: Vec<_> = unused.map(ToString::to_string).collect();
+            ensure!(unused.is_empty(), "never used by {service_account}: {unused:?}");
+            Ok(())
+        })
+        .await?;
     }
     Ok(())
 }

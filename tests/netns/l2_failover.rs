@@ -3,6 +3,7 @@
 
 #![allow(clippy::print_stdout, reason = "what clients saw, for whoever asks with --nocapture")]
 
+mod api_faults;
 mod cleanup;
 mod commands;
 mod control_plane;
@@ -15,6 +16,7 @@ mod long_running;
 mod observability;
 mod pending;
 mod process_pairs;
+mod restarts;
 mod standby;
 mod subnets;
 mod tenants;

@@ -11,7 +11,6 @@
 pub mod request;
 pub mod rules;
 
-use crate::e2e_hosts::ADMIN;
 use crate::local::ScratchFile;
 use anyhow::{Context, Result};
 use http_body_util::BodyExt;
@@ -46,15 +45,7 @@ pub struct ApiProxy {
 }
 
 impl ApiProxy {
-    /// A proxy for the cluster of `client`, on an address that every host of the test cluster reaches, with no rules yet.
-    ///
-    /// # Errors
-    /// It cannot listen.
-    pub async fn start(client: kube::Client) -> Result<Self> {
-        Self::start_on(client, ADMIN.into()).await
-    }
-
-    /// The same on another address of this host; loopback will do for a program beside the test.
+    /// A proxy for the cluster of `client`, on `address` of this host, with no rules yet.
     ///
     /// # Errors
     /// It cannot listen.
@@ -67,6 +58,12 @@ impl ApiProxy {
         let (door_tx, door_rx) = watch::channel(ProxyState { open: true, cleared: 0 });
         let server = tokio::spawn(serve(listener, client, Arc::clone(&rules), door_rx));
         Ok(Self { address, rules, door_tx, server })
+    }
+
+    /// Where it listens.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
     }
 
     /// Adds a rule; what it takes hold of is told on the value that comes back.

@@ -1,12 +1,15 @@
 //! The test cluster: a client for it, the two programs in it, and the objects that tests make there.
 
 pub mod events;
+pub mod faults;
+pub mod install;
 pub mod nodes;
 pub mod pools;
 pub mod programs;
 pub mod service;
-pub mod wait;
 pub mod workspace;
+
+pub use crate::wait::{self, LATER, SOON};
 
 use crate::e2e_hosts::Bed;
 use crate::process::{kubectl, output};
@@ -28,10 +31,6 @@ pub const SYSTEM: &str = "kube-system";
 pub const ANNOUNCER_LEASE: &str = "plndr-svcs-lock";
 /// The Lease whose holder allocates.
 pub const CLOUD_PROVIDER_LEASE: &str = "kube-vip-cloud-controller";
-/// Longest wait for something that takes a second or two when all is well.
-pub const SOON: Duration = Duration::from_secs(20);
-/// Longest wait for what includes a pod's start or a Lease that has to run out.
-pub const LATER: Duration = Duration::from_secs(60);
 
 /// A cluster that answers.
 #[derive(Clone)]
@@ -52,16 +51,6 @@ impl Cluster {
         drop(rustls::crypto::ring::default_provider().install_default());
         let path = std::env::var("KUBECONFIG").context("KUBECONFIG is not set: run `make test`")?;
         Ok(Self { client: client_of(Path::new(&path)).await?, bed })
-    }
-
-    /// The same, with both programs installed from manifests/ and all of their pods ready.
-    ///
-    /// # Errors
-    /// There is no test cluster, or the programs do not come up.
-    pub async fn ready() -> Result<Self> {
-        let cluster = Self::connect().await?;
-        programs::install(&cluster).await?;
-        Ok(cluster)
     }
 
     /// Who holds the Lease `name` in kube-system, if anybody does.

@@ -92,7 +92,7 @@ impl ControlPlanes {
         Ok(watch)
     }
 
-    /// Waits until the API server of every control plane is ready, and every static pod as well.
+    /// Waits until the API server of every control plane and every static pod is ready, and the pods agree on the owner.
     ///
     /// # Errors
     /// One is not in time.
@@ -101,7 +101,7 @@ impl ControlPlanes {
             self.await_api_server(&node).await?;
             self.await_pod(&node).await?;
         }
-        Ok(())
+        self.cluster.bed.settled().await
     }
 
     /// Waits until the API server of `node` itself says that it is ready.
@@ -141,6 +141,21 @@ impl ControlPlanes {
             Ok(())
         })
         .await
+    }
+
+    /// Replaces the static pod of `node` by the one that kube-vip prints for `flags`, and waits until that is ready.
+    ///
+    /// # Errors
+    /// It is not in time.
+    pub async fn replace_pod(&self, node: &str, flags: &[&str]) -> Result<()> {
+        let before = self.process(node, POD)?;
+        self.cluster.bed.script(&[&["manifest", node], flags].concat()).await?;
+        wait::answer(&format!("another kube-vip on {node}"), LATER, || async {
+            ensure!(self.process(node, POD)? != before, "it is the old one");
+            Ok(())
+        })
+        .await?;
+        self.await_pod(node).await
     }
 
     /// The process of `program` on `node`.

@@ -129,6 +129,15 @@ pub const fn ipv6(number: u16) -> IpAddr {
     IpAddr::V6(Ipv6Addr::new(0xfd98, 0x18, 0, 0, 0, 0, 0, written))
 }
 
+/// Whether `address` is in one of the two networks of the segment.
+#[must_use]
+pub const fn is_on_segment(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => matches!(address.octets(), [198, 18, 0, _]),
+        IpAddr::V6(address) => matches!(address.segments(), [0xfd98, 0x18, 0, 0, ..]),
+    }
+}
+
 /// A port of an address, as a URL has it.
 #[must_use]
 pub fn authority(address: IpAddr, port: u16) -> String {

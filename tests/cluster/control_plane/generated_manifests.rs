@@ -1,11 +1,14 @@
 //! What the generator prints runs as it was printed, for a table of settings.
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use tests::cluster::{LATER, SYSTEM, apply, wait};
 use tests::control_planes::ControlPlanes;
 use tests::documents::commands;
+use tests::e2e_hosts::VIPS;
 use tests::local::ScratchFile;
 use tests::process::{kubectl, output, put_back};
+use tests::segment::carrying;
 use tokio::process::Command;
 
 /// Static pods. The address is nobody else's; keys lie where they are said to.
@@ -62,20 +65,21 @@ fn words<'a>(first: &[&'a str], flags: &'a str) -> Vec<&'a str> {
 async fn generated_static_pods_become_ready() -> Result<()> {
     let control_planes = ControlPlanes::ready().await?;
     let bed = &control_planes.cluster.bed;
-    let node = control_planes.members().await?.pop().context("there is no control plane")?;
-    let _at_first = super::pod_and_daemonset::as_at_first(std::slice::from_ref(&node));
-    bed.script(&["exec", &node, "bash", "-c", KEYS]).await?;
-    for flags in PODS {
-        let before = control_planes.process(&node, "kube-vip")?;
-        bed.script(&words(&["manifest", &node], flags)).await?;
-        wait::answer(&format!("another kube-vip with {flags}"), LATER, || async {
-            ensure!(control_planes.process(&node, "kube-vip")? != before, "it is the old one");
-            Ok(())
-        })
-        .await?;
-        control_planes.await_pod(&node).await.with_context(|| flags)?;
-    }
-    Ok(())
+    // The owner keeps its pod: kubelets report the others through its VIP.
+    let owners = carrying(bed, VIPS[0]).await?;
+    let mut nodes = control_planes.members().await?;
+    nodes.retain(|node| !owners.contains(node));
+    ensure!(nodes.len() == 2, "{owners:?} have the VIP");
+    let _at_first = super::pod_and_daemonset::as_at_first(&nodes);
+    let try_pods = async |(node, pods): (&String, &[&'static str])| {
+        bed.script(&["exec", node, "bash", "-c", KEYS]).await?;
+        for &flags in pods {
+            control_planes.replace_pod(node, &words(&[], flags)).await.context(flags)?;
+        }
+        anyhow::Ok(())
+    };
+    let shares = PODS.chunks(PODS.len().div_ceil(nodes.len()));
+    try_join_all(nodes.iter().zip(shares).map(try_pods)).await.map(drop)
 }
 
 /// Makes the Secret that a DaemonSet reads its key from, as docs/guides/layer2.md has it.

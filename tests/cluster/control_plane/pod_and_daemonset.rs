@@ -1,10 +1,12 @@
 //! The other ways to run it: with Services in the same pod, and as a DaemonSet.
 
 use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::PodStatus;
 use kube::ResourceExt;
 use kube::api::ListParams;
 use std::net::IpAddr;
+use tests::cluster::install::SLOW_HELLO_INTERVAL;
 use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
 use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{LATER, SYSTEM, apply, wait};
@@ -45,7 +47,11 @@ pub(crate) fn as_at_first(members: &[String]) -> Finally<impl FnMut()> {
     let members = members.to_vec();
     Finally(move || {
         let script = std::env::var("BED").unwrap_or_default();
-        members.iter().for_each(|node| put_back(&script, &["manifest", node]));
+        std::thread::scope(|threads| {
+            for node in &members {
+                threads.spawn(|| put_back(&script, &["manifest", node]));
+            }
+        });
     })
 }
 
@@ -65,19 +71,16 @@ async fn one_pod_serves_control_plane_and_service_vips() -> Result<()> {
     let members = control_planes.members().await?;
     let _at_first = as_at_first(&members);
     let vips = vips();
-    for node in &members {
-        let words = [&["manifest", node], &flags(&vips, &["--services"])[..]].concat();
-        cluster.bed.script(&words).await?;
-        control_planes.await_pod(node).await?;
-    }
+    let flags = flags(&vips, &["--services", "--helloInterval", SLOW_HELLO_INTERVAL]);
+    try_join_all(members.iter().map(|node| control_planes.replace_pod(node, &flags))).await?;
     await_one_owner(&control_planes, VIPS[0]).await?;
     apply(&root().join("manifests/cloud-provider.yaml")).await?;
     let _provider = Finally(|| {
         let set = format!("statefulset/{CLOUD_PROVIDER}");
         put_back("kubectl", &["-n", SYSTEM, "delete", &set]);
     });
-    cluster.await_cloud_provider().await?;
     let workspace = Workspace::with_backend(cluster, "hybrid").await?;
+    cluster.await_cloud_provider().await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.140/32").await?;
     let service = workspace.expose("web").await?;
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;

@@ -10,15 +10,14 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use tests::cluster::programs::ANNOUNCER;
 use tests::cluster::service::NewService;
 use tests::cluster::workspace::{GREETING, Workspace};
-use tests::cluster::{Cluster, LATER, SYSTEM, wait};
+use tests::cluster::{Cluster, LATER, wait};
 use tests::documents::commands;
 use tests::e2e_hosts::{NODES, ipv4, number_of};
 use tests::lan::remote_hosts::Beyond;
 use tests::local::{binary, root};
-use tests::process::{kubectl, output, put_back};
+use tests::process::{kubectl, output};
 use tests::routers::{Program, Router, neighbor, next_hops_in_kernel};
 use tokio::process::Command;
 use types::bgp::AsNumber;
@@ -28,35 +27,18 @@ const ROUTER: (&str, &str) = ("192.168.0.1", "198.18.0.1");
 /// The client behind it.
 const CLIENT: &str = "far";
 
-/// The announcers as the document has them; dropping this puts those of manifests/ back, and waits for them.
-struct Routed;
-
-impl Routed {
-    /// Types the commands of `page`.
-    async fn set_up(page: &str) -> Result<Self> {
-        let program = binary("kube-vip")?;
-        let folder = program.parent().context("a program in no folder")?;
-        let path = format!("{}:{}", folder.display(), std::env::var("PATH")?);
-        let routed = Self;
-        for command in
-            commands(page)?.iter().filter(|command| command.text.contains("kubectl apply"))
-        {
-            let mut bash = Command::new("bash");
-            bash.args(["-euo", "pipefail", "-c", &command.text.replace(ROUTER.0, ROUTER.1)]);
-            bash.env("PATH", &path).current_dir(root());
-            output(bash).await?;
-        }
-        Ok(routed)
+/// Installs the announcers with the commands of `page`.
+async fn set_up(page: &str) -> Result<()> {
+    let program = binary("kube-vip")?;
+    let folder = program.parent().context("a program in no folder")?;
+    let path = format!("{}:{}", folder.display(), std::env::var("PATH")?);
+    for command in commands(page)?.iter().filter(|command| command.text.contains("kubectl apply")) {
+        let mut bash = Command::new("bash");
+        bash.args(["-euo", "pipefail", "-c", &command.text.replace(ROUTER.0, ROUTER.1)]);
+        bash.env("PATH", &path).current_dir(root());
+        output(bash).await?;
     }
-}
-
-impl Drop for Routed {
-    fn drop(&mut self) {
-        let manifest = root().join("manifests/announcer.yaml");
-        put_back("kubectl", &["apply", "-f", &manifest.to_string_lossy()]);
-        let set = format!("daemonset/{ANNOUNCER}");
-        put_back("kubectl", &["-n", SYSTEM, "rollout", "status", &set, "--timeout=60s"]);
-    }
+    Ok(())
 }
 
 /// The nodes, as the router in the document knows them.
@@ -89,7 +71,7 @@ async fn servers(cluster: &Cluster, address: IpAddr, count: usize) -> Result<BTr
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::without_announcers().await?;
     let _client = Beyond::make(&cluster.bed, CLIENT, 1).await?;
     let mut spread = cluster.bed.on("router", "sysctl");
     spread.args(["-qw", "net.ipv4.fib_multipath_hash_policy=1"]);
@@ -102,7 +84,7 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     workspace.start_backend_off("web", 4, NODES[0]).await?;
     // Of no node's subnet: nobody but the router knows the way.
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "203.0.113.7/32").await?;
-    let _routed = Routed::set_up("docs/guides/bgp.md").await?;
+    set_up("docs/guides/bgp.md").await?;
     let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
     let service = workspace.create(NewService::called("web").with(&local)).await?;
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
@@ -110,6 +92,7 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
     ensure!(nodes.len() > 1, "all endpoints are on {nodes:?}");
     next_hops_in_kernel(|program| cluster.bed.on("router", program), address, nodes.len(), LATER)
         .await?;
+    cluster.await_proxies().await?;
     // One pod answers for each connection; with enough of them, all do, which takes all nodes that have one.
     let pods = servers(&cluster, address, 60).await?;
     ensure!(pods.len() == 4, "{pods:?} on {nodes:?} have answered");
@@ -125,10 +108,10 @@ async fn routed_client_is_served_by_every_node_with_an_endpoint() -> Result<()> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn routing_table_mode_installs_route_on_every_node() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::without_announcers().await?;
     let workspace = Workspace::with_backend(&cluster, "table").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "203.0.113.8/32").await?;
-    let _routed = Routed::set_up("docs/guides/routing-table.md").await?;
+    set_up("docs/guides/routing-table.md").await?;
     let service = workspace.expose("web").await?;
     let address = service.addresses_within(LATER).await?.first().copied().context("no address")?;
     let routes = |node: &'static str| {

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, bail};
 use std::time::Instant;
 use tests::cluster::workspace::Workspace;
-use tests::cluster::{CLOUD_PROVIDER_LEASE, Cluster, LATER, wait};
+use tests::cluster::{CLOUD_PROVIDER_LEASE, Cluster, LATER};
 use tests::e2e_hosts::{NODES, ipv4};
 use tests::stats::written;
 
@@ -28,11 +28,11 @@ async fn leader_on_a_worker(cluster: &Cluster) -> Result<(String, String)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn allocation_resumes_after_loss_of_leader_node() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::empty(&cluster, "lost-leader").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.139/32").await?;
     let (leader, node) = leader_on_a_worker(&cluster).await?;
-    let cable = cluster.bed.cut(&node).await?;
+    let cable = cluster.cut(&node).await?;
     let cut_at = Instant::now();
     let service = workspace.expose("web").await?;
     assert_eq!(service.allocated(LATER).await?, [ipv4(139)]);
@@ -43,7 +43,5 @@ async fn allocation_resumes_after_loss_of_leader_node() -> Result<()> {
     let next = cluster.await_holder(CLOUD_PROVIDER_LEASE, |_| true, LATER).await?;
     assert_ne!(next, leader);
     cable.mend();
-    cluster.await_cloud_provider().await?;
-    wait::answer(&format!("the announcer on {node}"), LATER, || cluster.await_announcers()).await?;
-    cluster.await_proxies().await
+    cluster.settled().await
 }

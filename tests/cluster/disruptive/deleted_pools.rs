@@ -21,7 +21,7 @@ async fn restore(cluster: &Cluster, pools: BTreeMap<String, String>) -> Result<V
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn config_map_deletion_keeps_allocated_addresses() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "no-config-map").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.128/31").await?;
     let log = AddressLog::start(&cluster.bed)?;

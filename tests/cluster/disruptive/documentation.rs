@@ -49,7 +49,7 @@ async fn await_web(workspace: &Workspace) -> Result<TestService> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_page_commands_work() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::without_programs().await?;
     let _pools = cluster.without_pools().await?;
     let workspace = Workspace::empty(&cluster, "typed").await?;
     start_web(&workspace.name).await?;
@@ -60,7 +60,7 @@ async fn services_page_commands_work() -> Result<()> {
         bash.args(["-euo", "pipefail", "-c", &command.text.replace(RANGE.0, RANGE.1)]);
         bash.current_dir(tests::local::root()).env("KUBECONFIG", kubeconfig.path());
         printed = output(bash).await?;
-        if command.text.starts_with("kubectl apply") {
+        if command.text.contains("announcer.yaml") {
             cluster.await_cloud_provider().await?;
             cluster.await_announcers().await?;
         } else if command.text.starts_with("kubectl expose") {

@@ -7,7 +7,7 @@ use std::fs;
 use std::net::IpAddr;
 use std::path::Path;
 use tests::cluster::pools::FormerPools;
-use tests::cluster::programs::{ANNOUNCER, CLOUD_PROVIDER};
+use tests::cluster::programs::ANNOUNCER;
 use tests::cluster::service::{NewService, TestService};
 use tests::cluster::workspace::{GREETING, Workspace};
 use tests::cluster::{Cluster, LATER, SYSTEM, wait};
@@ -99,15 +99,15 @@ fn copy_adapted(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Gives both programs their default settings again when it is dropped.
-struct RestoreSettings;
+/// Removes the role that the tenants example adds when it is dropped, and first the announcers that use it.
+struct RemoveTenantRole;
 
-impl Drop for RestoreSettings {
+impl Drop for RemoveTenantRole {
     fn drop(&mut self) {
-        put_back("kubectl", &["apply", "-k", &root().join("manifests").to_string_lossy()]);
-        for set in [format!("daemonset/{ANNOUNCER}"), format!("statefulset/{CLOUD_PROVIDER}")] {
-            put_back("kubectl", &["-n", SYSTEM, "rollout", "status", &set, "--timeout=60s"]);
-        }
+        put_back(
+            "kubectl",
+            &["-n", SYSTEM, "delete", "--cascade=foreground", "daemonset", ANNOUNCER],
+        );
         let rights = "role/kube-vip-pools rolebinding/kube-vip-pools".split(' ');
         let delete = ["-n", SYSTEM, "delete", "--ignore-not-found"].into_iter().chain(rights);
         put_back("kubectl", &delete.collect::<Vec<_>>());
@@ -116,20 +116,22 @@ impl Drop for RestoreSettings {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn layer2_example_answers_on_the_first_address_of_its_pool() -> Result<()> {
-    let example = Example::apply(&Cluster::ready().await?, "layer2.yaml", "example-layer2").await?;
+    let example =
+        Example::apply(&Cluster::with_slow_hellos().await?, "layer2.yaml", "example-layer2")
+            .await?;
     example.reach_web(&[ipv4(200)]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dual_stack_example_answers_on_both_families() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let example = Example::apply(&cluster, "dual-stack.yaml", "example-dual-stack").await?;
     example.reach_web(&[ipv4(200), ipv6(200)]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let _server = DhcpServer::dnsmasq(&cluster.bed, 120..=120, "--no-ping").await?;
     let example = Example::apply(&cluster, "dhcp.yaml", "example-dhcp").await?;
     example.reach_web(&[ipv4(120)]).await
@@ -137,7 +139,7 @@ async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let example = Example::apply(&cluster, "dsr.yaml", "example-dsr").await?;
     example.await_pods().await?;
     // kubeadm has excluded n1 from load balancers.
@@ -146,6 +148,7 @@ async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
         await_shares(&cluster.bed, node, "example-dsr/web", &workers).await?;
     }
     example.reach_web(&[ipv4(221)]).await?;
+    cluster.await_proxies().await?;
     let pods = example.workspace.pod_networks("web").await?;
     let mut nodes = BTreeSet::new();
     for _ in 0..60 {
@@ -159,7 +162,7 @@ async fn dsr_example_is_answered_by_pods_on_several_nodes() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn egress_example_connects_from_its_address() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;
     let server = Server::listen(&cluster.bed, SERVER, 443)?;
     let example = Example::apply(&cluster, "egress.yaml", "example-egress").await?;
@@ -175,7 +178,7 @@ async fn egress_example_connects_from_its_address() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ingress_example_leads_to_both_ports_of_a_controller() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let example = Example::apply(&cluster, "ingress.yaml", "example-ingress").await?;
     let script = format!(
         "echo {GREETING} it >/tmp/index.html && httpd -p 8443 -h /tmp && exec httpd -f -p 8000 -h /tmp"
@@ -194,12 +197,11 @@ async fn ingress_example_leads_to_both_ports_of_a_controller() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bgp_example_is_reached_through_its_router() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::without_announcers().await?;
     let _client = Beyond::make(&cluster.bed, "far", 1).await?;
     let on_router = |program: &str| cluster.bed.on("router", program);
     let config = adapted(&root().join("examples/bgp/frr.conf"))?;
     let _router = Router::configured(Program::Frr, on_router, &config).await?;
-    let _settings = RestoreSettings;
     let example = Example::apply(&cluster, "bgp", "example-bgp").await?;
     cluster.await_announcers().await?;
     let address = "192.168.10.1".parse()?;
@@ -216,8 +218,8 @@ async fn bgp_example_is_reached_through_its_router() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_example_keeps_the_tenant_in_its_pool() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let _settings = RestoreSettings;
+    let cluster = Cluster::without_programs().await?;
+    let _role = RemoveTenantRole;
     let example = Example::apply(&cluster, "tenants", "example-shop").await?;
     cluster.await_cloud_provider().await?;
     cluster.await_announcers().await?;

@@ -1,149 +1,95 @@
-//! One node has an address at a time. The owner goes, in several ways, and the address stays with the cluster.
+//! The owner of a Service's addresses is lost: both families move together, once, and stay there when it returns.
 
 use anyhow::{Result, ensure};
-use serde_json::json;
 use std::collections::BTreeSet;
-use std::net::IpAddr;
-use tests::cluster::programs::ANNOUNCER;
-use tests::cluster::service::{NewService, TestService};
-use tests::cluster::workspace::{GREETING, Workspace};
-use tests::cluster::{ANNOUNCER_LEASE, Cluster, LATER, SOON, wait};
-use tests::process::{kubectl, output};
+use tests::cluster::workspace::GREETING;
+use tests::cluster::{ANNOUNCER_LEASE, Cluster, LATER, SOON};
+use tests::failover::cable::{Cut, pull_until};
+use tests::failover::e2e::ClusterScenario;
+use tests::failover::process::kill;
+use tests::failover::vip_owner::DaemonSetPods;
 use tests::segment::capture::Capture;
 use tests::segment::frame::Message;
 use tests::segment::reachability::Reach;
 use tests::segment::{answering, carrying, curl};
-use tests::stats::written;
 
-/// A Service with an address that answers; no pod behind it runs on `off`.
-async fn reachable(workspace: &Workspace, off: &str) -> Result<(TestService, IpAddr, Reach)> {
-    workspace.start_backend_off("web", 2, off).await?;
-    let service = workspace.expose("web").await?;
-    let address = service.address().await?;
-    let mut reach = Reach::start(&workspace.cluster.bed, address, 80)?;
-    reach.first_answer(SOON).await?;
-    Ok((service, address, reach))
+/// Checks that `owner` holds the Lease, and alone has and serves the addresses that the Service had at first.
+pub(super) async fn ensure_sole_owner(scene: &ClusterScenario, owner: &str) -> Result<()> {
+    let cluster = &scene.workspace.cluster;
+    cluster.await_holder(ANNOUNCER_LEASE, |holder| holder == owner, LATER).await?;
+    assert_eq!(scene.service.addresses().await?, scene.addresses);
+    let expected = BTreeSet::from([owner.to_owned()]);
+    for &address in &scene.addresses {
+        assert_eq!(carrying(&cluster.bed, address).await?, expected, "{address}");
+        if address.is_ipv4() {
+            assert_eq!(answering(&cluster.bed, address).await?, expected, "{address}");
+        }
+        assert!(curl(&cluster.bed, address, 80).await?.starts_with(GREETING), "{address}");
+    }
+    Ok(())
 }
 
-/// Waits until the node that holds the Lease is the only one that has `address`, and answers for it.
-async fn await_one_owner(cluster: &Cluster, address: IpAddr) -> Result<String> {
-    let owner = wait::answer(&format!("one owner of {address}"), LATER, || async {
-        let owner = cluster.owner().await?;
-        let nodes = carrying(&cluster.bed, address).await?;
-        ensure!(
-            nodes == BTreeSet::from([owner.clone()]),
-            "{owner} holds the Lease, {nodes:?} have the address"
-        );
-        Ok(owner)
-    })
-    .await?;
-    assert_eq!(answering(&cluster.bed, address).await?, BTreeSet::from([owner.clone()]));
-    assert!(curl(&cluster.bed, address, 80).await?.starts_with(GREETING));
-    Ok(owner)
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_node_announces_and_no_other_answers() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::with_backend(&cluster, "one-node").await?;
-    let _pool = cluster
-        .pool(&format!("cidr-{}", workspace.name), "198.18.0.108/31,fd98:18::108/127")
-        .await?;
-    let capture = Capture::start(&cluster.bed).await?;
-    let dual = json!({"spec": {"ipFamilyPolicy": "RequireDualStack"}});
-    let service = workspace.create(NewService::called("web").with(&dual)).await?;
-    let owner = cluster.owner().await?;
-    let mac = cluster.bed.mac(&owner).await?;
-    for address in service.addresses().await? {
+/// Checks that the first announcement of each address came from `owner`, and replaces what neighbors know.
+async fn ensure_announced_by(
+    scene: &ClusterScenario,
+    capture: &Capture,
+    owner: &str,
+) -> Result<()> {
+    let mac = scene.workspace.cluster.bed.mac(owner).await?;
+    for &address in &scene.addresses {
         let what = format!("an announcement of {address}");
         let frame = capture.first(|frame| frame.announces(address), &what, SOON).await?;
         assert_eq!(frame.mac(), mac, "{address} is announced by another node than {owner}");
         if let Message::Advertisement { overrides, .. } = frame.message {
-            assert!(
-                overrides,
-                "the advertisement of {address} would not replace what neighbors know"
-            );
-        }
-        assert_eq!(
-            carrying(&cluster.bed, address).await?,
-            BTreeSet::from([owner.clone()]),
-            "{address}"
-        );
-        if address.is_ipv4() {
-            assert_eq!(
-                answering(&cluster.bed, address).await?,
-                BTreeSet::from([owner.clone()]),
-                "{address}"
-            );
+            assert!(overrides, "the advertisement of {address} has no override flag");
         }
     }
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cable_pull_moves_address_without_duplicate_on_return() -> Result<()> {
+async fn cable_pull_moves_both_families_once() -> Result<()> {
     let cluster = Cluster::ready().await?;
     let owner = cluster.owner_on_a_worker().await?;
-    let workspace = Workspace::empty(&cluster, "cable").await?;
-    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.136/32").await?;
-    let (service, address, reach) = reachable(&workspace, &owner).await?;
-    let old_mac = cluster.bed.mac(&owner).await?;
-    let mark = reach.mark();
-    let cable = cluster.bed.cut(&owner).await?;
-    let next = cluster.next_owner(&owner).await?;
-    Reach::start(&cluster.bed, address, 80)?.first_answer(LATER).await?;
-    // It may be too short to be seen.
-    println!("{owner} was cut off; {next} answers; silence: {}", written(reach.worst(mark)));
-    assert_eq!(answering(&cluster.bed, address).await?, BTreeSet::from([next.clone()]));
     let capture = Capture::start(&cluster.bed).await?;
-    cable.mend();
-    cluster.await_renewals(ANNOUNCER_LEASE, 3).await?;
-    assert_eq!(await_one_owner(&cluster, address).await?, next);
-    let relapse = capture
-        .frames()
-        .into_iter()
-        .find(|frame| frame.announces(address) && frame.mac() == old_mac);
-    assert_eq!(relapse, None, "{owner} announced an address that {next} has");
-    assert_eq!(service.addresses().await?, [address]);
-    wait::answer(&format!("the announcer on {owner}"), LATER, || cluster.await_announcers())
-        .await?;
-    cluster.await_proxies().await
-}
+    let scene =
+        ClusterScenario::set(&cluster, "pulled", "198.18.0.142/32,fd98:18::1142/128").await?;
+    ensure_announced_by(&scene, &capture, &owner).await?;
+    drop(capture);
+    let mut watch = scene.watch().await?;
+    ensure_sole_owner(&scene, &owner).await?;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn address_survives_exit_of_owner_process() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::empty(&cluster, "process").await?;
-    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.137/32").await?;
-    let (service, address, mut reach) = reachable(&workspace, "").await?;
-    let owner = cluster.owner().await?;
-    cluster.bed.kill(&owner, "kube-vip", "KILL").await?;
-    // Whoever leads now: the process that the kubelet starts in its place, or another node's.
-    cluster.await_renewals(ANNOUNCER_LEASE, 3).await?;
-    let next = await_one_owner(&cluster, address).await?;
-    println!(
-        "the process on {owner} was killed; {next} owns the address; gaps: {:?}",
-        reach.gaps()
-    );
-    Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
-    assert_eq!(service.addresses().await?, [address]);
-    reach.first_answer(SOON).await?;
-    cluster.await_announcers().await
-}
+    let while_cut_off = async |_| {
+        cluster.next_owner(&owner).await?;
+        for &address in &scene.addresses {
+            Reach::start(&cluster.bed, address, 80)?.first_answer(LATER).await?;
+        }
+        Capture::start(&cluster.bed).await
+    };
+    let (pulled, capture) =
+        pull_until(&mut DaemonSetPods(&cluster), &mut watch, Cut::Cable, while_cut_off).await?;
+    ensure!(pulled.from != pulled.to && pulled.verdict.moves == 1, "{pulled:?}");
+    ensure_sole_owner(&scene, &pulled.to).await?;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn addresses_survive_daemon_set_rollout() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::empty(&cluster, "rolled").await?;
-    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.138/32").await?;
-    let (service, address, reach) = reachable(&workspace, "").await?;
-    let set = format!("daemonset/{ANNOUNCER}");
-    output(kubectl(&["-n", "kube-system", "rollout", "restart", &set])).await?;
-    output(kubectl(&["-n", "kube-system", "rollout", "status", &set, "--timeout=120s"])).await?;
-    cluster.await_announcers().await?;
-    let owner = await_one_owner(&cluster, address).await?;
-    let gaps: Vec<_> = reach.gaps().iter().map(|gap| written(gap.length())).collect();
-    println!("every announcer was replaced; {owner} owns the address; gaps: {gaps:?}");
-    assert_eq!(service.addresses().await?, [address]);
+    let old_mac = cluster.bed.mac(&pulled.from).await?;
+    for frame in capture.frames().iter().filter(|frame| frame.mac() == old_mac) {
+        let announces = scene.addresses.iter().any(|address| frame.announces(*address));
+        ensure!(!announces, "{} announced what {} has: {frame:?}", pulled.from, pulled.to);
+    }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_owner_stops_answering_and_does_not_take_addresses_back() -> Result<()> {
+    let cluster = Cluster::ready().await?;
+    let scene =
+        ClusterScenario::set(&cluster, "killed", "198.18.0.143/32,fd98:18::1143/128").await?;
+    let mut watch = scene.watch().await?;
+    let killed = kill(&mut DaemonSetPods(&cluster), &mut watch).await?;
+    ensure!(killed.silent_after.is_some(), "{} answers for ever: {killed:?}", killed.from);
+    ensure!(killed.verdict.moves == 1, "{killed:?}");
+    // By now the kubelet has started another process in its place.
+    let owner = watch.owner().await?;
+    assert_ne!(owner, killed.from);
+    ensure_sole_owner(&scene, &owner).await
 }

@@ -1,4 +1,5 @@
-//! The reference's own manifests with our two images in them, and nothing else changed: how a cluster moves over.
+//! The reference's own manifests with our two images in them, and nothing else changed: how a cluster moves over. Its roles
+//! have `update` where ours have `patch`.
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -84,6 +85,31 @@ fn cloud_provider(image: &str) -> Value {
     })
 }
 
+/// kube-vip 1.2, `kube-vip manifest rbac`.
+fn announcer_rules() -> Value {
+    json!([
+        {"apiGroups": [""], "resources": ["services/status"], "verbs": ["update"]},
+        {"apiGroups": [""], "resources": ["services", "endpoints"], "verbs": ["list", "get", "watch", "update"]},
+        {"apiGroups": [""], "resources": ["nodes"], "verbs": ["list", "get", "watch", "update", "patch"]},
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"],
+         "verbs": ["list", "get", "watch", "update", "create"]},
+        {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"],
+         "verbs": ["list", "get", "watch", "update"]},
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["list"]},
+    ])
+}
+
+/// kube-vip-cloud-provider 0.0.12, manifest/kube-vip-cloud-controller.yaml.
+fn cloud_provider_rules() -> Value {
+    json!([
+        {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"],
+         "verbs": ["get", "create", "update", "list", "put"]},
+        {"apiGroups": [""], "resources": ["configmaps", "endpoints", "events", "services/status", "leases"],
+         "verbs": ["*"]},
+        {"apiGroups": [""], "resources": ["nodes", "services"], "verbs": ["list", "get", "watch", "update"]},
+    ])
+}
+
 /// A ServiceAccount with the reference's rules.
 fn account(name: &str, role: &str, binding: &str, rules: &Value) -> [Value; 3] {
     let group = "rbac.authorization.k8s.io";
@@ -117,23 +143,15 @@ impl Moved {
     async fn over() -> Result<Self> {
         let announcer_image = image(&format!("daemonset/{ANNOUNCER}")).await?;
         let provider_image = image(&format!("statefulset/{CLOUD_PROVIDER}")).await?;
-        let mut items = vec![announcer(&announcer_image), cloud_provider(&provider_image)];
+        let mut items = Vec::new();
         let (role, binding) = ("system:kube-vip-role", "system:kube-vip-binding");
-        items.extend(account(
-            "kube-vip",
-            role,
-            binding,
-            &super::reference_roles::announcer_rules(),
-        ));
+        items.extend(account("kube-vip", role, binding, &announcer_rules()));
         let controller = "kube-vip-cloud-controller";
         let (role, binding) =
             (format!("system:{controller}-role"), format!("system:{controller}-binding"));
-        items.extend(account(
-            controller,
-            &role,
-            &binding,
-            &super::reference_roles::cloud_provider_rules(),
-        ));
+        items.extend(account(controller, &role, &binding, &cloud_provider_rules()));
+        // After their roles: a pod that starts before them would be refused.
+        items.extend([announcer(&announcer_image), cloud_provider(&provider_image)]);
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let moved = Self { reference: ScratchFile::with(&list.to_string())? };
         let workloads = [format!("daemonset/{ANNOUNCER}"), format!("statefulset/{CLOUD_PROVIDER}")];

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_on_all_workers_answer_through_a_scale_up_and_within_source_ranges() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::empty(&cluster, "dsr").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.226/32").await?;
     tokio::try_join!(workspace.place_pods("n1", 1, 0), workspace.place_pods("n2", 1, 0))?;
@@ -29,6 +29,7 @@ async fn pods_on_all_workers_answer_through_a_scale_up_and_within_source_ranges(
         for node in NODES {
             await_shares(bed, node, &service, expected).await?;
         }
+        cluster.await_proxies().await?;
         let new = open(bed, CLIENT, target, 60).await?;
         assert!(count(new.iter().map(|connection| &connection.node)).keys().eq(expected));
         connections.extend(new);

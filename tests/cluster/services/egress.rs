@@ -14,7 +14,7 @@ use tests::local::root;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_that_wait_as_in_the_guide_never_connect_from_their_node() -> Result<()> {
     ensure!(std::fs::read_to_string(root().join("docs/guides/egress.md"))?.contains(WAIT_SCRIPT));
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::empty(&cluster, "egress").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.227/32").await?;
     let _host = Beyond::make(&cluster.bed, SERVER, 1).await?;

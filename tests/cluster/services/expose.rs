@@ -14,7 +14,7 @@ use tests::segment::{answering, carrying, curl};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exposed_deployment_answers_in_both_families() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "both-families").await?;
     let pool = format!("range-{}", workspace.name);
     let _pool = cluster.pool(&pool, "198.18.0.100-198.18.0.101,fd98:18::100-fd98:18::101").await?;
@@ -37,7 +37,7 @@ async fn exposed_deployment_answers_in_both_families() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn written_fields_match_upstream_kube_vip() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "written").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.104/30").await?;
     let service = workspace.expose("web").await?;
@@ -60,7 +60,7 @@ async fn written_fields_match_upstream_kube_vip() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn local_policy_vip_follows_its_endpoint() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::empty(&cluster, "local").await?;
     workspace.start_backend("web", 1).await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.172/32").await?;
@@ -86,7 +86,7 @@ async fn local_policy_vip_follows_its_endpoint() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn static_address_outside_pools_comes_from_annotation_or_spec() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "static").await?;
     let by_annotation = NewService::called("by-annotation")
         .annotated("kube-vip.io/loadbalancerIPs", "198.18.0.111");
@@ -104,7 +104,7 @@ async fn static_address_outside_pools_comes_from_annotation_or_spec() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::empty(&cluster, "no-endpoints").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.113/32").await?;
     let service = workspace.expose("web").await?;
@@ -124,7 +124,7 @@ async fn service_without_endpoints_is_allocated_and_announced_later() -> Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unspecified_address_is_kept_but_not_announced_or_reported() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "unspecified").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.114/32").await?;
     let capture = Capture::start(&cluster.bed).await?;

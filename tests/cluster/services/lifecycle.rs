@@ -24,28 +24,13 @@ async fn await_withdrawal(cluster: &Cluster, address: IpAddr) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn deleted_service_is_withdrawn_and_frees_its_address() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::with_backend(&cluster, "deleted").await?;
-    let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.132/32").await?;
-    let first = workspace.expose("first").await?;
-    let address = first.address().await?;
-    Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
-    first.delete().await?;
-    await_withdrawal(&cluster, address).await?;
-    let second = workspace.expose("second").await?;
-    assert_eq!(second.addresses().await?, [address]);
-    Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cluster_ip_service_frees_address_and_gets_one_on_return() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+async fn type_change_and_deletion_withdraw_the_address_and_free_it() -> Result<()> {
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "type-change").await?;
     let _pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.133/32").await?;
     let service = workspace.expose("web").await?;
     let address = service.address().await?;
+    Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
     service.change(&json!({"spec": {"type": "ClusterIP"}})).await?;
     let given_back =
         |service: &_| (allocated(service).is_empty() && reported(service).is_empty()).then_some(());
@@ -56,7 +41,9 @@ async fn cluster_ip_service_frees_address_and_gets_one_on_return() -> Result<()>
     // The address is free indeed: another Service takes it, and gives it back.
     let other = workspace.expose("other").await?;
     assert_eq!(other.addresses().await?, [address]);
+    Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
     other.delete().await?;
+    await_withdrawal(&cluster, address).await?;
     service.change(&json!({"spec": {"type": "LoadBalancer"}})).await?;
     assert_eq!(service.addresses().await?, [address]);
     Reach::start(&cluster.bed, address, 80)?.first_answer(SOON).await?;
@@ -65,7 +52,7 @@ async fn cluster_ip_service_frees_address_and_gets_one_on_return() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_services_share_an_address_on_different_ports() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "shared").await?;
     let wanted = |name: &str| {
         NewService::called(name).annotated("kube-vip.io/loadbalancerIPs", "198.18.0.134")
@@ -92,7 +79,7 @@ async fn two_services_share_an_address_on_different_ports() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn port_conflict_on_shared_address_is_refused_with_event() -> Result<()> {
-    let cluster = Cluster::ready().await?;
+    let cluster = Cluster::with_slow_hellos().await?;
     let workspace = Workspace::with_backend(&cluster, "conflict").await?;
     let wanted = |name: &str| {
         NewService::called(name).annotated("kube-vip.io/loadbalancerIPs", "198.18.0.135")

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
 use tests::cluster::events::count;
 use tests::cluster::service::reported;
 use tests::cluster::workspace::Workspace;
@@ -11,30 +10,18 @@ use tests::e2e_hosts::ipv4;
 use tests::process::{kubectl, output};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn namespace_pool_precedes_global_pool() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let own = Workspace::with_backend(&cluster, "own-pool").await?;
-    let other = Workspace::with_backend(&cluster, "no-own-pool").await?;
-    let _global = cluster.pool("cidr-global", "198.18.0.116/31").await?;
-    let _own = cluster.pool(&format!("range-{}", own.name), "198.18.0.118-198.18.0.119").await?;
-    assert_eq!(own.expose("web").await?.addresses().await?, [ipv4(118)]);
-    assert_eq!(other.expose("web").await?.addresses().await?, [ipv4(116)]);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pending_service_is_served_within_a_second_of_pool_edit() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::with_backend(&cluster, "pool-edit").await?;
+async fn pool_edit_serves_the_pending_service_first_and_moves_no_address() -> Result<()> {
+    let cluster = Cluster::with_slow_hellos().await?;
+    let workspace = Workspace::empty(&cluster, "pool-edit").await?;
     let pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.120/32").await?;
     let first = workspace.expose("first").await?;
     assert_eq!(first.addresses().await?, [ipv4(120)]);
     let second = workspace.expose("second").await?;
     second.event("Exhausted", SOON).await?;
-    pool.set(&cluster, "198.18.0.120/31").await?;
-    let edited = Instant::now();
-    assert_eq!(second.allocated(SOON).await?, [ipv4(121)]);
-    assert!(edited.elapsed() < Duration::from_secs(1), "it took {:?}", edited.elapsed());
+    // The address of the first Service is in no pool from now on.
+    pool.set(&cluster, "198.18.0.121/32").await?;
+    // A provider that tried the second Service again only after a pause would give the new address to this one.
+    workspace.expose("third").await?.event("Exhausted", SOON).await?;
     assert_eq!(second.addresses().await?, [ipv4(121)]);
     assert_eq!(
         first.addresses().await?,
@@ -45,24 +32,10 @@ async fn pending_service_is_served_within_a_second_of_pool_edit() -> Result<()> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn address_stays_when_its_pool_changes() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let workspace = Workspace::with_backend(&cluster, "pool-moves").await?;
-    let pool = cluster.pool(&format!("cidr-{}", workspace.name), "198.18.0.122/32").await?;
-    let old = workspace.expose("old").await?;
-    assert_eq!(old.addresses().await?, [ipv4(122)]);
-    pool.set(&cluster, "198.18.0.123/32").await?;
-    let new = workspace.expose("new").await?;
-    assert_eq!(new.addresses().await?, [ipv4(123)]);
-    assert_eq!(reported(&old.now().await?), [ipv4(122)]);
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_pool_is_named_once_and_others_keep_working() -> Result<()> {
-    let cluster = Cluster::ready().await?;
-    let broken = Workspace::with_backend(&cluster, "broken-pool").await?;
-    let sound = Workspace::with_backend(&cluster, "sound-pool").await?;
+    let cluster = Cluster::with_slow_hellos().await?;
+    let broken = Workspace::empty(&cluster, "broken-pool").await?;
+    let sound = Workspace::empty(&cluster, "sound-pool").await?;
     let key = format!("range-{}", broken.name);
     let pool = cluster.pool(&key, "198.18.0.124-198.18.0.125,198.18.0.130-198.18.0.127").await?;
     let _sound = cluster.pool(&format!("cidr-{}", sound.name), "198.18.0.126/31").await?;

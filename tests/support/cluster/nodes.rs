@@ -6,21 +6,12 @@ use crate::process::{output, put_back};
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Service;
-use kube::api::{Api, PostParams};
+use kube::api::{Api, DeleteParams, PostParams};
 use serde_json::json;
 use std::time::Duration;
 
 /// Longest wait after a node was cut off or the API server was away: client-go pauses for up to a minute before it asks again.
 const RETURN: Duration = Duration::from_secs(90);
-
-/// A Service that nobody is behind; it goes with this value.
-struct Marker(String);
-
-impl Drop for Marker {
-    fn drop(&mut self) {
-        put_back("kubectl", &["-n", "default", "delete", "service", &self.0, "--wait=false"]);
-    }
-}
 
 /// A pod on each node that does nothing; they go with this value.
 struct MarkerPods(String);
@@ -67,18 +58,23 @@ impl Cluster {
             json!({"metadata": {"generateName": "known-"}, "spec": {"ports": [{"port": 80}]}});
         let made =
             services.create(&PostParams::default(), &serde_json::from_value(wanted)?).await?;
-        let marker = Marker(made.metadata.name.context("a Service without a name")?);
+        let marker = made.metadata.name.context("a Service without a name")?;
         let address = made.spec.and_then(|spec| spec.cluster_ip).context("no address")?;
         for node in NODES {
-            let what = format!("kube-proxy on {node} to know of {}", marker.0);
+            let what = format!("kube-proxy on {node} to know of {marker}");
             wait::answer(&what, RETURN, || async {
                 let mut command = self.bed.on(node, "nft");
                 command.args(["list", "table", "ip", "kube-proxy"]);
-                ensure!(output(command).await?.contains(&address), "it has no rule for {address}");
+                let rules = output(command).await?;
+                ensure!(
+                    rules.split_whitespace().any(|word| word == address),
+                    "it has no rule for {address}"
+                );
                 Ok(())
             })
             .await?;
         }
+        services.delete(&marker, &DeleteParams::default()).await?;
         Ok(())
     }
 

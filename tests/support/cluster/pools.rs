@@ -1,10 +1,10 @@
 //! The ConfigMap with the pools: entries of one test, taken out again when it ends.
 
 use super::{Cluster, SYSTEM};
-use crate::process::{kubectl, output, put_back};
+use crate::process::put_back;
 use anyhow::Result;
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::api::{Api, DeleteParams, PostParams};
+use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -81,19 +81,9 @@ impl Pool {
                 made?;
             }
         }
-        let patch = json!({"data": {&self.key: value}}).to_string();
-        output(kubectl(&[
-            "-n",
-            SYSTEM,
-            "patch",
-            "configmap",
-            POOLS,
-            "--type=merge",
-            "--patch",
-            &patch,
-        ]))
-        .await
-        .map(drop)
+        let patch = Patch::Merge(json!({"data": {&self.key: value}}));
+        cluster.config_maps().patch(POOLS, &PatchParams::default(), &patch).await?;
+        Ok(())
     }
 }
 

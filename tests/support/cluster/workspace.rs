@@ -91,7 +91,7 @@ impl Workspace {
     ) -> Result<()> {
         let deployments: Api<Deployment> = Api::namespaced(self.cluster.client.clone(), &self.name);
         let script = format!(
-            "echo {GREETING} $HOSTNAME >/tmp/index.html && nc -ll -p {ECHO_PORT} -e cat & \
+            "echo {GREETING} $HOSTNAME >/tmp/index.html; nc -ll -p {ECHO_PORT} -e cat & \
              exec /bin/httpd -f -p {BACKEND_PORT} -h /tmp"
         );
         let mut deployment = json!({
@@ -103,6 +103,16 @@ impl Workspace {
                     "metadata": {"labels": {"app": name}},
                     "spec": {
                         "terminationGracePeriodSeconds": 1,
+                        // The kubelet would take a while to mount it.
+                        "automountServiceAccountToken": false,
+                        // Tests count on a pod that outlives the loss of one node.
+                        "topologySpreadConstraints": [{
+                            "maxSkew": 1,
+                            "topologyKey": "kubernetes.io/hostname",
+                            "whenUnsatisfiable": "DoNotSchedule",
+                            "nodeTaintsPolicy": "Honor",
+                            "labelSelector": {"matchLabels": {"app": name}},
+                        }],
                         "containers": [{
                             "name": "httpd",
                             "image": "docker.io/library/busybox:bed",

@@ -52,6 +52,7 @@ impl ControlPlanes {
     /// # Errors
     /// It does not run.
     pub async fn break_api_server(&self, node: &str, how: Breakage) -> Result<Broken> {
+        self.settled().await?;
         let process = self.process(node, PROGRAM)?;
         match how {
             Breakage::Killed => process.signal("KILL").await.map(|()| Broken::Killed),
@@ -68,6 +69,7 @@ impl ControlPlanes {
     /// # Errors
     /// One does not end.
     pub async fn stop_api_servers(&self) -> Result<Vec<(String, StoppedApiServer)>> {
+        self.settled().await?;
         let members = self.members().await?;
         let stops = members.into_iter().map(|node| async move {
             let stopped = self.cluster.bed.stop_api_server(&node).await?;

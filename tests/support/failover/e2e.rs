@@ -45,6 +45,7 @@ impl ClusterScenario {
     pub async fn watch(&self) -> Result<Watch> {
         let cluster = &self.workspace.cluster;
         cluster.owner_on_a_worker().await?;
+        cluster.settled().await?;
         Watch::start(&cluster.bed, &self.addresses).await
     }
 }

@@ -5,7 +5,6 @@ use super::cable::REST;
 use super::client_probes::Watch;
 use super::vip_owner::VipOwner;
 use crate::cluster::{Cluster, LATER};
-use crate::e2e_hosts::NODES;
 use crate::stats::now;
 use anyhow::{Context, Result};
 use std::time::Duration;
@@ -22,7 +21,7 @@ pub async fn without_api_server(
 ) -> Result<Verdict> {
     watch.steady(REST).await?;
     let mark = watch.mark();
-    let stopped = cluster.bed.stop_api_server(NODES[0]).await?;
+    let stopped = cluster.stop_api_server().await?;
     tokio::time::sleep(time).await;
     tokio::task::spawn_blocking(move || stopped.start()).await.context("the API server")?;
     cluster.restart_proxies().await?;
@@ -42,7 +41,7 @@ pub async fn cable_without_api_server(
     time: Duration,
 ) -> Result<Verdict> {
     let owner = watch.steady(REST).await?;
-    let stopped = cluster.bed.stop_api_server(NODES[0]).await?;
+    let stopped = cluster.stop_api_server().await?;
     tokio::time::sleep(time / 2).await;
     let mark = watch.mark();
     let cable = keeper.lan().cut(&owner).await?;
