@@ -58,20 +58,20 @@ impl Asking {
 
 #[tokio::test]
 async fn paused_api_server_is_unhealthy_until_resumed() -> Result<()> {
-    let bare = Bare::start().await?;
+    let bare = Bare::start_own().await?;
     let mut asking = Asking::of(&bare).await?;
-    bare.api_server().signal("STOP").await?;
+    bare.api_server()?.signal("STOP").await?;
     asking.until_it_serves(false).await?;
-    bare.api_server().signal("CONT").await?;
+    bare.api_server()?.signal("CONT").await?;
     asking.until_it_serves(true).await?;
     Ok(())
 }
 
 #[tokio::test]
 async fn api_server_without_etcd_is_healthy() -> Result<()> {
-    let bare = Bare::start().await?;
+    let bare = Bare::start_own().await?;
     let mut asking = Asking::of(&bare).await?;
-    bare.etcd().signal("STOP").await?;
+    bare.etcd()?.signal("STOP").await?;
     wait::answer("an API server that misses its etcd", LATER, || async {
         let status = asking.local.get("/readyz/etcd").await?;
         ensure!(status.is_server_error(), "{status}");
@@ -79,7 +79,7 @@ async fn api_server_without_etcd_is_healthy() -> Result<()> {
     })
     .await?;
     let status = asking.local.get("/readyz?exclude=etcd&exclude=etcd-readiness").await?;
-    bare.etcd().signal("CONT").await?;
+    bare.etcd()?.signal("CONT").await?;
     assert_eq!(status.as_u16(), 200);
     while let Ok(event) = asking.events_rx.try_recv() {
         // It may be late: what asks etcd holds it up.

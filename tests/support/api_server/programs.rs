@@ -6,6 +6,7 @@ use crate::local::root;
 use crate::process::{dies_with_us, output};
 use crate::scratch::ScratchFolder;
 use anyhow::{Result, ensure};
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
@@ -43,7 +44,7 @@ impl Stack {
 }
 
 /// The programs that the test cluster is made of.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Programs {
     folder: PathBuf,
 }
@@ -69,7 +70,7 @@ impl Programs {
             let path = folder.join(program);
             ensure!(
                 path.exists(),
-                "{} is not there: run `tests/test.sh \"third-party programs\"`",
+                "{} is not there: run `tests/setup.sh fetch extended`",
                 path.display()
             );
         }
