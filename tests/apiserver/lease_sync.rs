@@ -2,7 +2,7 @@
 
 use crate::lease_sync_node::{History, Recorder, ours};
 use announcer_core::model::recorded_owners::GroupHolder;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -83,7 +83,11 @@ fn is_peers(record: Option<&announcer_core::model::recorded_owners::RecordedOwne
 async fn takeover_is_written_at_once_and_former_owner_stops_writing() -> Result<()> {
     let bare = Bare::start().await?;
     let mut history = history(&bare).await?;
-    let mut first = Recorder::start("n1", &bare, &[SERVICES_GROUP]).await?;
+    // This Lease outlasts the test, so n2 gets it only if it does not wait for it to expire.
+    let known = vec![(SERVICES_GROUP.to_owned(), None)];
+    let mut first =
+        Recorder::start_with_duration("n1", &bare, known, std::time::Duration::from_mins(5))
+            .await?;
     let mut second = Recorder::start("n2", &bare, &[SERVICES_GROUP]).await?;
     first.owns_all(3);
     let before = history.until("n1 as the holder", |lease| holder(lease) == "n1").await?;
@@ -92,9 +96,6 @@ async fn takeover_is_written_at_once_and_former_owner_stops_writing() -> Result<
     second.owns_all(4);
     let taken = history.until("n2 as the holder", |lease| holder(lease) == "n2").await?;
     assert_eq!((epoch(&taken), transitions(&taken)), (4, 1));
-    let last = history.seen().iter().rev().find(|lease| holder(lease) == "n1").context("n1")?;
-    let after = renewed(&taken).duration_since(renewed(last));
-    ensure!(after < SignedDuration::from_secs(3), "it had five seconds to live; n2 waited {after}");
     // The one before still believes that it owns the claim, and leaves the Lease alone.
     first.sees(SERVICES_GROUP, is_ours("n2", 4)).await?;
     for renewal in 1..=3 {

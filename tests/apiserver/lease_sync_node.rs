@@ -72,6 +72,16 @@ impl Recorder {
         bare: &Bare,
         known: Vec<(String, Option<ServiceKey>)>,
     ) -> Result<Self> {
+        Self::start_with_duration(node, bare, known, Duration::from_secs(5)).await
+    }
+
+    /// The same, with Leases that last for `duration`.
+    pub(crate) async fn start_with_duration(
+        node: &str,
+        bare: &Bare,
+        known: Vec<(String, Option<ServiceKey>)>,
+        duration: Duration,
+    ) -> Result<Self> {
         let mut registry = Registry::default();
         let requests = ApiRequestMetrics::register(&mut registry);
         let metrics = LeaseMetrics::register(&mut registry, node);
@@ -86,7 +96,7 @@ impl Recorder {
         let (leave_tx, leave_rx) = watch::channel(false);
         let settings = LeaseSettings {
             identity: node.to_owned(),
-            duration: Duration::from_secs(5),
+            duration,
             renew_deadline: Duration::from_secs(3),
             retry_period: Duration::from_secs(1),
         };

@@ -2,23 +2,15 @@
 
 use crate::gaps::{Finding, Questions};
 use crate::now;
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use socket2::{Domain, Protocol, Socket, Type};
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// An answer later than this is none.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// What was seen, in the order in which it was.
-enum Seen {
-    Asked(u16, Duration),
-    Answered(u16, Duration),
-    Ended(anyhow::Error),
-}
 
 /// Types of an echo request and of its reply, and whether the kernel hands the IP header over, too.
 struct Kind {
@@ -39,35 +31,24 @@ pub(crate) fn watch(address: IpAddr, period: Duration) -> Result<()> {
     let socket = Socket::new(domain, Type::RAW, Some(protocol))
         .context("raw sockets take root (CAP_NET_RAW)")?;
     socket.connect(&SocketAddr::new(address, 0).into()).context("no route")?;
-    let listening = socket.try_clone()?;
+    socket.set_nonblocking(true)?;
     let own = u16::try_from(std::process::id() & 0xffff)?;
-    let (seen_tx, seen_rx) = channel();
-    let answers_tx = seen_tx.clone();
-    thread::spawn(move || listen(listening, kind, own, &answers_tx));
-    thread::spawn(move || ask(&socket, kind, own, period, &seen_tx));
     let mut questions = Questions::new(REPLY_TIMEOUT);
-    for seen in seen_rx {
-        let findings = match seen {
-            Seen::Asked(number, at) => questions.asked(number, at),
-            Seen::Answered(number, at) => questions.answered(number, at),
-            Seen::Ended(error) => return Err(error),
-        };
-        findings.into_iter().for_each(Finding::say);
-    }
-    bail!("both threads have ended")
-}
-
-fn ask(socket: &Socket, kind: &Kind, own: u16, period: Duration, seen_tx: &Sender<Seen>) {
     let mut next = Instant::now();
-    for number in (0..=u16::MAX).cycle() {
-        thread::sleep(next.saturating_duration_since(Instant::now()));
+    let mut number: u16 = 0;
+    loop {
+        let asked_at = now();
+        questions.asked(number, asked_at).into_iter().for_each(Finding::say);
+        // What cannot be sent (no route, no neighbor) is not answered.
+        drop(socket.send(&request(kind, own, number)));
+        number = number.wrapping_add(1);
         // After a pause nothing is made up for.
         next = Instant::now().max(next + period);
-        // Told before it is sent: no answer is faster. What cannot be sent (no route, no neighbor) is not answered.
-        if seen_tx.send(Seen::Asked(number, now())).is_err() {
-            return;
+        thread::sleep(next.saturating_duration_since(Instant::now()));
+        // A reply counts from the last request before it was read, so that it is not late because this process was.
+        for answered in replies(&socket, kind, own) {
+            questions.answered(answered, asked_at).into_iter().for_each(Finding::say);
         }
-        drop(socket.send(&request(kind, own, number)));
     }
 }
 
@@ -82,23 +63,18 @@ fn request(kind: &Kind, own: u16, number: u16) -> [u8; 8] {
     [kind.request, 0, sum_high, sum_low, id_high, id_low, number_high, number_low]
 }
 
-fn listen(mut socket: Socket, kind: &Kind, own: u16, seen_tx: &Sender<Seen>) {
+/// The numbers of the requests whose replies wait in `socket`.
+fn replies(mut socket: &Socket, kind: &Kind, own: u16) -> Vec<u16> {
     let mut buffer = [0; 2048];
+    let mut numbers = Vec::new();
     loop {
-        let length = match socket.read(&mut buffer) {
-            Ok(length) => length,
-            // Told of an earlier request: somebody on the way says that it cannot be delivered.
-            Err(error) if error.raw_os_error().is_some() => continue,
-            Err(error) => {
-                drop(seen_tx.send(Seen::Ended(error.into())));
-                return;
+        match socket.read(&mut buffer) {
+            Ok(length) => {
+                numbers.extend(reply(buffer.get(..length).unwrap_or_default(), kind, own))
             }
-        };
-        let packet = buffer.get(..length).unwrap_or_default();
-        if let Some(number) = reply(packet, kind, own)
-            && seen_tx.send(Seen::Answered(number, now())).is_err()
-        {
-            return;
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return numbers,
+            // Told of an earlier request: somebody on the way says that it cannot be delivered.
+            Err(_) => {}
         }
     }
 }

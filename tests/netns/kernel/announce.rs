@@ -1,4 +1,5 @@
-//! Announcements as a neighbor sees them.
+//! Announcements as a neighbor sees them: their order, and that none is early. That none is late is tested on a simulated clock,
+//! in `announce_schedule`.
 
 use announcer::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
@@ -65,8 +66,9 @@ impl Fixture {
     /// Makes these the claims; when that was.
     fn want(&self, vips: &[&str]) -> Duration {
         let claims = vips.iter().map(|vip| self.claim(vip)).collect();
+        let before = now();
         self.claims_tx.send_replace(Announcements { vips: claims, more_follow: false });
-        now()
+        before
     }
 }
 
@@ -118,30 +120,21 @@ fn new_ipv4_vip_gets_arp_request_and_reply_then_burst() {
         };
         assert!(right, "frame {place}: {}", frame.text);
     }
-    let after = |place: usize| frames[place].at.saturating_sub(frames[0].at);
-    assert!(
-        frames[0].at.saturating_sub(wanted) < Duration::from_millis(500),
-        "first frame after {wanted:?}"
-    );
-    assert!(after(1) < Duration::from_millis(45), "the reply follows the request: {:?}", after(1));
+    let after = |place: usize| frames[place].at.saturating_sub(wanted);
     assert!(after(2) >= Duration::from_millis(45), "second round: {:?}", after(2));
     assert!(after(4) >= Duration::from_millis(950), "third round: {:?}", after(4));
 }
 
 #[test]
-fn new_ipv6_vip_gets_immediate_override_advertisement() {
+fn new_ipv6_vip_gets_override_advertisement_then_burst() {
     let mut stage = Fixture::set();
     let wanted = stage.want(&["fd00::7"]);
     let frames: Vec<Frame> = (0..3).map(|_| stage.capture.expect()).collect();
     for frame in &frames {
         assert!(is_advertisement(frame, "fd00::7"), "{}", frame.text);
     }
-    assert!(
-        frames[0].at.saturating_sub(wanted) < Duration::from_millis(500),
-        "first frame after {wanted:?}"
-    );
-    assert!(frames[1].at - frames[0].at >= Duration::from_millis(45));
-    assert!(frames[2].at - frames[0].at >= Duration::from_millis(950));
+    assert!(frames[1].at - wanted >= Duration::from_millis(45));
+    assert!(frames[2].at - wanted >= Duration::from_millis(950));
 }
 
 #[test]
