@@ -1,7 +1,7 @@
 //! The double of a cloud's API behind HTTP or HTTPS: records every call, and lets a test spoil the next one of a kind.
 
-use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use crate::local::root;
 use crate::peers::{Peers, VIP_V4};
 use anyhow::{Context, Result, ensure};

@@ -3,8 +3,8 @@
 use crate::cluster::service::{BACKEND_PORT, ECHO_PORT};
 use crate::cluster::workspace::{GREETING, Workspace};
 use crate::cluster::{LATER, SOON, wait};
-use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use crate::process::{kubectl, output};
 use crate::segment::echo_clients::round_trip;
 use announcer_core::dsr::report::DsrStatus;

@@ -2,8 +2,8 @@
 
 use crate::cluster::workspace::Workspace;
 use crate::cluster::{LATER, SOON, wait};
-use crate::l2_cluster::netns_socket::{self, connect_in};
 use crate::lan::Lan;
+use crate::lan::netns_socket::{self, connect_in};
 use crate::process::output;
 use anyhow::{Context, Result, ensure};
 use futures::future::join_all;

@@ -1,8 +1,8 @@
 //! The host `router` as a home router: NAT, a firewall and miniupnpd, and a host `outside` behind it.
 
 use crate::cluster::{SOON, wait};
-use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use crate::lan::remote_hosts::Beyond;
 use crate::process::{Running, output, put_back};
 use crate::scratch::ScratchFolder;

@@ -12,15 +12,17 @@
 //! HTTP on port 80 with the node's name, and echo on port 7.
 
 pub mod api_uplink;
-pub mod netns_socket;
 pub mod objects;
 mod web;
 
 use crate::api_server::Bare;
 use crate::lan::netns_lan::MadeLan;
+use crate::lan::settled::LastingFault;
 use crate::local::{ANNOUNCER_SETTINGS, binary, root};
-use crate::process::{Running, output};
+use crate::node_process::{NodeProcess, SLOW_HELLOS};
+use crate::process::output;
 use crate::scratch::ScratchFolder;
+use crate::waited::is_in_test;
 use anyhow::{Context, Result};
 use api_uplink::{ApiUplink, Way};
 use std::collections::BTreeMap;
@@ -29,6 +31,7 @@ use std::net::IpAddr;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use tokio::process::Command;
+use tokio::sync::Mutex;
 use web::Web;
 
 /// A segment with an API server; everything ends with this value, as with the thread that made it.
@@ -39,7 +42,8 @@ pub struct BareSegment {
     pub wrapper: Vec<OsString>,
     /// Their program, if it is not the one under test.
     pub program: Option<PathBuf>,
-    announcers: BTreeMap<String, Running>,
+    has_slow_hellos: bool,
+    announcers: BTreeMap<String, NodeProcess>,
     seats: BTreeMap<String, LabNode>,
     lan: MadeLan,
 }
@@ -47,6 +51,7 @@ pub struct BareSegment {
 /// What a node has whether or not an announcer runs on it.
 struct LabNode {
     gate: ApiUplink,
+    api_fault: Mutex<Option<LastingFault>>,
     /// Its `/run`, which outlives a process and is no other node's.
     run: ScratchFolder,
     _web: Web,
@@ -75,7 +80,17 @@ impl BareSegment {
         Self::make_around(Bare::start(), count).await
     }
 
-    /// The same with this API server.
+    /// The same for a test whose subject is not failover: its announcers get [`SLOW_HELLOS`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn with_slow_hellos(count: usize) -> Result<Self> {
+        let mut segment = Self::make(count).await?;
+        segment.has_slow_hellos = true;
+        Ok(segment)
+    }
+
+    /// The same as [`Self::make`] with this API server.
     ///
     /// # Errors
     /// As there.
@@ -91,6 +106,7 @@ impl BareSegment {
         for node in lan.nodes() {
             let seat = LabNode {
                 gate: ApiUplink::open(&lan, node, api.address())?,
+                api_fault: Mutex::default(),
                 run: ScratchFolder::new()?,
                 _web: Web::start(&lan, node)?,
             };
@@ -100,6 +116,7 @@ impl BareSegment {
             api,
             wrapper: Vec::new(),
             program: None,
+            has_slow_hellos: false,
             announcers: BTreeMap::new(),
             seats,
             lan,
@@ -118,7 +135,7 @@ impl BareSegment {
     pub fn start_announcer(&mut self, place: &str, settings: &[(&str, &str)]) -> Result<()> {
         self.announcers.remove(place);
         let command = self.announcer_command(place, settings)?;
-        self.announcers.insert(place.to_owned(), Running::start(command)?);
+        self.announcers.insert(place.to_owned(), NodeProcess::start(&self.lan, command)?);
         Ok(())
     }
 
@@ -158,6 +175,7 @@ impl BareSegment {
             .env("KUBECONFIG", self.api.announcer())
             .env("vip_nodename", node)
             .envs(ANNOUNCER_SETTINGS)
+            .envs(self.has_slow_hellos.then_some(SLOW_HELLOS))
             .env("instance_name", instance)
             .envs(settings.iter().copied());
         Ok(command)
@@ -188,7 +206,7 @@ impl BareSegment {
     ///
     /// # Errors
     /// None was started there.
-    pub fn announcer(&mut self, place: &str) -> Result<&mut Running> {
+    pub fn announcer(&mut self, place: &str) -> Result<&mut NodeProcess> {
         self.announcers.get_mut(place).with_context(|| format!("no announcer runs on {place}"))
     }
 
@@ -238,17 +256,31 @@ impl BareSegment {
     /// What becomes of `node`'s connections to the API server from now on.
     ///
     /// # Errors
-    /// There is no such node.
-    pub fn api_way(&self, node: &str, way: Way) -> Result<()> {
+    /// There is no such node, or the nodes do not settle before.
+    pub async fn api_way(&self, node: &str, way: Way) -> Result<()> {
         let seat = self.seats.get(node).with_context(|| format!("there is no node {node}"))?;
+        let fault = if way == Way::Open { None } else { Some(self.begin_fault().await?) };
+        *seat.api_fault.lock().await = fault;
         seat.gate.set(way);
         Ok(())
     }
 
     /// The same for every node: an API server that is away.
-    pub fn api_way_of_all(&self, way: Way) {
-        for seat in self.seats.values() {
-            seat.gate.set(way);
+    ///
+    /// # Errors
+    /// The nodes do not settle before.
+    pub async fn api_way_of_all(&self, way: Way) -> Result<()> {
+        for node in self.nodes() {
+            self.api_way(node, way).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for BareSegment {
+    fn drop(&mut self) {
+        if is_in_test() {
+            eprintln!("{}", self.last_lines());
         }
     }
 }

@@ -8,11 +8,16 @@
 
 pub mod faults;
 pub mod netns_lan;
+pub mod netns_socket;
 pub mod remote_hosts;
+pub mod settled;
 
+use crate::local::ScratchFile;
 use crate::process::output;
 use anyhow::{Context, Result};
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use tokio::process::Command;
 
 /// The host that asks who has an address (`segment::judge`).
@@ -23,13 +28,16 @@ pub const JUDGE: &str = "judge";
 pub struct Lan {
     prefix: String,
     nodes: Vec<String>,
+    /// How many faults last now.
+    faults: Arc<AtomicUsize>,
 }
 
 impl Lan {
     /// The segment whose namespaces are called `prefix-HOST`.
     #[must_use]
     pub fn called(prefix: &str, nodes: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Self { prefix: prefix.to_owned(), nodes: nodes.into_iter().map(Into::into).collect() }
+        let nodes = nodes.into_iter().map(Into::into).collect();
+        Self { prefix: prefix.to_owned(), nodes, faults: Arc::default() }
     }
 
     /// The names of the hosts that announce.
@@ -113,11 +121,9 @@ impl Lan {
 
     /// Runs these lines of `ip` on `host`.
     async fn ip(&self, host: &str, lines: &str) -> Result<()> {
-        for line in lines.lines() {
-            let mut command = Command::new("ip");
-            command.args(["-n", &self.namespace(host)]).args(line.split_whitespace());
-            output(command).await?;
-        }
-        Ok(())
+        let batch = ScratchFile::with(lines)?;
+        let mut command = self.on(host, "ip");
+        command.arg("-batch").arg(batch.path());
+        output(command).await.with_context(|| format!("on {host}:\n{lines}")).map(drop)
     }
 }

@@ -1,6 +1,5 @@
 //! Our two programs as processes of this machine, where a test can kill them between two of their requests.
 
-use crate::lan::Lan;
 use crate::process::{Running, dies_with_us};
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -8,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::process::Command;
 
-/// Names the folder with the programs under test, if that is not the one of `make test`.
+/// Names the folder with the programs under test, if they are not those that cargo has built with the tests.
 const FOLDER: &str = "KUBE_VIP_BIN_DIR";
 
 /// The variables of an announcer of Services by ARP, with kube-vip's own Lease timings (5, 3 and 1 s).
@@ -28,11 +27,23 @@ pub const ANNOUNCER_SETTINGS: [(&str, &str); 8] = [
 /// # Errors
 /// It is not built.
 pub fn binary(program: &str) -> Result<PathBuf> {
-    let folder =
-        std::env::var_os(FOLDER).map_or_else(|| root().join("target/test/bin"), PathBuf::from);
+    let folder = match std::env::var_os(FOLDER) {
+        Some(folder) => PathBuf::from(folder),
+        None => cargo_folder()?,
+    };
     let path = folder.join(program);
-    anyhow::ensure!(path.exists(), "{} is not there: run `tests/test.sh programs`", path.display());
+    anyhow::ensure!(path.exists(), "{} is not there: run `tests/build.sh`", path.display());
     std::path::absolute(path).context("the current folder is gone")
+}
+
+/// Where cargo has put the programs of the build that this process is from. Tests are one folder deeper.
+fn cargo_folder() -> Result<PathBuf> {
+    let mut folder = std::env::current_exe()?;
+    folder.pop();
+    if folder.ends_with("deps") {
+        folder.pop();
+    }
+    Ok(folder)
 }
 
 /// A command that starts `program` with nothing of this process's environment but the way to find programs. It does not
@@ -78,19 +89,6 @@ pub fn cloud_provider_command(kubeconfig: &Path) -> Result<Command> {
         "--leader-elect-retry-period=500ms",
     ]);
     Ok(command)
-}
-
-/// Starts an announcer on the network of `node`, with the usual settings.
-///
-/// # Errors
-/// It cannot be started.
-pub fn announcer(lan: &Lan, node: &str, kubeconfig: &Path) -> Result<Running> {
-    let binary = binary("kube-vip")?;
-    let mut command = lan.on(node, &binary.to_string_lossy());
-    command.arg("manager").env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-    command.env("KUBECONFIG", kubeconfig).env("vip_nodename", node);
-    command.envs(ANNOUNCER_SETTINGS);
-    Running::start(command)
 }
 
 /// A kubeconfig for `cluster` and `user`, written as JSON, which is YAML too.

@@ -9,8 +9,10 @@ use crate::lan::Lan;
 use crate::lan::faults::Frames;
 use crate::lan::netns_lan::MadeLan;
 use crate::local::binary;
-use crate::process::{Ended, Running, output, run};
+use crate::node_process::{NodeProcess, SLOW_HELLOS};
+use crate::process::{Ended, output, run};
 use crate::scratch::ScratchFolder;
+use crate::waited::is_in_test;
 use announcer_core::status::Status;
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
@@ -30,7 +32,7 @@ const WITH_HOSTS: &str = r#"mount --bind "$0/hosts" /etc/hosts &&
 /// A segment with a configuration file for each node, and the processes that were started with them.
 #[derive(Debug)]
 pub struct Peers {
-    running: BTreeMap<String, Running>,
+    running: BTreeMap<String, NodeProcess>,
     folder: ScratchFolder,
     /// What is started from now on; at first the program under test.
     pub program: PathBuf,
@@ -67,6 +69,17 @@ impl Peers {
         };
         let line = |number| format!("fd98:18::{} n{number}.example\n", number + 10);
         peers.set_hosts(&(1..=count).map(line).collect::<String>())?;
+        Ok(peers)
+    }
+
+    /// The same for a test whose subject is not failover: its processes get [`SLOW_HELLOS`].
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn with_slow_hellos(count: usize) -> Result<Self> {
+        let mut peers = Self::make(count).await?;
+        let (name, value) = SLOW_HELLOS;
+        peers.variables.push((name.to_owned(), value.to_owned()));
         Ok(peers)
     }
 
@@ -145,7 +158,7 @@ impl Peers {
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .envs(self.variables.clone());
-        self.running.insert(node.to_owned(), Running::start(command)?);
+        self.running.insert(node.to_owned(), NodeProcess::start(&self.lan, command)?);
         Ok(())
     }
 
@@ -153,7 +166,7 @@ impl Peers {
     ///
     /// # Errors
     /// None was started.
-    pub fn process(&mut self, node: &str) -> Result<&mut Running> {
+    pub fn process(&mut self, node: &str) -> Result<&mut NodeProcess> {
         self.running.get_mut(node).with_context(|| format!("nothing was started on {node}"))
     }
 
@@ -201,17 +214,8 @@ impl Peers {
         wanted: impl Fn(&Status) -> bool,
     ) -> Result<Status> {
         let awaited = wait::answer(what, SOON, || async {
-            let mut command = self.lan.on(node, "curl");
-            command.args([
-                "--silent",
-                "--show-error",
-                "--noproxy",
-                "*",
-                "http://127.0.0.1:2112/status",
-            ]);
-            let text = output(command).await?;
-            let status = serde_json::from_str(&text).with_context(|| text.clone())?;
-            ensure!(wanted(&status), "{text}");
+            let status = self.lan.status_of(node).await?;
+            ensure!(wanted(&status), "{}", serde_json::to_string(&status)?);
             Ok(status)
         });
         awaited.await.with_context(|| self.last_lines())
@@ -260,8 +264,7 @@ impl Peers {
 
 impl Drop for Peers {
     fn drop(&mut self) {
-        // libtest prints this output only if the test fails.
-        if cfg!(debug_assertions) {
+        if is_in_test() {
             eprintln!("{}", self.last_lines());
         }
     }
@@ -304,6 +307,6 @@ impl VipOwner for Peers {
         for (node, running) in &mut self.running {
             ensure!(running.is_running(), "{node} has ended: {}", running.last_lines());
         }
-        Ok(())
+        self.lan.settled().await
     }
 }

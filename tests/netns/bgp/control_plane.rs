@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tests::cluster::wait;
 use tests::l2_cluster::BareSegment;
-use tests::l2_cluster::netns_socket::listen;
+use tests::lan::netns_socket::listen;
 use tests::routers::{Program, Router, neighbor};
 use tests::segment::carrying;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

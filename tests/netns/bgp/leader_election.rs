@@ -29,7 +29,7 @@ fn node(paths: &[Path]) -> Result<&'static str> {
 }
 
 async fn moves_with(election: &str) -> Result<()> {
-    let mut segment = BareSegment::make(NODES.len()).await?;
+    let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
     let vip: IpAddr = VIPS[0].parse()?;
     segment.expose("web", &[vip], &NODES.map(|(node, _)| node.to_owned())).await?;
     let addresses = NODES.iter().filter_map(|(_, address)| address.parse().ok());

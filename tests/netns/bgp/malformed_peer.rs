@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 use tests::l2_cluster::BareSegment;
-use tests::l2_cluster::netns_socket::listen;
+use tests::lan::netns_socket::listen;
 use tests::local::binary;
 use tests::process::output;
 use tests::routers::{Program, Router};

@@ -165,14 +165,14 @@ async fn outage(segment: &mut BareSegment) -> Result<()> {
     }
     logs(segment.announcer("n3")?, "cannot use the cloud API").await?;
 
-    segment.api_way_of_all(Way::Refused);
+    segment.api_way_of_all(Way::Refused).await?;
     page_with(segment, "n2", "status", "does not confirm that this node is the owner").await?;
     ensure!(metal.state().writes() == ["POST ips"], "{:?}", metal.state().writes());
     ensure!(segment.addresses("n1").await?.contains(&SERVICE.into()));
     ensure!(!segment.addresses("n3").await?.contains(&SERVICE.into()));
 
     segment.announcer("n1")?.kill().await?;
-    segment.api_way_of_all(Way::Open);
+    segment.api_way_of_all(Way::Open).await?;
     ensure!(metal.assigned(SERVICE, "n1", FAILOVER).await? == "n2");
 
     // A released address that no healthy node takes gets an owner all the same, which reports its problem.

@@ -18,7 +18,7 @@ const TURNS: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn node_in_another_region_detaches_nothing_and_gives_the_service_up() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
     other_region(&mut segment).await.with_context(|| segment.last_lines())
 }
 
@@ -51,7 +51,7 @@ async fn other_region(segment: &mut BareSegment) -> Result<()> {
 
 #[tokio::test]
 async fn peers_that_are_all_refused_take_turns_until_one_is_accepted() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     take_turns(&mut peers).await.with_context(|| peers.last_lines())
 }
 
@@ -81,7 +81,7 @@ async fn take_turns(peers: &mut Peers) -> Result<()> {
 
 #[tokio::test]
 async fn doctor_asks_the_cloud_and_moves_nothing() -> Result<()> {
-    let mut peers = Peers::make(1).await?;
+    let mut peers = Peers::with_slow_hellos(1).await?;
     let (server, line) = serve_for_peers(&mut peers, Cloud::DigitalOcean, [])?;
     // Only started peers see the name and the authority of the double with TLS.
     let plain = CloudServer::on_router(&peers.lan, server.state().double.clone())?;

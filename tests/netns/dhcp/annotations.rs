@@ -12,7 +12,7 @@ use tests::l2_cluster::BareSegment;
 #[tokio::test]
 async fn upstream_lease_is_kept_and_shared_until_last_service_goes() -> Result<()> {
     const MAC: &str = "00:00:6c:12:34:56";
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping --log-dhcp").await?;
     // As kube-vip asks: from a macvlan interface, with the bare host name as client identifier.
     let old_client = format!(

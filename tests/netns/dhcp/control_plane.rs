@@ -12,8 +12,8 @@ use types::dhcp::derived_mac;
 #[tokio::test]
 async fn dns_name_is_published_and_its_addresses_move() -> Result<()> {
     const NAME: &str = "api.dhcp.test";
-    let mut segment = BareSegment::make(3).await?;
-    segment.api_way_of_all(Way::Refused);
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    segment.api_way_of_all(Way::Refused).await?;
     segment.use_router_for_dns()?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "").await?;
     segment.start_announcers(&[

@@ -16,7 +16,7 @@ use tests::segment::curl;
 
 #[tokio::test]
 async fn address_left_by_upstream_or_by_another_instance_name_is_kept() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let server = DhcpServer::dnsmasq(
         &segment,
         100..=120,
@@ -64,7 +64,7 @@ async fn rename_interface(service: &TestService, name: &str) -> Result<()> {
 
 #[tokio::test]
 async fn lease_is_renewed_when_the_kernel_refuses_its_new_interface_name() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     segment.start_announcers(&[])?;
     let server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     let web = expose(&segment, "web", IPV4, &[]).await?;
@@ -145,7 +145,7 @@ async fn client_learns_the_mac_of_the_node_when_a_leased_address_becomes_static(
 
 #[tokio::test]
 async fn bridge_with_netfilter_tracks_connections_to_a_leased_address() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
     let _server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
     for number in 1..=2 {
         let bridge = format!(
@@ -191,7 +191,7 @@ async fn serve_second_network(segment: &BareSegment, node: &str) -> Result<DhcpS
 
 #[tokio::test]
 async fn shared_address_stays_on_the_interface_of_a_lease_without_pods() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let _server = serve_second_network(&segment, "n1").await?;
     segment.start_announcers(&[])?;
     let web = expose(&segment, "web", IPV4, &[("serviceInterface", "eth1")]).await?;
@@ -209,7 +209,7 @@ async fn shared_address_stays_on_the_interface_of_a_lease_without_pods() -> Resu
 
 #[tokio::test]
 async fn lease_follows_its_service_to_an_interface_that_the_default_owner_lacks() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
     let server = serve_second_network(&segment, "n2").await?;
     segment.start_announcer("n1", &[])?;
     let web = expose(&segment, "web", IPV4, &[]).await?;

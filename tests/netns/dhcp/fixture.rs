@@ -20,7 +20,7 @@ pub(crate) const BOTH: &[IpAddr] =
 
 /// Three announcers, on nodes with strict reverse-path filters.
 pub(crate) async fn start(settings: &[(&str, &str)]) -> Result<BareSegment> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     for node in segment.nodes() {
         shell(&segment, node, "sysctl -w net.ipv4.conf.all.rp_filter=1").await?;
     }

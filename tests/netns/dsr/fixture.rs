@@ -9,7 +9,8 @@ use tests::cluster::service::{ECHO, TestService};
 use tests::cluster::{SOON, merge, wait};
 use tests::dsr::{self, Connection, NAMED_ECHO, count};
 use tests::e2e_hosts::{CLIENT, NODES, ipv4, ipv6};
-use tests::l2_cluster::{BareSegment, netns_socket};
+use tests::l2_cluster::BareSegment;
+use tests::lan::netns_socket;
 use tokio::io::AsyncWriteExt;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -44,7 +45,8 @@ pub(super) fn names(nodes: &[&str]) -> Vec<String> {
 impl Scene {
     /// The nodes and their servers, without announcers and Services.
     pub(super) async fn make() -> Result<Self> {
-        let (segment, mut servers) = (BareSegment::make(NODES.len()).await?, JoinSet::new());
+        let (segment, mut servers) =
+            (BareSegment::with_slow_hellos(NODES.len()).await?, JoinSet::new());
         for (node, number) in NODES.into_iter().zip(11..) {
             let everywhere = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), NAMED_ECHO);
             servers.spawn(serve_tcp(netns_socket::listen(&segment, node, everywhere)?, node));

@@ -40,7 +40,7 @@ pub(super) fn node_ips(node: &str) -> Result<[IpAddr; 2]> {
 impl Scene {
     /// The nodes, without announcers, pods and Services.
     pub(super) async fn make() -> Result<Self> {
-        let mut segment = BareSegment::make(NODES.len()).await?;
+        let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
         segment.add_beyond(SERVER).await?;
         for (node, number) in NODES.into_iter().zip(11..) {
             let networks = [format!("10.244.{number}.0/24"), format!("fd44:0:0:{number:x}::/64")];

@@ -12,7 +12,7 @@ use tests::cluster::{SOON, wait};
 use tests::dsr::await_shares;
 use tests::e2e_hosts::{CLIENT, NODES};
 use tests::egress::{Flow, Pod, SERVER, SERVER_IPS, Server, ensure_kept, page};
-use tests::l2_cluster::netns_socket::{connect, on_host};
+use tests::lan::netns_socket::{connect, on_host};
 use tests::process::run;
 use tests::routers::{Program, Router, neighbor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -126,9 +126,9 @@ async fn doctor_finds_each_fault_and_nothing_on_a_healthy_node() -> Result<()> {
             fault.make
         );
     }
-    segment.api_way("n1", Way::Refused)?;
+    segment.api_way("n1", Way::Refused).await?;
     let ended = asked(&segment, "n1", &json, &[]).await?;
-    segment.api_way("n1", Way::Open)?;
+    segment.api_way("n1", Way::Open).await?;
     ensure!(
         findings(&ended, "fails")?.iter().any(|failure| failure.starts_with("\"apiServer\": ")),
         "{ended:?}"

@@ -32,7 +32,7 @@ async fn nodes_with_services_enabled_elect_and_fail_over() -> Result<()> {
 
 async fn start_and_cut(settings: &Settings) -> Result<()> {
     let mut segment = BareSegment::make(3).await?;
-    segment.api_way_of_all(Way::Refused);
+    segment.api_way_of_all(Way::Refused).await?;
     segment.start_announcers(settings)?;
     let watch = Watch::start(&segment, &[ipv4(200), ipv6(200)]).await;
     let mut watch = watch.with_context(|| format!("they said:\n{}", segment.last_lines()))?;
@@ -53,7 +53,7 @@ async fn all_nodes_restart_without_api_server() -> Result<()> {
     let watch = Watch::start(&segment, &[ipv4(200), ipv6(200)]).await;
     let watch = watch.with_context(|| format!("they said:\n{}", segment.last_lines()))?;
     watch.steady(REST).await?;
-    segment.api_way_of_all(Way::Silent);
+    segment.api_way_of_all(Way::Silent).await?;
     let nodes = segment.nodes().to_vec();
     let mut keeper = Announcers { segment: &mut segment, settings: SETTINGS.to_vec() };
     for node in &nodes {

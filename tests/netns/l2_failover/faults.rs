@@ -5,7 +5,7 @@ use std::time::Duration;
 use tests::cluster::service::ECHO;
 use tests::e2e_hosts::{ipv4, ipv6};
 use tests::failover::Verdict;
-use tests::failover::cable::{Cut, pull};
+use tests::failover::cable::{Cut, pull, pull_noticed_by_hellos};
 use tests::failover::client_probes::Watch;
 use tests::failover::partition::{Loss, lose};
 use tests::failover::planned::replace;
@@ -13,6 +13,7 @@ use tests::failover::process::{crash, kill, pause};
 use tests::failover::vip_owner::{Announcers, VipOwner};
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::Way;
+use tests::segment::address_history::AddressRecorder;
 
 /// How long a fault lasts that ends by itself.
 const FAULT: Duration = Duration::from_secs(10);
@@ -23,7 +24,10 @@ async fn stage() -> Result<(BareSegment, Watch)> {
 }
 
 async fn stage_of(nodes: usize) -> Result<(BareSegment, Watch)> {
-    let mut segment = BareSegment::make(nodes).await?;
+    stage_on(BareSegment::make(nodes).await?).await
+}
+
+async fn stage_on(mut segment: BareSegment) -> Result<(BareSegment, Watch)> {
     segment.start_announcers(&[])?;
     let addresses = [ipv4(100), ipv6(100)];
     segment.expose("web", &addresses, segment.nodes()).await?;
@@ -56,12 +60,8 @@ async fn two_node_failover_does_not_wait_for_lease() -> Result<()> {
     let (mut segment, mut watch) = stage_of(2).await?;
     let mut keeper = Announcers { segment: &mut segment, settings: Vec::new() };
     let _without_router = keeper.lan().detach("router").await?;
-    let pulled = pull(&mut keeper, &mut watch, Cut::Uplink).await?;
-    at_most_one_move("two nodes", &pulled.verdict)?;
-    // The Lease lapses after five seconds.
-    let gap = pulled.verdict.gap();
-    ensure!(gap < Duration::from_secs(2), "nobody answered for {gap:?}");
-    Ok(())
+    let pulled = pull_noticed_by_hellos(&mut keeper, &mut watch, Cut::Uplink).await?;
+    at_most_one_move("two nodes", &pulled.verdict)
 }
 
 #[tokio::test]
@@ -136,17 +136,16 @@ async fn restarting_owner_keeps_its_addresses() -> Result<()> {
 
 #[tokio::test]
 async fn address_stays_without_api_server() -> Result<()> {
-    let (segment, watch) = stage().await?;
+    let (segment, watch) = stage_on(BareSegment::with_slow_hellos(3).await?).await?;
     let owner = watch.steady(Duration::from_secs(1)).await?;
     let mark = watch.mark();
-    segment.api_way_of_all(Way::Silent);
+    let recorder = AddressRecorder::start(&segment, &[ipv4(100), ipv6(100)]).await?;
+    segment.api_way_of_all(Way::Silent).await?;
     tokio::time::sleep(FAULT).await;
-    segment.api_way_of_all(Way::Open);
+    segment.api_way_of_all(Way::Open).await?;
     ensure!(watch.steady(Duration::from_secs(2)).await? == owner, "{owner} lost it");
     let verdict = watch.since(&mark);
     println!("away: {verdict:?}");
     ensure!(verdict.moves == 0, "{} moves", verdict.moves);
-    // One that is lost comes back with the API server: it would be away for seconds.
-    ensure!(verdict.gap() < Duration::from_secs(1), "it was lost: {verdict:?}");
-    Ok(())
+    recorder.finish().await?.iter().try_for_each(|history| history.ensure_served(0))
 }

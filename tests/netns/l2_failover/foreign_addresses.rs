@@ -27,7 +27,7 @@ pub(super) async fn owner(segment: &BareSegment, address: IpAddr, except: &str) 
 
 #[tokio::test]
 async fn foreign_host_keeps_its_address_across_failover() -> Result<()> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     let nodes = segment.nodes().to_vec();
     let (free, taken) = (ipv4(100), ipv4(101));
     let mut command = segment.on("client", "ip");
@@ -50,7 +50,7 @@ async fn foreign_host_keeps_its_address_across_failover() -> Result<()> {
 
 #[tokio::test]
 async fn node_keeps_its_own_address() -> Result<()> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     let nodes = segment.nodes().to_vec();
     let free = ipv4(100);
     segment.expose("free", &[free], &nodes).await?;
@@ -73,7 +73,7 @@ async fn node_keeps_its_own_address() -> Result<()> {
 
 #[tokio::test]
 async fn deleted_address_is_restored_at_once() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
     segment.expose("web", &[vip], &nodes).await?;
     segment.start_announcers(&[])?;

@@ -17,7 +17,7 @@ const TURNED_OFF: &str = "forwarding is off";
 
 /// Three announcers; n1 owns the addresses.
 async fn start() -> Result<BareSegment> {
-    let mut segment = BareSegment::make(NODES.len()).await?;
+    let mut segment = BareSegment::with_slow_hellos(NODES.len()).await?;
     segment.expose("web", &VIPS, segment.nodes()).await?;
     let flush = json!({"metadata": {"annotations": {"kube-vip.io/flush-conntrack": "true"}}});
     segment.expose_with("flushed", &[FLUSHED], segment.nodes(), &flush).await?;

@@ -66,7 +66,7 @@ fn peak_mib(process: &Running) -> Result<u64> {
 async fn services_at_all_limits_fit_manifest_memory_limit() -> Result<()> {
     let count =
         std::env::var("SERVICES_AT_LIMITS").map_or(Ok(DEFAULT_COUNT), |text| text.parse())?;
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let nodes = segment.nodes().to_vec();
     let node = nodes.first().context("no node")?;
     let past = segment.api.create(NAMESPACE, large(250, 500, 500)).await?;

@@ -8,6 +8,7 @@ use std::io::Write;
 use std::net::IpAddr;
 use std::process::Stdio;
 use std::time::Duration;
+use tests::api_server::Bare;
 use tests::cluster::service::NewService;
 use tests::cluster::{LATER, wait};
 use tests::e2e_hosts::ipv4;
@@ -33,7 +34,7 @@ async fn page(segment: &BareSegment, address: IpAddr, path: &str) -> Result<Stri
 
 #[tokio::test]
 async fn both_programs_recover_from_etcd_restore() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::make_around(Bare::start_own(), 1).await?;
     let nodes = segment.nodes().to_vec();
     segment.api.set_pools(&json!({"range-global": "198.18.0.120-198.18.0.129"})).await?;
     segment.expose("restored", &[ipv4(100)], &nodes).await?;
@@ -70,7 +71,7 @@ async fn both_programs_recover_from_etcd_restore() -> Result<()> {
 
 #[tokio::test]
 async fn full_closed_or_blocked_log_only_drops_lines() -> Result<()> {
-    let segment = BareSegment::make(1).await?;
+    let segment = BareSegment::with_slow_hellos(1).await?;
     let nodes = segment.nodes().to_vec();
     let (_unread, mut blocked) = std::io::pipe()?;
     blocked.write_all(&[b'x'; 65_536])?;
@@ -99,7 +100,7 @@ async fn full_closed_or_blocked_log_only_drops_lines() -> Result<()> {
 
 #[tokio::test]
 async fn service_clients_cannot_reach_status_or_metrics() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[])?;
     segment.expose("web", &[ipv4(100)], &nodes).await?.address().await?;

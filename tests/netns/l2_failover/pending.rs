@@ -14,7 +14,7 @@ use tests::segment::carrying;
 
 #[tokio::test]
 async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     let nodes = segment.nodes().to_vec();
     nodes[..2].iter().try_for_each(|node| segment.start_announcer(node, &[]))?;
     let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
@@ -65,7 +65,7 @@ async fn status_is_set_without_pods_and_event_names_the_lack() -> Result<()> {
 
 #[tokio::test]
 async fn foreign_address_never_appears_in_status() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
     let (nodes, taken) = (segment.nodes().to_vec(), ipv4(101));
     let on_client = |segment: &BareSegment, verb: &str| {
         let mut command = segment.on("client", "ip");

@@ -30,10 +30,10 @@ async fn standby_is_cut_off_and_returns(segment: &mut BareSegment) -> Result<()>
         .await
     };
     let cut = segment.detach(standby).await?;
-    segment.api_way(standby, Way::Silent)?;
+    segment.api_way(standby, Way::Silent).await?;
     has_vip(true).await?;
     cut.mend();
-    segment.api_way(standby, Way::Open)?;
+    segment.api_way(standby, Way::Open).await?;
     has_vip(false).await?;
     ensure!(watch.steady(Duration::from_secs(2)).await? == owner);
     let log = segment.announcer(&owner)?.lines().split_off(lines_before);

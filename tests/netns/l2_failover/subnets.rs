@@ -8,7 +8,7 @@ use tests::segment::reachability::Reach;
 
 #[tokio::test]
 async fn vip_subnet_gives_the_owner_a_route_to_its_clients() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let mut command = segment.on("client", "ip");
     command.args(["address", "add", "198.19.7.250/24", "dev", "eth0"]);
     output(command).await?;

@@ -46,7 +46,7 @@ async fn assert_refused(service: &TestService, reason: &str, part: &str) -> Resu
 
 #[tokio::test]
 async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses() -> Result<()> {
-    let mut segment = BareSegment::make(2).await?;
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
     let (nodes, vip) = (segment.nodes().to_vec(), ipv4(100));
     segment.api.make_namespace(TENANT).await?;
     let leases: Api<Lease> = Api::namespaced(segment.api.client.clone(), SYSTEM);
@@ -135,7 +135,7 @@ async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses() -> Res
 
 #[tokio::test]
 async fn isolated_tenants_get_only_their_configured_addresses() -> Result<()> {
-    let mut segment = BareSegment::make(1).await?;
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
     let nodes = segment.nodes().to_vec();
     segment.api.make_namespace(TENANT).await?;
     let mut pools = json!({"range-default": "198.18.0.100-198.18.0.101", "range-tenant": "198.18.0.110-198.18.0.119"});

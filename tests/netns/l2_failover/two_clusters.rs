@@ -40,7 +40,7 @@ endpoints:
 
 #[tokio::test]
 async fn clusters_on_one_segment_announce_only_their_own_vips() -> Result<()> {
-    let mut segment = BareSegment::make(4).await?;
+    let mut segment = BareSegment::with_slow_hellos(4).await?;
     let other = Bare::start().await?;
     other.apply(&root().join("manifests/announcer.yaml")).await?;
     let service = ScratchFile::with(SERVICE)?;
@@ -71,7 +71,7 @@ async fn clusters_on_one_segment_announce_only_their_own_vips() -> Result<()> {
 
 #[tokio::test]
 async fn recreated_kubernetes_service_moves_no_address() -> Result<()> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     segment.start_announcers(&[])?;
     segment.expose("web", &[ipv4(100)], segment.nodes()).await?;
     let owner = wait::answer("one owner", LATER, || async {

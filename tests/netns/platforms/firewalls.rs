@@ -6,7 +6,7 @@ use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};
 use tests::e2e_hosts::{authority, ipv6};
-use tests::l2_cluster::netns_socket::on_host;
+use tests::lan::netns_socket::on_host;
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP};
 use tests::process::output;

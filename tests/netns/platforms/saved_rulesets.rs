@@ -37,7 +37,7 @@ async fn fence_handle(lan: &Lan, node: &str) -> Result<String> {
 async fn saved_service_tables_load_with_and_without_egress_hook() -> Result<()> {
     let settings = [("enable_service_security", "true")];
     for (kernel, part) in [("", "hook egress"), (UBUNTU_22, "table arp")] {
-        let mut segment = BareSegment::make(2).await?;
+        let mut segment = BareSegment::with_slow_hellos(2).await?;
         let _server = DhcpServer::dnsmasq(&segment, 100..=120, "--no-ping").await?;
         for (node, number) in [("n1", 21), ("n2", 22)] {
             let second = format!(

@@ -38,7 +38,7 @@ impl DerefMut for Home {
 impl Home {
     /// The network, without announcers and without a daemon on the router.
     pub(crate) async fn make(nodes: usize) -> Result<Self> {
-        let segment = BareSegment::make(nodes).await?;
+        let segment = BareSegment::with_slow_hellos(nodes).await?;
         Ok(Self { router: HomeRouter::make(&segment).await?, segment })
     }
 

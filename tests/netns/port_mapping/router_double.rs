@@ -12,8 +12,8 @@ use shared::tasks::AbortOnDrop;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, PoisonError};
-use tests::l2_cluster::netns_socket;
 use tests::lan::Lan;
+use tests::lan::netns_socket;
 use tokio::net::{TcpListener, UdpSocket};
 
 pub(crate) const ONLY_PERMANENT: u16 = 725;

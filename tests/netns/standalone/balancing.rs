@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tests::cluster::SOON;
-use tests::l2_cluster::netns_socket::{connect, listen, on_host};
+use tests::lan::netns_socket::{connect, listen, on_host};
 use tests::peers::backends::{Load, Session, serve};
 use tests::peers::haproxy;
 use tests::stats::now;

@@ -4,7 +4,7 @@ use crate::standalone::fixture::{BOTH, Single};
 use anyhow::{Context, Result, ensure};
 use std::path::Path;
 use tests::cluster::SOON;
-use tests::l2_cluster::netns_socket::listen;
+use tests::lan::netns_socket::listen;
 use tests::peers::haproxy;
 use tests::process::{Running, output};
 use tokio::io::{AsyncBufReadExt, BufReader};

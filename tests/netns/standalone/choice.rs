@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, UdpSocket};
 use tests::cluster::SOON;
-use tests::l2_cluster::netns_socket::{connect, listen, on_host};
+use tests::lan::netns_socket::{connect, listen, on_host};
 use tests::peers::address_of;
 use tests::peers::backends::Session;
 use tests::process::output;

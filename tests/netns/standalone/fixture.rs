@@ -32,7 +32,7 @@ pub(crate) struct Single {
 impl Single {
     /// Starts the backends, and nothing on n1.
     pub(crate) async fn backends() -> Result<Self> {
-        let peers = Peers::make(2).await?;
+        let peers = Peers::with_slow_hellos(2).await?;
         let a = serve(&peers.lan, "n2", 8001, "a").await?;
         let b = serve(&peers.lan, "n2", 8002, "b").await?;
         Ok(Self { a, b, peers })

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tests::api_server::Bare;
 use tests::cluster::{SOON, wait};
 use tests::failover::client_probes::Watch;
-use tests::l2_cluster::netns_socket::{connect, listen, on_host};
+use tests::lan::netns_socket::{connect, listen, on_host};
 use tests::local::{program, root};
 use tests::peers::backends::{Session, serve};
 use tests::peers::{Peers, VIP, address_of};
@@ -113,7 +113,8 @@ async fn patroni(
 #[tokio::test]
 async fn patroni_file_follows_the_primary_and_ends_sessions_before_there_is_a_new_one() -> Result<()>
 {
-    let (mut peers, mut tasks, mut databases) = (Peers::with_slow_hellos(3).await?, JoinSet::new(), Vec::new());
+    let (mut peers, mut tasks, mut databases) =
+        (Peers::with_slow_hellos(3).await?, JoinSet::new(), Vec::new());
     let (primary_tx, primary_rx) = watch::channel("n2");
     for node in ["n2", "n3"] {
         databases.push(serve(&peers.lan, node, 5432, node).await?);

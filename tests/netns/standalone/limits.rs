@@ -4,7 +4,7 @@ use crate::standalone::fixture::{BOTH, FRONT, Single};
 use anyhow::{Result, ensure};
 use std::time::Duration;
 use tests::footprint::PodProcess;
-use tests::l2_cluster::netns_socket::{connect, listen, on_host};
+use tests::lan::netns_socket::{connect, listen, on_host};
 use tests::peers::backends::Session;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpSocket;

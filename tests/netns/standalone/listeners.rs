@@ -5,7 +5,7 @@ use announcer_core::balancer::LoadBalancerStatus;
 use anyhow::{Result, ensure};
 use std::net::{SocketAddr, UdpSocket};
 use tests::cluster::{SOON, wait};
-use tests::l2_cluster::netns_socket::on_host;
+use tests::lan::netns_socket::on_host;
 use tests::peers::address_of;
 use tests::peers::backends::{Session, serve};
 use tests::process::output;

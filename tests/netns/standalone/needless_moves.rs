@@ -9,7 +9,7 @@ use tests::cluster::{LATER, wait};
 use tests::failover::client_probes::Watch;
 use tests::failover::vip_owner::VipOwner;
 use tests::l2_cluster::api_uplink::ApiUplink;
-use tests::l2_cluster::netns_socket::connect;
+use tests::lan::netns_socket::connect;
 use tests::peers::{Peers, VIP};
 
 const ALL: [&str; 3] = ["n1", "n2", "n3"];
@@ -26,7 +26,7 @@ async fn all_accept(peers: &Peers, accepting: bool) -> Result<()> {
 
 #[tokio::test]
 async fn api_server_with_paused_etcd_moves_nothing() -> Result<()> {
-    let (api, mut peers) = (Bare::start().await?, Peers::make(3).await?);
+    let (api, mut peers) = (Bare::start_own().await?, Peers::make(3).await?);
     let (ip, port) = (api.address().ip(), api.address().port());
     let _uplinks = ALL
         .map(|node| ApiUplink::open(&peers.lan, node, api.address()))
@@ -46,9 +46,9 @@ async fn api_server_with_paused_etcd_moves_nothing() -> Result<()> {
     let mark = watch.mark();
     let stream = connect(&peers.lan, "client", SocketAddr::new(VIP, 8443)).await?;
     for _ in 0..2 {
-        api.etcd().signal("STOP").await?;
+        api.etcd()?.signal("STOP").await?;
         let stalled = all_accept(&peers, false).await;
-        api.etcd().signal("CONT").await?;
+        api.etcd()?.signal("CONT").await?;
         stalled?;
         all_accept(&peers, true).await?;
     }

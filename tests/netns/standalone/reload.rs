@@ -72,7 +72,7 @@ async fn invalid_file_is_reported_and_changes_nothing() -> Result<()> {
 
 #[tokio::test]
 async fn single_node_keeps_vip_when_peers_are_added() -> Result<()> {
-    let mut peers = Peers::make(3).await?;
+    let mut peers = Peers::with_slow_hellos(3).await?;
     peers.start("n1", &format!("{}singleNode: true\n", peers.peer_file("n1")))?;
     let watch = Watch::start(&peers.lan, &[VIP]).await?;
     let mark = watch.mark();

@@ -48,7 +48,7 @@ async fn answerer(peers: &Peers, host: &str, target: SocketAddr) -> Result<Strin
 
 #[tokio::test]
 async fn each_vip_follows_its_own_check_and_returns_to_its_preferred_peer() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     let (web, flag, balanced) = (ipv4(100), ipv4(101), ipv4(102));
     let _backend = serve(&peers.lan, "router", 8002, "behind").await?;
     let server = serve(&peers.lan, "n1", 8001, "n1").await?;
@@ -109,7 +109,7 @@ async fn add_second_segment(peers: &Peers) -> Result<()> {
 
 #[tokio::test]
 async fn vip_on_second_interface_brings_the_route_to_its_subnet() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     add_second_segment(&peers).await?;
     let vips = format!(
         "vips:
@@ -137,7 +137,7 @@ async fn vip_on_second_interface_brings_the_route_to_its_subnet() -> Result<()> 
 
 #[tokio::test]
 async fn address_of_another_interface_and_failing_url_are_reported() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     add_second_segment(&peers).await?;
     typed(&peers, "n1", "ip address add 198.19.7.11/24 dev to-client").await?;
     let url = "controlPlaneHealthCheck: {address: 'http://127.0.0.1:8001/', periodSeconds: 1, failureThreshold: 1}";
@@ -166,7 +166,7 @@ fn start_from_guide(peers: &mut Peers, title: &str, changes: &[(&str, &str)]) ->
 
 #[tokio::test]
 async fn k3s_file_of_the_guide_balances_and_fails_over() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     for last in 50..=52 {
         typed(&peers, "router", &format!("ip address add 198.18.0.{last}/24 dev eth0")).await?;
     }
@@ -192,7 +192,7 @@ fn dnsmasq(peers: &Peers, node: &str) -> Result<Running> {
 
 #[tokio::test]
 async fn pi_hole_file_of_the_guide_follows_dnsmasq() -> Result<()> {
-    let mut peers = Peers::make(2).await?;
+    let mut peers = Peers::with_slow_hellos(2).await?;
     let (first, _second) = (dnsmasq(&peers, "n1")?, dnsmasq(&peers, "n2")?);
     start_from_guide(&mut peers, "Pi-hole", &[("192.168.1.", "198.18.0.")])?;
     let query = format!("dig +short +tries=1 +time=1 @{VIP} pi.hole TXT");

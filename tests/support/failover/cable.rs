@@ -5,7 +5,8 @@ use super::client_probes::Watch;
 use super::vip_owner::VipOwner;
 use crate::cluster::LATER;
 use crate::stats::now;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+use futures::future::try_join_all;
 use std::time::Duration;
 
 /// Nothing may move for so long before the next scenario.
@@ -39,7 +40,27 @@ pub async fn pull(keeper: &mut impl VipOwner, watch: &mut Watch, cut: Cut) -> Re
     Ok(pull_until(keeper, watch, cut, async |_| Ok(())).await?.0)
 }
 
-/// The same, and the cable stays out until `meanwhile` ends, which is told when it was pulled.
+/// The same, and fails unless the next owner took over because hellos stopped. One that waited for the Lease or the raft record to expire
+/// names the cause `lapsed`.
+///
+/// # Errors
+/// Those of [`pull`], too.
+pub async fn pull_noticed_by_hellos(
+    keeper: &mut impl VipOwner,
+    watch: &mut Watch,
+    cut: Cut,
+) -> Result<Failover> {
+    let lan = keeper.lan().clone();
+    let read_statuses =
+        async |_| try_join_all(lan.nodes().iter().map(|node| lan.status_of(node))).await;
+    let (failover, statuses) = pull_until(keeper, watch, cut, read_statuses).await?;
+    let status = statuses.iter().find(|status| status.node == failover.to).context("no status")?;
+    let causes: Vec<_> = status.groups.iter().map(|group| group.cause.as_deref()).collect();
+    ensure!(causes == [Some("silence")], "{} took over by {causes:?}", failover.to);
+    Ok(failover)
+}
+
+/// The same as [`pull`], and the cable stays out until `meanwhile` ends, which is told when it was pulled.
 ///
 /// # Errors
 /// Those of `meanwhile`, too.

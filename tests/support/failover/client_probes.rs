@@ -114,12 +114,13 @@ impl Watch {
         .await
     }
 
-    /// Waits until one node has answered alone through `time` from now on, or later.
+    /// Waits until the nodes have settled, and one has answered alone through `time` from now on, or later.
     ///
     /// # Errors
     /// It comes to no rest.
     pub async fn steady(&self, time: Duration) -> Result<String> {
         let start = now();
+        self.lan.settled().await?;
         wait::answer("an owner that stays", LATER, || async {
             let owner = self.owner().await?;
             let since = now().saturating_sub(time);

@@ -104,7 +104,7 @@ impl VipOwner for Announcers<'_> {
             let running = self.segment.announcer(&node)?.is_running();
             ensure!(running, "{node} has ended: {}", self.segment.announcer(&node)?.last_lines());
         }
-        Ok(())
+        self.segment.settled().await
     }
 }
 
@@ -143,8 +143,7 @@ impl VipOwner for DaemonSetPods<'_> {
     }
 
     async fn settled(&mut self) -> Result<()> {
-        self.0.await_announcers().await?;
-        self.0.await_proxies().await
+        self.0.settled().await
     }
 }
 

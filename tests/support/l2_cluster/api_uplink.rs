@@ -1,7 +1,7 @@
 //! A node's way to the API server, which is no cable of the segment: each can be cut without the other.
 
-use super::netns_socket;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use anyhow::Result;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -95,6 +95,9 @@ impl BareSegment {
     /// # Errors
     /// The API server refuses.
     pub async fn set_cordoned(&self, node: &str, cordoned: bool) -> Result<()> {
+        if cordoned {
+            self.settled().await?;
+        }
         self.change_node(node, &json!({"spec": {"unschedulable": cordoned}})).await
     }
 
@@ -113,6 +116,9 @@ impl BareSegment {
     /// # Errors
     /// The API server refuses.
     pub async fn set_ready(&self, node: &str, ready: bool) -> Result<()> {
+        if !ready {
+            self.settled().await?;
+        }
         let nodes: Api<Node> = Api::all(self.api.client.clone());
         let status = if ready { "True" } else { "False" };
         let condition = json!({"type": "Ready", "status": status, "reason": "Tests"});

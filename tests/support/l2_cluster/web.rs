@@ -1,9 +1,9 @@
 //! What a Service's pods would answer, without pods: every node says its own name on port 80, and repeats what it is told on
 //! port 7 (RFC 862).
 
-use super::netns_socket;
 use crate::cluster::service::ECHO;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use anyhow::Result;
 use std::net::{Ipv6Addr, SocketAddr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

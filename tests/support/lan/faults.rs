@@ -1,6 +1,8 @@
-//! What goes wrong on a segment: cables that are pulled, frames that are lost. Each fault ends when it is dropped.
+//! What goes wrong on a segment: cables that are pulled, frames that are lost. Each fault begins when the nodes have settled, and ends
+//! when it is dropped.
 
 use super::Lan;
+use crate::lan::settled::LastingFault;
 use crate::process::{output, put_back};
 use anyhow::Result;
 use std::net::IpAddr;
@@ -23,11 +25,19 @@ pub enum Frames {
 #[must_use = "a fault ends when it is dropped"]
 pub struct Fault {
     undo: Vec<String>,
+    /// `None` if the nodes can settle in spite of it.
+    lasting: Option<LastingFault>,
 }
 
 impl Fault {
     /// Ends it.
     pub fn mend(self) {}
+
+    /// Has later faults wait until the nodes have settled, although this one lasts.
+    fn lets_nodes_settle(mut self) -> Self {
+        self.lasting = None;
+        self
+    }
 }
 
 impl Drop for Fault {
@@ -127,7 +137,9 @@ impl Lan {
     /// nft refuses.
     pub async fn guard_source(&self, foreign: IpAddr) -> Result<Fault> {
         let family = if foreign.is_ipv4() { "ip" } else { "ip6" };
-        self.drop_frames(&format!("iifname \"p-n*\" {family} saddr {foreign} drop\n")).await
+        self.drop_frames(&format!("iifname \"p-n*\" {family} saddr {foreign} drop\n"))
+            .await
+            .map(Fault::lets_nodes_settle)
     }
 
     /// These nodes can send IP packets only from their own addresses and from those that are `allowed`, as with port security.
@@ -149,7 +161,7 @@ impl Lan {
                  iifname \"p-{node}\" ip6 saddr != {{ ::, fe80::/10, {v6} }} drop\n"
             );
         }
-        self.drop_frames(&rules).await
+        self.drop_frames(&rules).await.map(Fault::lets_nodes_settle)
     }
 
     /// What is sent to this TCP port of `host` is lost, by itself, too.
@@ -169,8 +181,11 @@ impl Lan {
             let all = ["ip", "-n", &lan, "link", "set", &port].into_iter();
             all.chain(set.iter().copied()).map(str::to_owned).collect::<Vec<_>>()
         };
+        let lasting = Some(self.begin_fault().await?);
         run(&words(set)).await?;
-        Ok(Fault { undo: words(back) })
+        let fault = Fault { undo: words(back), lasting };
+        let is_node = self.nodes().iter().any(|node| node == host);
+        Ok(if is_node { fault } else { fault.lets_nodes_settle() })
     }
 
     /// Adds a table of these rules to what the bridge hands on.
@@ -189,8 +204,9 @@ impl Lan {
             let all = ["nsenter", &net, "--", "nft"].into_iter();
             all.chain(arguments.iter().copied()).map(str::to_owned).collect::<Vec<_>>()
         };
+        let lasting = Some(self.begin_fault().await?);
         run(&words(&[&ruleset])).await?;
-        Ok(Fault { undo: words(&["delete", "table", family, &table]) })
+        Ok(Fault { undo: words(&["delete", "table", family, &table]), lasting })
     }
 }
 

@@ -92,7 +92,7 @@ impl MadeLan {
              addr add {v6} dev eth0 nodad\n\
              link set eth0 up\n\
              route add default via 169.254.1.1 dev eth0 onlink\n\
-             -6 route add default via fe80::1 dev eth0\n"
+             route add ::/0 via fe80::1 dev eth0\n"
         );
         self.lan.ip(pod, &far).await
     }
@@ -138,7 +138,7 @@ impl MadeLan {
         let mut command = self.lan.on(node, "sysctl");
         command.arg("-qw").args(SYSCTLS);
         output(command).await?;
-        let routes = "route add default via 198.18.0.1\n-6 route add default via fd98:18::1\n";
+        let routes = "route add default via 198.18.0.1\nroute add ::/0 via fd98:18::1\n";
         self.lan.ip(node, routes).await
     }
 }

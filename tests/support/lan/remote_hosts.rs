@@ -33,7 +33,7 @@ impl Beyond {
              addr add fd98:19:{number}::2/64 dev eth0 nodad\n\
              link set eth0 up\n\
              route add default via 198.19.{number}.1\n\
-             -6 route add default via fd98:19:{number}::1\n"
+             route add ::/0 via fd98:19:{number}::1\n"
         );
         lan.ip(host, &far).await?;
         let mut forwards = lan.on("router", "sysctl");

@@ -2,8 +2,8 @@
 
 use crate::cluster::{LATER, SOON};
 use crate::e2e_hosts::CLIENT;
-use crate::l2_cluster::netns_socket::connect;
 use crate::lan::Lan;
+use crate::lan::netns_socket::connect;
 use crate::process::Running;
 use crate::process::dies_with_us;
 use crate::segment::reachability::probe;

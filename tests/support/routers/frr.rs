@@ -134,6 +134,12 @@ fn path(path: &Value) -> Result<Path> {
 }
 
 pub(super) async fn bfd_is_up(folder: &ScratchFolder) -> Result<bool> {
+    // FRR 10 heeds a failure only if it is later than the start of the BGP session, and counts whole seconds (FRRouting/frr 17344).
+    let neighbors = ask(folder, "show bgp neighbors json").await?;
+    let is_new = |neighbor: &Value| neighbor["bgpTimerUpMsec"] == 0;
+    if neighbors.as_object().is_some_and(|neighbors| neighbors.values().any(is_new)) {
+        return Ok(false);
+    }
     let peers = ask(folder, "show bfd peers json").await?;
     let mut peers = peers.as_array().into_iter().flatten();
     Ok(peers.any(|peer| peer["status"] == "up"))

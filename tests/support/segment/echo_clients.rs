@@ -2,8 +2,8 @@
 
 use crate::cluster::service::ECHO;
 use crate::cluster::{LATER, SOON, wait};
-use crate::l2_cluster::netns_socket;
 use crate::lan::Lan;
+use crate::lan::netns_socket;
 use anyhow::{Context, Result, ensure};
 use std::io;
 use std::net::{IpAddr, SocketAddr};

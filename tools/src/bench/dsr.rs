@@ -21,8 +21,8 @@ use tests::dsr::{
     open,
 };
 use tests::e2e_hosts::{CLIENT, NODES, ipv4};
-use tests::l2_cluster::netns_socket;
 use tests::lan::Lan;
+use tests::lan::netns_socket;
 use tests::process::{Running, kubectl, output, put_back};
 use tests::segment::echo_clients::round_trip;
 use tests::stats::percentile;

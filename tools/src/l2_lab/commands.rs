@@ -106,7 +106,12 @@ impl Lab {
                 let way = way_called(way)?;
                 match nodes {
                     [] => segment.api_way_of_all(way).await?,
-                    nodes => drop(futures::future::try_join_all(nodes.iter().map(|node| segment.api_way(node, way))).await?),
+                    nodes => drop(
+                        futures::future::try_join_all(
+                            nodes.iter().map(|node| segment.api_way(node, way)),
+                        )
+                        .await?,
+                    ),
                 }
                 Ok(())
             }

@@ -1,7 +1,7 @@
 //! A segment to play with by hand: nodes on which announcers run, a client, an API server, and faults.
 //!
 //! `segment NODES` makes it, reads commands from standard input (`help` lists them), and removes it at their end. It takes
-//! root, `tests/bed/bed.sh build`, and `tests/test.sh programs`.
+//! root, `tests/setup.sh fetch`, and `tests/build.sh`.
 
 #![allow(clippy::print_stdout, reason = "a tool that people talk to")]
 

@@ -1,7 +1,7 @@
 //! Sockets on another host: a socket belongs to the network that its thread was in when it was made.
 
-use crate::cluster::SOON;
 use crate::lan::Lan;
+use crate::wait::SOON;
 use anyhow::{Context, Result, anyhow};
 use nix::sched::{CloneFlags, setns};
 use std::fs::File;

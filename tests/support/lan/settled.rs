@@ -1,0 +1,193 @@
+//! The state in which a fault is injected. A test that waits only for a sign of it, such as the first answer of an address, now and then
+//! hits a node that is about to hand the address on, or one that the others have not heard yet.
+
+use crate::lan::Lan;
+use crate::lan::netns_socket;
+use crate::wait::{self, SOON};
+use announcer_core::model::hello::Epoch;
+use announcer_core::status::{Status, VipGroupStatus};
+use anyhow::{Context, Result, bail, ensure};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+const DEFAULT_STATUS_PORT: u16 = 2112;
+
+/// Counts as a fault of a segment for as long as it lives.
+#[derive(Debug)]
+pub struct LastingFault {
+    faults: Arc<AtomicUsize>,
+}
+
+impl Drop for LastingFault {
+    fn drop(&mut self) {
+        self.faults.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A process of kube-vip on a node.
+struct Process {
+    node: String,
+    status_port: u16,
+    /// Tells the nodes of two clusters on one segment apart.
+    kubeconfig: String,
+}
+
+impl Lan {
+    /// Waits until the processes of kube-vip that run on the nodes now have finished discovery, know the same addresses, hear their owners
+    /// and name the same one for each; and until no ownership is provisional, no address is still to be configured, and no move is due.
+    ///
+    /// It returns at once while an earlier fault lasts: then the nodes rightly disagree, and the test says what it waits for.
+    ///
+    /// # Errors
+    /// They do not in time; the message says what is missing.
+    pub async fn settled(&self) -> Result<()> {
+        if self.faults.load(Ordering::Relaxed) > 0 {
+            return Ok(());
+        }
+        wait::answer("the nodes to settle", SOON, || async {
+            let mut clusters: BTreeMap<_, Vec<Status>> = BTreeMap::new();
+            for process in self.processes()? {
+                let status = self.status_at(&process.node, process.status_port).await?;
+                let cluster = (process.kubeconfig, process.status_port, status.instance.clone());
+                clusters.entry(cluster).or_default().push(status);
+            }
+            clusters.values().try_for_each(|statuses| check(statuses))
+        })
+        .await
+    }
+
+    /// What a fault helper calls first: waits for [`Self::settled`], and counts the fault until the result is dropped.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn begin_fault(&self) -> Result<LastingFault> {
+        self.settled().await?;
+        self.faults.fetch_add(1, Ordering::Relaxed);
+        Ok(LastingFault { faults: Arc::clone(&self.faults) })
+    }
+
+    /// The status of the kube-vip on `node`.
+    ///
+    /// # Errors
+    /// None answers at the default port.
+    pub async fn status_of(&self, node: &str) -> Result<Status> {
+        self.status_at(node, DEFAULT_STATUS_PORT).await
+    }
+
+    async fn status_at(&self, node: &str, port: u16) -> Result<Status> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        let connected = netns_socket::connect(self, node, address).await;
+        let mut stream = connected.with_context(|| format!("no status of {node}"))?;
+        stream.write_all(b"GET /status HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n").await?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        let (_, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+        serde_json::from_str(body).with_context(|| format!("no status of {node}: {response}"))
+    }
+
+    /// The processes that have a status page. They are found by their network namespace, so those of pods are among them.
+    fn processes(&self) -> Result<Vec<Process>> {
+        let mut found = Vec::new();
+        for entry in std::fs::read_dir("/proc")? {
+            found.extend(self.process(&entry?.path()));
+        }
+        // The programs that start kube-vip have its command line, too.
+        found.sort_by_key(|process| (process.node.clone(), process.status_port));
+        found.dedup_by_key(|process| (process.node.clone(), process.status_port));
+        Ok(found)
+    }
+
+    /// The process of this folder of /proc, if it is one of those.
+    fn process(&self, folder: &Path) -> Option<Process> {
+        let command_line = std::fs::read_to_string(folder.join("cmdline")).ok()?;
+        if !["kube-vip\0manager\0", "kube-vip\0start\0"].iter().any(|it| command_line.contains(it))
+        {
+            return None;
+        }
+        let namespace = std::fs::metadata(folder.join("ns/net")).ok()?.ino();
+        let node = self.nodes().iter().find(|node| {
+            let path = self.path(node);
+            let is_entering = command_line.contains(&format!("--net={path}\0"));
+            is_entering || std::fs::metadata(path).is_ok_and(|file| file.ino() == namespace)
+        })?;
+        let environment = std::fs::read_to_string(folder.join("environ")).ok()?;
+        let setting = |prefix: &str| {
+            let mut words = environment.split('\0').chain(command_line.split('\0'));
+            words.find_map(|word| word.strip_prefix(prefix))
+        };
+        let status_port = match setting("prometheus_server=").or(setting("--prometheusHTTPServer="))
+        {
+            Some(address) => address.rsplit_once(':')?.1.parse().ok().filter(|port| *port != 0)?,
+            None => DEFAULT_STATUS_PORT,
+        };
+        let kubeconfig = setting("KUBECONFIG=").unwrap_or_default().to_owned();
+        Some(Process { node: node.clone(), status_port, kubeconfig })
+    }
+}
+
+/// Says what is not settled among processes that share their addresses.
+fn check(statuses: &[Status]) -> Result<()> {
+    let mut groups: BTreeMap<&str, Vec<(&Status, &VipGroupStatus)>> = BTreeMap::new();
+    for status in statuses {
+        let node = &status.node;
+        for interface in &status.interfaces {
+            ensure!(interface.settled, "{node} is still in discovery on {}", interface.interface);
+        }
+        for service in &status.services {
+            let is_starting = service.cause.as_deref() == Some("starting");
+            ensure!(!is_starting, "{node} has not planned {} yet", service.service);
+        }
+        for other in statuses {
+            let is_same = service_names(status).eq(service_names(other));
+            ensure!(is_same, "{node} and {} know different Services", other.node);
+        }
+        for group in status.groups.iter().filter(|group| !group.addresses.is_empty()) {
+            groups.entry(&group.group).or_default().push((status, group));
+        }
+    }
+    for (name, views) in groups {
+        check_group(&views).with_context(|| format!("group {name}"))?;
+    }
+    Ok(())
+}
+
+fn service_names(status: &Status) -> impl Iterator<Item = &String> {
+    status.services.iter().map(|service| &service.service)
+}
+
+/// The same for one group, as each process sees it.
+fn check_group(views: &[(&Status, &VipGroupStatus)]) -> Result<()> {
+    let owners: Vec<_> = views.iter().filter(|(_, group)| group.ours).collect();
+    let [(owner, owned)] = owners.as_slice() else { bail!("it has {} owners", owners.len()) };
+    let name = &owner.node;
+    for address in &owned.addresses {
+        ensure!(address.here, "{name} has not configured {} yet", address.address);
+    }
+    let interface = owner.interfaces.iter().find(|it| it.interface == owned.interface);
+    // Without hellos a node knows only what it owns itself.
+    let Some(interface) = interface.filter(|it| it.interval_seconds > 0.0) else { return Ok(()) };
+    let is_move_due =
+        interface.health == "excluded" && owned.next_health.as_deref() == Some("healthy");
+    ensure!(!is_move_due, "{name} is about to hand it to {:?}", owned.next);
+    for (status, group) in views.iter().filter(|(_, group)| !group.ours) {
+        let node = &status.node;
+        // A node that is alone may stay provisional; beside another one it does not.
+        ensure!(Epoch(owned.epoch) != Epoch::PROVISIONAL, "{name} owns it provisionally");
+        ensure!(group.owner.as_ref() == Some(name), "{node} names {:?}, not {name}", group.owner);
+        ensure!(hears(status, name), "{node} does not hear {name}");
+        ensure!(hears(owner, node), "{name} does not hear {node}");
+        let addresses = group.addresses.iter().map(|address| address.address);
+        let is_same = addresses.eq(owned.addresses.iter().map(|address| address.address));
+        ensure!(is_same, "{node} and {name} know different addresses");
+    }
+    Ok(())
+}
+
+fn hears(status: &Status, node: &str) -> bool {
+    status.members.iter().any(|member| member.node == node && !member.silent)
+}
