@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# lint.sh [rust]: format, clippy, documentation, shell scripts, workflows, licences and sources of dependencies; or the first two alone.
+# lint.sh [PART...]: format, clippy, rustdoc, shell, workflows, and dependencies (their licences and sources); or these parts alone.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
@@ -8,18 +8,30 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export CARGO_TARGET_DIR=$PWD/target/lint
 # Fuzz targets are compiled and not linked: the library that they need, which is C++, is not built.
 export CUSTOM_LIBFUZZER_PATH=/nowhere/libFuzzer.a
+PATH=$(tests/setup.sh path):$PATH
 
-say "format"
-cargo fmt --all --check
-say "clippy"
-cargo clippy --workspace --all-targets --locked -- -D warnings
-[[ ${1:-} != rust ]] || exit 0
-say "documentation"
-RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
-say "shell scripts"
-mapfile -t SCRIPTS < <(find tests tools packaging manifests -name '*.sh')
-shellcheck -x "${SCRIPTS[@]}" packaging/debian/p* packaging/lld/ld tests/bed/config/systemctl .ci/run
-say "workflows"
-"$(tools/program.sh actionlint)" .github/workflows/*.yaml
-say "licences, bans and sources of dependencies"
-"$(tools/program.sh cargo-deny)" --log-level error check licenses bans sources
+lint() {
+  local scripts
+  case $1 in
+    format) cargo fmt --all --check ;;
+    clippy)
+      cargo clippy --workspace --all-targets --locked -- -D warnings
+      # --all-targets leaves out the tests that a plain `cargo test` does not run.
+      cargo clippy --workspace --test '*' --locked -- -D warnings
+      ;;
+    rustdoc) RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet ;;
+    shell)
+      mapfile -t scripts < <(find tests tools packaging manifests -name '*.sh')
+      shellcheck -x "${scripts[@]}" packaging/debian/p* packaging/lld/ld tests/bed/config/systemctl .ci/run
+      ;;
+    workflows) "$(tools/program.sh actionlint)" .github/workflows/*.yaml ;;
+    dependencies) "$(tools/program.sh cargo-deny)" --log-level error check licenses bans sources ;;
+    *) die "there is no part \"$1\"" ;;
+  esac
+}
+
+(($# > 0)) || set -- format clippy rustdoc shell workflows dependencies
+for part in "$@"; do
+  say "$part"
+  lint "$part"
+done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# on-bed.sh COMMAND...: gives both images to all nodes, then runs COMMAND. For `bed.sh run`. Where COMMAND fails, the last words of
-# our programs follow. The images are those in $KUBE_VIP_IMAGES (default target/test/images).
+# on-bed.sh [--loaded] COMMAND...: gives both images to all nodes, then runs COMMAND. For `bed.sh run`. Where COMMAND fails, the last words of
+# our programs follow. The images are those in $KUBE_VIP_IMAGES (default target/test/images); with --loaded the nodes have them already.
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 IMAGES=${KUBE_VIP_IMAGES:-$HERE/../target/test/images}
@@ -21,7 +21,7 @@ load_images() {
   done
 }
 
-load_images
+if [[ ${1:-} == --loaded ]]; then shift; else load_images; fi
 "$@" && exit
 STATUS=$?
 for log in "$BED_STATE"/n*/var/log/pods/kube-system_kube-vip-*/*/*.log; do

@@ -49,9 +49,6 @@ PREFIX=kvb$BED_NAME
 # What the first bed changed on the machine and the last one puts back. It is forgotten at a restart, as the changes are.
 BED_CHANGES=/run/kube-vip-bed
 
-# How often each stage of the tests has passed in a row; outside the checkout, so that a fresh clone goes on.
-PASSED_IN_A_ROW=$USER_CACHE/kube-vip-tests/passed-in-a-row
-
 # one_at_a_time NAME: waits until no other bed.sh is inside the same section. The lock is fd 9, which everything that is
 # started to run beside the script has to close: it would hold the lock too.
 HELD=''

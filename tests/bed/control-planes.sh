@@ -5,7 +5,7 @@ VIP_IMAGE_TAR=${KUBE_VIP_IMAGES:-$HERE/../../target/test/images}/kube-vip.tar
 
 start_control_planes() {
   local node
-  [[ -r $VIP_IMAGE_TAR ]] || die "no image of kube-vip in $VIP_IMAGE_TAR: run \"tests/test.sh images\""
+  [[ -r $VIP_IMAGE_TAR ]] || die "no image of kube-vip in $VIP_IMAGE_TAR: run \"tests/build.sh images\""
   load "$VIP_IMAGE_TAR"
   write_manifest n1
   say "n1: kubeadm init --control-plane-endpoint $(endpoint) --upload-certs"
@@ -28,7 +28,19 @@ write_manifest() {
   say "$node: kube-vip manifest pod $* > /etc/kubernetes/manifests/kube-vip.yaml"
   new=$(put_aside "$node" kube-vip)
   kube_vip "$node" manifest pod "$@" >"$new" || die "kube-vip printed no manifest on $node"
+  cmp -s "$new" "$(static_pod "$node" kube-vip)" || end_static_pod "$node"
   mv "$new" "$(static_pod "$node" kube-vip)"
+}
+
+# end_static_pod NODE: a kubelet that finds a new manifest while the old pod still runs tries again only after 10 to 15 s.
+end_static_pod() {
+  local log
+  [[ -e $(static_pod "$1" kube-vip) ]] || return 0
+  rm "$(static_pod "$1" kube-vip)"
+  # The name of a pod's log folder ends with its UID.
+  for log in "$BED_STATE/$1/var/log/pods/kube-system_kube-vip-$1_"*; do
+    until_true 60 "the end of kube-vip on $1" test ! -e "$BED_STATE/$1/var/lib/kubelet/pods/${log##*_}"
+  done
 }
 
 # write_peer NODE: the configuration file and the static pod of a raft peer. The last one has the manifest of kube-vip 0.1.

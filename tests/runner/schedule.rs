@@ -1,0 +1,174 @@
+//! What runs beside what. The queues follow each other, because addresses rightly move on a segment without processor time. Only the queue
+//! `idle` runs beside them all, with the time that they leave.
+
+use crate::process::{self, Outcome};
+use crate::report::Report;
+use crate::suites::{Job, Queue};
+use anyhow::{Context, Result};
+use futures::{StreamExt, TryStreamExt, stream};
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+use tests::api_server::pool::{Pool, SOCKET_VARIABLE};
+use tests::process::put_back;
+use tests::waited::DETAILS_VARIABLE;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Labs wait for timers most of the time.
+const LABS_PER_PROCESSOR: usize = 5;
+/// Each may have an API server, which takes a third of a GiB.
+const MAX_LABS: usize = 16;
+const TESTS_ON_SHARED_CLUSTER: usize = 3;
+/// Every wait in a test has a deadline; this ends one that hangs all the same.
+const TIME_LIMIT: Duration = Duration::from_mins(10);
+/// Those of the queue `idle` may get no processor until all others have ended.
+const IDLE_TIME_LIMIT: Duration = Duration::from_mins(60);
+const BED: &str = "tests/bed/bed.sh";
+
+struct Schedule<'a> {
+    jobs: &'a [Job],
+    logs: PathBuf,
+    report: &'a Report,
+    processors: usize,
+}
+
+/// Runs `jobs`, until all have ended or a signal comes. Their logs replace those in the folder `logs`.
+pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()> {
+    if std::fs::exists(logs)? {
+        std::fs::remove_dir_all(logs)?;
+    }
+    std::fs::create_dir_all(logs)?;
+    let processors = std::thread::available_parallelism()?.get();
+    let schedule = Schedule { jobs, logs: logs.into(), report, processors };
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::select! {
+        ended = futures::future::try_join(schedule.idle(), schedule.in_real_time()) => ended.map(drop),
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+        _ = hangup.recv() => Ok(()),
+    }
+}
+
+impl Schedule<'_> {
+    async fn idle(&self) -> Result<()> {
+        let wrapper = absolute("tests/idle.sh")?;
+        self.queue(&self.jobs_of(&[Queue::Idle]), self.processors, &[&wrapper]).await
+    }
+
+    async fn in_real_time(&self) -> Result<()> {
+        self.labs().await?;
+        self.cluster(1, &self.jobs_of(&[Queue::Cluster, Queue::ClusterShared])).await?;
+        self.cluster(3, &self.jobs_of(&[Queue::ControlPlanes])).await
+    }
+
+    async fn labs(&self) -> Result<()> {
+        let width = match std::env::var("LABS") {
+            Ok(text) => text.parse().ok().filter(|width| *width > 0).context("LABS is a number")?,
+            Err(_) => (self.processors * LABS_PER_PROCESSOR).min(MAX_LABS),
+        };
+        let pool = Pool::new()?;
+        let variable = format!("{SOCKET_VARIABLE}={}", pool.socket().display());
+        let queues = async {
+            self.queue(&self.jobs_of(&[Queue::Lab]), width, &[&variable]).await?;
+            self.queue(&self.jobs_of(&[Queue::Heavy]), self.processors + 1, &[&variable]).await
+        };
+        tokio::select! {
+            ended = queues => ended?,
+            Err(error) = pool.serve() => return Err(error),
+        }
+        if pool.lent() > 0 {
+            self.report.say(&format!(
+                "API servers: {} started, {} lent",
+                pool.started(),
+                pool.lent()
+            ));
+        }
+        Ok(())
+    }
+
+    async fn cluster(&self, control_planes: usize, jobs: &[&Job]) -> Result<()> {
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        self.report.say(&format!("starting a cluster, control planes: {control_planes}"));
+        let _cluster = ClusterGuard::new()?;
+        let mut start = Command::new("bash");
+        let script = r#"packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR" &&
+            KEEP_BED=1 "$0" run tests/on-bed.sh true"#;
+        start.args(["-c", script, BED]);
+        start.env("BED_CONTROL_PLANES", control_planes.to_string());
+        let started = process::run(start, self.new_log("cluster"), TIME_LIMIT).await?;
+        if !started.has_passed {
+            for job in jobs {
+                self.report.add(&job.test.name, Outcome { log: started.log.clone(), ..started });
+            }
+            return Ok(());
+        }
+        let wrapper = [&absolute(BED)?, "exec", "admin", &absolute("tests/on-bed.sh")?, "--loaded"];
+        for run in jobs.chunk_by(|one, other| one.queue == other.queue) {
+            let is_shared = run.iter().all(|job| job.queue == Queue::ClusterShared);
+            let width = if is_shared { TESTS_ON_SHARED_CLUSTER } else { 1 };
+            self.queue(run, width, &wrapper).await?;
+        }
+        Ok(())
+    }
+
+    fn jobs_of(&self, queues: &[Queue]) -> Vec<&Job> {
+        self.jobs.iter().filter(|job| queues.contains(&job.queue)).collect()
+    }
+
+    /// Runs `width` of `jobs` at once. `wrapper` is the arguments of `env` before each command.
+    async fn queue(&self, jobs: &[&Job], width: usize, wrapper: &[&str]) -> Result<()> {
+        let running = stream::iter(jobs).map(|job| self.job(job, wrapper));
+        running.buffer_unordered(width).try_collect().await
+    }
+
+    async fn job(&self, job: &Job, wrapper: &[&str]) -> Result<()> {
+        let test = &job.test;
+        let mut command = Command::new("env");
+        command.args(wrapper).args(&test.command).current_dir(&test.folder);
+        command.env(DETAILS_VARIABLE, "1");
+        let limit = if job.queue == Queue::Idle { IDLE_TIME_LIMIT } else { TIME_LIMIT };
+        let outcome = process::run(command, self.new_log(&test.name), limit).await?;
+        self.report.add(&test.name, outcome);
+        Ok(())
+    }
+
+    /// A test that is repeated gets a log for each time.
+    fn new_log(&self, name: &str) -> PathBuf {
+        let name = name.replace("::", ".");
+        let mut path = self.logs.join(format!("{name}.log"));
+        let mut number = 1;
+        while path.exists() {
+            number += 1;
+            path = self.logs.join(format!("{name}.{number}.log"));
+        }
+        path
+    }
+}
+
+fn absolute(path: &str) -> Result<String> {
+    Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
+}
+
+/// Removes the test cluster when it is dropped, unless that was up before or `KEEP_BED` is set.
+struct ClusterGuard {
+    keeps: bool,
+}
+
+impl ClusterGuard {
+    fn new() -> Result<Self> {
+        let was_up = Command::new(BED).arg("status").output()?.status.success();
+        Ok(Self { keeps: was_up || std::env::var_os("KEEP_BED").is_some() })
+    }
+}
+
+impl Drop for ClusterGuard {
+    fn drop(&mut self) {
+        if !self.keeps {
+            put_back(BED, &["down"]);
+        }
+    }
+}

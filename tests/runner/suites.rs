@@ -1,0 +1,206 @@
+//! Which tests a run selects, and in which queue and order they run. tests/suites.txt has the rules, and says how they are read.
+
+use crate::catalog::Test;
+use anyhow::{Context, Result, bail, ensure};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tier {
+    Test,
+    Extended,
+    Both,
+    Soak,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Queue {
+    Idle,
+    Lab,
+    Heavy,
+    Cluster,
+    ClusterShared,
+    ControlPlanes,
+}
+
+pub(crate) enum Selection {
+    Tier(Tier),
+    /// What needs nothing but Rust, without the simulations.
+    Check,
+    /// The tests with one of these texts in their name.
+    Names(Vec<String>),
+}
+
+impl Selection {
+    /// The name of its logs.
+    pub(crate) const fn name(&self) -> &'static str {
+        match self {
+            Self::Tier(Tier::Extended) => "test-extended",
+            Self::Tier(_) => "test",
+            Self::Check => "check",
+            Self::Names(_) => "selected",
+        }
+    }
+
+    fn includes(&self, job: &Job) -> bool {
+        let name = &job.test.name;
+        match self {
+            Self::Tier(tier) => job.tier == *tier || job.tier == Tier::Both,
+            Self::Check => {
+                job.tier == Tier::Test && job.needs.is_empty() && !name.starts_with("simulation::")
+            }
+            // Those of the soak may need another kind of cluster, so a part of a name does not select them.
+            Self::Names(names) if job.tier == Tier::Soak => names.contains(name),
+            Self::Names(names) => names.iter().any(|part| name.contains(part)),
+        }
+    }
+}
+
+/// A test, and what the rules say about it.
+#[derive(Debug, Clone)]
+pub(crate) struct Job {
+    pub(crate) test: Test,
+    pub(crate) queue: Queue,
+    pub(crate) needs: Vec<String>,
+    tier: Tier,
+    /// The number of its first rule.
+    position: usize,
+}
+
+struct Rule {
+    tier: Tier,
+    queue: Queue,
+    pattern: String,
+    needs: Vec<String>,
+}
+
+impl Rule {
+    fn parse(line: &str) -> Result<Self> {
+        let words: Vec<_> = line.split_whitespace().collect();
+        let [tier, queue, pattern, needs @ ..] = words.as_slice() else {
+            bail!("a rule has a tier, a queue and a pattern");
+        };
+        let tier = match *tier {
+            "test" => Tier::Test,
+            "extended" => Tier::Extended,
+            "both" => Tier::Both,
+            "soak" => Tier::Soak,
+            other => bail!("there is no tier {other}"),
+        };
+        let queue = match *queue {
+            "idle" => Queue::Idle,
+            "lab" => Queue::Lab,
+            "heavy" => Queue::Heavy,
+            "cluster" => Queue::Cluster,
+            "cluster-shared" => Queue::ClusterShared,
+            "control-planes" => Queue::ControlPlanes,
+            other => bail!("there is no queue {other}"),
+        };
+        let needs = needs.iter().map(ToString::to_string).collect();
+        Ok(Self { tier, queue, pattern: (*pattern).to_owned(), needs })
+    }
+
+    fn matches(&self, test: &Test) -> bool {
+        let (start, middle) = self.pattern.split_once('*').unwrap_or((&self.pattern, ""));
+        test.name.strip_prefix(start).is_some_and(|rest| rest.contains(middle))
+    }
+}
+
+pub(crate) struct Suites {
+    rules: Vec<Rule>,
+}
+
+impl Suites {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        let lines = text.lines().map(str::trim);
+        let rules = lines
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+            .map(|line| Rule::parse(line).with_context(|| format!("tests/suites.txt: {line}")));
+        Ok(Self { rules: rules.collect::<Result<_>>()? })
+    }
+
+    /// The selected tests, in the order in which they start.
+    pub(crate) fn select(&self, tests: Vec<Test>, selection: &Selection) -> Result<Vec<Job>> {
+        // After a test is renamed it would change its tier unnoticed.
+        for rule in &self.rules {
+            let is_used = tests.iter().any(|test| rule.matches(test));
+            ensure!(is_used, "tests/suites.txt: {} matches no test", rule.pattern);
+        }
+        let mut jobs = tests.into_iter().map(|test| self.job(test)).collect::<Result<Vec<_>>>()?;
+        jobs.retain(|job| selection.includes(job));
+        jobs.sort_by_key(|job| job.position);
+        if let Selection::Names(names) = selection {
+            for name in names {
+                let selects = jobs.iter().any(|job| job.test.name.contains(name));
+                ensure!(
+                    selects,
+                    "\"{name}\" selects no test; `tests/test.sh --list ::` lists them"
+                );
+            }
+        }
+        Ok(jobs)
+    }
+
+    fn job(&self, test: Test) -> Result<Job> {
+        let first = self.rules.iter().enumerate().find(|(_, rule)| rule.matches(&test));
+        let (position, first) =
+            first.with_context(|| format!("tests/suites.txt has no rule for {}", test.name))?;
+        // General needs first: to somebody without root it is no help that a server is missing, too.
+        let matching = self.rules.iter().rev().filter(|rule| rule.matches(&test));
+        let needs = matching.flat_map(|rule| rule.needs.clone()).collect();
+        Ok(Job { test, queue: first.queue, needs, tier: first.tier, position })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULES: &str = "
+        # comment
+        soak     lab   netns::*old
+        extended heavy netns::vm   vm
+        both     lab   netns::slow
+        test     lab   netns::     root
+        test     idle  *";
+    const NAMES: [&str; 5] = ["ipam::a", "netns::a", "netns::a_old", "netns::slow", "netns::vm"];
+
+    fn select(rules: &str, selection: &Selection) -> Result<Vec<Job>> {
+        let test = |name: &str| Test { name: name.into(), command: Vec::new(), folder: ".".into() };
+        Suites::parse(rules)?.select(NAMES.map(test).to_vec(), selection)
+    }
+
+    fn names(selection: &Selection) -> Vec<String> {
+        select(RULES, selection).unwrap().into_iter().map(|job| job.test.name).collect()
+    }
+
+    #[test]
+    fn first_matching_rule_sets_tier_and_order() {
+        assert_eq!(names(&Selection::Tier(Tier::Test)), ["netns::slow", "netns::a", "ipam::a"]);
+        assert_eq!(names(&Selection::Tier(Tier::Extended)), ["netns::vm", "netns::slow"]);
+        assert_eq!(names(&Selection::Check), ["ipam::a"]);
+    }
+
+    #[test]
+    fn needs_are_those_of_all_matching_rules() {
+        let jobs = select(RULES, &Selection::Names(vec!["vm".into()])).unwrap();
+        assert_eq!(jobs[0].needs, ["root", "vm"]);
+    }
+
+    #[test]
+    fn soak_test_is_selected_only_by_its_whole_name() {
+        assert_eq!(names(&Selection::Names(vec!["netns::a".into()])), ["netns::a"]);
+        assert_eq!(names(&Selection::Names(vec!["netns::a_old".into()])), ["netns::a_old"]);
+    }
+
+    #[test]
+    fn name_that_selects_no_test_is_an_error_beside_one_that_does() {
+        let selection = Selection::Names(vec!["ipam".into(), "segmnet".into()]);
+        let error = select(RULES, &selection).unwrap_err().to_string();
+        assert!(error.contains("\"segmnet\" selects no test"), "{error}");
+    }
+
+    #[test]
+    fn rule_that_matches_no_test_is_an_error() {
+        let error = select("test lab gone::\ntest lab *", &Selection::Check).unwrap_err();
+        assert!(error.to_string().contains("gone:: matches no test"), "{error}");
+    }
+}
