@@ -50,6 +50,8 @@ start_apiserver() {
   [[ -e $stopped ]] || die "the API server of $1 is not stopped"
   mv "$stopped" "$(static_pod "$1" kube-apiserver)"
   await_apiserver "$1"
+  # Without leader election these outlive the outage, and pause for up to a minute before they ask again.
+  [[ $CONTROL_PLANES != 1 ]] || kill_in "$1" 'kube-(controller-manager|scheduler)'
 }
 
 restart_apiserver() {

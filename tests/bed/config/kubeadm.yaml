@@ -38,10 +38,14 @@ apiServer:
     hostPath: /var/log/kubernetes
     mountPath: /var/log/kubernetes
     pathType: Directory
-scheduler: {extraEnvs: [{name: GOGC, value: "400"}]}
+scheduler:
+  extraEnvs: [{name: GOGC, value: "400"}]
+  extraArgs:
+  - {name: leader-elect, value: "@LEADER_ELECT@"}
 controllerManager:
   extraEnvs: [{name: GOGC, value: "400"}]
   extraArgs:
+  - {name: leader-elect, value: "@LEADER_ELECT@"}
   - {name: allocate-node-cidrs, value: "false"} # the nodes' pod networks are fixed
   # with its defaults (20 and 30) the EndpointSlices of 500 Services take 22 s
   - {name: kube-api-qps, value: "200"}
@@ -52,6 +56,7 @@ kind: KubeletConfiguration
 cgroupDriver: cgroupfs
 failCgroupV1: false
 failSwapOn: false
+syncFrequency: 5s # the status of a static pod may reach the API server only with the next sync
 enforceNodeAllocatable: []
 localStorageCapacityIsolation: false
 # the machine's disk may be as full as it likes
