@@ -9,6 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 (($# >= 1)) || die "arguments are BINARIES..."
 choose_platform native
 NATIVE=$PLATFORM
+ulimit -c 0 # no core files in the checkout
 
 # expect TEXT BINARY ARGUMENT...: the program has to end with 0, and to print TEXT.
 expect() {

@@ -116,8 +116,9 @@ fn smoke_test_passes_only_programs_that_start() -> Result<()> {
     smoke_test(&announcer.with_file_name(""))?;
 
     let folder = ScratchFolder::new()?;
+    // With whole headers the kernel starts it; with less, a shell would read it as a script.
     let mut truncate = Command::new("sh");
-    truncate.args(["-c", r#"head -c 64 "$0" >"$1" && chmod +x "$1""#]);
+    truncate.args(["-c", r#"head -c 4096 "$0" >"$1" && chmod +x "$1""#]);
     stdout(truncate.arg(announcer).arg(folder.join("kube-vip")))?;
     let error = smoke_test(folder.path()).err().context("a truncated program has passed")?;
     ensure!(error.to_string().contains("kube-vip --version ends with status"), "{error}");
