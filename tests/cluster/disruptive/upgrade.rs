@@ -149,9 +149,9 @@ fn has_dsr_and_egress() -> bool {
     !["0.1.0", "0.2.0"].contains(&version().as_str())
 }
 
-/// How often an address may move while a pod is replaced. Since 0.2.0 it waits on its node for the next one.
-fn moves_per_restart() -> usize {
-    usize::from(version() == "0.1.0")
+/// Since 0.2.0 an address stays on its node while the pod there is replaced. With 0.1.0 it moves, or is removed and added again.
+fn keeps_addresses_through_restarts() -> bool {
+    version() != "0.1.0"
 }
 
 /// DHCP and port mapping came with 0.2.0.
@@ -376,7 +376,9 @@ impl Services {
         histories.iter().for_each(|history| println!("  {history:?}"));
         for history in &histories {
             history.ensure_served(max_moves)?;
-            history.ensure_always_held()?;
+            if keeps_addresses_through_restarts() {
+                history.ensure_always_held()?;
+            }
         }
         Ok(histories)
     }
@@ -443,10 +445,11 @@ async fn announcer_upgrade_and_rollback_keep_addresses() -> Result<()> {
         }
     }
 
+    let max_moves = if keeps_addresses_through_restarts() { 0 } else { WORKERS.len() };
     for (manifest, step) in [(&new, "the upgrade"), (&old, "the rollback")] {
         let recorder = services.record().await?;
         upgrade.roll(manifest).await?;
-        services.check(step, recorder, WORKERS.len() * moves_per_restart()).await?;
+        services.check(step, recorder, max_moves).await?;
     }
 
     // While server and router are there to be told.
