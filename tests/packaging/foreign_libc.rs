@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use tests::cluster::SOON;
-use tests::l2_cluster::netns_socket::listen;
+use tests::lan::netns_socket::listen;
 use tests::local::{binary, root};
 use tests::peers::VIP;
 use tests::process::Running;
