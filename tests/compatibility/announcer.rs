@@ -175,6 +175,8 @@ async fn service_announcers_match_recording() -> Result<()> {
             claim["addresses"].as_array().is_some_and(|addresses| addresses.iter().all(is_here))
         };
         ensure!(claims.iter().all(|claim| claim["ours"] == true && installed(claim)), "{claims:?}");
+        // n1 counts as a member for a while after its end.
+        ensure!(claims.iter().all(|claim| claim["noNext"] == "noNode"), "{claims:?}");
         Ok(())
     })
     .await?;
