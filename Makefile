@@ -15,7 +15,7 @@ BED := tests/bed/bed.sh
 PROGRAMS := kube-vip kube-vip-cloud-provider
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' Cargo.toml)
 
-.PHONY: help build demo demo-control-plane check test test-extended soak bench lint fuzz static images deb toolchain release publish release-page tag \
+.PHONY: help build demo demo-control-plane check test test-extended soak bench lint fuzz static buildah images deb toolchain release publish release-page tag \
 	tools docs failover-chart manifests advisories clean
 
 help: ## lists the targets
@@ -59,7 +59,11 @@ fuzz: ## fuzzes every decoder for SECONDS_EACH (60); needs a nightly toolchain
 static: ## builds optimised static programs: target/release; with PLATFORM=linux/arm64, target/linux-arm64
 	@packaging/static.sh $(PLATFORM) release $(BINARIES) $(PROGRAMS)
 
-images: static ## builds both images: target/images; with PLATFORM=linux/arm64, target/linux-arm64/images
+# Before minutes of compiling.
+buildah:
+	@packaging/images.sh --check
+
+images: buildah static ## builds both images: target/images; with PLATFORM=linux/arm64, target/linux-arm64/images
 	@packaging/images.sh $(IMAGES) $(BINARIES)
 
 deb: static ## builds the Debian package for hosts outside a cluster, in target/dist; PLATFORM=linux/arm64 for another processor
@@ -68,7 +72,7 @@ deb: static ## builds the Debian package for hosts outside a cluster, in target/
 toolchain: ## installs the compilers for PLATFORM, or for all three
 	@packaging/toolchain.sh $(PLATFORMS)
 
-release: tag toolchain ## builds binaries, packages, images, charts, manifests, SBOM and checksums for REGISTRY: target/dist
+release: tag buildah toolchain ## builds binaries, packages, images, charts, manifests, SBOM and checksums for REGISTRY: target/dist
 	@for platform in $(PLATFORMS); do $(MAKE) --no-print-directory static PLATFORM=$$platform; done
 	@packaging/smoke-test.sh $(foreach platform,$(PLATFORMS),$(call folder_of,$(platform)))
 	@rm -rf target/dist

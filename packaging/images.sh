@@ -3,10 +3,15 @@
 # in the folder IMAGES. They are called $REGISTRY/PROGRAM:vVERSION; REGISTRY is localhost by default.
 #
 # By default there is one platform, and PROGRAM.tar is a docker-archive, which also old versions of containerd and Docker read. With
-# FORMAT=oci-archive it has one image for all platforms.
+# FORMAT=oci-archive it has one image for all platforms. `images.sh --check` only says whether buildah is there.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=common.sh
 . "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+
+# The demo and the tests unpack one, which serves if none is installed.
+PATH=$PATH:$("$REPOSITORY/tests/setup.sh" path)
+type -P buildah >/dev/null || die "buildah is missing (Debian package buildah). $WITH_DOCKER"
+[[ ${1:-} != --check ]] || exit 0
 
 (($# >= 2)) || die "arguments are IMAGES BINARIES..."
 IMAGES=$1 FOLDERS=("${@:2}")
@@ -48,7 +53,6 @@ image() {
   printf '%-50s %3d.%d MB  %s\n' "$name" $((bytes / 1000000)) $((bytes / 100000 % 10)) "$archive"
 }
 
-type -P buildah >/dev/null || die "buildah is missing (Debian package buildah). $WITH_DOCKER"
 [[ -r $AUTHORITIES ]] || die "no certificates in $AUTHORITIES (Debian package ca-certificates, or set CA_BUNDLE)"
 mkdir -p "$IMAGES"
 WORK=$(mktemp -d)

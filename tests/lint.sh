@@ -21,6 +21,7 @@ lint() {
       ;;
     rustdoc) RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet ;;
     shell)
+      type -P shellcheck >/dev/null || tests/setup.sh fetch extended
       mapfile -t scripts < <(find tests tools packaging manifests -name '*.sh')
       shellcheck -x "${scripts[@]}" packaging/debian/p* packaging/lld/ld tests/bed/config/systemctl .ci/run
       ;;

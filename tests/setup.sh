@@ -15,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/setup/kernel.sh
 . tests/setup/lacking.sh
 
-KEYS=(root tools servers kubernetes old-kubernetes cluster helm prometheus release vm packaging lint-tools)
+KEYS=(root tools servers kubernetes old-kubernetes cluster helm prometheus release vm packaging debian-roots lint-tools)
 
 check() {
   local compilers all packages

@@ -20,6 +20,7 @@ export SIMULATION_SEEDS=${SIMULATION_SEEDS:-5000}
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(sed -n 's/^PROPTEST_RNG_SEED = "\(.*\)"/\1/p' .cargo/config.toml)}
 # What has failed says where; a backtrace of each would hide the sentences.
 export RUST_BACKTRACE=0
+RUNNER=target/test/bin/runner
 
 # For idle.sh. It needs root and Linux 5.15.
 make_idle_cgroup() {
@@ -50,8 +51,13 @@ case " $* " in
     exit
     ;;
   *' --check '* | *' --list '*) tests/build.sh ;;
-  '  ') set_up_and_build ;;
-  *) set_up_and_build extended ;;
+  *' --extended '*) set_up_and_build extended ;;
+  *)
+    set_up_and_build
+    # Names may select tests of the other tier, which need more.
+    SELECTED=$("$RUNNER" --list "$@")
+    if grep -qvxFf <("$RUNNER" --list) <<<"$SELECTED"; then tests/setup.sh fetch extended; fi
+    ;;
 esac
 say "built"
 
@@ -59,4 +65,4 @@ make_idle_cgroup
 PATH=$(tests/setup.sh path):$PATH
 # With a trap, bash waits until the runner has removed what the tests made.
 trap : HUP INT TERM
-target/test/bin/runner "$@"
+"$RUNNER" "$@"

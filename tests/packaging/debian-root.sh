@@ -3,6 +3,7 @@
 # systemd and the usual programs of health checks. The packages are unpacked into the cache, once; --cached only asks whether they are.
 #
 # They come from the mirror of this machine's apt. Another distribution needs DEBIAN_MIRROR, and the package debian-archive-keyring.
+# DEBIAN_11_MIRROR names Debian's archive where that mirror no longer has the old release.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . packaging/common.sh
@@ -11,7 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # Without their dependencies, which are the servers that they ask.
 MODULES=(libnss-myhostname libnss-resolve libnss-mdns)
 case ${1:-} in
-  11) SUITE=bullseye PACKAGES=(libc-bin) ;;
+  11) SUITE=bullseye PACKAGES=(libc-bin) DEBIAN_MIRROR=${DEBIAN_11_MIRROR:-${DEBIAN_MIRROR:-}} ;;
   13) SUITE=trixie PACKAGES=(libc-bin base-files systemd dash coreutils util-linux libpam-modules sysvinit-utils procps psmisc curl) ;;
   *) die "the argument is 11 or 13" ;;
 esac

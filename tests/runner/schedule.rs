@@ -4,7 +4,7 @@
 use crate::process::{self, Outcome};
 use crate::report::Report;
 use crate::suites::{Job, Queue};
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use std::path::PathBuf;
 use std::process::Command;
@@ -34,6 +34,11 @@ struct Schedule<'a> {
 
 /// Runs `jobs`, until all have ended or a signal comes. Their logs replace those in the folder `logs`.
 pub(crate) async fn run(jobs: &[Job], logs: &str, report: &Report) -> Result<()> {
+    // The pods of a cluster that is up would be those of an earlier build.
+    if jobs.iter().any(|job| job.test.name.starts_with("cluster::")) {
+        let is_up = Command::new(BED).arg("status").output()?.status.success();
+        ensure!(!is_up, "a test cluster is up; remove it with `{BED} down`");
+    }
     if std::fs::exists(logs)? {
         std::fs::remove_dir_all(logs)?;
     }
@@ -59,8 +64,12 @@ impl Schedule<'_> {
 
     async fn in_real_time(&self) -> Result<()> {
         self.labs().await?;
-        self.cluster(1, &self.jobs_of(&[Queue::Cluster, Queue::ClusterShared])).await?;
-        self.cluster(3, &self.jobs_of(&[Queue::ControlPlanes])).await
+        let with_one = self.jobs_of(&[Queue::Cluster, Queue::ClusterShared]);
+        let with_three = self.jobs_of(&[Queue::ControlPlanes]);
+        // Both clusters have the same name, so only the last one can stay.
+        let keeps = std::env::var_os("KEEP_BED").is_some();
+        self.cluster(1, &with_one, keeps && with_three.is_empty()).await?;
+        self.cluster(3, &with_three, keeps).await
     }
 
     async fn labs(&self) -> Result<()> {
@@ -88,12 +97,12 @@ impl Schedule<'_> {
         Ok(())
     }
 
-    async fn cluster(&self, control_planes: usize, jobs: &[&Job]) -> Result<()> {
+    async fn cluster(&self, control_planes: usize, jobs: &[&Job], keeps: bool) -> Result<()> {
         if jobs.is_empty() {
             return Ok(());
         }
         self.report.say(&format!("starting a cluster, control planes: {control_planes}"));
-        let _cluster = ClusterGuard::new()?;
+        let _cluster = ClusterGuard { keeps };
         let mut start = Command::new("bash");
         let script = r#"packaging/images.sh "$KUBE_VIP_IMAGES" "$KUBE_VIP_BIN_DIR" &&
             KEEP_BED=1 "$0" run tests/on-bed.sh true"#;
@@ -153,16 +162,9 @@ fn absolute(path: &str) -> Result<String> {
     Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
 }
 
-/// Removes the test cluster when it is dropped, unless that was up before or `KEEP_BED` is set.
+/// Removes the test cluster when it is dropped, unless it is to be kept.
 struct ClusterGuard {
     keeps: bool,
-}
-
-impl ClusterGuard {
-    fn new() -> Result<Self> {
-        let was_up = Command::new(BED).arg("status").output()?.status.success();
-        Ok(Self { keeps: was_up || std::env::var_os("KEEP_BED").is_some() })
-    }
 }
 
 impl Drop for ClusterGuard {

@@ -128,6 +128,13 @@ impl Suites {
         jobs.retain(|job| selection.includes(job));
         jobs.sort_by_key(|job| job.position);
         if let Selection::Names(names) = selection {
+            // A whole name selects that test alone, although a longer one may begin with it.
+            let (whole, parts): (Vec<_>, Vec<_>) =
+                names.iter().partition(|name| jobs.iter().any(|job| job.test.name == **name));
+            jobs.retain(|job| {
+                let name = &job.test.name;
+                whole.contains(&name) || parts.iter().any(|part| name.contains(*part))
+            });
             for name in names {
                 let selects = jobs.iter().any(|job| job.test.name.contains(name));
                 ensure!(

@@ -37,6 +37,8 @@ lacking() {
       lacking_set cluster fetch
       lacking_set packaging 'fetch extended'
       lacking_program mdbook 'fetch extended'
+      ;;
+    debian-roots)
       lacking_debian_root 11
       lacking_debian_root 13
       ;;
