@@ -14,8 +14,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 export KUBE_VIP_BIN_DIR=$PWD/target/test/bin KUBE_VIP_IMAGES=$PWD/target/test/images
 unset REGISTRY KUBE_VIP_IMAGE # the manifests name localhost
-# A stated share of the long counts; `make soak` runs all of them.
-export SIMULATION_SEEDS=${SIMULATION_SEEDS:-5000}
+# `make test` plays a fifth of the seeds that `make test-extended` plays; `make soak` plays many more.
+if (($# == 0)); then SEEDS=1000; else SEEDS=5000; fi
+export SIMULATION_SEEDS=${SIMULATION_SEEDS:-$SEEDS}
 # The runner starts the tests without cargo, which would set this.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-$(sed -n 's/^PROPTEST_RNG_SEED = "\(.*\)"/\1/p' .cargo/config.toml)}
 # What has failed says where; a backtrace of each would hide the sentences.

@@ -23,7 +23,7 @@ pub(crate) enum Queue {
 
 pub(crate) enum Selection {
     Tier(Tier),
-    /// What needs nothing but Rust, without the simulations.
+    /// The tests of the tier `test` that need nothing but Rust.
     Check,
     /// The tests with one of these texts in their name.
     Names(Vec<String>),
@@ -44,9 +44,7 @@ impl Selection {
         let name = &job.test.name;
         match self {
             Self::Tier(tier) => job.tier == *tier || job.tier == Tier::Both,
-            Self::Check => {
-                job.tier == Tier::Test && job.needs.is_empty() && !name.starts_with("simulation::")
-            }
+            Self::Check => job.tier == Tier::Test && job.needs.is_empty(),
             // Those of the soak may need another kind of cluster, so a part of a name does not select them.
             Self::Names(names) if job.tier == Tier::Soak => names.contains(name),
             Self::Names(names) => names.iter().any(|part| name.contains(part)),

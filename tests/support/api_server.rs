@@ -111,7 +111,7 @@ impl Bare {
         let processes = Processes::start(programs, stack).await?;
         let mut bare = Self::connect(processes.access.clone(), stack).await?;
         bare.processes = Some(processes);
-        bare.apply(&root().join("manifests/cloud-provider.yaml")).await?;
+        bare.apply_shipped("cloud-provider.yaml").await?;
         Ok(bare)
     }
 
@@ -201,6 +201,13 @@ impl Bare {
         command.arg("--kubeconfig").arg(self.admin()).args(arguments);
         command.env("KUBECACHEDIR", self.access.folder.join("kubectl"));
         command
+    }
+
+    /// Applies a file of manifests/ without validation, which takes most of kubectl's time. The tests on a cluster validate these files.
+    pub(crate) async fn apply_shipped(&self, file: &str) -> Result<()> {
+        let mut command = self.kubectl(&["apply", "--validate=false", "--filename"]);
+        command.arg(root().join("manifests").join(file));
+        output(command).await.map(drop)
     }
 
     /// `kubectl apply -f` of one file.

@@ -18,8 +18,8 @@ mod web;
 use crate::api_server::Bare;
 use crate::lan::netns_lan::MadeLan;
 use crate::lan::settled::LastingFault;
-use crate::local::{ANNOUNCER_SETTINGS, binary, root};
-use crate::node_process::{NodeProcess, SLOW_HELLOS};
+use crate::local::{ANNOUNCER_SETTINGS, binary};
+use crate::node_process::{NodeProcess, OWN_PROCESS_LIST, SLOW_HELLOS};
 use crate::process::output;
 use crate::scratch::ScratchFolder;
 use crate::waited::is_in_test;
@@ -100,7 +100,7 @@ impl BareSegment {
     ) -> Result<Self> {
         let lan = MadeLan::make(count).await?;
         let api = api.await?;
-        api.apply(&root().join("manifests/announcer.yaml")).await?;
+        api.apply_shipped("announcer.yaml").await?;
         api.make_namespace(objects::NAMESPACE).await?;
         let mut seats = BTreeMap::new();
         for node in lan.nodes() {
@@ -124,6 +124,7 @@ impl BareSegment {
         for node in segment.nodes() {
             segment.add_node_object(node).await?;
         }
+        segment.await_link_local_addresses().await?;
         Ok(segment)
     }
 
@@ -163,6 +164,9 @@ impl BareSegment {
         let script = "mount --bind \"$0\" /run && mount -t sysfs sysfs /sys && \
                       { [ ! -d /run/etc ] || mount -t overlay -o lowerdir=/run/etc:/etc overlay /etc; } && exec \"$@\"";
         let mut command = self.lan.on(node, "unshare");
+        if name == "doctor" {
+            command.args(OWN_PROCESS_LIST);
+        }
         command
             .args(["--mount", "--propagation", "private", "--"])
             .args(["setpriv", "--pdeathsig", "KILL", "--", "sh", "-c", script])

@@ -11,6 +11,9 @@ use tokio::process::Command;
 /// addresses.
 pub const SLOW_HELLOS: (&str, &str) = ("vip_hello_interval", "250ms");
 
+/// Arguments of `unshare` for `doctor`, which would warn of a keepalived of another test, or of this machine.
+pub const OWN_PROCESS_LIST: [&str; 3] = ["--pid", "--kill-child", "--mount-proc"];
+
 /// The process; it is killed when this is dropped.
 #[derive(Debug)]
 pub struct NodeProcess {

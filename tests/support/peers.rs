@@ -9,7 +9,7 @@ use crate::lan::Lan;
 use crate::lan::faults::Frames;
 use crate::lan::netns_lan::MadeLan;
 use crate::local::binary;
-use crate::node_process::{NodeProcess, SLOW_HELLOS};
+use crate::node_process::{NodeProcess, OWN_PROCESS_LIST, SLOW_HELLOS};
 use crate::process::{Ended, output, run};
 use crate::scratch::ScratchFolder;
 use crate::waited::is_in_test;
@@ -198,7 +198,8 @@ impl Peers {
     }
 
     fn program_on(&self, node: &str, arguments: &[&str]) -> Result<Command> {
-        let mut command = self.lan.on(node, "env");
+        let mut command = self.lan.on(node, "unshare");
+        command.args(OWN_PROCESS_LIST).arg("env");
         command.args(&self.wrapper).arg(binary("kube-vip")?).args(arguments);
         Ok(command)
     }

@@ -11,6 +11,7 @@ use tests::failover::client_probes::Watch;
 use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::Way;
 use tests::local::{ANNOUNCER_SETTINGS, binary};
+use tests::node_process::OWN_PROCESS_LIST;
 use tests::process::{Ended, output, run};
 
 /// `kube-vip` on `node`, with the settings of the announcer there, and `settings` beside or instead of them.
@@ -20,8 +21,10 @@ async fn asked(
     words: &[&str],
     settings: &[(&str, &str)],
 ) -> Result<Ended> {
-    let mut command = segment.on(node, &binary("kube-vip")?.to_string_lossy());
+    let mut command = segment.on(node, "unshare");
     command
+        .args(OWN_PROCESS_LIST)
+        .arg(binary("kube-vip")?)
         .args(words)
         .env_clear()
         .env("KUBECONFIG", segment.api.announcer())

@@ -30,7 +30,13 @@ fn start_both(segment: &mut BareSegment, number: usize, node: &str) -> Result<()
     let mut classes = CLASSES;
     classes.rotate_left(number % 2);
     for (name, class) in classes {
-        let settings = [("instance_name", ""), ("lb_class_name", class), ("lb_class_only", "true")];
+        let page = if name == "public" { ":2112" } else { ":2114" };
+        let settings = [
+            ("instance_name", ""),
+            ("lb_class_name", class),
+            ("lb_class_only", "true"),
+            ("prometheus_server", page),
+        ];
         segment.start_announcer(&format!("{node}/{name}"), &settings)?;
     }
     Ok(())

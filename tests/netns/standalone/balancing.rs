@@ -67,6 +67,16 @@ async fn stream_is_intact_with_and_without_splice_and_half_close() -> Result<()>
 async fn stalled_downloads_leave_the_pipes_to_others() -> Result<()> {
     const STALLED: usize = 40;
     let mut single = Single::backends().await?;
+    // All namespaces share net.ipv4.tcp_mem. With the default limits the buffers of these downloads grow until the kernel shrinks those
+    // of every socket on the machine.
+    for host in ["client", "n1", "n2"] {
+        let mut sysctl = single.peers.lan.on(host, "sysctl");
+        sysctl.args([
+            "net.ipv4.tcp_rmem=4096 131072 1048576",
+            "net.ipv4.tcp_wmem=4096 16384 1048576",
+        ]);
+        tests::process::output(sysctl).await?;
+    }
     // One worker with 24 pipes, whatever this machine has.
     let cpu = nix::sched::sched_getcpu()?;
     let limits =

@@ -73,6 +73,8 @@ async fn peers_resolve_over_ipv6_and_peer_without_key_is_refused() -> Result<()>
     }
     let owner = Watch::start(&peers.lan, &[vip]).await?.owner().await?;
     peers.recorded(&["n1", "n2"], &owner).await?;
+    // A peer without the key never settles with the others.
+    let _fault = peers.lan.begin_fault().await?;
     peers.start("n3", &file(&peers, "n3"))?;
     peers.logs("n3", &["problem with a raft peer", "helloKeyFile"]).await?;
     let is_outside = |status: &Status| {

@@ -12,6 +12,7 @@ use futures::stream::FuturesUnordered;
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Semaphore;
@@ -20,6 +21,8 @@ use tokio::sync::Semaphore;
 pub const SOCKET_VARIABLE: &str = "KUBE_VIP_TEST_API_POOL";
 
 const SOCKET_FILE: &str = "pool";
+/// A server at rest takes processor time, too.
+const MAX_UNUSED_TIME: Duration = Duration::from_secs(40);
 
 /// The servers; they are started when a test finds none unused, and end with this value.
 pub struct Pool {
@@ -35,6 +38,7 @@ pub struct Pool {
 struct Server {
     bare: Bare,
     initial_objects: InitialObjects,
+    returned_at: Instant,
 }
 
 impl Pool {
@@ -79,7 +83,11 @@ impl Pool {
                 accepted = self.listener.accept() => loans.push(self.lend(accepted?.0)),
                 // After an error the server is dropped, and the next test gets a new one.
                 Some(_) = loans.next() => {}
+                () = tokio::time::sleep(MAX_UNUSED_TIME / 4) => {}
             }
+            self.unused
+                .borrow_mut()
+                .retain(|server| server.returned_at.elapsed() < MAX_UNUSED_TIME);
         }
     }
 
@@ -94,7 +102,7 @@ impl Pool {
         self.lent.set(self.lent.get() + 1);
         test.read_to_end(&mut Vec::new()).await?;
         server.initial_objects.restore(&server.bare.client).await?;
-        self.unused.borrow_mut().push(server);
+        self.unused.borrow_mut().push(Server { returned_at: Instant::now(), ..server });
         Ok(())
     }
 
@@ -108,7 +116,7 @@ impl Pool {
         self.started.set(self.started.get() + 1);
         let bare = Bare::start_own().await?;
         let initial_objects = InitialObjects::read(&bare.client).await?;
-        Ok(Server { bare, initial_objects })
+        Ok(Server { bare, initial_objects, returned_at: Instant::now() })
     }
 }
 

@@ -97,7 +97,7 @@ impl Programs {
             .current_dir(scratch.path())
             .args(["--data-dir=etcd", "--unsafe-no-fsync", "--logger=zap", "--log-level=warn"])
             // Alone, it would wait up to a second to elect itself.
-            .args(["--heartbeat-interval=20", "--election-timeout=100"])
+            .args(["--heartbeat-interval=100", "--election-timeout=500"])
             .args(["--listen-client-urls", &client, "--advertise-client-urls", &client])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &format!("default={peer}")]);

@@ -15,8 +15,7 @@ pub(crate) const BACKEND_PORT: u16 = 8080;
 /// The port on which they repeat what they are told.
 pub(crate) const ECHO_PORT: u16 = 8081;
 
-/// The echo port of Services (RFC 862).
-pub const ECHO: u16 = 7;
+pub use crate::segment::echo_clients::ECHO;
 
 /// A Service that is to be made.
 #[derive(Debug, Clone)]

@@ -4,6 +4,7 @@
 use super::remote_hosts::Beyond;
 use super::{JUDGE, Lan};
 use crate::process::{output, put_back};
+use crate::wait::{self, SOON};
 use anyhow::{Result, ensure};
 use std::net::IpAddr;
 use std::ops::Deref;
@@ -59,6 +60,33 @@ impl MadeLan {
             made.set_up_node(node).await?;
         }
         Ok(made)
+    }
+
+    /// Waits until duplicate address detection has ended on all hosts. Until then they send nothing from their link-local addresses,
+    /// and their routes and multicast groups still change.
+    ///
+    /// # Errors
+    /// It does not end.
+    pub async fn await_link_local_addresses(&self) -> Result<()> {
+        for host in self.hosts.iter().filter(|host| *host != "lan") {
+            wait::answer(&format!("the link-local address of {host}"), SOON, || async {
+                let mut command = self.lan.on(host, "ip");
+                command.args([
+                    "-6",
+                    "address",
+                    "show",
+                    "dev",
+                    "eth0",
+                    "scope",
+                    "link",
+                    "-tentative",
+                ]);
+                ensure!(output(command).await?.contains("fe80::"), "it is tentative");
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     /// Adds `host` behind the router, the first one with 198.19.1.2 and fd98:19:1::2, the next one with 198.19.2.2 and so on.

@@ -53,7 +53,12 @@ impl Lan {
             let mut clusters: BTreeMap<_, Vec<Status>> = BTreeMap::new();
             for process in self.processes()? {
                 let status = self.status_at(&process.node, process.status_port).await?;
-                let cluster = (process.kubeconfig, process.status_port, status.instance.clone());
+                // The status does not tell such an address from one that is routed, or left to a foreign host.
+                let readiness = self.page(&process.node, process.status_port, "/readyz").await?;
+                ensure!(!readiness.contains("not configured yet"), "{}: {readiness}", process.node);
+                // The second process of an instance on a node adds `+2` to its name.
+                let instance = status.instance.split('+').next().unwrap_or_default().to_owned();
+                let cluster = (process.kubeconfig, process.status_port, instance);
                 clusters.entry(cluster).or_default().push(status);
             }
             clusters.values().try_for_each(|statuses| check(statuses))
@@ -80,14 +85,21 @@ impl Lan {
     }
 
     async fn status_at(&self, node: &str, port: u16) -> Result<Status> {
+        let page = self.page(node, port, "/status").await?;
+        serde_json::from_str(&page).with_context(|| format!("no status of {node}: {page}"))
+    }
+
+    async fn page(&self, node: &str, port: u16, path: &str) -> Result<String> {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let connected = netns_socket::connect(self, node, address).await;
         let mut stream = connected.with_context(|| format!("no status of {node}"))?;
-        stream.write_all(b"GET /status HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n").await?;
+        stream
+            .write_all(format!("GET {path} HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n").as_bytes())
+            .await?;
         let mut response = String::new();
         stream.read_to_string(&mut response).await?;
         let (_, body) = response.split_once("\r\n\r\n").unwrap_or_default();
-        serde_json::from_str(body).with_context(|| format!("no status of {node}: {response}"))
+        Ok(body.to_owned())
     }
 
     /// The processes that have a status page. They are found by their network namespace, so those of pods are among them.
@@ -165,9 +177,6 @@ fn check_group(views: &[(&Status, &VipGroupStatus)]) -> Result<()> {
     let owners: Vec<_> = views.iter().filter(|(_, group)| group.ours).collect();
     let [(owner, owned)] = owners.as_slice() else { bail!("it has {} owners", owners.len()) };
     let name = &owner.node;
-    for address in &owned.addresses {
-        ensure!(address.here, "{name} has not configured {} yet", address.address);
-    }
     let interface = owner.interfaces.iter().find(|it| it.interface == owned.interface);
     // Without hellos a node knows only what it owns itself.
     let Some(interface) = interface.filter(|it| it.interval_seconds > 0.0) else { return Ok(()) };

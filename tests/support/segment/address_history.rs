@@ -2,11 +2,11 @@
 //! them get no reply, or two. Kernels send these replies, so a busy machine loses none.
 
 use super::reachability::{Reach, probe};
-use crate::cluster::{SOON, wait};
 use crate::e2e_hosts::CLIENT;
 use crate::lan::{JUDGE, Lan};
 use crate::process::{Running, output};
 use crate::stats::now;
+use crate::wait::{self, SOON};
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

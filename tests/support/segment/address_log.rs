@@ -1,8 +1,8 @@
 //! What the kernel of each node says about its addresses: whether one was ever taken away, for however short a time.
 
-use crate::cluster::{SOON, wait};
 use crate::lan::Lan;
 use crate::process::Running;
+use crate::wait::{self, SOON};
 use anyhow::{Context, Result};
 use std::net::IpAddr;
 

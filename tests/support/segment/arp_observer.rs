@@ -3,10 +3,10 @@
 
 use super::capture::Capture;
 use super::reachability::probe;
-use crate::cluster::wait;
 use crate::lan::{JUDGE, Lan};
 use crate::process::{Running, output};
 use crate::stats::now;
+use crate::wait;
 use anyhow::{Result, bail};
 use std::collections::BTreeMap;
 use std::net::IpAddr;

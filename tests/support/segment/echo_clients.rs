@@ -1,9 +1,8 @@
 //! TCP connections to the echo port of a Service that stay open and exchange a byte every 50 ms.
 
-use crate::cluster::service::ECHO;
-use crate::cluster::{LATER, SOON, wait};
 use crate::lan::Lan;
 use crate::lan::netns_socket;
+use crate::wait::{self, LATER, SOON};
 use anyhow::{Context, Result, ensure};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -15,6 +14,9 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 const PERIOD: Duration = Duration::from_millis(50);
+
+/// The port at which a Service repeats what it is sent.
+pub const ECHO: u16 = 7;
 
 /// Connections; they are closed when this is dropped.
 #[derive(Debug, Default)]
