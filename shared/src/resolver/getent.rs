@@ -69,18 +69,23 @@ impl<'a> Getent<'a> {
         let _permit = self.processes.acquire().await.map_err(io::Error::other)?;
         // Without the option a family is left out if the host has no address of it, but a VIP may be the first one.
         if self.has_no_addrconfig.load(Ordering::Relaxed) {
-            let (status, output) = self.run(&["--no-addrconfig"], name).await?;
+            let (status, output) = self.run(&["--no-addrconfig", "--", "ahosts"], name).await?;
             if status.code() != Some(STATUS_USAGE) {
                 return Ok((status, output));
             }
             self.has_no_addrconfig.store(false, Ordering::Relaxed);
         }
-        self.run(&[], name).await
+        let (status, output) = self.run(&["--", "ahosts"], name).await?;
+        if status.code() != Some(STATUS_NOT_FOUND) {
+            return Ok((status, output));
+        }
+        // This database finds a name that has only the family which the host lacks. It never returns both families, so it comes second.
+        self.run(&["--", "hosts"], name).await
     }
 
-    async fn run(&self, options: &[&str], name: &str) -> io::Result<(ExitStatus, String)> {
+    async fn run(&self, arguments: &[&str], name: &str) -> io::Result<(ExitStatus, String)> {
         let mut command = Command::new(self.program);
-        command.args(options).args(["--", "ahosts", name]);
+        command.args(arguments).arg(name);
         for variable in SECRET_VARIABLES {
             command.env_remove(variable);
         }
@@ -97,11 +102,11 @@ impl<'a> Getent<'a> {
     }
 }
 
-/// Parses a line such as `192.0.2.1 STREAM name`. The lines for the other socket types repeat the address.
+/// Parses a line such as `192.0.2.1 STREAM name` or `192.0.2.1 name`. The lines for the other socket types repeat the address.
 fn parse_line(line: &str) -> Option<SocketAddr> {
     let mut words = line.split_whitespace();
     let address = words.next()?;
-    if words.next()? != "STREAM" {
+    if matches!(words.next()?, "DGRAM" | "RAW") {
         return None;
     }
     // Only a socket address has room for the scope in `fe80::1%2`.
@@ -137,6 +142,12 @@ mod tests {
     async fn older_getent_gets_no_option_even_from_a_name() {
         let script = r#"[ "$*" = "-- ahosts -s" ] || exit 64; echo 192.0.2.1 STREAM"#;
         assert_eq!(look_up("-s", script).await.unwrap().len(), 1);
+    }
+
+    #[tokio::test]
+    async fn older_getent_finds_a_name_of_a_family_that_the_host_lacks() {
+        let script = r#"case "$2" in --) exit 64 ;; ahosts) exit 2 ;; esac; echo 2001:db8::1 vip"#;
+        assert_eq!(look_up("vip", script).await.unwrap(), ["[2001:db8::1]:0".parse().unwrap()]);
     }
 
     #[tokio::test]
