@@ -29,6 +29,9 @@ use types::annotations::{
     DHCP_LEASE, DSR, EGRESS, FORWARD_UPNP, LEASE_NAME, LOADBALANCER_IPS, PORT_MAPPINGS, VIP_HOST,
 };
 
+/// Announcers read this Lease to find nodes of older versions, which the shipped role allows only in their own namespace.
+const GROUP: &str = "kube-system/group";
+
 /// The nodes that own addresses: kubeadm excludes n1 from load balancers.
 const WORKERS: [&str; 2] = ["n2", "n3"];
 /// Connections after which each worker has had one, in all but one of 500 million runs.
@@ -285,7 +288,7 @@ impl Services {
         let mut all = vec![workspace.create(NewService::called("static").with(&both)).await?];
         for name in ["grouped-1", "grouped-2"] {
             all.push(
-                workspace.create(NewService::called(name).annotated(LEASE_NAME, "group")).await?,
+                workspace.create(NewService::called(name).annotated(LEASE_NAME, GROUP)).await?,
             );
         }
         let mut leased = None;

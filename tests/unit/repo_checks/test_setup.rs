@@ -3,6 +3,7 @@
 use std::process::Command;
 
 /// Runs `script` with the functions of the set-up, on a machine that has no program and whose apt only prints its arguments.
+#[expect(clippy::unwrap_used, reason = "a failure ends the test")]
 fn on_bare_machine(script: &str) -> String {
     let prelude = r#"
         . packaging/common.sh; . tools/packages.sh; . tests/setup/unpack.sh
