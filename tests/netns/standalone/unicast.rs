@@ -50,9 +50,10 @@ async fn upgrade_keeps_one_owner(version: &str, max_moves: usize) -> Result<()> 
     let mut owner = settled_owner(&peers, &[VIP]).await?;
     peers.program = binary("kube-vip")?;
     // Each version gets to be a standby beside an owner of the other.
-    let standbys: Vec<_> = ALL.into_iter().filter(|node| *node != owner).collect();
     let first_owner = owner.clone();
-    for node in [standbys[0], &first_owner, standbys[1]] {
+    let mut order: Vec<_> = ALL.into_iter().filter(|node| *node != owner).collect();
+    order.insert(1, &first_owner);
+    for node in order {
         let max_moves = if node == owner { max_moves } else { 0 };
         let recorder = AddressRecorder::start(&peers.lan, &[VIP]).await?;
         peers.replace(node).await?;
