@@ -81,7 +81,7 @@ impl Schedule<'_> {
         let variable = format!("{SOCKET_VARIABLE}={}", pool.socket().display());
         let queues = async {
             self.queue(&self.jobs_of(&[Queue::Lab]), width, &[&variable]).await?;
-            self.queue(&self.jobs_of(&[Queue::Heavy]), self.processors + 1, &[&variable]).await
+            self.queue(&self.jobs_of(&[Queue::Heavy]), self.processors, &[&variable]).await
         };
         tokio::select! {
             ended = queues => ended?,

@@ -81,11 +81,8 @@ impl Programs {
         self.folder.join(program)
     }
 
-    /// An API server that starts takes a processor for seconds. The announcers of other tests come first.
     fn command(&self, program: &str) -> Command {
-        let mut command = dies_with_us(Path::new("nice"));
-        command.arg("--adjustment=5").arg(self.folder.join(program));
-        command
+        dies_with_us(&self.path(program))
     }
 
     /// etcd; what it writes need not outlive the machine. It listens on Unix sockets: version 3.4 cannot share the port that a test
