@@ -9,13 +9,14 @@ use tokio::process::Command;
 /// Cargo's messages, as tests/build.sh leaves them.
 const ARTIFACTS: &str = "target/test/artifacts.json";
 
-const SCRIPTS: [(&str, &str); 7] = [
+const SCRIPTS: [(&str, &str); 8] = [
     ("lint::format", "tests/lint.sh format"),
     ("lint::clippy", "tests/lint.sh clippy"),
     ("lint::rustdoc", "tests/lint.sh rustdoc"),
     ("lint::shell", "tests/lint.sh shell"),
     ("lint::workflows", "tests/lint.sh workflows"),
     ("lint::dependencies", "tests/lint.sh dependencies"),
+    ("doctests::all", "packaging/cargo.sh native test --workspace --locked --doc"),
     ("bed::leaves_nothing_behind", "tests/bed/leaves-nothing.sh"),
 ];
 

@@ -142,8 +142,8 @@ impl<T, D> Deref for TypedSetting<T, D> {
 /// Defines a constant for each setting and the list of them, or a single constant without a list.
 ///
 /// ```
-/// # use crate::settings::parse_from_str;
-/// crate::define_settings! {
+/// # use types::settings::parse_from_str;
+/// types::define_settings! {
 ///     /// Options of the server.
 ///     const SETTINGS = [
 ///         PORT: u16 {
