@@ -25,7 +25,7 @@ announcer,system:serviceaccount:kube-system:kube-vip,announcer,\"system:servicea
 pub(super) struct Processes {
     pub(super) access: Access,
     stack: Stack,
-    // Dropped in this order: whoever uses a thing goes before it.
+    // Fields are dropped in this order: the API server stops before etcd, and both before their port and folder are released.
     pub(super) api_server: Running,
     pub(super) etcd: Running,
     port: Port,
