@@ -228,6 +228,7 @@ async fn run_vip_manager(
         expired: metrics.expired,
         lifetime_tracker: LifetimeTracker::default(),
         are_renewals_stale: true,
+        is_round_interrupted: false,
         events_rx,
         needs_sync: false,
         host: HostAddresses::new(inherited),
@@ -259,6 +260,8 @@ const TAKEOVER_WAIT: Duration = Duration::from_millis(25);
 const TABLES_WAIT: Duration = Duration::from_millis(500);
 /// Timeout of a netlink request, so that a lost response does not stop the loop.
 const NETLINK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which an interrupted round of renewals goes on. A short lifetime does not last for two rounds that are left out.
+const ROUND_RESUME_DELAY: Duration = Duration::from_millis(20);
 /// Errors that are logged per batch.
 const MAX_LOGGED_ERRORS: usize = 5;
 /// Addresses that are added before the first of them is announced.
@@ -302,6 +305,8 @@ pub(crate) struct VipManager {
     lifetime_tracker: LifetimeTracker,
     /// Addresses or their fences may have changed since it got them.
     are_renewals_stale: bool,
+    /// The last round of renewals has left some that were due.
+    is_round_interrupted: bool,
     events_rx: mpsc::Receiver<NetworkEvent>,
     /// Events or tables were taken over after the last comparison with the kernel.
     needs_sync: bool,
@@ -349,6 +354,9 @@ impl VipManager {
         let mut next_deadline = None;
         loop {
             self.config.heartbeat.beat();
+            if std::mem::take(&mut self.is_round_interrupted) {
+                tick.reset_after(ROUND_RESUME_DELAY);
+            }
             if std::mem::take(&mut self.are_tables_new) && self.has_late_fence() {
                 // With a short lifetime an address cannot stay while the process restarts.
                 self.are_renewals_stale = true;
@@ -746,9 +754,7 @@ impl VipManager {
         }
         let unfenced = self.unfenced_interfaces();
         let ownership = Arc::clone(&self.ownership_rx.borrow());
-        if self.config.election_heartbeat.is_fresh() {
-            self.renew_lifetimes(&ownership).await;
-        }
+        self.renew_lifetimes(&ownership).await;
         self.keep_former_vips_local().await;
         if self.config.arp {
             self.strict_arp_check.run(ownership.keys(), self.host.network());
@@ -772,6 +778,7 @@ impl VipManager {
             if !self.config.election_heartbeat.is_fresh()
                 || self.ownership_rx.has_changed().unwrap_or(true)
             {
+                self.is_round_interrupted = true;
                 return;
             }
             let now = self.config.election_heartbeat.now();

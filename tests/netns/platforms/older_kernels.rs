@@ -172,17 +172,20 @@ async fn many_addresses_are_renewed_in_time_without_nftables() -> Result<()> {
     let mut segment = BareSegment::make(1).await?;
     segment.wrapper = without("netfilter")?;
     segment.start_announcers(&[])?;
+    let mut monitor = segment.on("n1", "ip");
+    monitor.args(["-oneline", "-4", "monitor", "address"]);
+    let monitor = Running::start(monitor)?;
+    // Each new Service changes what the node owns, which interrupts a round of renewals.
     for number in 0..16 {
         let addresses: Vec<_> =
             (1..).take(MAX_ADDRESSES).map(|host| IpAddr::from([198, 19, number, host])).collect();
         segment.expose(&format!("s{number}"), &addresses, segment.nodes()).await?.address().await?;
     }
-    let mut monitor = segment.on("n1", "ip");
-    monitor.args(["-oneline", "-4", "monitor", "address"]);
-    let monitor = Running::start(monitor)?;
+    let events_before = monitor.lines().len();
     // Each renewal is an event; these take twice the lifetime.
     wait::answer("six renewals of each", SOON * 2, || async {
-        (monitor.lines().len() >= 6 * 16 * MAX_ADDRESSES).then_some(()).context("fewer")
+        let events = monitor.lines().len() - events_before;
+        (events >= 6 * 16 * MAX_ADDRESSES).then_some(()).context("fewer")
     })
     .await?;
     assert_eq!(monitor.lines().iter().filter(|line| line.starts_with("Deleted")).count(), 0);
