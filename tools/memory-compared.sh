@@ -2,7 +2,8 @@
 # memory-compared.sh [COUNT [PROGRAM...]]: memory and processor time of kube-vip, the original kube-vip and MetalLB's speaker while each
 # announces COUNT Services (500) by ARP. PROGRAM is `this`, `original` or `speaker`.
 #
-# They run at the same time, because most of it is waiting.
+# They run at the same time, because most of it is waiting. They start one by one, the original last: on busy processors it misses the
+# renewal of its Lease, and ends.
 # Each runs with the settings of its manifest, beside an API server of its own, in namespaces that end with it. The Node and the endpoints
 # are objects without anything behind them. Needs root, `make static`, and Go's module proxy for the two other programs.
 set -euo pipefail
@@ -16,7 +17,7 @@ main() {
   local count=${1:-500} programs=("${@:2}") name home homes=() pid pids=()
   ((EUID == 0)) || die 'network namespaces need root'
   [[ $count =~ ^[0-9]{1,4}$ && $count -gt 0 ]] || die "COUNT is from 1 to 9999, not \"$count\""
-  ((${#programs[@]} > 0)) || programs=(this original speaker)
+  ((${#programs[@]} > 0)) || programs=(this speaker original)
   tests/bed/bed.sh build
   trap 'exit 130' INT
   trap 'exit 143' TERM
@@ -31,6 +32,7 @@ main() {
       TOGETHER="${#programs[@]}" \
       unshare --net --mount --pid --fork --mount-proc tools/memory-compared.sh --inside "$count" "$name" >"$home/result" &
     pids+=($!)
+    until_true 900 "the start of $name" test -e "$home/started"
   done
   for pid in "${pids[@]}"; do wait "$pid"; done
   printf '%-10s %8s %8s %8s   with %d addresses: MiB, median of three readings; percent of one core\n' program VmRSS RssAnon CPU "$count"
