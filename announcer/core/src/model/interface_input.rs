@@ -9,6 +9,7 @@ use crate::model::vip_groups::VipGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
+use std::time::Duration;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role};
 
@@ -112,6 +113,23 @@ pub struct InterfaceState {
     pub nodes: BTreeSet<IpAddr>,
     /// VIPs from DHCP with the hardware addresses of their leases, which every owner uses.
     pub leased: BTreeSet<(Vip, MacAddress)>,
+    /// Bonds, bridges and cards between the interface and the cables.
+    pub lower: LowerLinks,
+    /// Hardware addresses of the other interfaces of this node. One of them may be on the same segment.
+    pub other_macs: BTreeSet<MacAddress>,
+}
+
+/// What the election needs to know of the links that an interface is made of, itself included.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct LowerLinks {
+    /// Hardware addresses of the cards of bonds. In some modes a bond sends and answers with any of them.
+    pub macs: BTreeSet<MacAddress>,
+    /// Longest time for which a bond may be silent while it changes its cable; zero without a bond that has a second one.
+    pub bond_failover_time: Duration,
+    /// Indexes of the links that carry frames to a switch now. When they change, the switch may have to learn anew where this node is.
+    pub active_ports: BTreeSet<u32>,
+    /// One of the links is a bridge, so a frame may be from a guest of this node, and need not have passed a cable.
+    pub has_bridge: bool,
 }
 
 /// Installed VIPs, by interface.
