@@ -6,7 +6,7 @@
 //! ```
 //!
 //! All Services are one group with one address. Some runs have a node of version 0.1.0, which reads the Service once a
-//! minute and knows no note.
+//! minute and knows no note. Others begin with the Lease of another cluster, or roll from version 0.3.0 and back.
 
 #![expect(clippy::indexing_slicing, reason = "nodes are numbered and never removed")]
 
@@ -37,6 +37,8 @@ const END: Duration = Duration::from_secs(180);
 const LONGEST_OVERLAP: Duration = Duration::from_secs(3);
 /// How often a node of version 0.1.0 reads the Service.
 const OLD_INTERVAL: Duration = Duration::from_secs(60);
+/// Time between two steps of maintenance.
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the owner renews the Lease.
 const RENEWAL: Duration = Duration::from_secs(1);
 
@@ -75,6 +77,10 @@ enum Plot {
     Accidents,
     /// One node has version 0.1.0.
     MixedVersions,
+    /// The Lease was copied from another cluster before the first start: no node uses that identity.
+    RestoredElsewhere,
+    /// Nodes roll from version 0.3.0 and back, the Lease is deleted, and etcd is restored: the identity stays.
+    Maintenance,
 }
 
 #[derive(Debug)]
@@ -93,6 +99,8 @@ enum SimEvent {
     ServiceCreated,
     LeaseDeleted,
     LeaseEdited,
+    EtcdSaved,
+    EtcdRestored,
     Restarts(usize),
 }
 
@@ -108,11 +116,14 @@ struct Node {
     alarm: Option<Duration>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct Api {
     service: Option<String>,
     /// Version and note of the Lease.
     lease: Option<(u64, Option<String>)>,
+    /// UID of the Lease, and the one that its note names.
+    lease_uid: Option<String>,
+    noted_on: Option<String>,
     writes: u64,
 }
 
@@ -125,6 +136,9 @@ struct Run {
     /// Whether nodes use the note.
     notes: bool,
     api: Api,
+    etcd_snapshot: Api,
+    /// UID of the Service at the first start.
+    first_uid: Option<String>,
     nodes: Vec<Node>,
     two_owners_since: Option<Duration>,
     /// The address has moved since accidents began.
@@ -138,8 +152,14 @@ struct Run {
 /// Something happened that must not.
 pub fn run(seed: u64, notes: bool) -> Result<Outcome, Violation> {
     let mut rng = Rng::new(seed);
-    let plots = [Plot::ServiceReplaced, Plot::Accidents, Plot::MixedVersions];
-    let plot = plots[rng.between(0, 2)];
+    let plots = [
+        Plot::ServiceReplaced,
+        Plot::Accidents,
+        Plot::MixedVersions,
+        Plot::RestoredElsewhere,
+        Plot::Maintenance,
+    ];
+    let plot = plots[rng.between(0, plots.len() - 1)];
     let mut run = Run {
         seed,
         now: Duration::ZERO,
@@ -148,12 +168,19 @@ pub fn run(seed: u64, notes: bool) -> Result<Outcome, Violation> {
         plot,
         notes,
         api: Api::default(),
+        etcd_snapshot: Api::default(),
+        first_uid: None,
         nodes: Vec::new(),
         two_owners_since: None,
         moved: false,
         outcome: Outcome::default(),
     };
     run.replace_service();
+    run.first_uid = run.api.service.clone();
+    if plot == Plot::RestoredElsewhere {
+        run.write_lease(Some("another-cluster".to_owned()));
+        run.api.noted_on = Some("another-lease".to_owned());
+    }
     for who in 0..NODES {
         let node = run.process(who, 0);
         run.nodes.push(node);
@@ -206,6 +233,9 @@ impl Run {
             let at = begin + self.rng.time(end.saturating_sub(begin));
             self.queue.plan(at, SimEvent::ServiceDeleted);
         }
+        if self.plot == Plot::Maintenance {
+            self.plan_maintenance();
+        }
         if self.plot != Plot::Accidents {
             return;
         }
@@ -217,6 +247,28 @@ impl Run {
             let accident = accidents.into_iter().nth(self.rng.between(0, 2));
             self.queue.plan(at, accident.unwrap_or(SimEvent::LeaseDeleted));
         }
+    }
+
+    /// Plans one step after the other. Each node restarts twice, which changes its version.
+    fn plan_maintenance(&mut self) {
+        let mut steps: Vec<_> = (0..NODES).chain(0..NODES).map(SimEvent::Restarts).collect();
+        let saved = self.rng.between(0, steps.len());
+        steps.insert(saved, SimEvent::EtcdSaved);
+        let restored = self.rng.between(saved + 1, steps.len());
+        steps.insert(restored, SimEvent::EtcdRestored);
+        let deleted = self.rng.between(0, steps.len());
+        steps.insert(deleted, SimEvent::LeaseDeleted);
+        let mut at = FAULT_WINDOW.0;
+        for step in steps {
+            self.queue.plan(at, step);
+            at += MAINTENANCE_INTERVAL;
+        }
+    }
+
+    /// Returns whether a node is newer than version 0.3.0, which neither reads nor changes the Lease UID in the note.
+    fn knows_lease_uid(&self, who: usize) -> bool {
+        let node = &self.nodes[who];
+        node.identity.is_some() && (self.plot != Plot::Maintenance || node.life == 1)
     }
 
     fn replace_service(&mut self) {
@@ -298,11 +350,17 @@ impl Run {
             SimEvent::LeaseDeleted => {
                 self.outcome.deleted += 1;
                 self.api.lease = None;
+                self.api.lease_uid = None;
+                self.api.noted_on = None;
             }
             SimEvent::LeaseEdited => {
                 self.outcome.deleted += 1;
                 let edited = ["00000000-0000", "", "no UID"][self.rng.between(0, 2)];
                 self.write_lease(Some(edited.to_owned()));
+            }
+            SimEvent::EtcdSaved => self.etcd_snapshot = self.api.clone(),
+            SimEvent::EtcdRestored => {
+                self.api = Api { writes: self.api.writes, ..self.etcd_snapshot.clone() }
             }
             SimEvent::Restarts(who) => {
                 let life = self.nodes[who].life + 1;
@@ -315,6 +373,16 @@ impl Run {
     fn write_lease(&mut self, note: Option<String>) {
         self.api.writes += 1;
         self.api.lease = Some((self.api.writes, note));
+        if self.api.lease_uid.is_none() {
+            self.api.lease_uid = Some(format!("lease-{}", self.api.writes));
+        }
+    }
+
+    fn write_lease_as(&mut self, who: usize, note: Option<String>) {
+        if self.knows_lease_uid(who) {
+            self.api.noted_on = self.api.lease_uid.clone();
+        }
+        self.write_lease(note);
     }
 
     /// The owner notes what it knows, and version 0.1.0 keeps what is there.
@@ -323,20 +391,25 @@ impl Run {
         let node = &self.nodes[owner];
         let known = node.uid.clone().filter(|_| node.identity.is_some());
         let note = self.api.lease.take().and_then(|(_, note)| note);
-        self.write_lease(known.or(note));
+        self.write_lease_as(owner, known.or(note));
     }
 
     /// The API server handles a request, and the answer arrives.
     fn answer(&mut self, who: usize, request: Output) {
         let answer = match request {
-            Output::ReadLease => Input::LeaseRead(self.api.lease.clone().map(|(version, uid)| {
-                LeaseNote { version: ResourceVersion(version.to_string()), uid }
-            })),
+            Output::ReadLease => {
+                Input::LeaseRead(self.api.lease.clone().map(|(version, uid)| LeaseNote {
+                    version: ResourceVersion(version.to_string()),
+                    uid,
+                    lease_uid: self.api.lease_uid.clone(),
+                    noted_on: self.api.noted_on.clone().filter(|_| self.knows_lease_uid(who)),
+                }))
+            }
             Output::ReadService => Input::ServiceRead(self.api.service.clone()),
             Output::WriteNote { uid, version } => {
                 let current = self.api.lease.as_ref().map(|(version, _)| version.to_string());
                 if current == version.map(|version| version.0) {
-                    self.write_lease(Some(uid));
+                    self.write_lease_as(who, Some(uid));
                     Input::Noted
                 } else {
                     Input::Conflict
@@ -492,11 +565,17 @@ impl Run {
             self.outcome.overlap = self.outcome.overlap.max(overlap);
             // Nodes of version 0.1.0 notice another Service only when they read it.
             let longest = match self.plot {
-                Plot::ServiceReplaced => Duration::ZERO,
-                Plot::Accidents | Plot::MixedVersions => LONGEST_OVERLAP,
+                Plot::ServiceReplaced | Plot::RestoredElsewhere => Duration::ZERO,
+                Plot::Accidents | Plot::MixedVersions | Plot::Maintenance => LONGEST_OVERLAP,
             };
             if overlap > longest {
                 return Err(self.violation(format!("two owners for {overlap:?}")));
+            }
+        }
+        if matches!(self.plot, Plot::RestoredElsewhere | Plot::Maintenance) {
+            let mut used = self.nodes.iter().filter_map(|node| node.uid.as_ref());
+            if let Some(uid) = used.find(|uid| Some(*uid) != self.first_uid.as_ref()) {
+                return Err(self.violation(format!("a node uses the identity {uid}")));
             }
         }
         if self.moved && self.plot == Plot::ServiceReplaced {

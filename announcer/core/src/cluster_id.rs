@@ -8,6 +8,9 @@
 //! The API server creates that Service anew, with another UID, whenever somebody deletes it. The note on the Lease
 //! stays. If the Lease is deleted or edited, running nodes write again what they know.
 //!
+//! A backup tool may copy the Lease into another cluster. So the note names the UID of its Lease, and counts on no other.
+//! A snapshot of etcd keeps all UIDs, and with them the identity.
+//!
 //! Nodes with different identities would own the same addresses. Hellos show who uses which: nodes of version 0.1.0
 //! follow the Service, and where one of them is heard after the Service was replaced, the note follows as well.
 
@@ -88,6 +91,16 @@ pub struct LeaseNote {
     pub version: ResourceVersion,
     /// Text of [`types::annotations::CLUSTER`].
     pub uid: Option<String>,
+    /// UID of the Lease itself.
+    pub lease_uid: Option<String>,
+    /// Text of [`types::annotations::LEASE_UID`]. Versions up to 0.3.0 write none, and a new Lease gets it with its first update.
+    pub noted_on: Option<String>,
+}
+
+impl LeaseNote {
+    fn is_copy(&self) -> bool {
+        self.noted_on.is_some() && self.noted_on != self.lease_uid
+    }
 }
 
 /// Input: answers to the requests, and what is heard on the segment.
@@ -220,6 +233,7 @@ impl ClusterIdentity {
 
     fn on_lease(&mut self, now: Time, note: Option<LeaseNote>) -> Vec<Output> {
         let (lease, noted) = match note {
+            Some(note) if note.is_copy() => (LeaseState::Existing(note.version), None),
             Some(note) => (LeaseState::Existing(note.version), note.uid),
             None => (LeaseState::Missing, None),
         };

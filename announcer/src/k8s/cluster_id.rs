@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
-use types::annotations::CLUSTER;
+use types::annotations::{CLUSTER, LEASE_UID};
 use types::kubernetes::{NodeName, ResourceVersion};
 use types::state_machine::StateMachine;
 
@@ -200,7 +200,9 @@ impl ClusterIdTask {
             LeaseResponse::Read(lease) => {
                 let note = LeaseNote {
                     version: lease_record(&lease).version,
-                    uid: cluster_id_annotation(&lease),
+                    uid: annotation(&lease, CLUSTER),
+                    lease_uid: lease.metadata.uid.clone(),
+                    noted_on: annotation(&lease, LEASE_UID),
                 };
                 self.lease = Some(lease);
                 Input::LeaseRead(Some(note))
@@ -221,13 +223,17 @@ fn input_from_write_response(response: LeaseResponse) -> Input {
     }
 }
 
-/// Returns the UID that is noted on the Lease for Services.
-fn cluster_id_annotation(lease: &Lease) -> Option<String> {
-    lease.metadata.annotations.as_ref()?.get(CLUSTER).cloned()
+fn annotation(lease: &Lease, key: &str) -> Option<String> {
+    lease.metadata.annotations.as_ref()?.get(key).cloned()
 }
 
 fn set_cluster_id_annotation(lease: &mut Lease, uid: String) {
-    lease.metadata.annotations.get_or_insert_default().insert(CLUSTER.to_owned(), uid);
+    let annotations = lease.metadata.annotations.get_or_insert_default();
+    annotations.insert(CLUSTER.to_owned(), uid);
+    // A Lease that is about to be created has no UID yet. The next write of its owner adds it.
+    if let Some(lease_uid) = &lease.metadata.uid {
+        annotations.insert(LEASE_UID.to_owned(), lease_uid.clone());
+    }
 }
 
 /// Notes the identity of the cluster on the Lease for Services when its owner writes it: somebody may have deleted or

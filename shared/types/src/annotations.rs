@@ -98,6 +98,8 @@ pub const EPOCH: &str = "kube-vip.io/epoch";
 /// On the Lease for Services: the UID by which the cluster is told apart from others on the same segment. It is that of
 /// the Service `default/kubernetes` when it was noted, and stays when that Service is replaced.
 pub const CLUSTER: &str = "kube-vip.io/cluster";
+/// On the Lease for Services: the UID of the Lease on which [`CLUSTER`] was noted. A copy of the Lease has another one.
+pub const LEASE_UID: &str = "kube-vip.io/lease-uid";
 /// On the Lease of a node: the VIP groups it owns that have no Lease of their own, with their epochs, such as
 /// `vip:198.51.100.8=3 vip:2001:db8::8=1`.
 pub const OWNED: &str = "kube-vip.io/owned";

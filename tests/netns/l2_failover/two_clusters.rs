@@ -1,8 +1,9 @@
 //! Two clusters whose nodes share a segment, with the same names for everything but their nodes; and what tells them apart.
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Service;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use std::collections::BTreeSet;
 use tests::api_server::Bare;
@@ -12,6 +13,7 @@ use tests::l2_cluster::BareSegment;
 use tests::l2_cluster::api_uplink::ApiUplink;
 use tests::local::{ScratchFile, root};
 use tests::segment::answering;
+use types::annotations::LEASE_UID;
 
 /// The same Service as in the first cluster, at another address.
 const SERVICE: &str = "
@@ -40,6 +42,30 @@ endpoints:
 
 #[tokio::test]
 async fn clusters_on_one_segment_announce_only_their_own_vips() -> Result<()> {
+    each_cluster_announces_its_own(false).await
+}
+
+#[tokio::test]
+async fn cluster_with_restored_lease_is_another_cluster() -> Result<()> {
+    each_cluster_announces_its_own(true).await
+}
+
+/// Copies the Lease for Services as backup tools do: without the fields that the API server sets.
+async fn copy_lease(from: &Bare, to: &Bare) -> Result<()> {
+    let leases = |api: &Bare| Api::<Lease>::namespaced(api.client.clone(), "kube-system");
+    let Lease { metadata, spec } = wait::answer("the Lease of the owner", LATER, || async {
+        let lease = leases(from).get("plndr-svcs-lock").await?;
+        ensure!(lease.annotations().contains_key(LEASE_UID), "{lease:?}");
+        Ok(lease)
+    })
+    .await?;
+    let ObjectMeta { name, labels, annotations, .. } = metadata;
+    let metadata = ObjectMeta { name, labels, annotations, ..ObjectMeta::default() };
+    leases(to).create(&PostParams::default(), &Lease { metadata, spec }).await?;
+    Ok(())
+}
+
+async fn each_cluster_announces_its_own(is_restored: bool) -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(4).await?;
     let other = Bare::start().await?;
     other.apply(&root().join("manifests/announcer.yaml")).await?;
@@ -52,6 +78,9 @@ async fn clusters_on_one_segment_announce_only_their_own_vips() -> Result<()> {
         segment.start_announcer(node, &[])?;
     }
     segment.expose("web", &[ipv4(100)], ours).await?;
+    if is_restored {
+        copy_lease(&segment.api, &other).await?;
+    }
     let gates = theirs.iter().map(|node| ApiUplink::open(&segment, node, other.address()));
     let _gates: Vec<_> = gates.collect::<Result<_>>()?;
     for node in theirs {

@@ -19,8 +19,23 @@ fn version(number: u32) -> ResourceVersion {
 }
 
 fn lease(number: u32, uid: Option<&str>) -> Input {
-    let note = LeaseNote { version: version(number), uid: uid.map(ToOwned::to_owned) };
+    let note = LeaseNote {
+        version: version(number),
+        uid: uid.map(ToOwned::to_owned),
+        lease_uid: Some("this".to_owned()),
+        noted_on: None,
+    };
     Input::LeaseRead(Some(note))
+}
+
+/// The Lease with the UID `this`, whose note was written on the Lease `noted_on`.
+fn lease_noted_on(noted_on: &str, uid: &str) -> Input {
+    Input::LeaseRead(Some(LeaseNote {
+        version: version(7),
+        uid: Some(uid.to_owned()),
+        lease_uid: Some("this".to_owned()),
+        noted_on: Some(noted_on.to_owned()),
+    }))
 }
 
 fn service(uid: &str) -> Input {
@@ -209,4 +224,24 @@ fn role_without_rights_is_reported_and_retried() {
     let read_at = next_read(&mut identity);
     assert!(read_at >= at(300_000), "{read_at:?}");
     assert_eq!(identity.handle_input(read_at, lease(1, Some(FIRST))), identified(FIRST));
+}
+
+#[test]
+fn note_counts_only_on_its_own_lease() {
+    let mut original = identity();
+    next_read(&mut original);
+    let mut restored = original.clone();
+    assert_eq!(original.handle_input(at(1), lease_noted_on("this", FIRST)), identified(FIRST));
+    assert_eq!(restored.handle_input(at(1), lease_noted_on("other", FIRST)), [Output::ReadService]);
+    assert_eq!(restored.handle_input(at(2), service(SECOND)), write_note(SECOND, Some(7)));
+    assert_eq!(restored.handle_input(at(3), Input::Noted), identified(SECOND));
+}
+
+#[test]
+fn running_node_overwrites_copied_note_of_cluster_that_it_hears() {
+    let mut identity = identity_with_note(SECOND);
+    identity.handle_input(at(2), heard(&[FIRST]));
+    let read_at = next_read(&mut identity);
+    let outputs = identity.handle_input(read_at, lease_noted_on("other", FIRST));
+    assert_eq!(outputs, write_note(SECOND, Some(7)));
 }
