@@ -125,7 +125,7 @@ fn check_vip_owners(
         let unknown: Vec<_> = unknown.map(|mac| describe_mac(*mac, segment)).collect();
         if !unknown.is_empty() {
             foreign.entry(unknown.join(", ")).or_default().push(vip);
-        } else if macs.len() + usize::from(is_here) > 1 {
+        } else if count_hosts(&macs, segment) + usize::from(is_here) > 1 {
             let here = is_here.then(|| "this node".to_owned()).into_iter();
             let hosts = here.chain(macs.iter().map(|mac| describe_mac(*mac, segment)));
             shared.entry(hosts.collect::<Vec<_>>().join(" and ")).or_default().push(vip);
@@ -203,4 +203,18 @@ fn describe_mac(mac: MacAddress, segment: &SegmentFacts) -> String {
         }
         _ => mac.to_string(),
     }
+}
+
+/// Returns how many hosts have these hardware addresses. A node may answer with several, as on a bond in mode balance-alb.
+fn count_hosts(macs: &BTreeSet<MacAddress>, segment: &SegmentFacts) -> usize {
+    let mut nodes = BTreeSet::new();
+    let mut others = 0;
+    for mac in macs {
+        if let Some((sender, _)) = segment.members.iter().find(|(_, own)| own.contains(mac)) {
+            nodes.insert(&sender.node);
+        } else {
+            others += 1;
+        }
+    }
+    nodes.len() + others
 }

@@ -338,10 +338,15 @@ fn address_answered_by_several_nodes_or_none_is_reported() {
     let mut facts = healthy();
     facts.segment().members.insert(sender("n2"), BTreeSet::from([mac(2), mac(3)]));
     facts.segment().answers.insert(vip, BTreeSet::from([mac(2), mac(3)]));
+    // Two cards of one node.
+    facts.assert_no_problem();
+    let mut facts = healthy().after([node("n3", NodeHealth::HEALTHY)]);
+    facts.segment().members.insert(sender("n3"), BTreeSet::from([mac(3)]));
+    facts.segment().answers.insert(vip, BTreeSet::from([mac(2), mac(3)]));
     facts.assert_only_problem(
         Level::Fails,
         "conflict",
-        &["n2 (02:00:00:00:00:02) and n2 (02:00:00:00:00:03)"],
+        &["n2 (02:00:00:00:00:02) and n3 (02:00:00:00:00:03)"],
     );
     let mut facts = healthy();
     facts.segment().answers.remove(&vip);
