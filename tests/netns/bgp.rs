@@ -12,3 +12,4 @@ mod leader_election;
 mod malformed_peer;
 mod node_annotations;
 mod routing_table_mode;
+mod two_uplinks;

@@ -12,6 +12,8 @@ pub mod interface;
 pub mod interface_input;
 pub mod interface_resolver;
 pub mod lifetime;
+pub mod links;
+pub mod needs;
 pub mod options;
 pub mod peer_vip;
 pub mod port_blocks;

@@ -12,12 +12,12 @@
 
 use crate::net::addresses::AddressMark;
 use crate::net::rtnetlink::{
-    DefaultRoute, InterfaceKind, KernelAddress, KernelInterface, NetlinkEvent, decode_message,
-    group_mask,
+    DefaultRoute, KernelAddress, NetlinkEvent, NextHop, decode_message, group_mask,
 };
 use announcer_core::model::host_network::HostNetwork;
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::model::links::{InterfaceKind, KernelInterface, Links, carrier_recovery_time};
 use announcer_core::wire::netlink::{
     NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, RawMessage, RawMessages, encode_message,
     errno,
@@ -160,6 +160,7 @@ impl LinkMonitor {
         let new_events = self.kernel_state.replace(state);
         self.send_events(new_events).await?;
         self.send_default_routes(&mut dump_socket).await?;
+        self.send_links_and_uplink().await?;
         if !self.network.is_synced() {
             self.send_events([NetworkEvent::InterfacesSynced]).await?;
         }
@@ -177,8 +178,13 @@ impl LinkMonitor {
                     continue;
                 }
                 None => {
+                    let new_events = self.kernel_state.release_carriers(Instant::now());
+                    self.send_events(new_events).await?;
+                    self.send_links_and_uplink().await?;
+                    let release_at = self.kernel_state.held_carriers.values().min().copied();
                     let publish_at = self.publish();
                     tokio::select! {
+                        () = clock::sleep_until(release_at) => continue,
                         () = clock::sleep_until(publish_at) => continue,
                         kernel_events = subscription.next() => kernel_events?,
                         () = clock::sleep_until(reread_at) => {
@@ -190,8 +196,9 @@ impl LinkMonitor {
                     }
                 }
             };
-            for kernel_event in kernel_events {
+            for mut kernel_event in kernel_events {
                 default_routes_stale |= self.kernel_state.may_affect_default_routes(&kernel_event);
+                self.kernel_state.hold_carrier(&mut kernel_event, Instant::now());
                 let new_events = self.kernel_state.apply(kernel_event);
                 self.send_events(new_events).await?;
             }
@@ -215,6 +222,16 @@ impl LinkMonitor {
         self.send_events(new_events).await?;
         let new_events = self.kernel_state.gateway_event();
         Ok(self.send_events(new_events).await?)
+    }
+
+    /// Sends what follows from all interfaces together, once for a burst of changes.
+    async fn send_links_and_uplink(&mut self) -> Result<(), ReceiverDropped> {
+        let mut events = Vec::new();
+        if *self.network.links() != self.kernel_state.tables.links {
+            events.push(NetworkEvent::LinksChanged(self.kernel_state.tables.links.clone()));
+        }
+        events.extend(self.kernel_state.uplink_event());
+        self.send_events(events).await
     }
 
     /// Publishes the picture if it has changed. Returns when to call again, if that has to wait.
@@ -266,25 +283,19 @@ pub(crate) struct KernelState {
     tables: KernelTables,
     /// Bridges that were reported without carrier because their uplinks have none.
     reported_down: BTreeSet<u32>,
-    /// The default routes; empty until they are read.
-    default_routes: DefaultRoutes,
+    /// Interfaces that count as having carrier while their bond changes its cable, and until when.
+    held_carriers: BTreeMap<u32, Instant>,
+    /// The default routes, the preferred one first; empty until they are read.
+    default_routes: Vec<DefaultRoute>,
+    reported_uplink: Option<InterfaceName>,
     reported_default: Option<Option<InterfaceName>>,
     reported_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
-}
-
-/// Interfaces and gateways of the default routes.
-#[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub(crate) struct DefaultRoutes {
-    /// Index of the interface that is used for outgoing traffic.
-    link: Option<u32>,
-    /// Gateways by interface index.
-    gateways: BTreeMap<u32, BTreeSet<IpAddr>>,
 }
 
 /// All interfaces and addresses at one time.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(crate) struct KernelTables {
-    links: BTreeMap<u32, KernelInterface>,
+    links: Links,
     addresses: BTreeMap<(u32, IpAddr, u8), KernelAddress>,
 }
 
@@ -310,7 +321,9 @@ impl KernelState {
             mark,
             tables: KernelTables::default(),
             reported_down: BTreeSet::new(),
-            default_routes: DefaultRoutes::default(),
+            held_carriers: BTreeMap::new(),
+            default_routes: Vec::new(),
+            reported_uplink: None,
             reported_default: None,
             reported_gateways: BTreeMap::new(),
         }
@@ -321,6 +334,12 @@ impl KernelState {
         match kernel_event {
             NetlinkEvent::InterfaceUpdated(link) => self.handle_interface_updated(link),
             NetlinkEvent::InterfaceRemoved(index) => self.handle_interface_removed(index),
+            NetlinkEvent::BridgePortUpdated(index, port) => {
+                if let Some(link) = self.tables.links.get_mut(&index) {
+                    link.port = port;
+                }
+                Vec::new()
+            }
             NetlinkEvent::AddressUpdated(address) => self.handle_address_updated(address),
             NetlinkEvent::AddressRemoved(address) => self.handle_address_removed(address),
             NetlinkEvent::DefaultRouteAdded(_)
@@ -329,9 +348,40 @@ impl KernelState {
         }
     }
 
+    /// Takes the loss of carrier out of `kernel_event` if a bond may repair it. A bond that has to try its other cable first, by
+    /// ARP or LACP, is without carrier meanwhile, and so are the interfaces above it.
+    fn hold_carrier(&mut self, kernel_event: &mut NetlinkEvent, now: Instant) {
+        let NetlinkEvent::InterfaceUpdated(link) = kernel_event else { return };
+        let index = link.interface.index;
+        let had_carrier =
+            self.tables.links.get(&index).is_some_and(|known| known.interface.carrier);
+        let is_lost = had_carrier && link.is_up && !link.interface.carrier;
+        if is_lost && let Some(time) = carrier_recovery_time(&self.tables.links, index) {
+            self.held_carriers.entry(index).or_insert(now + time);
+            link.interface.carrier = true;
+        } else {
+            self.held_carriers.remove(&index);
+        }
+    }
+
+    /// Returns the events for held carriers whose time is over, or whose bond has lost its last cable.
+    fn release_carriers(&mut self, now: Instant) -> Vec<NetworkEvent> {
+        let mut events = Vec::new();
+        for (index, until) in std::mem::take(&mut self.held_carriers) {
+            if now < until && carrier_recovery_time(&self.tables.links, index).is_some() {
+                self.held_carriers.insert(index, until);
+            } else if let Some(mut link) = self.tables.links.get(&index).cloned() {
+                link.interface.carrier = false;
+                events.extend(self.handle_interface_updated(link));
+            }
+        }
+        events
+    }
+
     /// Replaces everything by a new dump. Returns the events for the differences, removals first, so that a name that
     /// moved to another interface is never reported twice.
     fn replace(&mut self, listed: KernelTables) -> Vec<NetworkEvent> {
+        self.held_carriers.clear();
         let known = self.tables.links.values().map(|known| &known.interface);
         let renamed_or_gone = |link: &&Interface| {
             listed.links.get(&link.index).is_none_or(|new| new.interface.name != link.name)
@@ -356,16 +406,41 @@ impl KernelState {
     }
 
     /// Replaces the default routes.
-    fn set_default_routes(&mut self, defaults: DefaultRoutes) {
-        self.default_routes = defaults;
+    fn set_default_routes(&mut self, mut routes: Vec<DefaultRoute>) {
+        routes.sort_by_key(DefaultRoute::rank);
+        self.default_routes = routes;
+    }
+
+    fn next_hops(&self) -> impl Iterator<Item = &NextHop> {
+        self.default_routes.iter().flat_map(|route| &route.next_hops)
+    }
+
+    /// Returns an event if the uplink differs from the one reported last. It is the first with carrier among the best next hops
+    /// that the kernel uses; a worse route gets no traffic, and may belong to a management network.
+    fn uplink_event(&mut self) -> Option<NetworkEvent> {
+        let mut candidates: Vec<((bool, u32), Interface)> = Vec::new();
+        for route in &self.default_routes {
+            let used = route.next_hops.iter().filter(|hop| !hop.is_dead);
+            let links = used.filter_map(|hop| self.tables.links.get(&hop.index));
+            candidates.extend(links.map(|link| (route.rank(), self.last_reported(link))));
+        }
+        let (_, uplink) =
+            candidates.into_iter().min_by_key(|(rank, link)| (*rank, !link.carrier))?;
+        if self.reported_uplink.as_ref() == Some(&uplink.name) {
+            return None;
+        }
+        self.reported_uplink = Some(uplink.name.clone());
+        Some(NetworkEvent::UplinkChanged(uplink.name))
     }
 
     /// Returns an event if the gateways differ from those reported last.
     fn gateway_event(&mut self) -> Option<NetworkEvent> {
-        let known = self.default_routes.gateways.iter();
-        let named = known
-            .filter_map(|(index, gateways)| Some((self.interface_name(*index)?, gateways.clone())));
-        let gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>> = named.collect();
+        let mut gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>> = BTreeMap::new();
+        for hop in self.next_hops() {
+            if let (Some(name), Some(gateway)) = (self.interface_name(hop.index), hop.gateway) {
+                gateways.entry(name).or_default().insert(gateway);
+            }
+        }
         if self.reported_gateways == gateways {
             return None;
         }
@@ -375,7 +450,7 @@ impl KernelState {
 
     /// Returns an event if the default interface differs from the one reported last.
     fn default_interface_event(&mut self) -> Option<NetworkEvent> {
-        let name = self.default_routes.link.and_then(|index| self.interface_name(index));
+        let name = self.next_hops().next().and_then(|hop| self.interface_name(hop.index));
         if self.reported_default.as_ref() == Some(&name) {
             return None;
         }
@@ -384,21 +459,24 @@ impl KernelState {
     }
 
     /// Returns whether `kernel_event` may have changed the default routes. The kernel removes IPv4 routes silently when their
-    /// interface goes down or loses the address that they depend on, so a change to the default interface counts too.
+    /// interface goes down or loses the address that they depend on, so a change to the interface of a next hop counts too.
     fn may_affect_default_routes(&self, kernel_event: &NetlinkEvent) -> bool {
+        let has_next_hop = |index: u32| self.next_hops().any(|hop| hop.index == index);
         match kernel_event {
             NetlinkEvent::DefaultRouteAdded(_) | NetlinkEvent::DefaultRouteRemoved => true,
             NetlinkEvent::InterfaceUpdated(link) => {
                 let index = link.interface.index;
-                self.default_routes.link == Some(index)
-                    && self.tables.links.get(&index) != Some(link)
+                has_next_hop(index)
+                    && (self.tables.links.get(&index) != Some(link)
+                        || self.held_carriers.contains_key(&index))
             }
-            NetlinkEvent::InterfaceRemoved(index) => self.default_routes.link == Some(*index),
+            NetlinkEvent::InterfaceRemoved(index) => has_next_hop(*index),
             NetlinkEvent::AddressRemoved(address) => {
-                self.default_routes.link == Some(address.index)
-                    && address.protocol != Some(self.mark.0)
+                has_next_hop(address.index) && address.protocol != Some(self.mark.0)
             }
-            NetlinkEvent::AddressUpdated(_) | NetlinkEvent::Other => false,
+            NetlinkEvent::AddressUpdated(_)
+            | NetlinkEvent::BridgePortUpdated(..)
+            | NetlinkEvent::Other => false,
         }
     }
 
@@ -646,30 +724,19 @@ impl DumpSocket {
         Ok(tables)
     }
 
-    /// Lists the default routes. The default interface is that of IPv4 if there is one, else that of IPv6; of several
-    /// routes the one with the lowest metric counts, and of those the first. Gateways are those of all default routes.
-    async fn dump_default_routes(&mut self) -> Result<DefaultRoutes, LinkMonitorError> {
-        let mut defaults = DefaultRoutes::default();
+    /// Lists the default routes.
+    async fn dump_default_routes(&mut self) -> Result<Vec<DefaultRoute>, LinkMonitorError> {
+        let mut defaults = Vec::new();
         for (family, number) in [(Family::V4, libc::AF_INET), (Family::V6, libc::AF_INET6)] {
             // rtmsg for all routes of one family; the table is checked in the responses.
             let number = u8::try_from(number).unwrap_or_default();
             let header = [number, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
             let kernel_events = self.dump(libc::RTM_GETROUTE, "routes", &header).await?;
-            let routes: Vec<DefaultRoute> = kernel_events
-                .into_iter()
-                .filter_map(|kernel_event| match kernel_event {
-                    NetlinkEvent::DefaultRouteAdded(route) if route.family == family => Some(route),
-                    _ => None,
-                })
-                .collect();
-            for route in &routes {
-                if let (Some(index), Some(gateway)) = (route.index, route.gateway) {
-                    defaults.gateways.entry(index).or_default().insert(gateway);
-                }
-            }
-            let usable = routes.into_iter().filter(|route| route.index.is_some());
-            let first = usable.min_by_key(|route| route.metric).and_then(|route| route.index);
-            defaults.link = defaults.link.or(first);
+            let routes = kernel_events.into_iter().filter_map(|kernel_event| match kernel_event {
+                NetlinkEvent::DefaultRouteAdded(route) if route.family == family => Some(route),
+                _ => None,
+            });
+            defaults.extend(routes);
         }
         Ok(defaults)
     }

@@ -7,12 +7,16 @@
 //!  ifinfomsg:  family u8, pad u8, hardware type u16 | index i32 | flags u32 | change u32
 //!  ifaddrmsg:  family u8, length u8, flags u8, scope u8 | index u32
 //!  rtmsg:      family u8, destination length u8, source length u8, tos u8 | table u8, protocol u8, scope u8, type u8 | flags u32
+//!  rtnexthop:  length u16, flags u8, weight u8 | index i32
 //! ```
 //!
 //! The decoder of netlink-packet-route rejects a whole message for one attribute that it does not understand, which a
 //! newer kernel may well send; an interface must not be missed for that.
 
+mod link_info;
+
 use announcer_core::model::interface::{Interface, InterfaceName};
+use announcer_core::model::links::{KernelInterface, PortState};
 use announcer_core::wire::netlink::{AttributeIter, RawMessage};
 use std::net::IpAddr;
 use types::address::{Family, MacAddress};
@@ -20,6 +24,8 @@ use types::address::{Family, MacAddress};
 /// `IFA_RT_PRIORITY` and `IFA_PROTO` of linux/if_addr.h.
 const IFA_RT_PRIORITY: u16 = 9;
 const IFA_PROTO: u16 = 11;
+/// Flag of a next hop that the kernel does not use (linux/rtnetlink.h).
+const RTNH_F_DEAD: u8 = 1;
 
 /// A decoded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +34,8 @@ pub(crate) enum NetlinkEvent {
     InterfaceUpdated(KernelInterface),
     /// The interface with this index was removed.
     InterfaceRemoved(u32),
+    /// A bridge has reported the state of the port with this index.
+    BridgePortUpdated(u32, PortState),
     /// An address was added or changed.
     AddressUpdated(KernelAddress),
     /// An address was removed.
@@ -37,27 +45,6 @@ pub(crate) enum NetlinkEvent {
     /// A default route of the main table was removed.
     DefaultRouteRemoved,
     /// Any other message.
-    Other,
-}
-
-/// An interface as the kernel reports it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct KernelInterface {
-    pub(crate) interface: Interface,
-    pub(crate) kind: InterfaceKind,
-    /// Index of the bridge, bond or VRF that it belongs to.
-    pub(crate) master: Option<u32>,
-}
-
-/// Kinds of interfaces, as far as bridges need them (`IFLA_INFO_KIND`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum InterfaceKind {
-    /// A bridge.
-    Bridge,
-    /// An interface to a pod or virtual machine on this host: veth, tap.
-    Virtual,
-    /// Any other, including hardware.
-    #[default]
     Other,
 }
 
@@ -85,13 +72,27 @@ impl KernelAddress {
 }
 
 /// A unicast default route of the main table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DefaultRoute {
     pub(crate) family: Family,
     pub(crate) metric: u32,
-    /// The interface of its first next hop.
-    pub(crate) index: Option<u32>,
-    /// The gateway; `None` if there are several or none.
+    pub(crate) next_hops: Vec<NextHop>,
+}
+
+impl DefaultRoute {
+    /// Returns the key that sorts the preferred route first: IPv4 before IPv6, then the lowest metric.
+    pub(crate) fn rank(&self) -> (bool, u32) {
+        (self.family == Family::V6, self.metric)
+    }
+}
+
+/// A next hop of a route.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct NextHop {
+    /// Index of its interface.
+    pub(crate) index: u32,
+    /// The kernel does not use it. Without `ignore_routes_with_linkdown` it does use one that has no carrier.
+    pub(crate) is_dead: bool,
     pub(crate) gateway: Option<IpAddr>,
 }
 
@@ -115,20 +116,25 @@ pub(crate) fn decode_message(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
 fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     let (header, attributes) = message.body.split_first_chunk::<16>()?;
     let [family, _, t0, t1, i0, i1, i2, i3, f0, f1, f2, f3, ..] = *header;
+    let index = u32::from_ne_bytes([i0, i1, i2, i3]);
+    if i32::from(family) == libc::AF_BRIDGE
+        && message.message_type == libc::RTM_NEWLINK
+        && let Some(port) = link_info::decode_bridge_message(attributes)
+    {
+        return Some(NetlinkEvent::BridgePortUpdated(index, port));
+    }
     // A bridge reports its ports with messages of its own family; a port that leaves is not an interface that was
     // removed.
     if i32::from(family) != libc::AF_UNSPEC {
         return Some(NetlinkEvent::Other);
     }
-    let index = u32::from_ne_bytes([i0, i1, i2, i3]);
     if message.message_type == libc::RTM_DELLINK {
         return Some(NetlinkEvent::InterfaceRemoved(index));
     }
-    let (mut name, mut mac, mut kind, mut master) = (None, None, InterfaceKind::Other, None);
+    let (mut name, mut mac, mut master) = (None, None, None);
     for (attribute_type, value) in AttributeIter::new(attributes).flatten() {
         match attribute_type {
             libc::IFLA_MASTER => master = u32_at_start(value),
-            libc::IFLA_LINKINFO => kind = decode_interface_kind(value),
             libc::IFLA_IFNAME => name = Some(decode_text(value)),
             libc::IFLA_ADDRESS => mac = <[u8; 6]>::try_from(value).ok().map(MacAddress::new),
             _ => {}
@@ -136,25 +142,17 @@ fn decode_interface(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     }
     let ethernet = u16::from_ne_bytes([t0, t1]) == libc::ARPHRD_ETHER;
     let flags = u32::from_ne_bytes([f0, f1, f2, f3]);
-    let carrier =
-        [libc::IFF_UP, libc::IFF_LOWER_UP].iter().all(|flag| flags & flag.cast_unsigned() != 0);
+    let is_up = flags & libc::IFF_UP.cast_unsigned() != 0;
+    let carrier = is_up && flags & libc::IFF_LOWER_UP.cast_unsigned() != 0;
     let interface =
         Interface { name: InterfaceName(name?), index, mac: mac.filter(|_| ethernet), carrier };
-    Some(NetlinkEvent::InterfaceUpdated(KernelInterface { interface, kind, master }))
-}
-
-/// Returns the kind of an interface from its `IFLA_LINKINFO`, which hardware does not have.
-fn decode_interface_kind(info: &[u8]) -> InterfaceKind {
-    for (attribute_type, value) in AttributeIter::new(info).flatten() {
-        if attribute_type == libc::IFLA_INFO_KIND {
-            return match decode_text(value).as_str() {
-                "bridge" => InterfaceKind::Bridge,
-                "veth" | "tun" => InterfaceKind::Virtual,
-                _ => InterfaceKind::Other,
-            };
-        }
-    }
-    InterfaceKind::Other
+    Some(NetlinkEvent::InterfaceUpdated(KernelInterface {
+        interface,
+        kind: link_info::decode_kind(attributes),
+        is_up,
+        master,
+        port: link_info::decode_port(attributes),
+    }))
 }
 
 fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
@@ -192,7 +190,7 @@ fn decode_address(payload: &[u8]) -> Option<KernelAddress> {
 
 fn decode_default_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     let (header, attributes) = message.body.split_first_chunk::<12>()?;
-    let [family, destination_length, _, _, table, _, _, kind, ..] = *header;
+    let [family, destination_length, _, _, table, _, _, kind, f0, f1, f2, f3] = *header;
     let family = match i32::from(family) {
         libc::AF_INET => Family::V4,
         libc::AF_INET6 => Family::V6,
@@ -204,20 +202,42 @@ fn decode_default_route(message: &RawMessage<'_>) -> Option<NetlinkEvent> {
     if message.message_type == libc::RTM_DELROUTE {
         return Some(NetlinkEvent::DefaultRouteRemoved);
     }
-    let mut default_route = DefaultRoute { family, metric: 0, index: None, gateway: None };
+    let mut route = DefaultRoute { family, metric: 0, next_hops: Vec::new() };
     for (kind, value) in AttributeIter::new(attributes).flatten() {
         match kind {
-            libc::RTA_OIF => default_route.index = u32_at_start(value),
-            libc::RTA_GATEWAY => default_route.gateway = decode_ip(value),
-            libc::RTA_PRIORITY => default_route.metric = u32_at_start(value)?,
-            // struct rtnexthop: length u16, flags u8, hops u8, index i32; only the first is used.
-            libc::RTA_MULTIPATH => {
-                default_route.index = value.get(4..).and_then(u32_at_start);
-            }
+            libc::RTA_OIF => route.next_hops.push(NextHop {
+                index: u32_at_start(value)?,
+                is_dead: u32::from_ne_bytes([f0, f1, f2, f3]) & u32::from(RTNH_F_DEAD) != 0,
+                gateway: decode_gateway(attributes),
+            }),
+            libc::RTA_MULTIPATH => route.next_hops = decode_next_hops(value)?,
+            libc::RTA_PRIORITY => route.metric = u32_at_start(value)?,
             _ => {}
         }
     }
-    Some(NetlinkEvent::DefaultRouteAdded(default_route))
+    Some(NetlinkEvent::DefaultRouteAdded(route))
+}
+
+/// Decodes a list of `rtnexthop`, each with its attributes; `None` if a length is wrong.
+fn decode_next_hops(mut octets: &[u8]) -> Option<Vec<NextHop>> {
+    let mut next_hops = Vec::new();
+    while let Some(header) = octets.first_chunk::<8>() {
+        let [l0, l1, flags, _, i0, i1, i2, i3] = *header;
+        let length = usize::from(u16::from_ne_bytes([l0, l1]));
+        next_hops.push(NextHop {
+            index: u32::from_ne_bytes([i0, i1, i2, i3]),
+            is_dead: flags & RTNH_F_DEAD != 0,
+            gateway: decode_gateway(octets.get(header.len()..length)?),
+        });
+        octets = octets.get(length.next_multiple_of(4)..).unwrap_or_default();
+    }
+    Some(next_hops)
+}
+
+fn decode_gateway(attributes: &[u8]) -> Option<IpAddr> {
+    let (_, value) =
+        AttributeIter::new(attributes).flatten().find(|(kind, _)| *kind == libc::RTA_GATEWAY)?;
+    decode_ip(value)
 }
 
 fn u32_at_start(octets: &[u8]) -> Option<u32> {

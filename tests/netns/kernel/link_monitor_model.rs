@@ -4,6 +4,7 @@ use announcer::net::addresses::AddressMark;
 use announcer::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use announcer_core::model::links::Links;
 use prometheus_client::registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,6 +21,8 @@ pub(crate) struct View {
     /// What the planner reads.
     pub(crate) network_rx: watch::Receiver<Arc<HostNetwork>>,
     pub(crate) links: BTreeMap<InterfaceName, Interface>,
+    /// The same links with their masters and parents.
+    pub(crate) stacked: Links,
     pub(crate) addresses: BTreeSet<HostAddress>,
     pub(crate) default: Option<InterfaceName>,
     gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
@@ -44,6 +47,7 @@ impl View {
             _monitor: monitor,
             network_rx,
             links: BTreeMap::new(),
+            stacked: Links::new(),
             addresses: BTreeSet::new(),
             default: None,
             gateways: BTreeMap::new(),
@@ -119,6 +123,10 @@ impl View {
             NetworkEvent::GatewaysChanged(gateways) => {
                 assert_ne!(self.gateways, gateways, "told twice");
                 self.gateways = gateways;
+            }
+            NetworkEvent::LinksChanged(links) => self.stacked = links,
+            NetworkEvent::UplinkChanged(name) => {
+                assert!(self.links.contains_key(&name), "{name} is unknown")
             }
             NetworkEvent::InterfacesSynced => {
                 assert!(!self.listed, "the first list is called whole twice");

@@ -2,6 +2,7 @@
 
 use crate::kernel::link_monitor_model::{View, shown};
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::links::lower_links;
 use std::fmt::Write;
 use tests::netns::{Segment, WAIT_TIMEOUT};
 use types::address::MacAddress;
@@ -77,6 +78,22 @@ async fn port_leaving_its_bridge_remains_a_link() {
     .await;
     assert!(carrier(&view, "eth0").is_some());
     assert!(!view.gone.contains(&name("eth0")), "it was told as gone in between");
+}
+
+#[tokio::test]
+async fn bridge_port_below_macvlan_is_active_while_it_forwards() {
+    let segment = Segment::make();
+    let node = &segment.node;
+    node.ip_batch("link add br0 index 900000 up type bridge\nlink set eth0 master br0");
+    node.ip("link add link br0 name top up type macvlan");
+    let (top, port) = (node.index("top"), node.index("eth0"));
+    let is_active = |view: &View| lower_links(&view.stacked, top).active_ports.contains(&port);
+    let mut view = View::of(node, 64).await;
+    view.until("the port forwards", is_active).await;
+    node.ip("link set eth0 type bridge_slave state 0");
+    view.until("it is disabled", |view| !is_active(view)).await;
+    node.ip("link set eth0 type bridge_slave state 3");
+    view.until("it forwards again", is_active).await;
 }
 
 #[tokio::test]

@@ -106,7 +106,7 @@ impl<'a> LocalAddresses<'a> {
                 let address = self
                     .state
                     .network
-                    .last_default_interface()
+                    .default_interface()
                     .and_then(|interface| self.ipv4_on(interface));
                 Some(RouterId(address.unwrap_or_else(|| router_id_from_name(&config.node))))
             }
@@ -164,7 +164,7 @@ impl<'a> LocalAddresses<'a> {
             return NextHops::default();
         }
         let interface = self.addresses.iter().find(reaches_peer).map(|address| &address.interface);
-        let Some(interface) = interface.or(self.state.network.last_default_interface()) else {
+        let Some(interface) = interface.or(self.state.network.uplink()) else {
             return NextHops::default();
         };
         NextHops { v4: self.ipv4_on(interface), v6: self.ipv6_on(interface) }

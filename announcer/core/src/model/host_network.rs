@@ -1,13 +1,16 @@
 //! Interfaces of this host, their addresses and the default routes: one picture, which the link monitor publishes.
+//!
+//! Network managers and routing daemons remove routes and addresses in order to set them anew. So what is detected from
+//! these is kept until something replaces it.
 
 use crate::model::affected::Affected;
 use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::model::links::{Links, is_host_link};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
-use types::address::Family;
-use types::address::Vip;
+use types::address::{Family, MacAddress, Vip};
 
 /// Gateways of the default routes, by interface.
 pub type GatewaysByInterface = BTreeMap<InterfaceName, BTreeSet<IpAddr>>;
@@ -25,6 +28,10 @@ pub enum NetworkEvent {
     AddressRemoved(HostAddress),
     /// Interface of the default route: of the IPv4 one if there is one, otherwise of the IPv6 one.
     DefaultInterfaceChanged(Option<InterfaceName>),
+    /// Interface of the first next hop of a default route that works.
+    UplinkChanged(InterfaceName),
+    /// All interfaces, with their bonds, bridges and parents.
+    LinksChanged(Links),
     /// Complete set of gateways of default routes, by interface.
     GatewaysChanged(GatewaysByInterface),
     /// The initial list of interfaces, addresses and default routes is complete.
@@ -40,8 +47,11 @@ pub struct HostNetwork {
     addresses: BTreeSet<HostAddress>,
     /// Those that are no VIPs of ours, of which an owner has thousands.
     other_addresses: BTreeSet<HostAddress>,
+    /// Addresses with a subnet that were removed since their interface last got one of their family.
+    removed_addresses: BTreeSet<HostAddress>,
     default_interface: Option<InterfaceName>,
-    last_default_interface: Option<InterfaceName>,
+    uplink: Option<InterfaceName>,
+    links: Links,
     gateways: GatewaysByInterface,
     synced: bool,
 }
@@ -56,24 +66,42 @@ impl HostNetwork {
             NetworkEvent::InterfaceRemoved(name) => {
                 self.interfaces.remove(&name);
                 self.addresses.retain(|address| address.interface != name);
+                self.removed_addresses.retain(|address| address.interface != name);
                 self.other_addresses.retain(|address| address.interface != name);
             }
             NetworkEvent::AddressUpdated(address) => {
                 self.remove_address(&address);
+                self.removed_addresses.retain(|removed| !is_successor(&address, removed));
                 if address.owner != AddressOwner::ThisProgram || !address.is_host_prefix() {
                     self.other_addresses.insert(address.clone());
                 }
                 self.addresses.insert(address);
             }
-            NetworkEvent::AddressRemoved(address) => self.remove_address(&address),
-            NetworkEvent::DefaultInterfaceChanged(interface) => {
-                self.last_default_interface =
-                    interface.clone().or_else(|| self.last_default_interface.take());
-                self.default_interface = interface;
+            NetworkEvent::AddressRemoved(address) => {
+                if address.has_subnet() && self.other_addresses.contains(&address) {
+                    self.removed_addresses.insert(address.clone());
+                }
+                self.remove_address(&address);
             }
-            NetworkEvent::GatewaysChanged(gateways) => self.gateways = gateways,
+            NetworkEvent::DefaultInterfaceChanged(Some(name)) => {
+                self.default_interface = Some(name);
+            }
+            NetworkEvent::DefaultInterfaceChanged(None) => {}
+            NetworkEvent::UplinkChanged(name) => self.uplink = Some(name),
+            NetworkEvent::LinksChanged(links) => self.links = links,
+            NetworkEvent::GatewaysChanged(gateways) => self.replace_gateways(gateways),
             NetworkEvent::InterfacesSynced => self.synced = true,
             NetworkEvent::Replaced(network) => self.clone_from(&network),
+        }
+    }
+
+    /// Replaces the gateways of each interface and family for which there are new ones.
+    fn replace_gateways(&mut self, gateways: GatewaysByInterface) {
+        self.gateways.retain(|name, _| self.interfaces.contains_key(name));
+        for (name, new) in gateways {
+            let known = self.gateways.entry(name).or_default();
+            known.retain(|old| new.iter().all(|gateway| gateway.is_ipv4() != old.is_ipv4()));
+            known.extend(new);
         }
     }
 
@@ -106,7 +134,8 @@ impl HostNetwork {
         let only_host_prefixes = changed.iter().all(|address| address.is_host_prefix())
             && self.interfaces == new.interfaces
             && self.default_interface == new.default_interface
-            && self.last_default_interface == new.last_default_interface
+            && self.uplink == new.uplink
+            && self.removed_addresses == new.removed_addresses
             && self.gateways == new.gateways
             && self.synced == new.synced;
         // An owner adds and removes thousands of its own.
@@ -190,19 +219,62 @@ impl HostNetwork {
         self.addresses.iter().filter(|address| address.owner == AddressOwner::ThisProgram)
     }
 
-    /// Returns the interface of the default route.
+    /// Returns the addresses with a subnet that were removed, and that nothing has replaced: their interface has no other of
+    /// the family, and they are on no other interface. Other hosts cannot reach this one by them.
+    pub fn missing_addresses(&self) -> impl Iterator<Item = &HostAddress> {
+        self.removed_addresses.iter().filter(|removed| {
+            let mut present = self.other_addresses.iter();
+            !present.any(|address| address.ip == removed.ip || is_successor(address, removed))
+        })
+    }
+
+    /// Returns the first IPv4 address that is missing on `interface`.
+    #[must_use]
+    pub fn missing_ipv4(&self, interface: &InterfaceName) -> Option<Ipv4Addr> {
+        self.missing_addresses().find_map(|address| match address.ip {
+            IpAddr::V4(ip) if address.interface == *interface => Some(ip),
+            _ => None,
+        })
+    }
+
+    /// Returns the interface of the default route, or of the last one while there is none. It stays when it loses its carrier,
+    /// because another interface is on another segment.
     #[must_use]
     pub const fn default_interface(&self) -> Option<&InterfaceName> {
         self.default_interface.as_ref()
     }
 
-    /// Returns the interface of the last known default route, also while there is none for a moment.
+    /// Returns the interface for VIPs that are reached by routes, for which any working next hop of the default route will do.
     #[must_use]
-    pub const fn last_default_interface(&self) -> Option<&InterfaceName> {
-        self.last_default_interface.as_ref()
+    pub fn uplink(&self) -> Option<&InterfaceName> {
+        self.uplink.as_ref().or(self.default_interface.as_ref())
     }
 
-    /// Returns the gateways of default routes through `interface`.
+    /// Returns all interfaces, with their bonds, bridges and parents.
+    #[must_use]
+    pub const fn links(&self) -> &Links {
+        &self.links
+    }
+
+    /// Returns the hardware addresses with which this host may be on a segment, except that of `interface`.
+    #[must_use]
+    pub fn other_macs(&self, interface: &Interface) -> BTreeSet<MacAddress> {
+        let addresses = self.other_addresses.iter().chain(self.missing_addresses());
+        let with_subnet: BTreeSet<&InterfaceName> = addresses
+            .filter(|address| address.has_subnet())
+            .map(|address| &address.interface)
+            .collect();
+        self.links
+            .values()
+            .filter(|link| {
+                is_host_link(&self.links, link, with_subnet.contains(&link.interface.name))
+            })
+            .filter_map(|link| link.interface.mac)
+            .filter(|mac| Some(*mac) != interface.mac)
+            .collect()
+    }
+
+    /// Returns the gateways of default routes through `interface`; for a family that has none now, the last ones.
     #[must_use]
     pub fn gateways(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
         self.gateways.get(interface).cloned().unwrap_or_default()
@@ -219,6 +291,13 @@ impl HostNetwork {
     pub const fn is_synced(&self) -> bool {
         self.synced
     }
+}
+
+/// Returns whether `address` takes the place of `removed` on its interface.
+fn is_successor(address: &HostAddress, removed: &HostAddress) -> bool {
+    address.has_subnet()
+        && address.interface == removed.interface
+        && address.ip.is_ipv4() == removed.ip.is_ipv4()
 }
 
 #[cfg(test)]
@@ -257,9 +336,48 @@ mod tests {
         monitor.apply(NetworkEvent::DefaultInterfaceChanged(None));
         let affected = HostNetwork::update(&mut planner, NetworkEvent::Replaced(Arc::new(monitor)));
         assert_eq!(affected, Affected::Everything);
-        assert_eq!(
-            (planner.default_interface(), planner.last_default_interface()),
-            (None, Some(&eth1))
-        );
+        assert_eq!(planner.default_interface(), Some(&eth1));
+        assert_eq!(planner.uplink(), Some(&eth1));
+    }
+
+    #[test]
+    fn gateway_is_kept_until_one_of_its_family_replaces_it() {
+        let name = InterfaceName("eth0".to_owned());
+        let ips = |texts: &[&str]| -> BTreeSet<IpAddr> {
+            texts.iter().map(|text| text.parse().unwrap()).collect()
+        };
+        let mut network = HostNetwork::default();
+        let interface = Interface { name: name.clone(), index: 2, mac: None, carrier: true };
+        network.apply(NetworkEvent::InterfaceUpdated(interface));
+        let both = ips(&["192.0.2.1", "fe80::1"]);
+        network.apply(NetworkEvent::GatewaysChanged([(name.clone(), both.clone())].into()));
+        network.apply(NetworkEvent::GatewaysChanged(BTreeMap::new()));
+        assert_eq!(network.gateways(&name), both);
+        network.apply(NetworkEvent::GatewaysChanged([(name.clone(), ips(&["192.0.2.2"]))].into()));
+        assert_eq!(network.gateways(&name), ips(&["192.0.2.2", "fe80::1"]));
+    }
+
+    #[test]
+    fn removed_address_is_missing_until_it_is_replaced() {
+        let on = |interface: &str, ip: &str| HostAddress {
+            interface: InterfaceName(interface.to_owned()),
+            ip: ip.parse().unwrap(),
+            prefix_len: 24,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        };
+        for (added, missing) in [
+            (on("eth0", "192.0.2.11"), 0),
+            (on("eth0", "198.51.100.11"), 0),
+            (on("br0", "192.0.2.11"), 0),
+            (on("eth0", "2001:db8::11"), 1),
+            (on("eth1", "198.51.100.11"), 1),
+        ] {
+            let mut network = HostNetwork::default();
+            network.apply(NetworkEvent::AddressUpdated(on("eth0", "192.0.2.11")));
+            network.apply(NetworkEvent::AddressRemoved(on("eth0", "192.0.2.11")));
+            network.apply(NetworkEvent::AddressUpdated(added.clone()));
+            assert_eq!(network.missing_addresses().count(), missing, "{added:?}");
+        }
     }
 }

@@ -99,6 +99,12 @@ impl HostAddress {
         }
     }
 
+    /// Returns whether it puts the host into a subnet other than the link-local one.
+    #[must_use]
+    pub const fn has_subnet(&self) -> bool {
+        !self.is_host_prefix() && !self.is_link_local()
+    }
+
     /// Returns whether the prefix contains this address only, as for all our addresses.
     #[must_use]
     pub const fn is_host_prefix(&self) -> bool {

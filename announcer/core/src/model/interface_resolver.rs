@@ -43,10 +43,11 @@ pub(crate) struct InterfaceResolver<'a> {
 impl<'a> InterfaceResolver<'a> {
     pub(crate) fn new(state: &'a State, config: &'a Config) -> Self {
         let mut subnets = BTreeMap::new();
-        for address in state.network.other_addresses() {
-            let has_neighbors = !address.is_host_prefix() && !address.is_link_local();
+        for address in
+            state.network.other_addresses().iter().chain(state.network.missing_addresses())
+        {
             let is_usable = |interface: &Interface| interface.mac.is_some();
-            if has_neighbors
+            if address.has_subnet()
                 && state.network.interface(&address.interface).is_some_and(is_usable)
                 && let Ok(subnet) = IpNet::new(address.ip, address.prefix_len)
             {
@@ -137,14 +138,14 @@ impl<'a> InterfaceResolver<'a> {
         }
     }
 
-    /// Returns the interface for the election of VIPs that are reached by routes: the one for Services, or that of the
-    /// default route if the former is not an Ethernet interface (such as `lo`).
+    /// Returns the interface for the election of VIPs that are reached by routes: the one for Services, or a working
+    /// uplink if the former is not an Ethernet interface (such as `lo`).
     ///
     /// # Errors
     /// There is no such interface.
     pub(crate) fn election_interface(&self) -> Result<&'a Interface, NodeError> {
         let name = self.config.services_interface.as_ref();
-        let interfaces = name.into_iter().chain(self.state.network.default_interface());
+        let interfaces = name.into_iter().chain(self.state.network.uplink());
         let mut interfaces = interfaces.filter_map(|name| self.state.network.interface(name));
         interfaces.find(|interface| interface.mac.is_some()).ok_or(NodeError::NoElectionInterface)
     }

@@ -43,8 +43,13 @@ impl State {
     /// Returns the addresses of Nodes in the subnets of `interface`, without those of this host.
     #[must_use]
     pub fn nodes_in_subnets_of(&self, interface: &InterfaceName) -> BTreeSet<IpAddr> {
-        let addresses = self.network.other_addresses();
-        let subnets: Vec<IpNet> = self.network.subnets(interface).collect();
+        let addresses: Vec<_> =
+            self.network.other_addresses().iter().chain(self.network.missing_addresses()).collect();
+        let subnets: Vec<IpNet> = addresses
+            .iter()
+            .filter(|address| address.interface == *interface && !address.is_host_prefix())
+            .filter_map(|address| IpNet::new(address.ip, address.prefix_len).ok())
+            .collect();
         let own: BTreeSet<IpAddr> = addresses.iter().map(|address| address.ip).collect();
         let nodes = self.cluster.nodes().flat_map(|node| node.addresses.iter().copied());
         nodes

@@ -8,13 +8,13 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::peer_vip::{PeerVip, PeerVipState};
 use crate::model::problems::NodeError;
 use crate::model::state::State;
-use crate::model::state::health::ServerHealth;
+use crate::model::state::health::{Need, ServerHealth};
 use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::features::Features;
 use crate::planner::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
-use types::kubernetes::{NodeHealth, Role};
+use types::kubernetes::{Access, NodeHealth, Role};
 
 /// A group as the configuration describes it.
 pub(super) struct ConfiguredGroup<'a> {
@@ -154,7 +154,7 @@ fn wrong_interface(
     resolver: &InterfaceResolver<'_>,
     state: &State,
 ) -> Option<NodeError> {
-    let other = resolver.interface_of_subnet(vip)?;
+    let other = resolver.interface_of_subnet(vip).filter(|other| other.name != *interface)?;
     let is_on_link = state.network.subnets(interface).any(|subnet| subnet.contains(&vip.ip()));
     (!is_on_link).then(|| NodeError::VipOfOtherInterface {
         vip,
@@ -190,26 +190,14 @@ pub(super) fn routes_incomplete(state: &State, config: &Config) -> bool {
     })
 }
 
-/// Returns `true` if the local API server can serve. An unresponsive one may just be busy: it counts until a healthier
-/// one is known.
+/// Returns `true` if the local API server can serve. An unresponsive one may just be busy, and all may have lost etcd: such a
+/// server counts until a better one is known.
 fn is_api_server_usable(state: &State) -> bool {
+    let has_lost_etcd = state.health.access.get(&Need::Etcd) == Some(&Access::Lost);
     match state.health.server() {
-        ServerHealth::Healthy | ServerHealth::Slow => true,
-        ServerHealth::Unresponsive => {
-            state.ownership.healthier_nodes(Role::ControlPlane).next().is_none()
-        }
         ServerHealth::Down => false,
-    }
-}
-
-/// Returns the health of this node for the control plane: that of its API server, if the control plane is announced. Outside
-/// a cluster each VIP has its own.
-pub(super) fn health(state: &State, config: &Config) -> NodeHealth {
-    match &config.control_plane {
-        Some(control_plane) if control_plane.peer_vips.is_empty() => {
-            state.health.server().node_health()
-        }
-        _ => NodeHealth::HEALTHY,
+        ServerHealth::Healthy | ServerHealth::Slow if !has_lost_etcd => true,
+        _ => state.ownership.healthier_nodes(Role::ControlPlane).next().is_none(),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::interface_input::{
     DesiredState, ForwardingPlan, InterfaceInput, InterfaceInputs, InterfaceState,
 };
+use crate::model::links::lower_links;
 use crate::model::peer_vip::PeerVipState;
 use crate::model::state::State;
 use crate::planner::Plan;
@@ -21,12 +22,20 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
     let state = &all.common;
     let inputs = plan.vip_groups.iter().filter_map(|(name, groups)| {
         let interface = state.network.interface(name)?;
+        let leased = all.features.leased_vips(state);
+        let mut other_macs = state.network.other_macs(interface);
+        // A network manager may give the macvlan of a lease a subnet. Its hardware address still moves between nodes.
+        for (_, mac) in &leased {
+            other_macs.remove(mac);
+        }
         let interface_state = InterfaceState {
             carrier: interface.carrier && interface.mac.is_some(),
             mac: interface.mac,
             gateways: state.network.gateways(name),
             nodes: state.nodes_in_subnets_of(name),
-            leased: all.features.leased_vips(state),
+            leased,
+            lower: lower_links(state.network.links(), interface.index),
+            other_macs,
         };
         let mut desired = DesiredState {
             groups: Arc::clone(groups),
@@ -51,7 +60,8 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             name.clone(),
             InterfaceInput {
                 index: interface.index,
-                ip,
+                // Switches that check source addresses would drop hellos from any other.
+                ip: state.network.missing_ipv4(name).or(ip),
                 state: interface_state,
                 desired,
                 forwarding,

@@ -49,7 +49,7 @@ impl RoutedVips {
         if config.routing_table.is_none() && !attaches_vips(config) {
             return;
         }
-        match named_or_default_interface(config.services_interface.as_ref(), state) {
+        match named_or_default_interface(config.services_interface.as_ref(), state, config) {
             Ok(interface) => {
                 let on_interface =
                     |vip: &Vip| InterfaceVip { interface: interface.clone(), vip: *vip };
@@ -86,7 +86,7 @@ fn add_served_group(
     config: &Config,
     plan: &mut Plan,
 ) -> Vec<Vip> {
-    let interface = match named_or_default_interface(group.interface, state) {
+    let interface = match named_or_default_interface(group.interface, state, config) {
         Ok(interface) => interface,
         Err(error) => {
             plan.node_errors.insert(error);
@@ -123,8 +123,12 @@ pub(super) fn routes_incomplete(plan: &Plan, state: &State, config: &Config) -> 
 fn named_or_default_interface<'a>(
     named: Option<&'a InterfaceName>,
     state: &'a State,
+    config: &Config,
 ) -> Result<&'a InterfaceName, NodeError> {
-    let name = named.or(state.network.default_interface()).ok_or(NodeError::NoDefaultRoute)?;
+    // With ARP the addresses belong to one segment.
+    let detected =
+        if config.arp { state.network.default_interface() } else { state.network.uplink() };
+    let name = named.or(detected).ok_or(NodeError::NoDefaultRoute)?;
     let exists = state.network.interface(name).is_some();
     exists.then_some(name).ok_or_else(|| NodeError::InterfaceMissing(name.0.clone()))
 }

@@ -4,6 +4,7 @@ pub(super) mod bgp;
 pub(super) mod control_plane;
 mod isolation;
 mod memory;
+mod needs;
 mod service_report;
 
 use super::*;
@@ -272,12 +273,13 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, requested_interfaces, health, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, ..
+            vip_groups, requested_interfaces, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, ..
         } = before;
         let expected = Plan {
             vip_groups,
             requested_interfaces,
             health,
+            failed_checks,
             candidate_for,
             incomplete,
             is_only_node,
@@ -297,7 +299,7 @@ fn configured_interface_needs_no_default_route() {
     let named = InterfaceName("eth0".to_owned());
     let start = start()
         .into_iter()
-        .chain([Event::Network(NetworkEvent::DefaultInterfaceChanged(None))])
+        .filter(|event| !matches!(event, Event::Network(NetworkEvent::DefaultInterfaceChanged(_))))
         .collect();
     let state = state_after(start);
     let without = plan(&state, &config());

@@ -1,4 +1,5 @@
 use super::*;
+use announcer_core::model::links::{BondMonitor, PortState};
 use shared::tasks::AbortOnDrop;
 
 const MARK: AddressMark = AddressMark(248);
@@ -12,7 +13,22 @@ fn interface_updated(link: Interface) -> NetlinkEvent {
 }
 
 fn port_updated(link: Interface, kind: InterfaceKind, master: Option<u32>) -> NetlinkEvent {
-    NetlinkEvent::InterfaceUpdated(KernelInterface { interface: link, kind, master })
+    NetlinkEvent::InterfaceUpdated(KernelInterface {
+        interface: link,
+        kind,
+        is_up: true,
+        master,
+        port: PortState::default(),
+    })
+}
+
+fn default_route(metric: u32, indexes: &[u32]) -> DefaultRoute {
+    let hops = indexes.iter().map(|&index| NextHop { index, is_dead: false, gateway: None });
+    DefaultRoute { family: Family::V4, metric, next_hops: hops.collect() }
+}
+
+fn without_carrier(index: u32, name: &str) -> Interface {
+    Interface { carrier: false, ..link(index, name) }
 }
 
 fn address(index: u32, ip: &str, protocol: Option<u8>) -> KernelAddress {
@@ -189,7 +205,7 @@ fn default_interface_is_reported_once_even_if_absent() {
         Some(NetworkEvent::DefaultInterfaceChanged(None))
     );
     assert_eq!(kernel_state.default_interface_event(), None);
-    kernel_state.set_default_routes(DefaultRoutes { link: Some(2), ..DefaultRoutes::default() });
+    kernel_state.set_default_routes(vec![default_route(0, &[2])]);
     assert_eq!(kernel_state.default_interface_event(), None, "its name is not known yet");
     kernel_state.apply(interface_updated(link(2, "eth0")));
     assert_eq!(
@@ -202,7 +218,7 @@ fn default_interface_is_reported_once_even_if_absent() {
 fn only_default_interface_changes_affect_default_routes() {
     let mut kernel_state =
         kernel_state_of([interface_updated(link(2, "eth0")), interface_updated(link(3, "eth1"))]);
-    kernel_state.set_default_routes(DefaultRoutes { link: Some(2), ..DefaultRoutes::default() });
+    kernel_state.set_default_routes(vec![default_route(0, &[2])]);
     let down = |index, name| interface_updated(Interface { carrier: false, ..link(index, name) });
     assert!(kernel_state.may_affect_default_routes(&down(2, "eth0")));
     assert!(!kernel_state.may_affect_default_routes(&down(3, "eth1")));
@@ -315,6 +331,61 @@ fn bond_has_its_own_carrier() {
     );
     let mut kernel_state = kernel_state_of([bond]);
     assert_eq!(kernel_state.apply(slave).len(), 1);
+}
+
+#[test]
+fn uplink_is_a_working_next_hop_and_default_interface_stays() {
+    let mut dead = default_route(0, &[2]);
+    dead.next_hops[0].is_dead = true;
+    for (routes, uplink) in [
+        (vec![default_route(0, &[2, 3])], "eth1"),
+        (vec![default_route(0, &[2]), default_route(0, &[3])], "eth1"),
+        (vec![default_route(9, &[3]), dead], "eth1"),
+        (vec![default_route(9, &[3]), default_route(0, &[2])], "eth0"),
+    ] {
+        let links = [without_carrier(2, "eth0"), link(3, "eth1")];
+        let mut kernel_state = kernel_state_of(links.map(interface_updated));
+        kernel_state.set_default_routes(routes);
+        assert_eq!(kernel_state.uplink_event(), Some(NetworkEvent::UplinkChanged(name(uplink))));
+        assert_eq!(kernel_state.uplink_event(), None);
+        assert_eq!(
+            kernel_state.default_interface_event(),
+            Some(NetworkEvent::DefaultInterfaceChanged(Some(name("eth0"))))
+        );
+    }
+}
+
+#[test]
+fn bond_keeps_carrier_for_the_time_that_it_needs_to_change_cable() {
+    let miimon = Duration::from_millis(100);
+    let kind = InterfaceKind::Bond(BondMonitor { miimon, ..BondMonitor::default() });
+    let card = |interface| port_updated(interface, InterfaceKind::Card, Some(5));
+    let now = Instant::now();
+    let after = |changes: Vec<NetlinkEvent>| {
+        let mut kernel_state = kernel_state_of([
+            card(without_carrier(2, "eth0")),
+            card(link(3, "eth1")),
+            port_updated(link(5, "bond0"), kind, None),
+        ]);
+        for mut change in changes {
+            kernel_state.hold_carrier(&mut change, now);
+            assert_eq!(kernel_state.apply(change), []);
+        }
+        kernel_state
+    };
+    let lost = || port_updated(without_carrier(5, "bond0"), kind, None);
+    let reported = [NetworkEvent::InterfaceUpdated(without_carrier(5, "bond0"))];
+
+    let mut repaired = after(vec![lost(), port_updated(link(5, "bond0"), kind, None)]);
+    assert_eq!(repaired.release_carriers(now + miimon), []);
+
+    let mut too_slow = after(vec![lost()]);
+    assert_eq!(too_slow.release_carriers(now), []);
+    assert_eq!(too_slow.release_carriers(now + miimon), reported);
+
+    let mut without_cable = after(vec![lost()]);
+    without_cable.apply(card(without_carrier(3, "eth1")));
+    assert_eq!(without_cable.release_carriers(now), reported);
 }
 
 /// Reads the network configuration of the host that runs the test, and changes nothing.

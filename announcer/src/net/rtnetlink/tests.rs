@@ -1,5 +1,7 @@
 use super::*;
+use announcer_core::model::links::{BondMonitor, InterfaceKind};
 use announcer_core::wire::netlink::RawMessages;
+use std::time::Duration;
 
 fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut octets = (value.len() as u16 + 4).to_ne_bytes().to_vec();
@@ -57,8 +59,10 @@ fn decode_only(octets: &[u8]) -> Option<NetlinkEvent> {
 fn plain_interface(link: Interface) -> NetlinkEvent {
     NetlinkEvent::InterfaceUpdated(KernelInterface {
         interface: link,
-        kind: InterfaceKind::Other,
+        kind: InterfaceKind::Card,
+        is_up: true,
         master: None,
+        port: PortState::default(),
     })
 }
 
@@ -68,7 +72,9 @@ fn link_kind_and_master_are_decoded() {
         (&b"bridge\0"[..], InterfaceKind::Bridge),
         (b"veth\0", InterfaceKind::Virtual),
         (b"tun\0", InterfaceKind::Virtual),
-        (b"vlan\0", InterfaceKind::Other),
+        (b"vlan\0", InterfaceKind::ChildOf(3)),
+        (b"macvlan\0", InterfaceKind::ChildOf(3)),
+        (b"vxlan\0", InterfaceKind::Other),
     ];
     for (name, kind) in kinds {
         let header = interface_header(libc::AF_UNSPEC, libc::ARPHRD_ETHER, 7, libc::IFF_UP);
@@ -76,6 +82,7 @@ fn link_kind_and_master_are_decoded() {
             [attribute(libc::IFLA_INFO_DATA, &[1; 8]), attribute(libc::IFLA_INFO_KIND, name)];
         let attributes = [
             attribute(libc::IFLA_IFNAME, b"port\0"),
+            attribute(libc::IFLA_LINK, &3_u32.to_ne_bytes()),
             attribute(libc::IFLA_MASTER, &5_u32.to_ne_bytes()),
             attribute(libc::IFLA_LINKINFO, &info.concat()),
         ];
@@ -163,7 +170,8 @@ fn only_default_routes_of_main_table_are_decoded() {
     let index = attribute(libc::RTA_OIF, &7_u32.to_ne_bytes());
     let metric = attribute(libc::RTA_PRIORITY, &100_u32.to_ne_bytes());
     let main = default_route(libc::RTM_NEWROUTE, libc::RT_TABLE_MAIN, &[index.clone(), metric]);
-    let expected = DefaultRoute { family: Family::V4, metric: 100, index: Some(7), gateway: None };
+    let next_hops = vec![NextHop { index: 7, is_dead: false, gateway: None }];
+    let expected = DefaultRoute { family: Family::V4, metric: 100, next_hops };
     assert_eq!(decode_only(&main), Some(NetlinkEvent::DefaultRouteAdded(expected)));
     assert_eq!(
         decode_only(&default_route(libc::RTM_NEWROUTE, 100, &[index])),
@@ -176,14 +184,63 @@ fn only_default_routes_of_main_table_are_decoded() {
 }
 
 #[test]
-fn multipath_route_uses_first_next_hop() {
-    let hops = [[16, 0, 0, 0, 7, 0, 0, 0], [16, 0, 0, 0, 8, 0, 0, 0]].concat();
+fn bond_monitor_is_decoded() {
+    let options = [
+        attribute(3, &100_u32.to_ne_bytes()),
+        attribute(5, &200_u32.to_ne_bytes()),
+        attribute(7, &300_u32.to_ne_bytes()),
+        attribute(30, &[4]),
+    ];
+    let info = [
+        attribute(libc::IFLA_INFO_KIND, b"bond\0"),
+        attribute(libc::IFLA_INFO_DATA, &options.concat()),
+    ];
+    let [miimon, downdelay, arp_interval] = [100, 200, 300].map(Duration::from_millis);
+    assert_eq!(
+        link_info::decode_kind(&attribute(libc::IFLA_LINKINFO, &info.concat())),
+        InterfaceKind::Bond(BondMonitor { miimon, downdelay, arp_interval, arp_missed_max: 4 })
+    );
+}
+
+#[test]
+fn card_of_bond_is_blocked_as_backup_and_after_downdelay() {
+    let is_blocked = |state: u8, status: u8| {
+        let data = [attribute(1, &[state]), attribute(2, &[status])];
+        let info = [
+            attribute(libc::IFLA_INFO_SLAVE_KIND, b"bond\0"),
+            attribute(libc::IFLA_INFO_SLAVE_DATA, &data.concat()),
+        ];
+        link_info::decode_port(&attribute(libc::IFLA_LINKINFO, &info.concat())).is_blocked
+    };
+    assert_eq!([0, 1, 2, 3].map(|status| is_blocked(0, status)), [false, false, true, true]);
+    assert!(is_blocked(1, 0));
+}
+
+#[test]
+fn next_hop_with_wrong_length_is_rejected() {
+    for length in [0, 7, 9] {
+        assert_eq!(decode_next_hops(&[length, 0, 0, 0, 7, 0, 0, 0]), None);
+    }
+}
+
+#[test]
+fn multipath_route_has_all_next_hops() {
+    let hops = [
+        vec![8, 0, RTNH_F_DEAD, 0, 7, 0, 0, 0],
+        vec![16, 0, 0, 0, 8, 0, 0, 0],
+        attribute(libc::RTA_GATEWAY, &[192, 0, 2, 1]),
+    ]
+    .concat();
     let route = default_route(
         libc::RTM_NEWROUTE,
         libc::RT_TABLE_MAIN,
         &[attribute(libc::RTA_MULTIPATH, &hops)],
     );
-    let expected = DefaultRoute { family: Family::V4, metric: 0, index: Some(7), gateway: None };
+    let next_hops = vec![
+        NextHop { index: 7, is_dead: true, gateway: None },
+        NextHop { index: 8, is_dead: false, gateway: "192.0.2.1".parse().ok() },
+    ];
+    let expected = DefaultRoute { family: Family::V4, metric: 0, next_hops };
     assert_eq!(decode_only(&route), Some(NetlinkEvent::DefaultRouteAdded(expected)));
 }
 

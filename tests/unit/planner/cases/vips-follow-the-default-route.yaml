@@ -1,6 +1,6 @@
 why: >-
   Without a configured interface, VIPs are on the interface of the default route. When that changes,
-  nothing is left on the old one.
+  nothing is left on the old one (step 2). While there is none, they stay (step 3).
 steps:
   - given:
       - {link: {name: eth1}}
@@ -14,3 +14,8 @@ steps:
       - {defaultRoute: eth1}
     plan:
       vips: {eth1: {default: [192.0.2.10]}}
+  - given:
+      - {defaultRoute: null}
+    plan:
+      vips: {eth1: {default: [192.0.2.10]}}
+      problems: []

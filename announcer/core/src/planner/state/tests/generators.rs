@@ -76,6 +76,8 @@ pub(crate) enum Subject {
     TenantPools,
     Peers,
     Proxy,
+    Access(&'static str),
+    FailureReason(&'static str),
     PortMappings,
     DsrProblems,
     Egress,
@@ -96,9 +98,10 @@ pub(crate) fn subject(event: &Event) -> Subject {
             | NetworkEvent::AddressRemoved(HostAddress { interface: name, .. }) => {
                 Subject::Interface(name.clone())
             }
-            NetworkEvent::DefaultInterfaceChanged(_) | NetworkEvent::GatewaysChanged(_) => {
-                Subject::DefaultInterface
-            }
+            NetworkEvent::DefaultInterfaceChanged(_)
+            | NetworkEvent::UplinkChanged(_)
+            | NetworkEvent::LinksChanged(_)
+            | NetworkEvent::GatewaysChanged(_) => Subject::DefaultInterface,
             NetworkEvent::InterfacesSynced | NetworkEvent::Replaced(_) => once(),
         },
         Event::Ownership(event) => match event {
@@ -112,6 +115,8 @@ pub(crate) fn subject(event: &Event) -> Subject {
             HealthEvent::ServerHealthChanged(_) => Subject::ApiServer,
             HealthEvent::ControlPlaneHealthChecked(_) => Subject::HealthCheck,
             HealthEvent::KubeProxyHealthChanged(_) => Subject::Proxy,
+            HealthEvent::AccessChanged(need, _) => Subject::Access(need.name()),
+            HealthEvent::ReasonChanged(need, _) => Subject::FailureReason(need.name()),
         },
         Event::Feature(event) => match event {
             FeatureEvent::ServiceNames(_) => Subject::ServiceNames,
