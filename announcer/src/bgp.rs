@@ -102,6 +102,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
         advertisements_rx,
         shutdown_rx: daemon.stop_signal(TASK),
         status_requests_rx,
+        sessions_tx: context.bgp_sessions.clone(),
     };
     daemon.spawn(TASK, run_speaker(context.clock, metrics, bfd, inputs, events_tx));
     Ok(())
@@ -127,6 +128,8 @@ struct SpeakerInputs {
     advertisements_rx: watch::Receiver<Arc<Advertisements>>,
     shutdown_rx: watch::Receiver<bool>,
     status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
+    /// Gets the number of established sessions.
+    sessions_tx: watch::Sender<usize>,
 }
 
 /// Runs the BGP speaker until shutdown is requested. Then it marks all routes with the GRACEFUL_SHUTDOWN community,
@@ -153,6 +156,7 @@ async fn run_speaker(
         },
         prefix_limit: PREFIX_LIMIT,
         events_tx,
+        sessions_tx: inputs.sessions_tx.clone(),
         bfd,
     };
     let (peers, background) = (BTreeMap::new(), JoinSet::new());

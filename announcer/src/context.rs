@@ -70,6 +70,8 @@ pub(crate) struct Context {
     pub(crate) report_requests_tx: mpsc::Sender<oneshot::Sender<ServiceReport>>,
     /// From the controller: why this node is not ready; `None` when it is.
     pub(crate) not_ready: watch::Sender<Option<String>>,
+    /// Number of established BGP sessions.
+    pub(crate) bgp_sessions: watch::Sender<usize>,
     /// From the controller: an owned address, and the host that keeps answering for it.
     pub(crate) conflicts: broadcast::Sender<(IpAddr, MacAddress)>,
     /// From the controller: interfaces, each with the VIP groups that this node is a candidate for.
@@ -153,6 +155,7 @@ impl Context {
             events_tx,
             election_events_tx,
             report_requests_tx,
+            bgp_sessions: watch::Sender::new(0),
             not_ready: watch::Sender::new(Some("starting".to_owned())),
             conflicts: broadcast::Sender::new(CONFLICT_QUEUE),
             interfaces: watch::Sender::default(),

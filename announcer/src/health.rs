@@ -1,17 +1,21 @@
 //! Health probes on this host: the API server, the configured health check of the control plane, and kube-proxy.
 
+mod access;
+mod reason;
+
 use crate::config::control_plane::ControlPlaneHealthCheck;
 use crate::context::Context;
 use crate::daemon::Daemon;
+use crate::health::reason::ReasonReporter;
 use announcer_core::health::api_server::{
     API_SERVER_PROBE_TIMEOUT, ApiServerMonitor, Input, Output, ProbeResponse, UNRESPONSIVE_AFTER,
 };
 use announcer_core::health::checks::{HealthCheckMonitor, KubeProxyMonitor};
-use announcer_core::model::state::health::{HealthEvent, ServerHealth};
+use announcer_core::model::state::health::{HealthEvent, Need, ServerHealth};
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
 use shared::clock::Clock;
-use shared::http_admin::http_get;
+use shared::http_admin::{HttpGetError, http_get};
 use shared::kube_client::local_api_server::{HealthClient, LocalApiServer};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -19,16 +23,17 @@ use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval, sleep_until, timeout};
 use types::state_machine::StateMachine;
 
-/// Everything that the server itself needs. The loss of etcd members must not make all remaining servers unhealthy.
+/// Everything that the server itself needs. etcd has a check of its own, because all servers may lose it together.
 const READYZ_PATH: &str = "/readyz?exclude=etcd&exclude=etcd-readiness";
 
 /// Result of a probe, and the reason if it failed.
 type ProbeOutcome = (Input, String);
 
 /// Starts the configured health check, and in a cluster the probes of the API server for the control plane and of kube-proxy
-/// for Services.
+/// for Services, and the checks of access.
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (config, events_tx) = (&context.config, || context.events_tx.clone());
+    access::start(context, daemon);
     let local_server = context.cluster.as_ref().and_then(|cluster| cluster.local.clone());
     if let Some(server) = local_server.filter(|_| config.planner.control_plane.is_some()) {
         daemon.spawn("API server probe", run_api_server_probe(server, context.clock, events_tx()));
@@ -59,6 +64,7 @@ pub async fn run_api_server_probe(
     let mut pending_probe: Option<BoxFuture<'_, ProbeOutcome>> = None;
     let mut reason = String::new();
     let mut was_healthy = false;
+    let mut reasons = ReasonReporter::new(Need::ApiServer, &events_tx);
     loop {
         let timeout = health.next_timeout().map(|deadline| clock.instant(deadline));
         let outputs = tokio::select! {
@@ -68,6 +74,12 @@ pub async fn run_api_server_probe(
             (input, failure) = pending_outcome(&mut pending_probe) => {
                 pending_probe = None;
                 reason = failure;
+                if input == Input::Failed {
+                    // The error may quote a credential plugin, and anybody can read the status.
+                    reasons.report(&format!("no connection to {}", server.address())).await;
+                } else if !reason.is_empty() {
+                    reasons.report(&reason).await;
+                }
                 health.handle_input(clock.now(), input)
             }
             () = sleep_until(timeout.unwrap_or_else(tokio::time::Instant::now)) => {
@@ -80,6 +92,7 @@ pub async fn run_api_server_probe(
                 Output::CancelProbe => {
                     pending_probe = None;
                     reason = format!("no response within {} s", API_SERVER_PROBE_TIMEOUT.as_secs());
+                    reasons.report(&reason).await;
                 }
                 Output::LogHint => log_startup_hint(&server, &reason),
                 Output::Report(server_health) => {
@@ -158,6 +171,7 @@ pub async fn run_control_plane_check(
     let mut ticks = interval(options.period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut changed = Some(false);
+    let mut reasons = ReasonReporter::new(Need::HealthUrl, &events_tx);
     loop {
         if let Some(serves) = changed
             && events_tx
@@ -177,12 +191,15 @@ pub async fn run_control_plane_check(
             Err(_) => Some(format!("no response within {} s", options.timeout.as_secs())),
         };
         changed = check.record(failure.is_none());
-        match (changed, failure) {
-            (Some(true), _) => tracing::info!("control plane health check succeeded"),
-            (Some(false), Some(failure)) => {
+        if changed == Some(true) {
+            tracing::info!("control plane health check succeeded");
+        }
+        if let Some(failure) = failure.filter(|_| !check.is_healthy()) {
+            // A check that has never passed has no change of state, only a reason.
+            let is_new_reason = reasons.report(&failure).await;
+            if is_new_reason || changed.is_some() {
                 tracing::warn!(reason = failure, "control plane health check failed");
             }
-            _ => {}
         }
     }
 }
@@ -202,6 +219,7 @@ pub async fn run_kube_proxy_probe(
     events_tx: mpsc::Sender<Event>,
 ) {
     let mut proxy = KubeProxyMonitor::default();
+    let mut reasons = ReasonReporter::new(Need::KubeProxy, &events_tx);
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -215,11 +233,17 @@ pub async fn run_kube_proxy_probe(
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {} ms", KUBE_PROXY_PROBE_TIMEOUT.as_millis()),
         };
-        let Some(is_healthy) = proxy.record(failure.is_empty()) else { continue };
+        let changed = match response {
+            Ok(Ok(_)) => proxy.record(true),
+            Ok(Err(HttpGetError::ErrorStatus { .. })) => proxy.record(false),
+            Ok(Err(_)) | Err(_) => proxy.record_no_answer(),
+        };
+        let Some(is_healthy) = changed else { continue };
         if is_healthy {
             tracing::info!("kube-proxy on this host is healthy");
         } else {
             tracing::warn!(reason = failure, "kube-proxy on this host is unhealthy");
+            reasons.report(&failure).await;
         }
         if events_tx
             .send(Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)))

@@ -43,9 +43,14 @@ impl Asking {
     }
 
     async fn told(&mut self) -> Result<ServerHealth> {
-        match timeout(LATER, self.events_rx.recv()).await.context("nothing is told")? {
-            Some(Event::Health(HealthEvent::ServerHealthChanged(serving))) => Ok(serving),
-            other => bail!("{other:?}"),
+        loop {
+            match timeout(LATER, self.events_rx.recv()).await.context("nothing is told")? {
+                Some(Event::Health(HealthEvent::ServerHealthChanged(serving))) => {
+                    return Ok(serving);
+                }
+                Some(Event::Health(HealthEvent::ReasonChanged(..))) => {}
+                other => bail!("{other:?}"),
+            }
         }
     }
 

@@ -1,5 +1,6 @@
-//! Health of the API server and of kube-proxy on this host.
+//! Checks of what a node needs to serve addresses: when they count as passed or failed.
 
+pub mod access;
 pub mod api_server;
 pub mod checks;
 pub mod options;

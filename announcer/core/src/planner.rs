@@ -41,6 +41,7 @@ use crate::model::config::{Config, RouterIdSource};
 use crate::model::eligible_service::{AnnotationChanges, Contribution};
 use crate::model::hello::{Epoch, GroupId, GroupName};
 use crate::model::interface::{InterfaceName, InterfaceVip};
+use crate::model::needs::{FailedCheck, assess};
 use crate::model::peer_vip::PeerVipState;
 use crate::model::problems::{NodeError, Warnings, add_warning};
 use crate::model::state::cluster::ClusterEvent;
@@ -248,6 +249,8 @@ pub struct Plan {
     pub requested_interfaces: BTreeSet<InterfaceName>,
     /// Health of this node, by role.
     pub health: NodeHealthByRole,
+    /// What this node needs and does not have.
+    pub failed_checks: Vec<FailedCheck>,
     /// Other nodes that are not healthy. Only set without ARP, where hellos do not reach every node.
     pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
     /// Names of the groups that stand for everything this process is a candidate for, by role.
@@ -369,16 +372,13 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         return plan;
     }
     features.plan_bgp_peers(&mut plan, state, config);
+    let assessment = assess(state, config, features.cloud_access());
+    // They may be the reason why lists are missing.
+    plan.failed_checks = assessment.failed_checks;
     if plan.incomplete && config.control_plane.is_none() {
         return plan;
     }
-    plan.health = NodeHealthByRole {
-        services: state
-            .health
-            .kube_proxy()
-            .max(state.cluster.node(&config.node).map(|node| node.health).unwrap_or_default()),
-        control_plane: control_plane::health(state, config),
-    };
+    plan.health = assessment.health;
     if !config.arp {
         plan.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
     }

@@ -12,6 +12,7 @@ use announcer_core::bgp::fsm::{
     ConnectionId, DesiredRoutes, PeerFsm, PeerInput, PeerOutput, PreviousSpeaker, SessionEvent,
     SessionSettings, ShutdownReason, ShutdownRequest,
 };
+use announcer_core::bgp::session_status::SessionState;
 use announcer_core::bgp::update::encode::LocalAddresses;
 use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use shared::clock::{self, Clock};
@@ -55,6 +56,8 @@ pub(super) struct SpeakerContext {
     pub(super) predecessor: PreviousSpeaker,
     pub(super) prefix_limit: usize,
     pub(super) events_tx: mpsc::Sender<PeerEvent>,
+    /// Number of established sessions.
+    pub(super) sessions_tx: watch::Sender<usize>,
     pub(super) bfd: BfdHandle,
 }
 
@@ -125,6 +128,22 @@ impl PeerHandle {
     }
 }
 
+/// Counts as an established session until it is dropped.
+struct CountedSession(watch::Sender<usize>);
+
+impl CountedSession {
+    fn new(sessions_tx: &watch::Sender<usize>) -> Self {
+        sessions_tx.send_modify(|count| *count = count.saturating_add(1));
+        Self(sessions_tx.clone())
+    }
+}
+
+impl Drop for CountedSession {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count = count.saturating_sub(1));
+    }
+}
+
 /// The task of one peer.
 struct PeerTask {
     desired_rx: watch::Receiver<DesiredSession>,
@@ -157,9 +176,16 @@ impl PeerTask {
         };
         let mut session = SessionDriver::new(settings, context.clock, context.bfd.clone());
         let mut events = session.handle_input(PeerInput::DesiredRoutes(routes));
+        let mut counted = None;
         while !session.has_stopped() {
             self.queue_events(&config, events);
-            self.metrics.update(&session.state_machine().status());
+            let status = session.state_machine().status();
+            self.metrics.update(&status);
+            if status.current_state != SessionState::Established {
+                counted = None;
+            } else if counted.is_none() {
+                counted = Some(CountedSession::new(&self.context.sessions_tx));
+            }
             events = tokio::select! {
                 events = session.next_events() => events,
                 Some((stream, from)) = self.incoming_rx.recv() => {

@@ -1,3 +1,4 @@
+mod access;
 mod api_server;
 mod health_check;
 mod proxy;

@@ -67,11 +67,11 @@ impl LocalApiServer {
     ///
     /// # Errors
     /// When connecting fails or the connection closes.
-    pub async fn get(&self, path: &'static str) -> Result<StatusCode, ProbeError> {
+    pub async fn get(&self, path: &str) -> Result<StatusCode, ProbeError> {
         self.probe(path).await.map_err(|error| ProbeError(format_error_chain(&*error)))
     }
 
-    async fn probe(&self, path: &'static str) -> Result<StatusCode, BoxError> {
+    async fn probe(&self, path: &str) -> Result<StatusCode, BoxError> {
         let last_working = self.last_working.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(current) = self.credentials.current_unless_slow(last_working.is_some()).await
         else {
@@ -94,10 +94,7 @@ impl LocalApiServer {
     }
 }
 
-async fn probe_with(
-    loaded: &LoadedCredentials,
-    path: &'static str,
-) -> Result<StatusCode, BoxError> {
+async fn probe_with(loaded: &LoadedCredentials, path: &str) -> Result<StatusCode, BoxError> {
     let local = loaded.local_server.clone().ok_or("no API server configured on this host")?;
     send_probe(local, path).await
 }

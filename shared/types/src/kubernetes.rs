@@ -519,6 +519,16 @@ impl Role {
         }
     }
 
+    /// Returns `health`, or that of a node which cannot serve if `access` is lost.
+    #[must_use]
+    pub fn health_with_access(self, health: NodeHealth, access: Access) -> NodeHealth {
+        match (self, access) {
+            (Self::Services, Access::Lost) => health.max(NodeHealth::FAILING),
+            (Self::ControlPlane, Access::Lost) => health.max(NodeHealth::DOWN),
+            (_, Access::Confirmed | Access::Unsure) => health,
+        }
+    }
+
     /// Health as a word in the status: `healthy`, `excluded`, `failing`; for the control plane `healthy`, `slow`,
     /// `unresponsive`, `down`.
     #[must_use]
@@ -534,6 +544,30 @@ impl Role {
     }
 }
 
+/// Whether a node reaches what it needs from other hosts: etcd, the API, routers.
+///
+/// Those often fail for all nodes, and each node notices that, and the end of it, at another moment. So a node is `Unsure` on
+/// its way between the other two states, for longer than nodes can differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Access {
+    /// All checks have passed for some time.
+    Confirmed,
+    /// Neither of the others; also of versions up to 0.3.0, which do not check.
+    #[default]
+    Unsure,
+    /// A check has failed for some time.
+    Lost,
+}
+
+impl Access {
+    /// Whether this is [`Access::Unsure`], the default.
+    #[must_use]
+    pub const fn is_unsure(&self) -> bool {
+        matches!(self, Self::Unsure)
+    }
+}
+
 /// Health of a node by role: a node whose API server is down may still announce Services.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeHealthByRole {
@@ -543,13 +577,60 @@ pub struct NodeHealthByRole {
     /// Health for the control plane.
     #[serde(default, skip_serializing_if = "NodeHealth::is_healthy")]
     pub control_plane: NodeHealth,
+    /// Access to what Services need.
+    #[serde(default, skip_serializing_if = "Access::is_unsure")]
+    pub services_access: Access,
+    /// Access to what the control plane needs.
+    #[serde(default, skip_serializing_if = "Access::is_unsure")]
+    pub control_plane_access: Access,
 }
 
 impl NodeHealthByRole {
     /// Health for Services on a node without control plane.
     #[must_use]
     pub const fn services(services: NodeHealth) -> Self {
-        Self { services, control_plane: NodeHealth::HEALTHY }
+        Self {
+            services,
+            control_plane: NodeHealth::HEALTHY,
+            services_access: Access::Unsure,
+            control_plane_access: Access::Unsure,
+        }
+    }
+
+    /// Access for `role`.
+    #[must_use]
+    pub const fn access(&self, role: Role) -> Access {
+        match role {
+            Role::Services => self.services_access,
+            Role::ControlPlane => self.control_plane_access,
+        }
+    }
+
+    /// Whether this node has lost its access, while `other` is sure to have it and can serve.
+    #[must_use]
+    pub fn lacks_access_of(&self, other: Self, role: Role) -> bool {
+        let worst_serving = match role {
+            Role::Services => NodeHealth::EXCLUDED,
+            Role::ControlPlane => NodeHealth::SLOW,
+        };
+        self.access(role) == Access::Lost
+            && other.access(role) == Access::Confirmed
+            && other.for_role(role) <= worst_serving
+    }
+
+    /// Whether this node leaves its addresses to `other`. Two nodes never yield to each other.
+    #[must_use]
+    pub fn yields_to(&self, other: Self, role: Role) -> bool {
+        if other.lacks_access_of(*self, role) {
+            return false;
+        }
+        self.lacks_access_of(other, role)
+            || role.should_hand_over(self.for_role(role), other.for_role(role))
+    }
+
+    /// Health for `role` as a word in the status. A node without access cannot serve, whatever else is true of it.
+    fn word(self, role: Role) -> &'static str {
+        role.health_word(role.health_with_access(self.for_role(role), self.access(role)))
     }
 
     /// Health for `role`.
@@ -566,9 +647,9 @@ impl NodeHealthByRole {
 /// plane down`.
 impl fmt::Display for NodeHealthByRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(Role::Services.health_word(self.services))?;
-        if self.control_plane > NodeHealth::HEALTHY {
-            write!(f, ", control plane {}", Role::ControlPlane.health_word(self.control_plane))?;
+        f.write_str(self.word(Role::Services))?;
+        if self.control_plane > NodeHealth::HEALTHY || self.control_plane_access == Access::Lost {
+            write!(f, ", control plane {}", self.word(Role::ControlPlane))?;
         }
         Ok(())
     }

@@ -220,7 +220,11 @@ impl Run {
         let wanted = DesiredState {
             groups: claims,
             incomplete: false,
-            health: NodeHealthByRole { services: node.standing, control_plane: node.standing },
+            health: NodeHealthByRole {
+                services: node.standing,
+                control_plane: node.standing,
+                ..NodeHealthByRole::default()
+            },
             unhealthy_nodes: BTreeMap::new(),
             candidate_groups: CandidateGroups::default(),
             peer_vips,

@@ -23,6 +23,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         requested_interfaces,
         probes,
         health: own_health,
+        failed_checks: _,
         // Case files describe clusters.
         peer_vips: _,
         unhealthy_nodes,

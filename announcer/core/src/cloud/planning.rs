@@ -5,13 +5,13 @@ use crate::cloud::refusals::Refusals;
 use crate::model::affected::{Affected, changed_keys};
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::needs::CloudAccess;
 use crate::model::problems::{NodeError, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, VipGroups};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, NodeHealthByRole};
 
 /// State of the owned addresses in the cloud.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,18 +31,14 @@ impl CloudState {
         })
     }
 
-    /// Returns `health`, or a worse one if this node cannot move addresses, so that other nodes are preferred.
-    pub(crate) fn health(&self, health: NodeHealthByRole, config: &Config) -> NodeHealthByRole {
-        if !self.is_api_failing {
-            // Spreading would go on to hand this node one working group after the other.
-            let is_at_fault = self.refusals.given_up.values().any(|group| group.worked_elsewhere)
-                && !self.assignments.values().any(|assignment| assignment.is_assigned);
-            let lowered = if is_at_fault { NodeHealth::EXCLUDED } else { NodeHealth::HEALTHY };
-            return NodeHealthByRole { services: health.services.max(lowered), ..health };
+    /// Returns whether this node can move addresses.
+    pub(crate) fn access(&self) -> CloudAccess {
+        if self.is_api_failing {
+            return CloudAccess::Fails;
         }
-        let control_plane =
-            if config.control_plane.is_some() { NodeHealth::DOWN } else { health.control_plane };
-        NodeHealthByRole { services: NodeHealth::FAILING, control_plane }
+        let is_at_fault = self.refusals.given_up.values().any(|group| group.worked_elsewhere)
+            && !self.assignments.values().any(|assignment| assignment.is_assigned);
+        if is_at_fault { CloudAccess::RefusesThisNode } else { CloudAccess::Works }
     }
 
     /// Makes this node release those of `groups` that it has given up, and not take them again.

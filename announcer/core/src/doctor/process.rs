@@ -1,13 +1,23 @@
-//! The process on this host: whether it runs, and what it reports of its load balancers and raft peers.
+//! The process on this host: whether it runs, and what it reports of its checks, load balancers and raft peers.
 
 use super::{Facts, Finding, ProcessState};
 use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
+use crate::model::needs::FAILED_CHECK_PREFIX;
 use crate::raft::RaftStatus;
 use types::text::short_list;
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut findings = vec![check_process(facts)];
     if let Some(status) = &facts.status {
+        let failed = status.notes.iter().filter(|note| note.starts_with(FAILED_CHECK_PREFIX));
+        findings.extend(failed.map(|note| {
+            Finding::warning(
+                "health",
+                note.as_str(),
+                "this node leaves addresses to nodes on which the check passes",
+                "repair what is checked, or the access of kube-vip to it; its log may say more",
+            )
+        }));
         findings.extend(status.load_balancers.iter().flat_map(check_load_balancer));
         findings.extend(status.raft.as_ref().map(check_raft));
     }

@@ -8,7 +8,7 @@
 //! +                                                               +
 //! |                                                               |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
-//! |  Version (1)  |0 0 0 0 0 0 E S|    Health     |     Kind      |
+//! |  Version (1)  |CPA|SvA|0 0 E S|    Health     |     Kind      |
 //! +-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+-+
 //! |                                                               |
 //! +                            Boot ID                            +
@@ -70,7 +70,7 @@ use sha2::Sha256;
 use std::fmt;
 use std::time::Duration;
 use types::address::MacAddress;
-use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
+use types::kubernetes::{Access, NodeHealth, NodeHealthByRole, NodeName};
 
 /// First bytes of a hello, readable in a hex dump.
 pub const MAGIC: [u8; 8] = *b"kube-vip";
@@ -92,6 +92,10 @@ const VERSION: u8 = 1;
 const SIGNED_FLAG: u8 = 1;
 /// Flag: [`Hello::knows_egress`].
 const EGRESS_FLAG: u8 = 2;
+/// Position among the flags of the two bits of [`NodeHealthByRole::services_access`].
+const SERVICES_ACCESS_SHIFT: u8 = 4;
+/// The same for [`NodeHealthByRole::control_plane_access`].
+const CONTROL_PLANE_ACCESS_SHIFT: u8 = 6;
 /// Length in bytes of the fixed part, before the first name.
 const FIXED_LENGTH: usize = 58;
 /// Length of the answer time in bytes, behind the statements.
@@ -198,7 +202,7 @@ pub fn decode(octets: &[u8], key: Option<&HelloKey>) -> Result<Hello, DecodeHell
         process_start: boot,
         sequence,
         interval: Duration::from_millis(interval.into()),
-        health: parse_health(health),
+        health: parse_health(health, flags),
         candidate_groups,
         kind: kind_from_u8(kind),
         macs,
@@ -218,8 +222,21 @@ fn parse_group_id(octets: [u8; 8]) -> Option<GroupId> {
 }
 
 /// Splits the byte: control plane in the upper four bits, Services in the lower four.
-const fn parse_health(octet: u8) -> NodeHealthByRole {
-    NodeHealthByRole { services: NodeHealth(octet & 0x0f), control_plane: NodeHealth(octet >> 4) }
+const fn parse_health(octet: u8, flags: u8) -> NodeHealthByRole {
+    NodeHealthByRole {
+        services: NodeHealth(octet & 0x0f),
+        control_plane: NodeHealth(octet >> 4),
+        services_access: parse_access(flags >> SERVICES_ACCESS_SHIFT),
+        control_plane_access: parse_access(flags >> CONTROL_PLANE_ACCESS_SHIFT),
+    }
+}
+
+const fn parse_access(bits: u8) -> Access {
+    match bits & 0b11 {
+        1 => Access::Confirmed,
+        2 => Access::Lost,
+        _ => Access::Unsure,
+    }
 }
 
 /// Returns the hello without its signature, after checking the signature if there is a `key`.
@@ -347,6 +364,7 @@ pub fn encode(hello: &Hello, key: Option<&HelloKey>) -> Result<Vec<u8>, EncodeHe
     octets.extend(MAGIC);
     let flags = if key.is_some() { SIGNED_FLAG } else { 0 };
     let flags = flags | if hello.knows_egress { EGRESS_FLAG } else { 0 };
+    let flags = flags | access_flags(hello.health);
     octets.extend([VERSION, flags, health_to_u8(hello.health), kind_to_u8(hello.kind)]);
     octets.extend(hello.process_start.0.to_be_bytes());
     octets.extend(hello.sequence.to_be_bytes());
@@ -430,6 +448,16 @@ const fn kind_to_u8(kind: HelloKind) -> u8 {
 fn health_to_u8(standings: NodeHealthByRole) -> u8 {
     let nibble = |health: u8| health.min(0x0f);
     nibble(standings.control_plane.0) << 4 | nibble(standings.services.0)
+}
+
+fn access_flags(health: NodeHealthByRole) -> u8 {
+    let bits = |access: Access| match access {
+        Access::Unsure => 0_u8,
+        Access::Confirmed => 1,
+        Access::Lost => 2,
+    };
+    (bits(health.services_access) << SERVICES_ACCESS_SHIFT)
+        | (bits(health.control_plane_access) << CONTROL_PLANE_ACCESS_SHIFT)
 }
 
 /// Rounds up, because zero has a meaning of its own.

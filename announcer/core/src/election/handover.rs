@@ -5,7 +5,8 @@
 //!   B                         "takes", addresses, "owns"                              announces again
 //! ```
 
-use crate::election::ranking::Ranking;
+use crate::election::members::Member;
+use crate::election::ranking::{RankKey, Ranking};
 use crate::election::timers::Timer;
 use crate::election::{GroupState, Handover, HelloElection, OnRefusal, OwnerState, ReleaseReason};
 use crate::model::hello::{GroupId, Sender, SenderId};
@@ -13,7 +14,7 @@ use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use types::kubernetes::{NodeHealth, Role};
+use types::kubernetes::{Access, NodeHealth, Role};
 use types::state_machine::Time;
 
 /// Timeout for the successor to accept.
@@ -32,7 +33,12 @@ impl HelloElection {
         if !self.is_settled(now) && !self.desired.shutting_down {
             return;
         }
-        if self.flags.may_hand_over || self.timers.is_expired(Timer::Handover, now) {
+        let lacks_access = |role| self.lacks_access_of_a_member(now, role);
+        if self.flags.may_hand_over
+            || lacks_access(Role::Services)
+            || lacks_access(Role::ControlPlane)
+            || self.timers.is_expired(Timer::Handover, now)
+        {
             self.consider_handovers(now);
         }
         self.rebalance(now);
@@ -104,18 +110,65 @@ impl HelloElection {
         let ranking = self.ranking(now, group_id, group);
         let is_new = |id: SenderId| !already_asked.contains(&id);
         let successor = match (due_peers, limit) {
-            (Some(due), _) => best_candidate(ranking, |id, _| is_new(id) && due.contains(&id)),
-            // No node is better than a healthy one: at rest a thousand groups need no ranking.
-            (None, Some(limit)) if limit.health == NodeHealth::HEALTHY => None,
-            (None, Some(limit)) => best_candidate(ranking, |id, health| {
-                is_new(id) && group.role.should_hand_over(limit.health, health)
-            }),
-            (None, None) => best_candidate(ranking, |id, _| is_new(id)),
+            (Some(due), _) => {
+                best_candidate(ranking, |member, _| is_new(member.id) && due.contains(&member.id))
+            }
+            (None, Some(limit)) => self.better_owner(ranking, limit, is_new),
+            (None, None) => best_candidate(ranking, |member, _| is_new(member.id)),
         };
         match successor {
             Some(to) => self.offer_handover(now, group_id, to, already_asked, on_refusal),
             None => self.on_no_successor(now, group_id, on_refusal),
         }
+    }
+
+    /// Returns the member that would serve the group better than this node with the key `ours`, among those that `is_new`
+    /// accepts (E28).
+    fn better_owner(
+        &self,
+        ranking: Ranking<'_>,
+        ours: RankKey,
+        is_new: impl Fn(SenderId) -> bool,
+    ) -> Option<Sender> {
+        // No node is better than a healthy one: at rest a thousand groups need no ranking.
+        if ours.health_with_access.is_healthy() {
+            return None;
+        }
+        let Ranking { now, group, .. } = ranking;
+        let our_health = self.desired.health;
+        let is_better = |member: &Member, theirs: RankKey| {
+            // Either would make the member hand the group back.
+            if theirs > ours || member.health.lacks_access_of(our_health, group.role) {
+                return false;
+            }
+            our_health.lacks_access_of(member.health, group.role)
+                || group.role.should_hand_over(ours.health, theirs.health)
+        };
+        let known =
+            best_candidate(ranking, |member, key| is_new(member.id) && is_better(member, key));
+        if known.is_some() {
+            return known;
+        }
+        // Without the API this node does not learn of new endpoints. A member accepts only if it has one.
+        self.members_with_access_we_lack(now, group.role)
+            .find(|member| {
+                is_new(member.id) && group.nodes.health_of(&member.sender.node).is_none()
+            })
+            .map(|member| member.sender.clone())
+    }
+
+    fn lacks_access_of_a_member(&self, now: Time, role: Role) -> bool {
+        // This is asked at every timeout, and the first condition spares a look at all members.
+        self.desired.health.access(role) == Access::Lost
+            && self.members_with_access_we_lack(now, role).next().is_some()
+    }
+
+    fn members_with_access_we_lack(&self, now: Time, role: Role) -> impl Iterator<Item = &Member> {
+        self.members.live(now).filter(move |member| {
+            self.desired.health.lacks_access_of(member.health, role)
+                && self.is_candidate(member, role)
+                && !member.shutting_down
+        })
     }
 
     /// Returns the time from which on an unresponsive API server is a reason for a handover (E43).
@@ -152,11 +205,11 @@ impl HelloElection {
     }
 }
 
-/// Returns the highest-ranking member among those whose ID and health `is_suitable` accepts.
+/// Returns the highest-ranking member among those that `is_suitable` accepts.
 fn best_candidate(
     ranking: Ranking<'_>,
-    is_suitable: impl Fn(SenderId, NodeHealth) -> bool,
+    is_suitable: impl Fn(&Member, RankKey) -> bool,
 ) -> Option<Sender> {
-    let suitable = ranking.candidates().filter(|(member, key)| is_suitable(member.id, key.health));
+    let suitable = ranking.candidates().filter(|(member, key)| is_suitable(member, *key));
     suitable.min_by_key(|(_, key)| *key).map(|(member, _)| member.sender.clone())
 }

@@ -7,7 +7,7 @@ use crate::model::recorded_owners::{GroupHolder, RecordedOwners};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use types::kubernetes::{NodeHealth, NodeName, Role};
+use types::kubernetes::{Access, NodeHealth, NodeHealthByRole, NodeName, Role};
 use types::state_machine::Time;
 
 /// Time after which the Lease is corrected if its holder is heard and does not claim the group. Longer than any silence
@@ -173,14 +173,17 @@ impl HelloElection {
     /// Returns the nodes, by role, that are so much healthier than this one that it hands its groups over to them.
     pub(super) fn healthier_nodes(&self, now: Time) -> BTreeMap<Role, BTreeSet<NodeName>> {
         let healthier = |role: Role| {
-            let our_health = self.desired.health.for_role(role);
-            if our_health.is_healthy() {
+            let our_health = self.desired.health;
+            if our_health.for_role(role).is_healthy() && our_health.access(role) != Access::Lost {
                 return BTreeSet::new();
             }
-            let known_by_lease = self.remote_lease_holders(now).filter(|_| role == Role::Services);
+            let known_by_lease = self
+                .remote_lease_holders(now)
+                .filter(|_| role == Role::Services)
+                .map(|(node, health)| (node, NodeHealthByRole::services(health)));
             let all_nodes = self.live_members_in_role(now, role).chain(known_by_lease);
-            let healthier = all_nodes
-                .filter(|(_, their_health)| role.should_hand_over(our_health, *their_health));
+            let healthier =
+                all_nodes.filter(|(_, their_health)| our_health.yields_to(*their_health, role));
             healthier.map(|(node, _)| node.clone()).collect()
         };
         let roles = [Role::Services, Role::ControlPlane].map(|role| (role, healthier(role)));
@@ -191,12 +194,12 @@ impl HelloElection {
         &self,
         now: Time,
         role: Role,
-    ) -> impl Iterator<Item = (&NodeName, NodeHealth)> {
+    ) -> impl Iterator<Item = (&NodeName, NodeHealthByRole)> {
         let candidates = self
             .members
             .live(now)
             .filter(move |member| self.is_candidate(member, role) && !member.shutting_down);
-        candidates.map(move |member| (&member.sender.node, member.health.for_role(role)))
+        candidates.map(move |member| (&member.sender.node, member.health))
     }
 
     /// Returns nodes that are not heard here, but hold a valid Lease for a Service reached by routes: they are alive

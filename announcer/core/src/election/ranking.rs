@@ -9,7 +9,7 @@ use crate::model::vip_groups::VipGroup;
 use std::cmp::Reverse;
 use std::time::Duration;
 use types::hash::hash64;
-use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName};
+use types::kubernetes::{Access, NodeHealth, NodeHealthByRole, NodeName};
 use types::state_machine::Time;
 
 /// Number of ranks that probe a silent owner. The others wait for as long as any kernel can answer.
@@ -20,6 +20,9 @@ const HELLO_ANSWER_TIME: Duration = Duration::from_millis(20);
 /// Sort key of a sender in the ranking for a group; the lowest takes over first (E11).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RankKey {
+    /// The health, or that of a node which cannot serve if its access is lost.
+    pub(super) health_with_access: NodeHealth,
+    /// Still tells nodes apart when all have lost their access.
     pub(super) health: NodeHealth,
     pub(super) is_preferred: Reverse<bool>,
     rendezvous_hash: Reverse<u64>,
@@ -59,7 +62,8 @@ impl<'a> Ranking<'a> {
             Some(vip) => (vip.health, vip.is_preferred),
             None => (self.desired.health.for_role(self.group.role), false),
         };
-        self.key(&self.options.sender.node, self.our_id, health, is_preferred)
+        let access = self.desired.health.access(self.group.role);
+        self.key(&self.options.sender.node, self.our_id, health, access, is_preferred)
     }
 
     /// Returns the key of a node that says this of itself.
@@ -68,10 +72,13 @@ impl<'a> Ranking<'a> {
         node: &NodeName,
         sender: SenderId,
         health: NodeHealth,
+        access: Access,
         is_preferred: bool,
     ) -> Option<RankKey> {
+        let health = self.group.nodes.health_of(node)?.max(health);
         Some(RankKey {
-            health: self.group.nodes.health_of(node)?.max(health),
+            health_with_access: self.group.role.health_with_access(health, access),
+            health,
             is_preferred: Reverse(is_preferred),
             rendezvous_hash: Reverse(rendezvous_hash(self.group_id, sender)),
             sender,
@@ -91,7 +98,8 @@ impl<'a> Ranking<'a> {
                 let is_candidate = member.is_candidate(&self.options.sender, self.desired, role);
                 is_candidate.then(|| (member.health.for_role(role), false))?
             };
-            Some((member, self.key(&member.sender.node, member.id, health, is_preferred)?))
+            let access = member.health.access(role);
+            Some((member, self.key(&member.sender.node, member.id, health, access, is_preferred)?))
         })
     }
 

@@ -6,7 +6,7 @@ use crate::model::hello::{GroupId, Sender};
 use crate::model::vip_groups::VipGroup;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use types::kubernetes::{NodeHealth, Role};
+use types::kubernetes::{Access, NodeHealth, Role};
 use types::state_machine::Time;
 
 /// Time without a change of members before rebalancing begins.
@@ -48,6 +48,7 @@ impl HelloElection {
             .filter(|member| !member.shutting_down)
             .filter(|member| self.is_candidate(member, Role::Services))
             .filter(|member| member.health.services == NodeHealth::HEALTHY)
+            .filter(|member| member.health.services_access != Access::Lost)
             .collect();
         let fullest = others.iter().map(|member| (member.owned_count, member.id)).max()?;
         let total =

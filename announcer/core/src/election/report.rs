@@ -22,6 +22,8 @@ pub struct ElectionReport {
     pub health: NodeHealthByRole,
     /// Hello interval of this node.
     pub interval: Duration,
+    /// Time that other members wait longer for its hellos, because a bond may be changing its cable.
+    pub bond_failover_time: Duration,
     /// The interface has no fence, which would silence the addresses of a process that ends.
     pub unfenced: bool,
     /// Other members.
@@ -169,6 +171,7 @@ impl HelloElection {
             settled: self.is_settled(now),
             health: NodeHealthByRole { control_plane, ..self.desired.health },
             interval: self.current_interval(),
+            bond_failover_time: self.interface.lower.bond_failover_time,
             unfenced: self.installed.unfenced,
             members: members.collect(),
             forwarding: ForwardingReport::default(),
@@ -221,7 +224,7 @@ impl HelloElection {
         match self.next_owner(now, id, group, report.owner.as_ref()) {
             Some((rank_key, sender)) => GroupReport {
                 next_owner: Some(sender.clone()),
-                next_health: Some(rank_key.health),
+                next_health: Some(rank_key.health_with_access),
                 ..report
             },
             None => {

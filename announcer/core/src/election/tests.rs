@@ -1,5 +1,6 @@
 //! Rules of the election, one by one, on a perfect network.
 
+mod access;
 mod control_plane;
 mod lost_hellos;
 mod network;

@@ -17,6 +17,12 @@ impl HealthCheckMonitor {
         Self { threshold, failures: 0, is_healthy: false }
     }
 
+    /// Returns the current state.
+    #[must_use]
+    pub const fn is_healthy(&self) -> bool {
+        self.is_healthy
+    }
+
     /// Records the result of a check. Returns the new state if it has changed.
     pub const fn record(&mut self, success: bool) -> Option<bool> {
         self.failures = if success { 0 } else { self.failures.saturating_add(1) };
@@ -59,29 +65,33 @@ impl VipCheckMonitor {
     }
 }
 
-/// Failed checks in a row that make a healthy kube-proxy unhealthy.
+/// Failed checks in a row that make kube-proxy unhealthy.
 const KUBE_PROXY_FAILURE_THRESHOLD: u32 = 3;
 
 /// Counts the failures of the kube-proxy health check: a node without a working one drops the traffic to Services.
 ///
-/// A kube-proxy that never was healthy cannot become unhealthy:
-/// many clusters have none, and there no check ever succeeds.
+/// Failures count from its first answer on, good or bad: many clusters have no kube-proxy, and there nothing ever answers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KubeProxyMonitor {
     /// Last reported state; `None` before the first report.
     reported: Option<bool>,
+    has_answered: bool,
     failures: u32,
 }
 
 impl KubeProxyMonitor {
-    /// Records the result of a check. Returns the new state if it has changed.
-    pub fn record(&mut self, success: bool) -> Option<bool> {
-        self.failures = if success { 0 } else { self.failures.saturating_add(1) };
-        let is_healthy = match self.reported {
-            None => success.then_some(true)?,
-            Some(_) if success => true,
-            Some(reported) => reported && self.failures < KUBE_PROXY_FAILURE_THRESHOLD,
-        };
+    /// Records a check without an answer. Returns the new state if it has changed.
+    pub fn record_no_answer(&mut self) -> Option<bool> {
+        if self.has_answered { self.record(false) } else { None }
+    }
+
+    /// Records an answer. Returns the new state if it has changed.
+    pub fn record(&mut self, is_healthy: bool) -> Option<bool> {
+        self.has_answered = true;
+        self.failures = if is_healthy { 0 } else { self.failures.saturating_add(1) };
+        if !is_healthy && self.failures < KUBE_PROXY_FAILURE_THRESHOLD {
+            return None;
+        }
         (self.reported.replace(is_healthy) != Some(is_healthy)).then_some(is_healthy)
     }
 }
@@ -121,7 +131,13 @@ mod tests {
 
     #[test]
     fn absent_kube_proxy_is_not_reported() {
-        assert_eq!(reported(&[false; 100]), [None; 100]);
+        let mut proxy = KubeProxyMonitor::default();
+        assert!((0..100).all(|_| proxy.record_no_answer().is_none()));
+    }
+
+    #[test]
+    fn kube_proxy_that_never_passed_fails() {
+        assert_eq!(reported(&[false; 4]), [None, None, Some(false), None]);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::model::bgp_peer::NodePeers;
 use crate::model::config::Config;
 use crate::model::eligible_service::{AnnotationChanges, Contribution, EligibleService};
 use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::needs::CloudAccess;
 use crate::model::problems::MissingAddress;
 use crate::model::state::State;
 use crate::model::state::cluster::Cluster;
@@ -242,6 +243,11 @@ impl Features {
         plan.peers = bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.node_errors);
     }
 
+    /// Returns whether the cloud, if there is one, moves addresses to this node.
+    pub(super) fn cloud_access(&self) -> CloudAccess {
+        self.cloud.access()
+    }
+
     /// Adds what depends on Services and VIP groups to `plan`. `routed` are the control-plane addresses to advertise.
     pub(super) fn add_to_plan(
         &self,
@@ -251,7 +257,6 @@ impl Features {
         state: &State,
         config: &Config,
     ) {
-        plan.health = self.cloud.health(plan.health, config);
         if config.services && state.is_synced() {
             plan.dns_names = self.dns_names(state, config, services.owns_default_group);
         }

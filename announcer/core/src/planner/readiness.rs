@@ -11,9 +11,16 @@ const MAX_LISTED_VIPS: usize = 3;
 /// Returns the reasons why this node is not ready, as text, or `None` if it is.
 ///
 /// It is ready when the first lists of all watches have arrived, all required interfaces work, the election on each of
-/// them has discovered the other nodes, and all owned addresses are installed.
+/// them has discovered the other nodes, all owned addresses are installed, and the node has what it needs to serve them.
 #[must_use]
 pub fn not_ready_reason(state: &State, plan: &Plan) -> Option<String> {
+    let failed = plan.failed_checks.iter().filter(|check| check.is_blocking);
+    let mut reasons = Vec::from_iter(not_announcing_reason(state, plan));
+    reasons.extend(failed.map(ToString::to_string));
+    (!reasons.is_empty()).then(|| reasons.join("; "))
+}
+
+fn not_announcing_reason(state: &State, plan: &Plan) -> Option<String> {
     let lists: Vec<_> = state.pending_lists().collect();
     if !lists.is_empty() {
         return Some(format!("initial sync not finished: {}", lists.join(", ")));

@@ -2,6 +2,7 @@
 
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::needs::assess;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::state::PlannerState;
@@ -40,6 +41,8 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
         ..ServiceReport::default()
     };
+    let failed_checks = assess(state, config, all.features.cloud_access()).failed_checks;
+    report.notes.extend(failed_checks.iter().map(ToString::to_string));
     all.features.add_dhcp_leases_to_report(&mut report);
     report
 }

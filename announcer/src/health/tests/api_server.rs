@@ -43,11 +43,14 @@ impl ApiServerFixture {
 
     /// Returns the health in the next event.
     async fn next_health(&mut self) -> ServerHealth {
-        let event =
-            timeout(API_SERVER_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
-        match event.expect("the probe has ended") {
-            Event::Health(HealthEvent::ServerHealthChanged(serving)) => serving,
-            other => panic!("{other:?}"),
+        loop {
+            let event =
+                timeout(API_SERVER_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
+            match event.expect("the probe has ended") {
+                Event::Health(HealthEvent::ServerHealthChanged(serving)) => return serving,
+                Event::Health(HealthEvent::ReasonChanged(..)) => {}
+                other => panic!("{other:?}"),
+            }
         }
     }
 
@@ -60,6 +63,7 @@ impl ApiServerFixture {
     /// may be some: on a busy machine responses are slow, which is reported too.
     fn is_unchanged(&mut self, is_healthy: bool) -> bool {
         std::iter::from_fn(|| self.events_rx.try_recv().ok())
+            .filter(|event| !matches!(event, Event::Health(HealthEvent::ReasonChanged(..))))
             .all(|event| matches!(event, Event::Health(HealthEvent::ServerHealthChanged(health)) if health.is_serving() == is_healthy))
     }
 }

@@ -32,6 +32,11 @@ async fn each_change_of_the_result_is_reported() {
         Some(Event::Health(HealthEvent::ControlPlaneHealthChecked(true)))
     );
     healthy.store(false, Ordering::SeqCst);
+    let reason = "status 503 Service Unavailable".to_owned();
+    assert_eq!(
+        events_rx.recv().await,
+        Some(Event::Health(HealthEvent::ReasonChanged(Need::HealthUrl, reason)))
+    );
     assert_eq!(
         events_rx.recv().await,
         Some(Event::Health(HealthEvent::ControlPlaneHealthChecked(false)))

@@ -35,11 +35,16 @@ impl KubeProxyFixture {
 
     /// Returns the health in the next event.
     async fn next_health(&mut self) -> bool {
-        let event =
-            timeout(KUBE_PROXY_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
-        match event.expect("the probe has ended") {
-            Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)) => is_healthy,
-            other => panic!("{other:?}"),
+        loop {
+            let event =
+                timeout(KUBE_PROXY_TEST_TIMEOUT, self.events_rx.recv()).await.expect("no event");
+            match event.expect("the probe has ended") {
+                Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)) => {
+                    return is_healthy;
+                }
+                Event::Health(HealthEvent::ReasonChanged(..)) => {}
+                other => panic!("{other:?}"),
+            }
         }
     }
 }
@@ -70,10 +75,9 @@ async fn hanging_or_dead_proxy_is_unhealthy() {
 }
 
 #[tokio::test]
-async fn proxy_that_was_never_healthy_is_not_reported() {
+async fn proxy_that_was_never_healthy_is_reported() {
     let mut fixture = KubeProxyFixture::with_status(503).await;
-    fixture.wait_for_probes(10).await;
-    assert_eq!(fixture.events_rx.try_recv(), Err(TryRecvError::Empty));
+    assert!(!fixture.next_health().await);
     fixture.server.set_behaviour(|_| Some(200));
     assert!(fixture.next_health().await);
 }

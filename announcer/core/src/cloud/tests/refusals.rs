@@ -1,6 +1,8 @@
 use super::*;
 use crate::cloud::mover::{Input, Mover};
 use crate::cloud::planning::CloudState;
+use crate::model::needs::assess;
+use crate::model::state::State;
 use crate::planner::tests::config;
 use types::cloud_request::{Method, Reply, Response};
 use types::kubernetes::{NodeHealth, NodeHealthByRole};
@@ -116,7 +118,7 @@ impl Fixture {
             assignments: self.mover.assignments(),
             ..CloudState::default()
         };
-        state.health(NodeHealthByRole::default(), &config())
+        assess(&State::default(), &config(), state.access()).health
     }
 }
 

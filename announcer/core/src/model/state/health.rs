@@ -1,11 +1,44 @@
-//! Health of the components on this host that serve the traffic to VIPs.
+//! Results of the checks of what this node needs to serve VIPs.
 
 use crate::model::affected::Affected;
 use serde::{Deserialize, Serialize};
-use types::kubernetes::NodeHealth;
+use std::collections::BTreeMap;
+use types::kubernetes::{Access, NodeHealth};
 
-/// A change of the health of a component on this host.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Something that a node needs to serve addresses, and that is checked regularly.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Need {
+    /// The API server on this host.
+    ApiServer,
+    /// The etcd of that server.
+    Etcd,
+    /// The health check URL for the control plane, which replaces both.
+    HealthUrl,
+    /// Any API server, for a current view of the cluster.
+    Api,
+    /// kube-proxy on this host.
+    KubeProxy,
+    /// A BGP session with any peer.
+    BgpSession,
+}
+
+impl Need {
+    /// Returns its name in messages.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::ApiServer => "the API server on this host",
+            Self::Etcd => "the etcd of the API server on this host",
+            Self::HealthUrl => "control_plane_health_check_address",
+            Self::Api => "the Kubernetes API",
+            Self::KubeProxy => "kube-proxy",
+            Self::BgpSession => "the BGP sessions",
+        }
+    }
+}
+
+/// A new result of a check.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthEvent {
     /// Health of what serves the control-plane address here; down until the first event.
     ServerHealthChanged(ServerHealth),
@@ -13,30 +46,43 @@ pub enum HealthEvent {
     ControlPlaneHealthChecked(bool),
     /// Health of kube-proxy; sent only if there is one.
     KubeProxyHealthChanged(bool),
+    /// Access to a need on other hosts; sent only if that is checked.
+    AccessChanged(Need, Access),
+    /// Why a check fails, in words that anybody may read.
+    ReasonChanged(Need, String),
 }
 
-/// Health of other components on this host.
-#[derive(Debug, Clone, Copy, Default)]
+/// The latest results.
+#[derive(Debug, Clone, Default)]
 pub struct HostHealth {
-    server: ServerHealth,
-    health_check: Option<bool>,
-    kube_proxy_failed: bool,
+    pub(crate) server: ServerHealth,
+    pub(crate) health_check: Option<bool>,
+    pub(crate) kube_proxy_failed: bool,
+    pub(crate) access: BTreeMap<Need, Access>,
+    /// Reason of the last failure, which may be over.
+    pub(crate) reasons: BTreeMap<Need, String>,
 }
 
 impl HostHealth {
-    pub(crate) const fn apply(&mut self, event: HealthEvent) -> Affected {
+    pub(crate) fn apply(&mut self, event: HealthEvent) -> Affected {
         match event {
             HealthEvent::ServerHealthChanged(health) => self.server = health,
             HealthEvent::ControlPlaneHealthChecked(is_healthy) => {
                 self.health_check = Some(is_healthy)
             }
             HealthEvent::KubeProxyHealthChanged(is_healthy) => self.kube_proxy_failed = !is_healthy,
+            HealthEvent::AccessChanged(need, access) => {
+                self.access.insert(need, access);
+            }
+            HealthEvent::ReasonChanged(need, reason) => {
+                self.reasons.insert(need, reason);
+            }
         }
         Affected::NODE
     }
 
     /// Returns the health of what serves the control-plane address, or the result of the health check URL if there is one.
-    pub(crate) const fn server(self) -> ServerHealth {
+    pub(crate) const fn server(&self) -> ServerHealth {
         match self.health_check {
             None => self.server,
             Some(true) => ServerHealth::Healthy,
@@ -45,13 +91,8 @@ impl HostHealth {
     }
 
     /// Returns whether there is a health check URL, and it fails.
-    pub(crate) const fn fails_health_check(self) -> bool {
+    pub(crate) const fn fails_health_check(&self) -> bool {
         matches!(self.health_check, Some(false))
-    }
-
-    /// Returns the health of this node for Services, as far as it depends on kube-proxy.
-    pub(crate) const fn kube_proxy(self) -> NodeHealth {
-        if self.kube_proxy_failed { NodeHealth::FAILING } else { NodeHealth::HEALTHY }
     }
 }
 

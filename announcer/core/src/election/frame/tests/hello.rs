@@ -324,6 +324,7 @@ fn any_hello() -> impl Strategy<Value = Hello> {
                 health: NodeHealthByRole {
                     services: NodeHealth(standing & 0x0f),
                     control_plane: NodeHealth(standing >> 4),
+                    ..NodeHealthByRole::default()
                 },
                 candidate_groups: CandidateGroups {
                     services: claim(services),
@@ -370,5 +371,19 @@ proptest! {
             octets[at] = octet;
         }
         let _ = decode(&octets, None);
+    }
+}
+
+#[test]
+fn access_is_in_flags_that_older_versions_leave_at_zero() {
+    use types::kubernetes::Access::{Confirmed, Lost, Unsure};
+    for (flags, services, control_plane) in
+        [(0x00, Unsure, Unsure), (0x90, Confirmed, Lost), (0x60, Lost, Confirmed)]
+    {
+        let mut expected = hello();
+        expected.health.services_access = services;
+        expected.health.control_plane_access = control_plane;
+        assert_eq!(access_flags(expected.health), flags);
+        assert_eq!(decode(&with(FLAGS_OFFSET, flags), None), Ok(expected));
     }
 }

@@ -1,0 +1,128 @@
+//! What a node needs to serve each kind of address in each mode: the table in docs/reference/health.md.
+//!
+//! The uplink is missing here, because it belongs to one interface: without it a node takes no part in that election.
+
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::state::State;
+use crate::model::state::health::{Need, ServerHealth};
+use std::fmt;
+use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
+
+/// Start of the notes about failed checks, by which `kube-vip doctor` finds them in the status.
+pub const FAILED_CHECK_PREFIX: &str = "failed check of ";
+
+/// Whether the API of a cloud moves addresses to this node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CloudAccess {
+    /// It does, or there is no cloud.
+    Works,
+    /// It refuses addresses that other nodes get.
+    RefusesThisNode,
+    /// It cannot be used.
+    Fails,
+}
+
+/// A need that is not met.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedCheck {
+    /// What is missing.
+    pub need: Need,
+    /// Why its check fails.
+    pub reason: String,
+    /// The node is not ready for it.
+    pub is_blocking: bool,
+}
+
+impl fmt::Display for FailedCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{FAILED_CHECK_PREFIX}{}: {}", self.need.name(), self.reason)
+    }
+}
+
+/// How well this node can serve, and why.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Assessment {
+    /// What it tells other nodes.
+    pub health: NodeHealthByRole,
+    /// What it tells people.
+    pub failed_checks: Vec<FailedCheck>,
+}
+
+/// Compares what this node has with what it needs. [`NodeHealthByRole::yields_to`] says what follows for its addresses.
+#[must_use]
+pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment {
+    let checks = &state.health;
+    let access_to = |need: Need| checks.access.get(&need).copied();
+    let bgp_session = |is_elected: bool| match access_to(Need::BgpSession) {
+        // The routes are gone anyway, and have to be there when a session comes back.
+        Some(Access::Lost) if !is_elected => Some(Access::Unsure),
+        access => access,
+    };
+    let mut health = NodeHealthByRole::default();
+    let mut unmet = Vec::new();
+
+    if let Some(node) = state.cluster.node(&config.node) {
+        health.services = node.health;
+    }
+    if checks.kube_proxy_failed {
+        health.services = health.services.max(NodeHealth::FAILING);
+        unmet.push(Need::KubeProxy);
+    }
+    let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
+    health.services_access = worse(access_to(Need::Api), bgp_session(is_elected));
+
+    // Outside a cluster each VIP has a health of its own.
+    if let Some(control_plane) = &config.control_plane
+        && control_plane.peer_vips.is_empty()
+    {
+        health.control_plane = checks.server().node_health();
+        // A server that does not answer says nothing about its etcd, and may only be busy.
+        if checks.server().is_serving() {
+            health.control_plane_access =
+                worse(access_to(Need::Etcd), bgp_session(control_plane.leader_election));
+        }
+        if checks.health_check.is_none() && checks.server == ServerHealth::Down {
+            unmet.push(Need::ApiServer);
+        }
+    }
+    if config.control_plane.is_some() && checks.fails_health_check() {
+        unmet.push(Need::HealthUrl);
+    }
+
+    match cloud {
+        CloudAccess::Works => {}
+        // Spreading would go on to hand this node one working group after the other.
+        CloudAccess::RefusesThisNode => health.services = health.services.max(NodeHealth::EXCLUDED),
+        CloudAccess::Fails => {
+            health.services = NodeHealth::FAILING;
+            if config.control_plane.is_some() {
+                health.control_plane = NodeHealth::DOWN;
+            }
+        }
+    }
+
+    for (need, access) in &checks.access {
+        if *access == Access::Lost && (*need != Need::Etcd || checks.server.is_serving()) {
+            unmet.push(*need);
+        }
+    }
+    let failed_checks = unmet.into_iter().map(|need| failed_check(need, state, config)).collect();
+    Assessment { health, failed_checks }
+}
+
+/// Returns the worse access of those that are checked.
+fn worse(one: Option<Access>, other: Option<Access>) -> Access {
+    one.max(other).unwrap_or_default()
+}
+
+fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
+    let reason = state.health.reasons.get(&need).map_or("it has not passed yet", String::as_str);
+    let is_blocking = match need {
+        // With ARP the address is announced before any server runs, and for one that does not listen on loopback.
+        Need::ApiServer => !config.arp,
+        // Routers often peer with some of the nodes only; the others must not stop a rollout.
+        Need::BgpSession => false,
+        Need::Etcd | Need::HealthUrl | Need::Api | Need::KubeProxy => true,
+    };
+    FailedCheck { need, reason: reason.to_owned(), is_blocking }
+}

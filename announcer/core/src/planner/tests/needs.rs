@@ -1,0 +1,74 @@
+//! What follows from the checks for the health and the readiness of this node.
+
+use super::control_plane::control_plane_config;
+use super::{config, start, state_after};
+use crate::model::config::{Config, OwnershipMode};
+use crate::model::state::health::{HealthEvent, Need, ServerHealth};
+use crate::planner::plan;
+use crate::planner::readiness::not_ready_reason;
+use crate::planner::service_report::service_report;
+use crate::planner::state::{Event, PlannerState};
+use types::kubernetes::{Access, NodeHealthByRole};
+
+fn checked(events: impl IntoIterator<Item = HealthEvent>) -> PlannerState {
+    state_after(start().into_iter().chain(events.into_iter().map(Event::Health)).collect())
+}
+
+#[test]
+fn node_without_kube_proxy_lacks_nothing() {
+    let plan = plan(&checked([]), &config());
+    assert_eq!(plan.health, NodeHealthByRole::default());
+    assert_eq!(plan.failed_checks, []);
+}
+
+#[test]
+fn failed_check_is_in_readiness_and_status_with_its_reason() {
+    let config = Config { arp: false, ..control_plane_config() };
+    for (need, failure) in [
+        (Need::ApiServer, HealthEvent::ServerHealthChanged(ServerHealth::Down)),
+        (Need::Etcd, HealthEvent::AccessChanged(Need::Etcd, Access::Lost)),
+        (Need::HealthUrl, HealthEvent::ControlPlaneHealthChecked(false)),
+        (Need::Api, HealthEvent::AccessChanged(Need::Api, Access::Lost)),
+        (Need::KubeProxy, HealthEvent::KubeProxyHealthChanged(false)),
+    ] {
+        let state = checked([
+            HealthEvent::ServerHealthChanged(ServerHealth::Healthy),
+            HealthEvent::ReasonChanged(need, "status 500".to_owned()),
+            failure,
+        ]);
+        let expected = format!("failed check of {}: status 500", need.name());
+        let reason = not_ready_reason(&state.common, &plan(&state, &config)).unwrap();
+        assert!(reason.contains(&expected), "{reason}");
+        assert!(service_report(&state, &config).notes.contains(&expected));
+    }
+}
+
+#[test]
+fn etcd_counts_only_for_a_control_plane_whose_server_answers() {
+    for (server, expected) in
+        [(ServerHealth::Healthy, Access::Lost), (ServerHealth::Unresponsive, Access::Unsure)]
+    {
+        let state = checked([
+            HealthEvent::ServerHealthChanged(server),
+            HealthEvent::AccessChanged(Need::Etcd, Access::Lost),
+            HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
+        ]);
+        let health = plan(&state, &control_plane_config()).health;
+        assert_eq!(health.control_plane_access, expected);
+        assert_eq!(health.services_access, Access::Confirmed);
+    }
+}
+
+#[test]
+fn node_without_bgp_session_yields_only_elected_addresses() {
+    let state = checked([
+        HealthEvent::ServerHealthChanged(ServerHealth::Healthy),
+        HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
+        HealthEvent::AccessChanged(Need::BgpSession, Access::Lost),
+    ]);
+    let config =
+        Config { arp: false, ownership_mode: OwnershipMode::AllNodes, ..control_plane_config() };
+    let health = plan(&state, &config).health;
+    assert_eq!(health.control_plane_access, Access::Lost);
+    assert_eq!(health.services_access, Access::Unsure);
+}

@@ -1,0 +1,112 @@
+//! Nodes that lack something which they need to serve: their addresses leave, and they say why.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use std::net::{IpAddr, Ipv4Addr};
+use tests::api_proxy::ApiProxy;
+use tests::api_proxy::rules::{Fault, Rule};
+use tests::cluster::{LATER, wait};
+use tests::e2e_hosts::ipv4;
+use tests::l2_cluster::BareSegment;
+use tests::l2_cluster::api_uplink::{ApiUplink, Way};
+use tests::segment::carrying;
+
+const CONTROL_PLANE: [(&str, &str); 3] =
+    [("cp_enable", "true"), ("svc_enable", "false"), ("address", "198.18.0.200")];
+
+async fn await_owner(segment: &BareSegment, address: IpAddr, node: &str) -> Result<()> {
+    wait::answer(&format!("{address} on {node} alone"), LATER, || async {
+        let nodes = carrying(segment, address).await?;
+        ensure!(nodes.len() == 1 && nodes.contains(node), "{nodes:?} have it");
+        Ok(())
+    })
+    .await
+}
+
+async fn await_note(segment: &BareSegment, node: &str, text: &str) -> Result<()> {
+    wait::answer(text, LATER, || async {
+        let notes = segment.status_of(node).await?.notes;
+        ensure!(notes.iter().any(|note| note.contains(text)), "{notes:?}");
+        Ok(())
+    })
+    .await
+}
+
+/// Starts a proxy to the API server that `node` reaches on its own loopback.
+async fn local_server(segment: &BareSegment, node: &str) -> Result<(ApiProxy, ApiUplink)> {
+    let proxy = ApiProxy::start_on(segment.api.client.clone(), Ipv4Addr::LOCALHOST.into()).await?;
+    let uplink = ApiUplink::open(segment, node, proxy.address())?;
+    Ok((proxy, uplink))
+}
+
+#[tokio::test]
+async fn control_plane_address_leaves_a_server_without_etcd() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let (first, _first_uplink) = local_server(&segment, "n1").await?;
+    let (second, _second_uplink) = local_server(&segment, "n2").await?;
+    let (first_file, second_file) = (first.kubeconfig()?, second.kubeconfig()?);
+    for (node, proxy, file) in [("n1", &first, &first_file), ("n2", &second, &second_file)] {
+        let port = proxy.address().port().to_string();
+        let kubeconfig = file.path().to_string_lossy();
+        let mut settings = vec![("port", port.as_str()), ("KUBECONFIG", &*kubeconfig)];
+        settings.extend(CONTROL_PLANE);
+        segment.start_announcer(node, &settings)?;
+        await_owner(&segment, ipv4(200), "n1").await?;
+    }
+    segment.settled().await?;
+
+    // Such a server passes its other checks, and holds every request for an object.
+    let _hits =
+        first.add(Rule::new(Fault::DelayRequest(LATER), |request| !request.resource.is_empty()));
+    await_note(&segment, "n1", "failed check of the etcd").await?;
+    await_owner(&segment, ipv4(200), "n2").await
+}
+
+#[tokio::test]
+async fn addresses_leave_a_node_that_alone_has_lost_the_api() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(2).await?;
+    let (first, second) = (["n1".to_owned()], ["n2".to_owned()]);
+    let policy = json!({"spec": {"externalTrafficPolicy": "Local"}});
+    let _web = segment.expose("web", &[ipv4(100)], &second).await?;
+    let _local = segment.expose_with("local", &[ipv4(101)], &first, &policy).await?;
+    segment.start_announcer("n1", &[])?;
+    for number in [100, 101] {
+        await_owner(&segment, ipv4(number), "n1").await?;
+    }
+    segment.start_announcer("n2", &[])?;
+
+    segment.api_way("n1", Way::Silent).await?;
+    segment.set_endpoints("local", &second).await?;
+    let _new = segment.expose("new", &[ipv4(102)], &second).await?;
+    await_note(&segment, "n1", "failed check of the Kubernetes API").await?;
+    for number in [100, 101, 102] {
+        await_owner(&segment, ipv4(number), "n2").await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn health_url_that_never_passed_is_reported_with_its_reason() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
+    let (proxy, _uplink) = local_server(&segment, "n1").await?;
+    let _hits = proxy.add(Rule::new(Fault::Answer(401), |_| true));
+    let url = format!("http://{}/livez", proxy.address());
+    let mut settings = vec![("control_plane_health_check_address", url.as_str())];
+    settings.extend(CONTROL_PLANE);
+    segment.start_announcer("n1", &settings)?;
+
+    let reason = "control_plane_health_check_address: status 401";
+    await_note(&segment, "n1", reason).await?;
+    let warning = "status 401";
+    segment
+        .announcer("n1")?
+        .line(0, |line| line.contains(warning).then_some(()), warning, LATER)
+        .await?;
+    let doctor = segment.subcommand("n1", "doctor", &settings)?.output().await?;
+    let findings = String::from_utf8_lossy(&doctor.stdout);
+    for kind in ["is not ready", "warning"] {
+        let is_found = findings.lines().any(|line| line.contains(kind) && line.contains(reason));
+        ensure!(is_found, "{findings}");
+    }
+    Ok(())
+}
