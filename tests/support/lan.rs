@@ -11,6 +11,7 @@ pub mod netns_lan;
 pub mod netns_socket;
 pub mod remote_hosts;
 pub mod settled;
+pub mod uplink;
 
 use crate::local::ScratchFile;
 use crate::process::output;
@@ -120,7 +121,10 @@ impl Lan {
     }
 
     /// Runs these lines of `ip` on `host`.
-    async fn ip(&self, host: &str, lines: &str) -> Result<()> {
+    ///
+    /// # Errors
+    /// One fails.
+    pub async fn ip(&self, host: &str, lines: &str) -> Result<()> {
         let batch = ScratchFile::with(lines)?;
         let mut command = self.on(host, "ip");
         command.arg("-batch").arg(batch.path());

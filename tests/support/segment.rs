@@ -2,6 +2,7 @@
 
 pub mod address_history;
 pub mod address_log;
+pub mod arp_counter;
 pub mod arp_observer;
 pub mod capture;
 pub mod echo_clients;

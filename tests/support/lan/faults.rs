@@ -20,6 +20,15 @@ pub enum Frames {
     Vrrp,
 }
 
+/// What answers ARP in the place of a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ArpProxy {
+    /// It answers broadcasts, and requests to its own hardware address.
+    Router,
+    /// It answers requests to any hardware address.
+    Switch,
+}
+
 /// A fault of the segment; it is over at the latest when this is dropped.
 #[derive(Debug)]
 #[must_use = "a fault ends when it is dropped"]
@@ -171,6 +180,35 @@ impl Lan {
     pub async fn ignore(&self, host: &str, port: u16) -> Result<Fault> {
         let chain = format!("type filter hook input priority 0\ntcp dport {port} drop\n");
         self.add_table(host, "inet", "input", &chain).await
+    }
+
+    /// Answers the requests of `node` for the IPv4 `address` with `mac`, and does not hand them on. The kernel turns each into its reply,
+    /// so none is late on a busy machine.
+    ///
+    /// # Errors
+    /// nft refuses.
+    pub async fn answer_arp(
+        &self,
+        proxy: ArpProxy,
+        node: &str,
+        address: IpAddr,
+        mac: &str,
+    ) -> Result<Fault> {
+        let destinations = match proxy {
+            ArpProxy::Router => format!("ether daddr {{ ff:ff:ff:ff:ff:ff, {mac} }}"),
+            ArpProxy::Switch => String::new(),
+        };
+        let asker = self.mac(node).await?;
+        let chain = format!(
+            "type filter hook ingress device \"p-{node}\" priority 0\n\
+             {destinations} ether type arp arp operation request \
+             arp daddr ip {address} arp saddr ip != {address} \
+             ether daddr set {asker} ether saddr set {mac} arp operation set reply \
+             arp daddr ether set {asker} arp daddr ip set arp saddr ip \
+             arp saddr ether set {mac} arp saddr ip set {address} \
+             fwd to \"p-{node}\"\n"
+        );
+        self.add_table("lan", "netdev", "answers", &chain).await.map(Fault::lets_nodes_settle)
     }
 
     /// Sets one thing about the bridge's port of `host`, until it is set back.

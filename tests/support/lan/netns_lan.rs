@@ -2,6 +2,7 @@
 //! them. It goes with the value that stands for it.
 
 use super::remote_hosts::Beyond;
+use super::uplink::Uplink;
 use super::{JUDGE, Lan};
 use crate::process::{output, put_back};
 use crate::wait::{self, SOON};
@@ -60,6 +61,24 @@ impl MadeLan {
             made.set_up_node(node).await?;
         }
         Ok(made)
+    }
+
+    /// Connects all nodes by `uplink` instead of a plain cable, with the same addresses and routes.
+    ///
+    /// # Errors
+    /// The kernel has no bonds or VLANs.
+    pub async fn set_uplinks(&self, uplink: Uplink) -> Result<()> {
+        for (node, number) in self.nodes().iter().zip(FIRST_NODE..) {
+            self.lan.replace_uplink(node, uplink).await?;
+            self.add_addresses(node, number).await?;
+            self.set_up_node(node).await?;
+        }
+        if uplink != Uplink::Bridge {
+            for node in self.nodes() {
+                self.await_both_cables(node).await?;
+            }
+        }
+        self.await_link_local_addresses().await
     }
 
     /// Waits until duplicate address detection has ended on all hosts. Until then they send nothing from their link-local addresses,
@@ -154,6 +173,10 @@ impl MadeLan {
             mac(number)
         );
         self.lan.ip("lan", &cable).await?;
+        self.add_addresses(host, number).await
+    }
+
+    async fn add_addresses(&self, host: &str, number: usize) -> Result<()> {
         let addresses = format!(
             "addr add 198.18.0.{number}/24 dev eth0\n\
              addr add fd98:18::{number}/64 dev eth0 nodad\n\

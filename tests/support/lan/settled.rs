@@ -84,6 +84,14 @@ impl Lan {
         self.status_at(node, DEFAULT_STATUS_PORT).await
     }
 
+    /// Its metrics.
+    ///
+    /// # Errors
+    /// None answers at the default port.
+    pub async fn metrics_of(&self, node: &str) -> Result<String> {
+        self.page(node, DEFAULT_STATUS_PORT, "/metrics").await
+    }
+
     async fn status_at(&self, node: &str, port: u16) -> Result<Status> {
         let page = self.page(node, port, "/status").await?;
         serde_json::from_str(&page).with_context(|| format!("no status of {node}: {page}"))

@@ -40,10 +40,22 @@ impl Capture {
     /// # Errors
     /// tcpdump cannot be started.
     pub async fn on(lan: &Lan, host: &str) -> Result<Self> {
+        Self::listen(lan, host, "eth0").await
+    }
+
+    /// The same for what all hosts send to the switch: a bridge in promiscuous mode also receives the frames that it forwards.
+    ///
+    /// # Errors
+    /// tcpdump cannot be started.
+    pub async fn at_switch(lan: &Lan) -> Result<Self> {
+        Self::listen(lan, "lan", "br0").await
+    }
+
+    async fn listen(lan: &Lan, host: &str, interface: &str) -> Result<Self> {
         let mut command = lan.instrument(host, "tcpdump");
         command.args([
             "-i",
-            "eth0",
+            interface,
             "-n",
             "-U",
             "-w",
