@@ -26,6 +26,7 @@ PARTS=(
   'e2e            the end-to-end specs of Kubernetes for load balancers, with IPv4 and with IPv6'
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
+  'bonds          active-backup, 802.3ad, balance-alb and a VLAN on a bridge, in that virtual machine'
   'networks       kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
   'kubernetes     whole clusters of the oldest and of the newest version'
   'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
@@ -59,6 +60,14 @@ booted_tests() {
   program=$(cargo test --workspace --locked --test netns --no-run --message-format json-render-diagnostics |
     sed -n 's/.*"name":"netns".*"executable":"\([^"]*\)".*/\1/p')
   tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
+}
+
+bond_tests() {
+  local program
+  "$BED" need
+  tests/build.sh
+  program=$(sed -n 's/.*"name":"netns".*"executable":"\([^"]*\)".*/\1/p' target/test/artifacts.json)
+  KUBE_VIP_BIN_DIR=$PWD/target/test/bin tests/platforms/bonds.sh "$program" --test-threads=1 bonds::
 }
 
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
@@ -123,6 +132,7 @@ run() {
       build static
       booted_tests standalone::failover:: older_kernels::kernel_without older_kernels::load_balancer
       ;;
+    bonds) bond_tests ;;
     networks)
       "$BED" build
       build images

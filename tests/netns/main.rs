@@ -1,6 +1,7 @@
 //! Tests in network namespaces, with real peers. They need root; most start an API server, too.
 
 mod bgp;
+mod bonds;
 mod booted;
 mod cloud;
 mod dhcp;
@@ -12,3 +13,4 @@ mod monitoring;
 mod platforms;
 mod port_mapping;
 mod standalone;
+mod switches;

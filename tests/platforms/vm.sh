@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # vm.sh COMMAND...: boots Linux 5.10 of Debian 11 in qemu, with the files of this machine, and runs COMMAND there as root, in this folder
-# and with this environment. What it writes is gone afterwards. The machine has no network card.
+# and with this environment. What it writes is gone afterwards. The machine has no network card. With SKIP_IDLE=1 its clock jumps
+# to the next timer whenever it has nothing to do.
 set -euo pipefail
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=packaging/common.sh
@@ -70,7 +71,7 @@ trap 'rm -rf "$WORK"' EXIT
 make_initrd "$@"
 # Emulated, also where there is /dev/kvm: inside of some virtual machines KVM starts and the guest never boots.
 # Its clock counts a nanosecond for each instruction. By the real one, ranks for an address would pass while code is translated.
-timeout 3600 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 4096 -accel tcg -icount shift=0 -cpu max \
+timeout 3600 qemu-system-x86_64 -nodefaults -no-reboot -display none -serial stdio -m 4096 -accel tcg -icount "shift=0${SKIP_IDLE:+,sleep=off}" -cpu max \
   -virtfs local,path=/,mount_tag=host,security_model=none,readonly=on,multidevs=remap \
   -kernel "$KERNEL"/boot/vmlinuz-* -initrd "$WORK/initrd" -append 'console=ttyS0 quiet panic=-1 mitigations=off' </dev/null |
   tee "$WORK/output"

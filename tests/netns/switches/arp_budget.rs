@@ -1,0 +1,163 @@
+//! The most ARP frames that a node sends in any second.
+
+use super::fixture::{
+    MEMBERS, await_router_entries, next_owner, set_router_entries, settled_owner,
+};
+use anyhow::{Context, Result, ensure};
+use std::net::IpAddr;
+use std::time::Duration;
+use tests::cluster::SOON;
+use tests::e2e_hosts::ipv4;
+use tests::l2_cluster::BareSegment;
+use tests::peers::VIP;
+use tests::segment::arp_counter::{ArpCounter, SentFrames, busiest_second};
+
+/// ARP inspection shuts a port at more than 15 by default.
+const QUIET: usize = 14;
+/// Longer than the announcements of a move are repeated.
+const REPEATS: Duration = Duration::from_secs(12);
+/// Long enough for the others to miss a process that restarts.
+const DOWNTIME: Duration = Duration::from_secs(3);
+
+/// Starts the members with `count` Services, and returns the addresses of these.
+async fn start(
+    segment: &mut BareSegment,
+    count: u8,
+    settings: &[(&str, &str)],
+) -> Result<Vec<IpAddr>> {
+    let addresses: Vec<_> = (100..100 + count).map(ipv4).collect();
+    for (number, address) in addresses.iter().enumerate() {
+        segment.expose(&format!("web{number}"), &[*address], &MEMBERS.map(str::to_owned)).await?;
+    }
+    for node in MEMBERS {
+        segment.start_announcer(node, settings)?;
+    }
+    Ok(addresses)
+}
+
+async fn restart(segment: &mut BareSegment, node: &str, settings: &[(&str, &str)]) -> Result<()> {
+    let announcer = segment.announcer(node)?;
+    announcer.signal("TERM").await?;
+    announcer.ended(SOON).await?;
+    tokio::time::sleep(DOWNTIME).await;
+    segment.start_announcer(node, settings)?;
+    segment.settled().await
+}
+
+/// Checks each node against its `limit`.
+fn ensure_within(sent: &SentFrames, event: &str, limit: impl Fn(&str) -> usize) -> Result<()> {
+    for (node, frames) in sent {
+        let second = busiest_second(frames);
+        let count = second.len();
+        ensure!(count <= limit(node), "{event}: {node} sent {count} in a second: {second:?}");
+    }
+    Ok(())
+}
+
+/// How many frames `node` has sent until it had named all `addresses` as its own.
+fn frames_until_announced(sent: &SentFrames, node: &str, addresses: &[IpAddr]) -> Result<usize> {
+    let frames = sent.get(node).context("no such node")?;
+    let mut count = 0;
+    for address in addresses {
+        let first = frames.iter().position(|frame| frame.speaks_for(*address).is_some());
+        let first = first.with_context(|| format!("{node} has not announced {address}"))?;
+        count = usize::max(count, first + 1);
+    }
+    Ok(count)
+}
+
+async fn one_address_passes_inspection(node_count: usize) -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(node_count).await?;
+    let mut counter = ArpCounter::start(&segment).await?;
+    let addresses = start(&mut segment, 1, &[]).await?;
+    let owner = settled_owner(&segment, &addresses).await?;
+    restart(&mut segment, &owner, &[]).await?;
+    ensure_within(&counter.listen(DOWNTIME).await?, "start and restart", |_| QUIET)?;
+
+    let first = settled_owner(&segment, &addresses).await?;
+    segment.set_cordoned(&first, true).await?;
+    let second = next_owner(&segment, &addresses, &first).await?;
+    let sent = counter.listen(REPEATS).await?;
+    frames_until_announced(&sent, &second, &addresses)?;
+    ensure_within(&sent, "cordon", |_| QUIET)?;
+
+    let _cut = segment.cut(&second).await?;
+    let third = next_owner(&segment, &addresses, &second).await?;
+    let sent = counter.listen(REPEATS).await?;
+    frames_until_announced(&sent, &third, &addresses)?;
+    ensure_within(&sent, "pulled cable", |_| QUIET)
+}
+
+#[tokio::test]
+async fn one_address_passes_inspection_with_3_nodes() -> Result<()> {
+    one_address_passes_inspection(3).await
+}
+
+#[tokio::test]
+async fn one_address_passes_inspection_with_23_nodes() -> Result<()> {
+    one_address_passes_inspection(23).await
+}
+
+#[tokio::test]
+async fn standby_passes_inspection_with_an_election_for_each_service() -> Result<()> {
+    let settings = [("svc_election", "true")];
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    // So that it stays a standby for all Services.
+    segment.set_cordoned("n3", true).await?;
+    let addresses = start(&mut segment, 20, &settings).await?;
+    let owner = settled_owner(&segment, &[VIP]).await?;
+    let mut counter = ArpCounter::start(&segment).await?;
+    restart(&mut segment, &owner, &settings).await?;
+    let _cut = segment.cut(&owner).await?;
+    let next = next_owner(&segment, &addresses, &owner).await?;
+    let mut sent = counter.listen(REPEATS).await?;
+    frames_until_announced(&sent, &next, &[VIP])?;
+    sent.retain(|node, _| node == "n3");
+    ensure_within(&sent, "restart and pulled cable", |_| QUIET)
+}
+
+#[tokio::test]
+async fn hundred_addresses_rest_and_move_within_the_budget() -> Result<()> {
+    const AT_REST: usize = 10;
+    const MOVING: usize = 220;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    let addresses = start(&mut segment, 100, &[]).await?;
+    let first = settled_owner(&segment, &addresses).await?;
+    tokio::time::sleep(REPEATS).await;
+    let mut counter = ArpCounter::start(&segment).await?;
+    ensure_within(&counter.listen(REPEATS).await?, "at rest", |_| AT_REST)?;
+
+    segment.set_cordoned(&first, true).await?;
+    let second = next_owner(&segment, &addresses, &first).await?;
+    let sent = counter.listen(REPEATS).await?;
+    frames_until_announced(&sent, &second, &addresses)?;
+    // The kernel of the former owner answers probes until it has released the addresses.
+    let limit = |node: &str| if node == first || node == second { MOVING } else { QUIET };
+    ensure_within(&sent, "cordon", limit)?;
+
+    let _cut = segment.cut(&second).await?;
+    let third = next_owner(&segment, &addresses, &second).await?;
+    let sent = counter.listen(REPEATS).await?;
+    frames_until_announced(&sent, &third, &addresses)?;
+    ensure_within(&sent, "pulled cable", |node| if node == third { MOVING } else { QUIET })
+}
+
+#[tokio::test]
+async fn hundred_addresses_reach_the_router_under_a_cap() -> Result<()> {
+    const CAP: usize = 12;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
+    let mut counter = ArpCounter::start(&segment).await?;
+    let cap = CAP.to_string();
+    let addresses = start(&mut segment, 100, &[("vip_arp_max_rate", cap.as_str())]).await?;
+    let first = settled_owner(&segment, &addresses).await?;
+    ensure_within(&counter.listen(REPEATS).await?, "start", |_| CAP)?;
+
+    set_router_entries(&segment, &addresses, &first).await?;
+    let _cut = segment.cut(&first).await?;
+    let second = next_owner(&segment, &addresses, &first).await?;
+    await_router_entries(&segment, &addresses, &second).await?;
+    let sent = counter.listen(REPEATS).await?;
+    let needed = frames_until_announced(&sent, &second, &addresses)?;
+    ensure!(needed <= 15 * CAP, "it took {needed} frames, more than the cap allows in 15 s");
+    ensure_within(&sent, "pulled cable", |_| CAP)
+}
