@@ -31,6 +31,8 @@ dhcp            programs,kubernetes,servers           leased addresses
 cloud           programs,kubernetes                   from a takeover to the request to a cloud
 balancer        programs,servers                      the load balancer, beside HAProxy
 peers           programs                              faults of raft peers
+members         programs,kubernetes                   50 announcers on one segment: processor time, hellos and failover
+switches        programs,servers,vm                   blocked ports, ARP inspection and a bond, beside keepalived
 services        cluster                               Services one by one, and 1,000 at once
 dsr             cluster,speaker                       direct server return, beside MetalLB
 egress          cluster                               egress from the address of a Service
@@ -45,7 +47,7 @@ cp-rolling      cluster                               three control planes: roll
 
 declare -A PART_GROUPS=(
   [readme]='cables memory processor'
-  [segment]='cables planned connections faults'
+  [segment]='cables planned connections faults switches'
   [control-plane]='cp-at-rest cp-start cp-cables cp-api-servers cp-rolling'
   [all]=$(awk 'NF { printf "%s ", $1 }' <<<"$PARTS")
 )
@@ -92,6 +94,7 @@ provide() {
       has_files "$KUBE_VIP_IMAGES" "${PROGRAMS[@]/%/.tar}"
       ;;
     servers) unpack_set servers ;;
+    vm) SKIP_IDLE=1 tests/platforms/vm.sh true ;;
     original) tools/program.sh kube-vip >/dev/null ;;
     speaker) tools/program.sh speaker >/dev/null ;;
     released) tests/released.sh last >/dev/null ;;

@@ -17,6 +17,7 @@ mod idle_footprint;
 mod large_cluster;
 mod many_addresses;
 mod many_services;
+mod members;
 mod peers;
 mod pool_edit;
 mod report;
@@ -24,6 +25,7 @@ mod scale;
 mod segment;
 mod service_latency;
 mod speaker;
+mod switches;
 
 use anyhow::{Context, Result, bail, ensure};
 use bulk_create::{BulkServices, Room};
@@ -65,6 +67,9 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "dhcp" => dhcp::measure(report).await,
         "balancer" => balancer::measure(report).await,
         "peers" => peers::measure(report).await,
+        "members" => members::measure(report).await,
+        "switches" => switches::measure(report).await,
+        switches::GUEST_PART => switches::measure_in_guest().await,
         "cloud" => cloud::measure(report).await,
         "pool-edit" => pool_edit::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
