@@ -50,7 +50,7 @@ use announcer_core::model::config::{
 use announcer_core::model::forwarding_advert::JOIN_TIME;
 use announcer_core::raft::options::DISABLE_VIP;
 use announcer_core::vip::options::{
-    ALLOW_INTERFACE_NOT_UP, ARP, ARP_RATE, INTERFACE, LO_GLOBAL_SCOPE,
+    ALLOW_INTERFACE_NOT_UP, ARP, ARP_MAX_RATE, ARP_RATE, INTERFACE, LO_GLOBAL_SCOPE,
 };
 use announcer_core::vip::subnets::PrefixLengths;
 use shared::cli::{OUTPUT_FLAG, OutputFormat};
@@ -102,6 +102,8 @@ pub struct DaemonConfig {
     pub route_protocol: Option<u8>,
     /// Interval between gratuitous announcements.
     pub arp_interval: ArpInterval,
+    /// Most ARP or NDP frames in a second.
+    pub arp_max_rate: Option<usize>,
     /// Health check of the control plane, instead of the readiness of the API server on this host.
     pub health_check: Option<ControlPlaneHealthCheck>,
     /// Address of metrics, status and probes; `None` if off.
@@ -486,7 +488,8 @@ fn build_config(
         lo_global_scope: options.get(&LO_GLOBAL_SCOPE),
         prefix_lengths: vips::prefix_lengths(options, standalone.as_ref(), modes.arp),
         route_protocol: options.configured(&ROUTE_PROTOCOL),
-        arp_interval: ArpInterval(arp_interval(options)),
+        arp_interval: arp_interval(options),
+        arp_max_rate: options.configured(&ARP_MAX_RATE),
         health_check: control_plane::health_check(options),
         http_address,
         probes_address: probes_address(options, http_address),
@@ -521,17 +524,19 @@ fn node_name(options: &mut ParsedSettings, env: &Environment) -> NodeName {
 }
 
 /// Returns the announcement interval; values below 500 ms fall back to the default, as in kube-vip.
-fn arp_interval(options: &mut ParsedSettings) -> Duration {
-    let millis = options.get(&ARP_RATE);
-    if millis >= MIN_ARP_INTERVAL_MS {
-        return Duration::from_millis(millis.into());
-    }
+fn arp_interval(options: &mut ParsedSettings) -> ArpInterval {
+    let configured = options.configured(&ARP_RATE);
     let default = ARP_RATE.default_value();
+    let millis = configured.unwrap_or(default);
+    if millis >= MIN_ARP_INTERVAL_MS {
+        let duration = Duration::from_millis(millis.into());
+        return ArpInterval { duration, is_configured: configured.is_some() };
+    }
     options.warnings.push(format!(
         "vip_arpRate={millis} is below the minimum of {MIN_ARP_INTERVAL_MS} ms, using {default} ms"
     ));
     options.discard(&ARP_RATE);
-    Duration::from_millis(default.into())
+    ArpInterval { duration: Duration::from_millis(default.into()), is_configured: true }
 }
 
 /// Returns the kubeconfig search order of kube-vip: the configured file, if it exists (the default path does not count

@@ -7,6 +7,7 @@ use crate::heartbeat::Heartbeat;
 use crate::k8s::cluster_id::ClusterIdState;
 use announcer_core::balancer::Frontend;
 use announcer_core::election::ElectionEvent;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::forwarding_advert::{RingRequest, RingState};
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::BootId;
@@ -62,6 +63,8 @@ pub(crate) struct Context {
     pub(crate) recorder: EventRecorder,
     /// Of what decides on ownership. Nobody acts on its decisions while it is late.
     pub(crate) election_heartbeat: Heartbeat,
+    /// Asked before each ARP or NDP frame.
+    pub(crate) arp_budget: ArpBudget,
     /// To the planner.
     pub(crate) events_tx: mpsc::Sender<Event>,
     /// To the controller, for the log and Events.
@@ -146,6 +149,7 @@ impl Context {
             clock,
             // The standard library seeds each of these from the random number generator of the system.
             boot_id: BootId(RandomState::new().hash_one(())),
+            arp_budget: ArpBudget::new(config.arp_max_rate),
             config,
             latest_config_rx,
             files,

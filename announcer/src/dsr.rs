@@ -20,6 +20,7 @@ use announcer_core::dsr::plan::{Admission, DsrServices, InterfacePlan, admit};
 use announcer_core::dsr::report::{AddressReport, Problem, problems_to_report};
 use announcer_core::dsr::{Input, Output, Steering, SteeringOptions};
 use announcer_core::election::frame::headers::non_owner_port;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::forwarding_advert::RingState;
 use announcer_core::model::hello::{BootId, Sender};
 use announcer_core::model::interface::InterfaceName;
@@ -64,6 +65,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let settings = Settings {
         clock: context.clock,
+        arp_budget: context.arp_budget.clone(),
         sender: config.hello.sender.clone(),
         interval: config.hello.interval.unwrap_or_default(),
         port: non_owner_port(config.hello.port),
@@ -87,6 +89,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 #[derive(Clone)]
 struct Settings {
     clock: Clock,
+    arp_budget: ArpBudget,
     sender: Sender,
     interval: Duration,
     /// UDP port of the messages.
@@ -250,6 +253,7 @@ impl Driver {
             let plan = InterfacePlan {
                 interface_index: input.index,
                 own_addresses: input.forwarding.addresses,
+                bond_failover_time: input.state.lower.bond_failover_time,
                 cluster: cluster_id(default_group, self.settings.sender.instance_name()),
                 health: input.desired.health.services,
                 addresses: addresses.clone(),
@@ -274,6 +278,7 @@ impl Driver {
                 }
             });
             interface.socket.set_interface(input);
+            interface.steering.share_budget(self.settings.arp_budget.on_interface(input.index));
             if interface.plan != plan {
                 interface.plan = plan.clone();
                 interface.steering.handle_input(now, Input::PlanChanged(plan));

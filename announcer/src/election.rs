@@ -29,6 +29,7 @@ use announcer_core::election::address_ownership::UnownedGroups;
 use announcer_core::election::frame::{HelloKey, check_sender};
 use announcer_core::election::report::ElectionReport;
 use announcer_core::election::{ElectionEvent, ElectionOptions, ElectionPolicy};
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::config::OwnershipMode;
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::{BootId, Sender};
@@ -89,6 +90,8 @@ pub struct HelloThreadConfig {
     pub left_to_kernel: BTreeMap<InterfaceName, BTreeSet<Vip>>,
     /// Channels to the forwarding tables, if connections are kept when their VIP moves.
     pub forwarding: Option<ForwarderChannels>,
+    /// The budget for probes.
+    pub arp_budget: ArpBudget,
     /// The clock of all state machines.
     pub clock: Clock,
     /// Heartbeat of this thread.
@@ -152,6 +155,7 @@ pub(crate) fn start(
         hello,
         left_to_kernel: inherited.left_to_kernel,
         forwarding: inherited.forwarding,
+        arp_budget: context.arp_budget.clone(),
         clock: context.clock,
         heartbeat: context.election_heartbeat.clone(),
         metrics,
@@ -195,6 +199,8 @@ pub fn start_thread(
 const MAX_SLEEP: Duration = Duration::from_secs(1);
 /// Shortest sleep without received frames, so that timeouts which are always due do not keep the thread busy.
 const MIN_SLEEP: Duration = Duration::from_millis(1);
+/// Number of owners from which on frames are read in batches. Waking up costs more than a hello does.
+const MIN_OWNERS_FOR_BATCHES: usize = 8;
 /// A timer that expires later than this counts as late.
 const LATE_AFTER: Duration = Duration::from_millis(10);
 
@@ -267,6 +273,18 @@ impl HelloThread {
                 () = timer.expired() => self.count_late_timer(next_timeout),
             }
             self.process_queued();
+            self.let_frames_queue_up();
+        }
+    }
+
+    /// Pauses on a segment with many owners, for a fifth of an interval at most. Frames have the time of their arrival, and are read
+    /// before any timeout, so only answers are delayed.
+    fn let_frames_queue_up(&self) {
+        let owners: usize = self.interfaces.values().map(InterfaceElection::owner_count).sum();
+        if owners >= MIN_OWNERS_FOR_BATCHES {
+            let until_timeout = self.next_timeout().since(self.config.clock.now() + MIN_SLEEP);
+            // A timer of the runtime would not do: the runtime wakes for each frame while it waits.
+            std::thread::sleep(until_timeout.min(self.config.hello.interval / 5).min(LATE_AFTER));
         }
     }
 
@@ -319,7 +337,7 @@ impl HelloThread {
                 self.interfaces.insert(name.clone(), interface);
             }
             if let Some(interface) = self.interfaces.get_mut(name) {
-                interface.update(now, input);
+                interface.update(now, input, &self.config.arp_budget);
             }
         }
     }

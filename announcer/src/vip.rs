@@ -63,7 +63,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         lease_duration: config.election.settings.duration,
         fence_timeout: config.fence_timeout(),
         previous,
-        announce_interval: announces.then_some(config.arp_interval.0),
+        announce_interval: announces.then_some(config.arp_interval),
+        arp_budget: context.arp_budget.clone(),
         election_heartbeat: context.election_heartbeat.clone(),
         heartbeat,
     };

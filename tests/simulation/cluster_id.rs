@@ -548,7 +548,7 @@ impl Run {
                     self.plan(Duration::from_millis(1), event);
                 }
             }
-            election::Output::Report(_) => {}
+            election::Output::SendPing { .. } | election::Output::Report(_) => {}
         }
     }
 

@@ -335,6 +335,7 @@ impl Run {
             service: Arc::new(service),
         };
         InterfacePlan {
+            bond_failover_time: Duration::ZERO,
             answers: Default::default(),
             interface_index: 2,
             own_addresses: NodeAddresses { v4: Some(ip(node)), v6: None },

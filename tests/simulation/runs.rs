@@ -57,6 +57,9 @@ const RAFT_REGRESSIONS: &[u64] = &[
     3_742,
 ];
 
+/// The same behind a switch that inspects ARP.
+const HARMLESS_REGRESSIONS: &[u64] = &[1_075];
+
 /// Of so many seeds one is played with restarts on a bad segment.
 const RESTART_SHARE: u64 = 20;
 /// Seeds of those runs that have shown a fault.
@@ -221,6 +224,18 @@ fn standby_that_returns_to_the_segment_takes_nothing() -> Result<()> {
     }
     for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE {
         segment::run(seed, segment::Circumstances::standby_cut(seed))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn address_moves_only_when_its_owner_cannot_serve_and_no_port_is_shut() -> Result<()> {
+    if let Some(seed) = number("SEED")? {
+        return replay_segment(seed, segment::Circumstances::HARMLESS);
+    }
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / SEGMENT_SHARE;
+    for seed in (0..runs).chain(HARMLESS_REGRESSIONS.iter().copied()) {
+        segment::run(seed, segment::Circumstances::HARMLESS)?;
     }
     Ok(())
 }

@@ -23,12 +23,13 @@ const BATCH_SIZE: u64 = 2_000;
 /// Plays one seed.
 type Simulation = fn(u64) -> Result<(), Violation>;
 
-const SIMULATIONS: [(&str, Simulation); 9] = [
+const SIMULATIONS: [(&str, Simulation); 10] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
     ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
+    ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
     ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),

@@ -23,13 +23,17 @@
 //! 4. once faults end, every claim has one owner within two seconds, and nothing moves after that;
 //! 5. the recorded epoch never goes back, and the owner gets itself recorded;
 //! 6. a standby that was cut off and comes back takes nothing from the owner, with hellos and without;
+//! 7. no node sends more ARP or NDP than its budget;
+//! 8. no address leaves an owner that can serve it, and it leaves one that has lost the API or etcd alone;
 //!
 //! and claims that are to be spread are spread evenly in the end.
 
 mod api;
+mod arp_limit;
 mod bounds_table;
 mod faults;
 mod final_invariants;
+mod harmless;
 mod host;
 mod network;
 mod output_hash;
@@ -83,6 +87,8 @@ pub enum FaultMix {
     All,
     /// Restarts, on a segment that splits or loses much: among all faults these seldom meet.
     Restarts,
+    /// Faults that leave the owner able to serve, and then one that does not.
+    Harmless,
     /// A node that owns nothing is cut off from everything, and comes back.
     StandbyCut {
         /// Whether hellos ever arrive; if not, the records decide.
@@ -112,6 +118,8 @@ impl Circumstances {
     pub const STANDALONE: Self = Self { records: Records::Raft, ..Self::USUAL };
     /// Processes restart on a bad segment.
     pub const RESTARTS: Self = Self { faults: FaultMix::Restarts, ..Self::USUAL };
+    /// Bonds, bridges and switches, and nodes without the API or etcd.
+    pub const HARMLESS: Self = Self { faults: FaultMix::Harmless, ..Self::USUAL };
 
     /// A standby is cut off. Seeds take turns with Leases and raft, with hellos and without.
     #[must_use]
@@ -191,8 +199,10 @@ enum SimEvent {
     Resumes(usize),
     /// The thread that places addresses goes on.
     Places(usize, u64),
-    /// An address is announced again.
-    Announces(usize, u64, IpAddr, usize),
+    /// Announcements are due.
+    Announces(usize),
+    /// A node checks the API or etcd.
+    ChecksAccess(usize),
     /// Lifetimes are renewed, or end.
     Renews(usize),
     /// A node is told what is wanted.
@@ -285,6 +295,7 @@ impl Run {
         let scene = match circumstances.faults {
             FaultMix::All => scene,
             FaultMix::Restarts => scene.with_restarts(&mut rng),
+            FaultMix::Harmless => scene.with_switch(&mut rng),
             FaultMix::StandbyCut { .. } => scene.with_standby(),
         };
         let name = |who: usize| NodeName(format!("n{who}"));
@@ -347,6 +358,9 @@ impl Run {
         if matches!(self.circumstances.faults, FaultMix::StandbyCut { .. }) {
             return self.cut_standby().map(|()| self.outcome);
         }
+        if self.circumstances.faults == FaultMix::Harmless {
+            return self.play_harmless_faults().map(|()| self.outcome);
+        }
         match self.scene.plot {
             FaultPlan::Trouble => {
                 for _ in 0..self.scene.faults {
@@ -400,7 +414,8 @@ impl Run {
             SimEvent::Looks(..) => {}
             SimEvent::Resumes(who) => self.resume(who),
             SimEvent::Places(who, life) => self.place(who, life),
-            SimEvent::Announces(who, life, ip, times) => self.announce(who, life, ip, times),
+            SimEvent::Announces(who) => self.announce_if_due(who),
+            SimEvent::ChecksAccess(who) => self.check_access(who),
             SimEvent::Renews(who) => self.renew(who),
             SimEvent::Sync(who) => self.sync(who),
             SimEvent::Records(who, life) => match self.circumstances.records {

@@ -34,6 +34,7 @@ use crate::dsr::readiness::Readiness;
 use crate::dsr::report::{AddressReport, Problem};
 use crate::dsr::shares::{Distribution, Share};
 use crate::dsr::table::SteeringRules;
+use crate::model::arp_budget::ArpBudget;
 use crate::model::forwarding_advert::{JOIN_TIME, MAX_RING_NODES, RingRequest, RingState};
 use crate::model::hello::BootId;
 use crate::model::port_blocks::AnswerState;
@@ -131,6 +132,7 @@ pub struct Steering {
     id: NodeId,
     plan: InterfacePlan,
     peers: Peers,
+    budget: ArpBudget,
     probes: Probes,
     answers: Answers,
     answer_state: AnswerState,
@@ -170,6 +172,7 @@ impl Steering {
         let readiness = Readiness::new(now, !options.is_process_new);
         Self {
             id: NodeId::new(&options.node),
+            budget: ArpBudget::default(),
             peers: Peers::default(),
             probes: Probes::new(options.boot.0),
             answers: Answers::new(!options.boot.0),
@@ -198,6 +201,11 @@ impl Steering {
             options,
             plan,
         }
+    }
+
+    /// Lets probes count against the `budget` that the other senders on the interface use.
+    pub fn share_budget(&mut self, budget: ArpBudget) {
+        self.budget = budget;
     }
 
     /// Returns the rules for the kernel; `None` while inherited ones have to stay.
@@ -484,6 +492,8 @@ impl Steering {
             Duration::from_millis(self.peers.count_watched().try_into().unwrap_or(u64::MAX));
         let is_watched = matches!(state, SenderState::Serving | SenderState::Restarting);
         let interval = self.options.interval.max(if is_watched { shortest } else { IDLE_INTERVAL });
+        // The last question to a silent node comes one and a half intervals after a hello was due. A bond has to work again by then.
+        let interval = interval + self.plan.bond_failover_time * 2 / 3;
         let (health, addresses) = (self.plan.health, self.plan.own_addresses);
         let hello = DsrHello { interval, state, health, addresses, offers, ..self.hello };
         if hello != self.hello {
@@ -518,7 +528,7 @@ impl StateMachine for Steering {
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
-        let change = self.peers.check(now, &mut outputs);
+        let change = self.peers.check(now, &self.budget, &mut outputs);
         self.note_change(now, change);
         if self.probes.count_failures(now, &self.peers)
             | self.answers.count_failures(now, &self.peers)

@@ -50,8 +50,10 @@ use crate::election::receive::ObservedOwner;
 use crate::election::restart::Restart;
 use crate::election::timers::{Timer, TimerTable};
 use crate::election::transmit::HelloQueue;
-use crate::election::unheard::UnheardProbes;
+use crate::election::unheard::UnheardMembers;
 use crate::election::witnesses::Witnesses;
+use crate::model::arp_budget::ArpBudget;
+use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::heard_members::HeardMembers;
 use crate::model::hello::{BootId, Epoch, GroupId, Hello, Sender, SenderId};
 use crate::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
@@ -74,6 +76,8 @@ pub struct HelloElection {
     our_id: SenderId,
     desired: DesiredState,
     interface: InterfaceState,
+    own_addresses: NodeAddresses,
+    budget: ArpBudget,
     recorded_owners: Option<Arc<RecordedOwners>>,
     installed: InstalledGroups,
     members: Members,
@@ -84,7 +88,7 @@ pub struct HelloElection {
     node_macs: NodeMacs,
     kernel_probes: BTreeMap<SenderId, KernelProbe>,
     address_probes: AddressProbes,
-    unheard: UnheardProbes,
+    unheard: UnheardMembers,
     hello_queue: HelloQueue,
     restart: Restart,
     heard_members: Arc<HeardMembers>,
@@ -144,6 +148,8 @@ impl HelloElection {
             options,
             desired: DesiredState::default(),
             interface: InterfaceState::default(),
+            own_addresses: NodeAddresses::default(),
+            budget: ArpBudget::default(),
             recorded_owners: None,
             installed: InstalledGroups::default(),
             members: Members::default(),
@@ -154,7 +160,7 @@ impl HelloElection {
             node_macs: NodeMacs::default(),
             kernel_probes: BTreeMap::new(),
             address_probes: AddressProbes::default(),
-            unheard: UnheardProbes::default(),
+            unheard: UnheardMembers::default(),
             hello_queue: HelloQueue::default(),
             heard_members: Arc::default(),
             ownership: Ownership::default(),
@@ -169,6 +175,16 @@ impl HelloElection {
         election.timers.set(Timer::IsolationProbe, Time::START);
         election.times.next_timeout = election.earliest_timer();
         election
+    }
+
+    /// Lets probes count against the `budget` that the other senders on the interface use.
+    pub fn share_budget(&mut self, budget: ArpBudget) {
+        self.budget = budget;
+    }
+
+    /// Sets the addresses of this node on the interface. Without one of its family an address cannot be pinged.
+    pub const fn set_own_addresses(&mut self, addresses: NodeAddresses) {
+        self.own_addresses = addresses;
     }
 
     /// Groups that this node owns, and their addresses.
@@ -188,6 +204,12 @@ impl HelloElection {
     #[must_use]
     pub fn is_catching_up(&self, now: Time) -> bool {
         self.timers.is_running(Timer::CatchUp, now)
+    }
+
+    /// Returns the number of other members that own a group, and so send hellos often.
+    #[must_use]
+    pub fn owner_count(&self) -> usize {
+        self.members.all().filter(|member| member.has_claims()).count()
     }
 
     /// Sends a hello at the next timeout, even if none is due.
@@ -315,7 +337,7 @@ impl HelloElection {
         }
         let is_settled = self.is_settled(now);
         let next_timer = self.timers.next(|timer| match timer {
-            Timer::Evaluation | Timer::Handover => is_settled,
+            Timer::Evaluation | Timer::Handover | Timer::Announce => is_settled,
             Timer::Rebalance => is_settled && self.options.rebalance && !self.desired.shutting_down,
             Timer::IsolationProbe => self.may_be_isolated(now),
             // The first is handled above, and nothing is due at the end of the second.
@@ -331,6 +353,8 @@ impl HelloElection {
         let independent = [
             next_timer,
             next_hello,
+            self.witnesses.next_probe_at(),
+            self.node_macs.next_probe_at().filter(|_| self.can_send()),
             self.connectivity.next_change(now),
             self.index.releasing.values().min().copied(),
             self.restart.next_timeout(),
@@ -352,7 +376,8 @@ impl StateMachine for HelloElection {
             Input::NeighborReceived { ip, mac, gratuitous } => {
                 self.on_neighbor(now, ip, mac, gratuitous);
             }
-            Input::FrameReceived(mac) => self.on_frame(now, mac),
+            Input::EchoReceived { ip, mac } => self.on_echo(now, ip, mac),
+            Input::FrameReceived(mac) => self.on_other_frame(now, mac),
             Input::LeasesChanged(recorded_owners) => self.on_recorded_owners(now, recorded_owners),
             Input::InstalledGroups(installed) => {
                 self.installed = installed;
@@ -370,8 +395,8 @@ impl StateMachine for HelloElection {
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
         self.start_grace_if_timer_late(now);
-        self.check_isolation(now, &mut outputs);
-        self.check_one_way_loss(now, &mut outputs);
+        self.check_isolation(now);
+        self.check_one_way_loss(now);
         if !self.is_catching_up(now) {
             self.finish_releases(now);
             self.probe_suspects(now, &mut outputs);
@@ -381,7 +406,9 @@ impl StateMachine for HelloElection {
             self.confirm_by_witness(now);
             self.run_handovers(now);
             self.poll_address_probes(now, &mut outputs);
-            self.probe_unheard_nodes(now, &mut outputs);
+            self.announce_again_if_due(now);
+            self.call_unheard_members(now);
+            self.probe_witness(now, &mut outputs);
             self.send_due_hellos(now, &mut outputs);
         }
         self.update_ownership(now);
@@ -480,6 +507,13 @@ pub enum Input {
         /// Sent unsolicited, as an announcement.
         gratuitous: bool,
     },
+    /// The reply to a ping was received.
+    EchoReceived {
+        /// Its source.
+        ip: IpAddr,
+        /// Ethernet source address.
+        mac: MacAddress,
+    },
     /// Any other frame of another host was received; its source address.
     FrameReceived(MacAddress),
     /// Owners according to the Leases; replaces the previous view.
@@ -505,6 +539,15 @@ pub enum Output {
         ip: IpAddr,
         /// Destination hardware address; `None` for broadcast or multicast.
         to: Option<MacAddress>,
+    },
+    /// Send an ICMP echo request.
+    SendPing {
+        /// An address of this node.
+        from: IpAddr,
+        /// Destination address.
+        ip: IpAddr,
+        /// Destination hardware address.
+        to: MacAddress,
     },
     /// Log this event, and emit Kubernetes Events for it.
     Report(ElectionEvent),

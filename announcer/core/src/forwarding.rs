@@ -23,6 +23,7 @@ pub mod table;
 
 use crate::forwarding::peers::Peers;
 use crate::forwarding::rules::ForwardingRules;
+use crate::model::arp_budget::ArpBudget;
 use crate::model::forwarding_advert::{
     ForwardingAdvert, ForwardingFailure, ForwardingReport, JOIN_TIME, RingRequest, RingState,
     VipBuckets,
@@ -121,6 +122,7 @@ pub struct Forwarder {
     /// Owned groups; `None` until the election has settled.
     owned: Option<BTreeSet<GroupId>>,
     peers: Peers,
+    budget: ArpBudget,
     /// VIPs that this node has given away, and when.
     former: BTreeMap<Vip, Time>,
     /// Buckets of `former`.
@@ -179,6 +181,7 @@ impl Forwarder {
             hello_interval,
             plan: ForwardingPlan::default(),
             owned: None,
+            budget: ArpBudget::default(),
             peers: Peers::from_rules(now, inherited),
             former: inherited.former.keys().map(|vip| (*vip, now)).collect(),
             former_buckets: VipBuckets::from_vips(inherited.former.keys()),
@@ -196,6 +199,11 @@ impl Forwarder {
             advertised: Default::default(),
             timers: Timers::default(),
         }
+    }
+
+    /// Lets probes count against the `budget` that the other senders on the interface use.
+    pub fn share_budget(&mut self, budget: ArpBudget) {
+        self.budget = budget;
     }
 
     /// Returns the rules for the kernel, with another pointer after each change; `None` while inherited ones have to stay.
@@ -530,7 +538,7 @@ impl StateMachine for Forwarder {
         if now >= self.timers.expiry_at {
             self.expire(now);
         }
-        if self.peers.check_next_hops(now, &mut outputs) {
+        if self.peers.check_next_hops(now, &self.budget, &mut outputs) {
             self.schedule_update(now);
         }
         if let Some(next_hop) = self.peers.unreachable_next_hop(!self.request.vips.is_empty()) {

@@ -85,6 +85,9 @@ pub struct InterfaceStatus {
     /// The interface has no fence: if the process ends, its addresses move after some seconds only.
     #[serde(default)]
     pub unfenced: bool,
+    /// Time that other nodes wait longer before they take over, because a bond may be changing its cable.
+    #[serde(default)]
+    pub bond_failover_ms: u64,
 }
 
 /// VIP group: addresses that move together.
@@ -271,6 +274,8 @@ impl Status {
             interval_seconds: report.interval.as_secs_f64(),
             owned: report.groups.iter().filter(|group| group.ours).count(),
             unfenced: report.unfenced,
+            bond_failover_ms: u64::try_from(report.bond_failover_time.as_millis())
+                .unwrap_or(u64::MAX),
         });
         let mut groups: Vec<_> = reports
             .iter()

@@ -5,6 +5,7 @@
 pub mod arp;
 pub mod checksum;
 pub mod conntrack;
+pub mod echo;
 pub mod ethernet;
 pub mod ndp;
 pub mod netlink;

@@ -81,6 +81,7 @@ fn reports() -> ElectionReports {
     let report = ElectionReport {
         forwarding: Default::default(),
         unfenced: false,
+        bond_failover_time: Duration::ZERO,
         settled: true,
         health: NodeHealthByRole::services(NodeHealth::EXCLUDED),
         interval: Duration::from_millis(50),

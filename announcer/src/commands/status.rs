@@ -319,6 +319,11 @@ fn own_row(status: &Status, interface: &InterfaceStatus) -> [String; 7] {
         InterfaceStatus { unfenced: true, .. } => "no fence",
         _ => "",
     };
+    let note = match (note, interface.bond_failover_ms) {
+        (_, 0) => note.to_owned(),
+        ("", millis) => format!("failover waits {millis} ms for the bond"),
+        (_, millis) => format!("{note}; failover waits {millis} ms for the bond"),
+    };
     [
         format!("{} (here)", status.node),
         interface.interface.clone(),
@@ -326,7 +331,7 @@ fn own_row(status: &Status, interface: &InterfaceStatus) -> [String; 7] {
         format_duration(interface.interval_seconds),
         interface.health.clone(),
         interface.owned.to_string(),
-        note.to_owned(),
+        note,
     ]
 }
 

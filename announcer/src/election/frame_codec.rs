@@ -6,6 +6,7 @@ use announcer_core::election::{Input, Output};
 use announcer_core::model::forwarding_advert::NodeAddresses;
 use announcer_core::model::hello::Hello;
 use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::echo;
 use announcer_core::wire::ethernet::{EtherType, Header};
 use announcer_core::wire::ndp::{self, NdpMessage};
 use std::net::{IpAddr, Ipv4Addr};
@@ -44,6 +45,12 @@ impl HelloCodec {
     /// Decodes `frame`.
     pub(super) fn decode(&self, frame: &[u8]) -> DecodedFrame {
         let Ok((header, payload)) = Header::decode(frame) else { return DecodedFrame::NotEthernet };
+        if let Some((kind, ip)) = echo::decode(header.ether_type, payload) {
+            return DecodedFrame::Input(match kind {
+                echo::Kind::Reply => Input::EchoReceived { ip, mac: header.source },
+                echo::Kind::Other => Input::FrameReceived(header.source),
+            });
+        }
         match header.ether_type {
             EtherType::ARP => decode_arp(header.source, payload),
             EtherType::IPV6 => decode_ndp(header.source, payload),
@@ -73,6 +80,11 @@ impl HelloCodec {
                 Some(ArpMessage::probe(*ip, source.mac).frame(destination).to_vec())
             }
             Output::SendProbe { ip: IpAddr::V6(ip), to } => Some(ndp::probe(*ip, source.mac, *to)),
+            Output::SendPing { from, ip, to } => {
+                let (ether_type, packet) = echo::request(*from, *ip)?;
+                let header = Header { destination: *to, source: source.mac, ether_type };
+                Some([header.encode().as_slice(), &packet].concat())
+            }
             Output::Report(_) => None,
         }
     }

@@ -9,6 +9,7 @@ use announcer_core::election::report::ElectionReport;
 use announcer_core::election::unicast::UnicastPeers;
 use announcer_core::election::{ElectionEvent, ElectionOptions, HelloElection, Input, Output};
 use announcer_core::forwarding;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::GroupId;
 use announcer_core::model::interface::InterfaceName;
@@ -43,6 +44,7 @@ pub(super) struct InterfaceElection {
     forwarding: Option<ForwarderDriver>,
     /// `None` in a cluster.
     unicast: Option<UnicastPeers>,
+    budget: ArpBudget,
     interface_input: InterfaceInput,
     socket: Option<HelloSocket>,
     /// Earliest time to open a socket.
@@ -81,6 +83,7 @@ impl InterfaceElection {
             unicast: settings.policy.unicast_to_peers.then(UnicastPeers::default),
             election: HelloElection::new(settings),
             forwarding,
+            budget: ArpBudget::default(),
             interface_input: initial,
             socket: None,
             open_at: Time::START,
@@ -102,6 +105,11 @@ impl InterfaceElection {
     /// Returns a number that changes whenever the ownership does.
     pub(super) fn revision(&self) -> Option<u64> {
         (!self.is_idle()).then(|| self.election.revision())
+    }
+
+    /// Returns the number of other owners on the segment.
+    pub(super) fn owner_count(&self) -> usize {
+        if self.is_idle() { 0 } else { self.election.owner_count() }
     }
 
     /// Returns what is heard of other members.
@@ -148,7 +156,18 @@ impl InterfaceElection {
     }
 
     /// Updates the state of the interface.
-    pub(super) fn update(&mut self, now: Time, interface_input: &InterfaceInput) {
+    pub(super) fn update(
+        &mut self,
+        now: Time,
+        interface_input: &InterfaceInput,
+        budget: &ArpBudget,
+    ) {
+        self.budget = budget.on_interface(interface_input.index);
+        self.election.share_budget(self.budget.clone());
+        if let Some(driver) = &mut self.forwarding {
+            driver.forwarder.share_budget(self.budget.clone());
+        }
+        self.election.set_own_addresses(interface_input.forwarding.addresses);
         let was_unused = self.closes_at.take().is_some();
         let previous = std::mem::replace(&mut self.interface_input, interface_input.clone());
         if previous.index != interface_input.index {
@@ -284,7 +303,7 @@ impl InterfaceElection {
         let mut events = Vec::new();
         let mut outputs = std::mem::take(&mut self.outputs);
         if let Some(peers) = &mut self.unicast {
-            outputs = peers.add_copies(now, outputs);
+            outputs = peers.add_copies(now, &self.budget, outputs);
         }
         for mut output in outputs {
             if let (Output::SendHello { hello, to }, Some(driver)) =

@@ -198,7 +198,7 @@ impl HelloMetrics {
     pub(super) fn count_sent(&self, output: &Output) {
         match output {
             Output::SendHello { .. } => self.sent.inc(),
-            Output::SendProbe { .. } => self.probes.inc(),
+            Output::SendProbe { .. } | Output::SendPing { .. } => self.probes.inc(),
             Output::Report(_) => return,
         };
     }

@@ -2,9 +2,9 @@
 
 use crate::kernel_features;
 use crate::net::packet_socket::bpf::{
-    FRAGMENT_MASK, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET,
-    LOAD_WORD, NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_MULTICAST, PACKET_TYPE,
-    RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
+    FRAGMENT_MASK, ICMP, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF,
+    LOAD_OCTET, LOAD_WORD, NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_MULTICAST,
+    PACKET_TYPE, RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
 };
 use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
@@ -14,6 +14,7 @@ use announcer_core::election::frame::headers::{HELLO_TTL, MULTICAST_GROUP, MULTI
 use announcer_core::fence::table::keepalive_frame;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::hello::BootId;
+use announcer_core::wire::echo::ECHO_TAG;
 use announcer_core::wire::ethernet::EtherType;
 use shared::clock::Clock;
 use socket2::SockFilter;
@@ -111,40 +112,46 @@ impl HelloSocket {
 
 /// Returns the program for hellos to `port`.
 ///
-/// Socket filter that lets only hellos, ARP, neighbor solicitations and advertisements pass, so that a busy interface
-/// does not cost this thread any time.
+/// Socket filter that lets only hellos, ARP, neighbor solicitations and advertisements, and replies to our pings pass, so that a
+/// busy interface does not cost this thread any time.
 ///
 /// A classic BPF program (<https://docs.kernel.org/networking/filter.html>). It drops frames to other hosts and
 /// outgoing frames, and also those of a VLAN: they are received on the interface of the VLAN.
-fn bpf_program(port: u16) -> [SockFilter; 25] {
+fn bpf_program(port: u16) -> [SockFilter; 30] {
     // A jump counts the instructions to skip; the last instruction drops the frame.
     let instruction = SockFilter::new;
     [
         instruction(LOAD_WORD, 0, 0, PACKET_TYPE),
-        instruction(JUMP_IF_GREATER, 22, 0, PACKET_MULTICAST),
+        instruction(JUMP_IF_GREATER, 27, 0, PACKET_MULTICAST),
         instruction(LOAD_WORD, 0, 0, VLAN_TAG),
-        instruction(JUMP_IF_ANY_BIT, 20, 0, VLAN_ID_MASK),
+        instruction(JUMP_IF_ANY_BIT, 25, 0, VLAN_ID_MASK),
         instruction(LOAD_HALF, 0, 0, 12),
-        instruction(JUMP_IF_EQUAL, 17, 0, EtherType::ARP.0.into()),
-        instruction(JUMP_IF_EQUAL, 11, 0, EtherType::IPV6.0.into()),
-        instruction(JUMP_IF_EQUAL, 0, 16, EtherType::IPV4.0.into()),
-        // IPv4: multicast group or the TTL of hellos, UDP, no fragment, port behind a header without options.
+        instruction(JUMP_IF_EQUAL, 22, 0, EtherType::ARP.0.into()),
+        instruction(JUMP_IF_EQUAL, 14, 0, EtherType::IPV6.0.into()),
+        instruction(JUMP_IF_EQUAL, 0, 21, EtherType::IPV4.0.into()),
+        // IPv4: ICMP with the tag of our pings, behind a header without options.
+        instruction(LOAD_OCTET, 0, 0, 23),
+        instruction(JUMP_IF_EQUAL, 0, 2, ICMP),
+        instruction(LOAD_WORD, 0, 0, 38),
+        instruction(JUMP_IF_EQUAL, 16, 17, u32::from_be_bytes(ECHO_TAG)),
+        // UDP: multicast group or the TTL of hellos, no fragment, the port.
+        instruction(JUMP_IF_EQUAL, 0, 16, UDP),
         instruction(LOAD_WORD, 0, 0, 30),
         instruction(JUMP_IF_EQUAL, 2, 0, MULTICAST_GROUP.to_bits()),
         instruction(LOAD_OCTET, 0, 0, 22),
         instruction(JUMP_IF_EQUAL, 0, 12, HELLO_TTL.into()),
-        instruction(LOAD_OCTET, 0, 0, 23),
-        instruction(JUMP_IF_EQUAL, 0, 10, UDP),
         instruction(LOAD_HALF, 0, 0, 20),
-        instruction(JUMP_IF_ANY_BIT, 8, 0, FRAGMENT_MASK),
+        instruction(JUMP_IF_ANY_BIT, 10, 0, FRAGMENT_MASK),
         instruction(LOAD_HALF, 0, 0, 36),
-        instruction(JUMP_IF_EQUAL, 5, 6, port.into()),
-        // IPv6: ICMPv6 directly behind the header, and the two message types.
+        instruction(JUMP_IF_EQUAL, 7, 8, port.into()),
+        // IPv6: ICMPv6 directly behind the header, and the two message types or the tag.
         instruction(LOAD_OCTET, 0, 0, 20),
-        instruction(JUMP_IF_EQUAL, 0, 4, ICMPV6),
+        instruction(JUMP_IF_EQUAL, 0, 6, ICMPV6),
         instruction(LOAD_OCTET, 0, 0, 54),
-        instruction(JUMP_IF_EQUAL, 1, 0, NEIGHBOR_SOLICITATION),
-        instruction(JUMP_IF_EQUAL, 0, 1, NEIGHBOR_ADVERTISEMENT),
+        instruction(JUMP_IF_EQUAL, 3, 0, NEIGHBOR_SOLICITATION),
+        instruction(JUMP_IF_EQUAL, 2, 0, NEIGHBOR_ADVERTISEMENT),
+        instruction(LOAD_WORD, 0, 0, 58),
+        instruction(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes(ECHO_TAG)),
         instruction(RETURN, 0, 0, SNAP_LEN),
         instruction(RETURN, 0, 0, 0),
     ]

@@ -97,6 +97,22 @@ impl PacketSocket {
         Ok(Self { sender, receiver: None, index })
     }
 
+    /// Opens a socket that also receives ARP replies, without their Ethernet header. The kernel shows it no other protocol.
+    pub(crate) fn open_for_arp_replies(index: u32) -> Result<Self, OpenPacketSocketError> {
+        let opened = Self::open(index)?;
+        let set_up = || {
+            opened.sender.attach_filter(&[
+                SockFilter::new(bpf::LOAD_HALF, 0, 0, 6),
+                SockFilter::new(bpf::JUMP_IF_EQUAL, 0, 1, libc::ARPOP_REPLY.into()),
+                SockFilter::new(bpf::RETURN, 0, 0, bpf::SNAP_LEN),
+                SockFilter::new(bpf::RETURN, 0, 0, 0),
+            ])?;
+            opened.sender.bind(&link_layer_address(index, EtherType::ARP, MacAddress::new([0; 6]))?)
+        };
+        set_up().map_err(|source| OpenPacketSocketError { index, source })?;
+        Ok(opened)
+    }
+
     /// Sends one Ethernet frame without blocking. Its source is the hardware address of the interface, whatever the frame
     /// says.
     ///

@@ -4,13 +4,15 @@
 //! One task that always works with the latest set of VIPs. A frame that cannot be sent is not queued, because the
 //! schedule repeats each announcement soon enough.
 
-use crate::net::packet_socket::{OpenPacketSocketError, PacketSocket, SendFrameError};
+use crate::net::packet_socket::{
+    OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
+};
 use announcer_core::dhcp::mac_translation::ANNOUNCEMENT_PRIORITY;
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
 use announcer_core::vip::announce_schedule::{
     AnnounceSchedule, Announcements, FrameKind, Input, Output,
 };
-use announcer_core::wire::arp::ArpMessage;
+use announcer_core::wire::arp::{ArpMessage, MESSAGE_LENGTH};
 use announcer_core::wire::ndp::unsolicited_advertisement;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -19,9 +21,8 @@ use prometheus_client::registry::Registry;
 use shared::clock::{self, Clock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
-use std::time::Duration;
 use tokio::sync::watch;
-use types::address::{Family, MacAddress};
+use types::address::{Family, MacAddress, Vip};
 use types::state_machine::StateMachine;
 
 /// Metrics of the announcements.
@@ -99,54 +100,87 @@ impl AnnounceMetrics {
     }
 }
 
-/// Announces the VIPs in `announced_vips`: each in a burst as soon as it appears, and then every `period`, until the sender is
-/// dropped. Only the latest set counts; a VIP that is not in it is not announced any more.
-///
-/// `may_announce` is called before each frame. If it returns false the frame is skipped and the schedule goes on: a
-/// process that was suspended must not announce VIPs that it may have lost, until it has caught up. `on_sent` is called
-/// after each frame that was sent. `gateway_of` returns the gateway of an interface; without one, no ARP request is sent to
-/// it.
-pub async fn run_announcer(
-    mut announced_vips: watch::Receiver<Announcements>,
-    period: Duration,
-    may_announce: impl Fn() -> bool + Send + 'static,
-    on_sent: impl Fn(&AnnouncedVip) + Send + 'static,
-    gateway_of: impl Fn(&InterfaceName) -> Option<Ipv4Addr> + Send + 'static,
-    metrics: AnnounceMetrics,
-) {
-    let clock = Clock::start();
-    let mut schedule = AnnounceSchedule::new(period);
-    let mut sender = AnnounceSender { sockets: BTreeMap::new(), failing: BTreeMap::new(), metrics };
-    announced_vips.mark_changed();
-    loop {
-        let next_frame_due = schedule.next_timeout().map(|deadline| clock.instant(deadline));
-        // VIPs first: one that was just removed must not be announced again because its time has come.
-        let outputs = tokio::select! {
-            biased;
-            changed = announced_vips.changed() => {
-                if changed.is_err() {
-                    return;
+/// Replies that are read from a socket at a time; its buffer holds fewer.
+const MAX_REPLIES_PER_READ: usize = 1_024;
+
+/// Sends what a schedule asks for.
+#[derive(Debug)]
+pub struct Announcer {
+    schedule: AnnounceSchedule,
+    clock: Clock,
+    sender: AnnounceSender,
+}
+
+impl Announcer {
+    /// Creates it. All users of the schedule's budget need the same `clock`.
+    #[must_use]
+    pub const fn new(schedule: AnnounceSchedule, clock: Clock, metrics: AnnounceMetrics) -> Self {
+        let sender = AnnounceSender { sockets: BTreeMap::new(), failing: BTreeMap::new(), metrics };
+        Self { schedule, clock, sender }
+    }
+
+    /// Announces the VIPs in `announced_vips`, until its sender is dropped. Only the latest set counts; a VIP that is not in it is
+    /// not announced any more.
+    ///
+    /// `may_announce` is called before each frame. If it returns false the frame is skipped and the schedule goes on: a
+    /// process that was suspended must not announce VIPs that it may have lost, until it has caught up. `on_sent` is called
+    /// after each frame that was sent. `gateway_of` returns the gateway of an interface.
+    pub async fn run(
+        self,
+        mut announced_vips: watch::Receiver<Announcements>,
+        may_announce: impl Fn() -> bool + Send + 'static,
+        on_sent: impl Fn(&AnnouncedVip) + Send + 'static,
+        gateway_of: impl Fn(&InterfaceName) -> Option<Ipv4Addr> + Send + 'static,
+    ) {
+        let Self { mut schedule, clock, mut sender } = self;
+        let mut interfaces = BTreeMap::new();
+        announced_vips.mark_changed();
+        loop {
+            let next_frame_due = schedule.next_timeout().map(|deadline| clock.instant(deadline));
+            // VIPs first: one that was just removed must not be announced again because its time has come.
+            let latest = tokio::select! {
+                biased;
+                changed = announced_vips.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    Some(announced_vips.borrow_and_update().clone())
                 }
-                let latest = announced_vips.borrow_and_update().clone();
-                sender.retain_sockets(&latest.vips);
-                schedule.handle_input(clock.now(), Input::VipsChanged(latest))
-            }
-            () = clock::sleep_until(next_frame_due) => schedule.handle_timeout(clock.now()),
-        };
-        for Output::Send { announced_vip, frame_kind: announcement } in outputs {
-            let Some(frame) = encode_announcement(&announced_vip, announcement, &gateway_of) else {
-                continue;
+                () = clock::sleep_until(next_frame_due) => None,
             };
-            if !may_announce() {
-                sender.metrics.suppressed.inc();
-            } else if sender.send(&announced_vip, &frame) {
-                on_sent(&announced_vip);
+            if let Some(latest) = &latest {
+                sender.retain_sockets(&latest.vips);
+                interfaces.clear();
+                for vip in &latest.vips {
+                    interfaces.entry(vip.index).or_insert_with(|| vip.interface.clone());
+                }
+            }
+            let routers =
+                interfaces.iter().filter_map(|(index, name)| Some((*index, gateway_of(name)?)));
+            schedule.handle_input(clock.now(), Input::RoutersChanged(routers.collect()));
+            // Replies matter only before the next frame, so they need not wake this task.
+            for reply in sender.read_replies() {
+                schedule.handle_input(clock.now(), reply);
+            }
+            let outputs = match latest {
+                Some(latest) => schedule.handle_input(clock.now(), Input::VipsChanged(latest)),
+                None => schedule.handle_timeout(clock.now()),
+            };
+            for Output::Send { announced_vip, frame_kind } in outputs {
+                if !may_announce() {
+                    sender.metrics.suppressed.inc();
+                } else if sender
+                    .send(&announced_vip, &encode_announcement(&announced_vip, frame_kind))
+                {
+                    on_sent(&announced_vip);
+                }
             }
         }
     }
 }
 
 /// Sends frames on one socket per interface, and logs an error once for all VIPs of an interface.
+#[derive(Debug)]
 struct AnnounceSender {
     sockets: BTreeMap<u32, PacketSocket>,
     failing: BTreeMap<(u32, AnnounceFailure), BTreeSet<AnnouncedVip>>,
@@ -194,6 +228,27 @@ impl AnnounceSender {
         });
     }
 
+    /// Returns the ARP replies that have arrived since the last call.
+    fn read_replies(&self) -> Vec<Input> {
+        let (mut replies, mut buffer) = (Vec::new(), [0; MESSAGE_LENGTH]);
+        for (&index, socket) in &self.sockets {
+            for _ in 0..MAX_REPLIES_PER_READ {
+                let length = match socket.receive(&mut buffer) {
+                    Ok(Some(received)) => received.length,
+                    Err(ReceiveFrameError::InterfaceDown { .. }) => continue,
+                    // Without its reply the router is asked again.
+                    Ok(None) | Err(ReceiveFrameError::Failed { .. }) => break,
+                };
+                if let Ok(message) = ArpMessage::decode(buffer.get(..length).unwrap_or_default())
+                    && let Ok(vip) = Vip::new(message.target_ip.into())
+                {
+                    replies.push(Input::ReplyReceived { index, from: message.sender_ip, vip });
+                }
+            }
+        }
+        replies
+    }
+
     /// Sends a frame. Returns whether that succeeded.
     fn send(&mut self, announced_vip: &AnnouncedVip, frame: &[u8]) -> bool {
         let label = FamilyLabel::for_vip(announced_vip);
@@ -219,7 +274,8 @@ impl AnnounceSender {
         let socket = match self.sockets.entry(announced_vip.index) {
             std::collections::btree_map::Entry::Occupied(open) => open.into_mut(),
             std::collections::btree_map::Entry::Vacant(entry) => entry.insert(
-                PacketSocket::open(announced_vip.index)?.with_priority(ANNOUNCEMENT_PRIORITY)?,
+                PacketSocket::open_for_arp_replies(announced_vip.index)?
+                    .with_priority(ANNOUNCEMENT_PRIORITY)?,
             ),
         };
         Ok(socket.send(frame)?)
@@ -247,23 +303,16 @@ impl AnnounceSender {
     }
 }
 
-/// Builds the frame of an announcement; IPv6 has only one kind. `None` for an ARP request to a gateway that is not
-/// known.
-fn encode_announcement(
-    announced_vip: &AnnouncedVip,
-    announcement: FrameKind,
-    gateway_of: impl Fn(&InterfaceName) -> Option<Ipv4Addr>,
-) -> Option<Vec<u8>> {
+/// Builds the frame of an announcement; IPv6 has only one kind.
+fn encode_announcement(announced_vip: &AnnouncedVip, announcement: FrameKind) -> Vec<u8> {
     let vip = match announced_vip.vip.ip() {
         IpAddr::V4(vip) => vip,
-        IpAddr::V6(vip) => return Some(unsolicited_advertisement(vip, announced_vip.mac).to_vec()),
+        IpAddr::V6(vip) => return unsolicited_advertisement(vip, announced_vip.mac).to_vec(),
     };
     let message = match announcement {
-        FrameKind::RouterArpRequest => {
-            ArpMessage::request(gateway_of(&announced_vip.interface)?, vip, announced_vip.mac)
-        }
+        FrameKind::RouterArpRequest(router) => ArpMessage::request(router, vip, announced_vip.mac),
         FrameKind::Reply => ArpMessage::gratuitous_reply(vip, announced_vip.mac),
         _ => ArpMessage::gratuitous_request(vip, announced_vip.mac),
     };
-    Some(message.frame(MacAddress::BROADCAST).to_vec())
+    message.frame(MacAddress::BROADCAST).to_vec()
 }

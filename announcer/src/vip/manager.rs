@@ -12,19 +12,21 @@ use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
 use crate::net::strict_arp::StrictArpCheck;
 use crate::port_filter::PortFilterManager;
-use crate::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
+use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
 use crate::vip::state::{InstalledState, RoutedVips, TakeoverTimer};
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::fence::{WantedFences, wanted_fences};
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::config::ArpInterval;
 use announcer_core::model::host_network::{HostNetwork, NetworkEvent};
 use announcer_core::model::interface::{self, InterfaceAddress, InterfaceName, InterfaceVip};
 use announcer_core::model::interface_input::InstalledByInterface;
 use announcer_core::model::lifetime::Lifetime;
 use announcer_core::model::traffic_rules::{OpenPorts, TrafficRules};
 use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
-use announcer_core::vip::announce_schedule::Announcements;
+use announcer_core::vip::announce_schedule::{AnnounceSchedule, Announcements};
 use announcer_core::vip::renewals::{LifetimeTracker, ROUND_INTERVAL};
 use anyhow::Context;
 use prometheus_client::metrics::counter::Counter;
@@ -90,7 +92,9 @@ pub struct VipManagerConfig {
     /// What the process before this one has left.
     pub previous: PreviousFences,
     /// Interval of the periodic announcements; `None`: VIPs are never announced.
-    pub announce_interval: Option<Duration>,
+    pub announce_interval: Option<ArpInterval>,
+    /// The budget for announcements.
+    pub arp_budget: ArpBudget,
     /// Heartbeat of the thread that decides on ownership.
     pub election_heartbeat: Heartbeat,
     /// Heartbeat of this thread.
@@ -178,10 +182,11 @@ async fn run_vip_manager(
         move |announced: &_| pending_takeovers.observe_first_frame(announced, clock.now());
     let gateway_of = move |interface: &_| first_ipv4(&network_rx.borrow().gateways(interface));
     let _announcer = config.announce_interval.map(|interval| {
-        let frames = metrics.frames;
+        let schedule = AnnounceSchedule::new(interval, config.arp_budget.clone());
+        let announcer = Announcer::new(schedule, clock, metrics.frames);
         AbortOnDrop::spawn(
             "announcer",
-            run_announcer(announced_rx, interval, may_announce, on_sent, gateway_of, frames),
+            announcer.run(announced_rx, may_announce, on_sent, gateway_of),
         )
     });
     let own_hello = config.own_hello.filter(|_| config.arp);

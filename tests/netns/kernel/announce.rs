@@ -1,10 +1,13 @@
 //! Announcements as a neighbor sees them: their order, and that none is early. That none is late is tested on a simulated clock,
 //! in `announce_schedule`.
 
-use announcer::vip::gratuitous_arp::{AnnounceMetrics, run_announcer};
+use announcer::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::config::ArpInterval;
 use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
-use announcer_core::vip::announce_schedule::Announcements;
+use announcer_core::vip::announce_schedule::{AnnounceSchedule, Announcements};
 use prometheus_client::registry::Registry;
+use shared::clock::Clock;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -47,7 +50,7 @@ impl Fixture {
         let (counted, asked) = (metrics.clone(), Arc::clone(&may_speak));
         let announcing = segment.node.start(move || {
             let may_speak = move || asked.load(Ordering::SeqCst);
-            run_announcer(claims_rx, PERIOD, may_speak, |_| (), move |_| router, counted)
+            new_announcer(counted).run(claims_rx, may_speak, |_| (), move |_| router)
         });
         let index = segment.node.index("eth0");
         Self { capture, claims_tx, metrics, may_speak, index, _announcing: announcing, segment }
@@ -70,6 +73,11 @@ impl Fixture {
         self.claims_tx.send_replace(Announcements { vips: claims, more_follow: false });
         before
     }
+}
+
+fn new_announcer(metrics: AnnounceMetrics) -> Announcer {
+    let interval = ArpInterval { duration: PERIOD, is_configured: true };
+    Announcer::new(AnnounceSchedule::new(interval, ArpBudget::default()), Clock::start(), metrics)
 }
 
 fn now() -> Duration {
@@ -233,7 +241,7 @@ fn task_ends_when_its_channel_closes() {
     let metrics = AnnounceMetrics::register(&mut Registry::default());
     let announcing = segment
         .node
-        .start(move || run_announcer(claims_rx, PERIOD, || true, |_| (), |_| None, metrics));
+        .start(move || new_announcer(metrics).run(claims_rx, || true, |_| (), |_| None));
     drop(claims_tx);
     announcing.finish();
 }

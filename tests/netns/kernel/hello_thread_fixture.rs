@@ -8,6 +8,7 @@ use announcer::election::{
 };
 use announcer::heartbeat::Heartbeat;
 use announcer_core::election::frame::HelloKey;
+use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::hello::{BootId, GroupId, GroupName, Sender};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::{
@@ -104,6 +105,7 @@ impl HelloNode {
         let boot = BootId(RandomState::new().hash_one(()));
         let (thread_metrics, thread_heartbeat) = (metrics.clone(), heartbeat.clone());
         let config = HelloThreadConfig {
+            arp_budget: ArpBudget::default(),
             sender,
             boot_id: boot,
             hello,

@@ -10,6 +10,8 @@ use announcer::vip::manager::{
     self, LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
 };
 use announcer_core::fence::table::HelloMatch;
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::config::ArpInterval;
 use announcer_core::model::hello::{Epoch, GroupId, GroupName};
 use announcer_core::model::interface::{InterfaceName, InterfaceVip};
 use announcer_core::model::interface_input::InstalledByInterface;
@@ -69,7 +71,11 @@ impl Fixture {
             lease_duration: Duration::from_secs(600),
             fence_timeout,
             previous,
-            announce_interval: Some(Duration::from_secs(3)),
+            announce_interval: Some(ArpInterval {
+                duration: Duration::from_secs(3),
+                is_configured: false,
+            }),
+            arp_budget: ArpBudget::default(),
             heartbeat: heartbeat.clone(),
             election_heartbeat: heartbeat,
         };

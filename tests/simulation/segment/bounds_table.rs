@@ -41,7 +41,7 @@ pub fn bounds_table() -> String {
         (
             "restart of the owner's process",
             [clean.gap_planned(), lossy_gap],
-            both(Run::overlap_restarting),
+            [clean.overlap_asked(), lossy.overlap_restarting()],
         ),
         ("segment split, and joined again", [any, lossy_gap], heard),
         (

@@ -287,6 +287,7 @@ impl Run {
     fn suppress(&mut self, length: Duration) {
         self.note(|| format!("FAULT switches suppress ARP for {length:?}"));
         self.network.suppressing = true;
+        self.network.answers_unicast = self.chance_of_two();
         self.plan(length, SimEvent::SwitchesForget);
     }
 

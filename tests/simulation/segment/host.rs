@@ -1,5 +1,6 @@
 //! A node: its power, its cable, its clock, and what its kernel answers for.
 
+use super::arp_limit::RecentFrames;
 use super::network::mac_of;
 use super::process::Process;
 use announcer_core::model::vip_groups::RESTART_TIME;
@@ -7,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 use types::address::{MacAddress, Vip};
-use types::kubernetes::{NodeHealth, NodeName};
+use types::kubernetes::{Access, NodeHealth, NodeName};
 
 /// How long an address stays on an interface without being renewed.
 pub(super) const LIFETIME: Duration = Duration::from_secs(60);
@@ -22,7 +23,11 @@ pub(super) struct Node {
     pub(super) carrier: bool,
     /// Whether the API server can be reached from here.
     pub(super) api: bool,
+    /// What its checks of the API or etcd say.
+    pub(super) access: Access,
     pub(super) standing: NodeHealth,
+    /// What the switch has seen of its ARP and NDP.
+    pub(super) recent_frames: RecentFrames,
     /// How far its clock is behind, because the whole machine stood still.
     pub(super) behind: Duration,
     /// How many processes there have been.
@@ -49,6 +54,8 @@ impl Node {
             power: Power::Off,
             carrier: true,
             api: true,
+            access: Access::Unsure,
+            recent_frames: RecentFrames::default(),
             standing: NodeHealth::HEALTHY,
             behind: Duration::ZERO,
             lives: 0,
@@ -100,15 +107,11 @@ impl Kernel {
         self.addresses.insert(ip, Address { claim, life, until: clock + LIFETIME });
     }
 
-    /// Makes all wanted addresses those of this process. Returns those that an earlier process has placed.
-    pub(super) fn adopt(&mut self, is_wanted: impl Fn(IpAddr) -> bool, life: u64) -> Vec<IpAddr> {
-        let wanted = self.addresses.iter_mut().filter(|(ip, _)| is_wanted(**ip));
-        let adopted = wanted.filter(|(_, address)| address.life != life);
-        let adopted = adopted.map(|(ip, address)| {
+    /// Makes all wanted addresses those of this process.
+    pub(super) fn adopt(&mut self, is_wanted: impl Fn(IpAddr) -> bool, life: u64) {
+        for (_, address) in self.addresses.iter_mut().filter(|(ip, _)| is_wanted(**ip)) {
             address.life = life;
-            *ip
-        });
-        adopted.collect()
+        }
     }
 
     pub(super) fn remove(&mut self, ip: IpAddr) -> bool {

@@ -4,7 +4,7 @@ use super::scenario::{Order, ms};
 use super::{Run, SimEvent};
 use announcer_core::model::hello::Hello;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 use std::time::Duration;
 use types::address::MacAddress;
@@ -82,6 +82,14 @@ pub(super) enum Said {
     Answer(IpAddr, MacAddress),
     /// I have it, unasked.
     Announcement(IpAddr),
+    /// The ARP request for the gateway, from this address.
+    RouterRequest(IpAddr),
+    /// The gateway's reply to it.
+    RouterReply(IpAddr),
+    /// An echo request to this address.
+    Ping(IpAddr),
+    /// The reply to it.
+    Echo(IpAddr),
     /// Anything else.
     Other,
 }
@@ -116,6 +124,8 @@ pub(super) struct Network {
     begun: u64,
     /// Whether switches answer ARP for whom they have heard announce, and let no question through.
     pub(super) suppressing: bool,
+    /// Whether they then answer requests to a single host, too.
+    pub(super) answers_unicast: bool,
     learned: BTreeMap<IpAddr, usize>,
     /// Addresses that a stranger answers for.
     pub(super) strangers: BTreeMap<IpAddr, usize>,
@@ -204,9 +214,11 @@ pub(super) fn host_of(mac: MacAddress) -> usize {
     usize::from(last)
 }
 
+pub(super) const GATEWAY_IPV4: Ipv4Addr = Ipv4Addr::new(10, 0, 255, 254);
+
 /// The address of the gateway.
 pub(super) fn gateway_ip() -> IpAddr {
-    IpAddr::from([10, 0, 255, 254])
+    GATEWAY_IPV4.into()
 }
 
 /// The address of a client that stands on the segment.
@@ -222,6 +234,13 @@ pub(super) fn node_ip(who: usize) -> IpAddr {
 impl Run {
     /// Sends to a hardware address, or to everybody.
     pub(super) fn send(&mut self, from: usize, to: Option<MacAddress>, said: Said) {
+        if let Said::Ask(ip)
+        | Said::Answer(ip, _)
+        | Said::Announcement(ip)
+        | Said::RouterRequest(ip) = said
+        {
+            self.inspect(from, ip);
+        }
         let frame = Rc::new(Frame { from, to: to.map(host_of), said });
         let deaf_ears = self.nodes.get(from).is_some_and(|node| !node.carrier);
         let is_filtered = matches!(frame.said, Said::Hello(_)) && !self.circumstances.has_hellos();
@@ -233,7 +252,9 @@ impl Run {
         }
         let hosts = match (frame.to, &frame.said) {
             (Some(to), _) => only(to),
-            (None, Said::Ask(_)) => self.present | only(GATEWAY) | only(STRANGER),
+            (None, Said::Ask(_) | Said::RouterRequest(_)) => {
+                self.present | only(GATEWAY) | only(STRANGER)
+            }
             (None, _) => self.present,
         };
         let kind = frame.kind();
@@ -267,10 +288,11 @@ impl Run {
     }
 
     /// Switches that suppress ARP answer broadcast requests from what they have learned, and drop those that they cannot
-    /// answer. A unicast request passes.
+    /// answer. Most let a unicast request pass.
     fn switch_answers(&mut self, frame: &Frame) -> bool {
         let Said::Ask(ip) = frame.said else { return false };
-        if !self.network.suppressing || frame.to.is_some() || ip == gateway_ip() {
+        let passes = frame.to.is_some() && !self.network.answers_unicast;
+        if !self.network.suppressing || passes || ip == gateway_ip() {
             return false;
         }
         if let Some(host) = self.network.learned.get(&ip).copied()
@@ -279,13 +301,19 @@ impl Run {
             let answer =
                 Frame { from: host, to: Some(frame.from), said: Said::Answer(ip, mac_of(host)) };
             self.plan(ms(1), SimEvent::Arrives(frame.from, Rc::new(answer)));
+            return true;
         }
-        true
+        frame.to.is_none()
     }
 
     /// What hosts that are no nodes do with a frame.
     pub(super) fn other_host_hears(&mut self, host: usize, frame: &Frame) {
-        let Said::Ask(ip) = frame.said else { return };
+        let (ip, answer) = match frame.said {
+            Said::Ask(ip) => (ip, Said::Answer(ip, mac_of(host))),
+            Said::Ping(ip) => (ip, Said::Echo(ip)),
+            Said::RouterRequest(vip) => (gateway_ip(), Said::RouterReply(vip)),
+            _ => return,
+        };
         let has = match host {
             GATEWAY => self.scene.gateway && ip == gateway_ip(),
             STRANGER => {
@@ -294,7 +322,7 @@ impl Run {
             _ => false,
         };
         if has {
-            self.send(host, Some(mac_of(frame.from)), Said::Answer(ip, mac_of(host)));
+            self.send(host, Some(mac_of(frame.from)), answer);
         }
     }
 }

@@ -215,7 +215,9 @@ impl Run {
             let bound = match hearing {
                 Hearing::Multicast => self.overlap_heard(one, other, true),
                 Hearing::Unicast => self.overlap_heard(one, other, false),
-                Hearing::Paused(_) if self.is_asked(one) || self.is_asked(other) => {
+                Hearing::Paused(_) | Hearing::Restarting
+                    if self.is_asked(one) || self.is_asked(other) =>
+                {
                     self.overlap_asked()
                 }
                 Hearing::Paused(_) => self.overlap_paused(),

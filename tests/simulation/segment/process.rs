@@ -4,18 +4,27 @@
 //! new comes before that or after it, with the time at which it is looked at; then the machine is woken if its time has
 //! come.
 
-use super::network::{Frame, Hosts, Said, host_of, node_ip, only};
+use super::arp_limit::RecentFrames;
+use super::network::{Frame, Hosts, Said, gateway_ip, host_of, node_ip, only};
 use super::raft::Member;
+use super::vips::Announcer;
 use super::{Records, Run, SimEvent};
 use announcer_core::election::unicast::UnicastPeers;
 use announcer_core::election::{ElectionOptions, ElectionPolicy, HelloElection, Input, Output};
-use announcer_core::model::hello::{BootId, Hello, Sender};
-use announcer_core::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
+use announcer_core::health::access::AccessMonitor;
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::forwarding_advert::NodeAddresses;
+use announcer_core::model::hello::{BootId, GroupId, Hello, Sender};
+use announcer_core::model::interface_input::{
+    DesiredState, InstalledGroups, InterfaceState, LowerLinks,
+};
 use announcer_core::model::vip_groups::{Ownership, ShutdownProgress, TakeoverReason};
 use announcer_core::raft::RecordSync;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::discriminant;
+use std::net::{Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
+use types::kubernetes::Access;
 use types::state_machine::{StateMachine, Time};
 
 /// How long the fence lets the kernel answer for a silent process.
@@ -54,8 +63,12 @@ pub(super) struct Process {
     pub(super) placed: InstalledGroups,
     /// Whether the thread that places addresses will look again.
     pub(super) placing: bool,
-    /// How often each claim has been announced.
-    pub(super) announced: BTreeMap<usize, u32>,
+    pub(super) announcer: Announcer,
+    budget: ArpBudget,
+    pub(super) recent_frames: RecentFrames,
+    /// For each ownership of a claim: when it changed last, and the number of its addresses.
+    pub(super) moved: BTreeMap<(GroupId, Time), (Duration, usize)>,
+    pub(super) access_monitor: AccessMonitor,
     /// Records as they were seen, and when they were last seen to change.
     pub(super) records: BTreeMap<usize, (u64, Time)>,
     /// Its part in the raft group, outside a cluster.
@@ -98,6 +111,19 @@ impl Process {
         };
         if is_new {
             self.machine.queue_hello();
+        }
+    }
+
+    /// Records the owned claims that have changed since they were published, or whose addresses are being probed.
+    fn note_moves(&mut self, clock: Duration) {
+        let Some(wanted) = &self.wanted else { return };
+        for (id, owned) in &self.machine.ownership().groups {
+            let addresses = wanted.groups.get(id).map_or(0, |group| group.vips.len());
+            let has_changed = self.revision != self.machine.revision()
+                && self.published.groups.get(id) != Some(owned);
+            if has_changed || !self.published.settled || owned.vips.len() < addresses {
+                self.moved.insert((*id, owned.since), (clock, addresses.max(owned.vips.len())));
+            }
         }
     }
 
@@ -149,9 +175,18 @@ impl Run {
         if settings.policy.unicast_to_peers {
             unicast.set_addresses(&interface.nodes);
         }
+        let budget = ArpBudget::new(self.scene.arp_cap);
+        let mut machine = HelloElection::new(settings);
+        machine.share_budget(budget.clone());
+        // The reply to a ping finds its way by the hardware address, so any source will do.
+        machine.set_own_addresses(NodeAddresses {
+            v4: Some(Ipv4Addr::LOCALHOST),
+            v6: Some(Ipv6Addr::LOCALHOST),
+        });
+        node.access = Access::Unsure;
         let mut process = Process {
             unicast,
-            machine: HelloElection::new(settings),
+            machine,
             life: node.lives,
             born: node.clock(now),
             paused_until: Duration::ZERO,
@@ -164,7 +199,11 @@ impl Run {
             wanted_version: 0,
             placed: InstalledGroups::default(),
             placing: false,
-            announced: BTreeMap::new(),
+            announcer: Announcer::new(budget.clone(), self.scene.gateway),
+            budget,
+            recent_frames: RecentFrames::default(),
+            moved: BTreeMap::new(),
+            access_monitor: AccessMonitor::new(self.scene.access_schedule()),
             records: BTreeMap::new(),
             raft: Member::new(RecordSync::new(node.name.clone())),
             spoken: node.interval,
@@ -201,8 +240,13 @@ impl Run {
         InterfaceState {
             carrier: node.is_some_and(|node| node.carrier),
             mac: node.map(|node| node.mac),
-            gateways: self.scene.gateway.then(super::network::gateway_ip).into_iter().collect(),
+            gateways: self.scene.gateway.then(gateway_ip).into_iter().collect(),
             nodes: (0..self.scene.nodes).filter(|other| *other != who).map(node_ip).collect(),
+            lower: LowerLinks {
+                bond_failover_time: self.scene.bond_failover_time,
+                has_bridge: self.scene.has_bridges,
+                ..LowerLinks::default()
+            },
             ..InterfaceState::default()
         }
     }
@@ -221,7 +265,12 @@ impl Run {
                 Input::NeighborReceived { ip: *ip, mac: *mac, gratuitous: false }
             }
             Said::Announcement(ip) => Input::NeighborReceived { ip: *ip, mac, gratuitous: true },
-            Said::Ask(_) | Said::Other => Input::FrameReceived(mac),
+            Said::RouterRequest(ip) => Input::NeighborReceived { ip: *ip, mac, gratuitous: false },
+            Said::RouterReply(_) => {
+                Input::NeighborReceived { ip: gateway_ip(), mac, gratuitous: false }
+            }
+            Said::Echo(ip) => Input::EchoReceived { ip: *ip, mac },
+            Said::Ask(_) | Said::Ping(_) | Said::Other => Input::FrameReceived(mac),
         };
         let clock = node.clock(now);
         let own = node.mac;
@@ -229,10 +278,25 @@ impl Run {
             if matches!(frame.said, Said::Hello(_)) {
                 process.heard |= only(frame.from);
             }
+            if let Said::RouterReply(ip) = frame.said {
+                process.announcer.on_router_reply(process.time(clock), ip);
+                // A router that answers at last is told the other addresses that it has missed.
+                let groups = process.published.groups.iter();
+                process.moved.extend(
+                    groups.map(|(id, owned)| ((*id, owned.since), (clock, owned.vips.len()))),
+                );
+            }
             process.hear(clock, input, frame.to.is_none());
         }
-        if let Said::Answer(ip, _) | Said::Announcement(ip) = &frame.said {
+        if let Said::Answer(ip, _) | Said::Announcement(ip) | Said::RouterRequest(ip) = &frame.said
+        {
             node.kernel.hear(*ip);
+        }
+        // The fence is for ARP and NDP only.
+        if let Said::Ping(ip) = frame.said
+            && node.kernel.has(ip)
+        {
+            self.send(to, Some(mac), Said::Echo(ip));
         }
         if let Said::Ask(ip) = frame.said
             && self.circumstances.kernels_answer
@@ -256,7 +320,8 @@ impl Run {
                 wakes += 1;
             }
             let Some(outputs) = process.next(clock, news_first) else { break };
-            let outputs = process.unicast.add_copies(process.time(clock), outputs);
+            let outputs = process.unicast.add_copies(process.time(clock), &process.budget, outputs);
+            process.note_moves(clock);
             self.carry_out(who, outputs);
             if wakes > WAKES {
                 return self.wrong(format!("n{who} wants to be woken at one moment for ever"));
@@ -277,8 +342,10 @@ impl Run {
                 }
                 Output::SendProbe { ip, to } => {
                     self.note(|| format!("n{who} asks for {ip} {to:?}"));
+                    self.check_budget(who, ip);
                     self.send(who, to, Said::Ask(ip));
                 }
+                Output::SendPing { ip, to, .. } => self.send(who, Some(to), Said::Ping(ip)),
                 Output::Report(news) => self.note(|| format!("n{who} tells {news:?}")),
             }
         }
@@ -446,6 +513,7 @@ impl Run {
         }
         let delay = self.rng.time(Duration::from_millis(1));
         self.plan(delay, SimEvent::Looks(who, life));
+        self.plan(delay, SimEvent::Announces(who));
     }
 }
 

@@ -35,6 +35,7 @@ pub(super) enum Order {
 
 /// What a run is like.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact by itself")]
 pub(super) struct Scenario {
     pub(super) plot: FaultPlan,
     /// Nodes of the cluster.
@@ -72,6 +73,14 @@ pub(super) struct Scenario {
     pub(super) likings: Vec<usize>,
     /// What the addresses are for.
     pub(super) role: Role,
+    /// How long the bond of a node may be silent.
+    pub(super) bond_failover_time: Duration,
+    /// Whether the interface of a node is a bridge.
+    pub(super) has_bridges: bool,
+    /// `vip_arp_max_rate`.
+    pub(super) arp_cap: Option<usize>,
+    /// The most ARP frames in a second that the switch takes from a node.
+    pub(super) port_limit: Option<usize>,
 }
 
 /// How long most runs are watched once nothing may move.
@@ -116,6 +125,10 @@ impl Scenario {
             faults: 0,
             likings: vec![1; FAULTS],
             role: Role::Services,
+            bond_failover_time: Duration::ZERO,
+            has_bridges: false,
+            arp_cap: None,
+            port_limit: None,
         };
         scene.direct(rng);
         if !scene.spread && rng.one_in(3) {

@@ -54,7 +54,7 @@ impl Run {
         self.only_owner().map(drop)
     }
 
-    fn only_owner(&self) -> Result<usize, Violation> {
+    pub(super) fn only_owner(&self) -> Result<usize, Violation> {
         match *Vec::from_iter(each(self.judge.owners(0))) {
             [owner] => Ok(owner),
             ref owners => Err(self.violation(format!("c0 has the owners {owners:?}"))),

@@ -4,7 +4,9 @@ use super::Run;
 use super::api::LEASE;
 use super::process::FENCE;
 use super::scenario::ms;
+use announcer_core::model::arp_budget::BUDGET_WINDOW;
 use announcer_core::model::vip_groups::RESTART_TIME;
+use announcer_core::vip::announce_schedule::PERIODIC_SPACING;
 use std::time::Duration;
 
 /// Time between two looks at the segment: what is measured is known no finer.
@@ -23,10 +25,8 @@ pub(super) const DUPLICATE_NAME_HOLD: Duration = ms(3_000);
 pub(super) const PLANNED_MOVES: usize = 20;
 /// Once faults end, there is one owner within this (invariant 4).
 pub(super) const CONVERGED: Duration = ms(2_000);
-/// The longest time between two hellos of a node that owns nothing.
-const IDLE_HELLO: Duration = ms(1_000);
-/// Time between two questions of an owner to the kernel of a node whose hellos are missing.
-const UNHEARD_PROBE: Duration = ms(100);
+/// The longest pause between the announcements of a new owner.
+const BURST_PAUSE: Duration = ms(4_000);
 /// Where only one multicast hello in none arrives, members that hear one another by unicast alone: the one who is not
 /// heard has to notice that first, and that takes a deadline.
 const UNICAST: Duration = DEADLINE;
@@ -84,10 +84,13 @@ impl Run {
         FENCE + self.delivery() * 2 + self.placing() + SAMPLE_INTERVAL * 2
     }
 
-    /// Invariant 1: the process of one of the two restarts. The other misses its hello, asks its kernel, and announces when
-    /// that answers: three frames, which take twice as many tries as one.
+    /// Invariant 1: the process of one of the two restarts, and its kernel answers until it hears an announcement. Those are
+    /// further apart with many addresses, and may wait for the budget.
     pub(super) fn overlap_restarting(&self) -> Duration {
-        self.overlap_paused() + IDLE_HELLO + UNHEARD_PROBE * self.hellos_needed() * 2
+        let addresses: usize = self.claims.iter().map(|claim| claim.vips.len()).sum();
+        let frames = u32::try_from(addresses * 2).unwrap_or(u32::MAX);
+        let pause = BURST_PAUSE.max(PERIODIC_SPACING * frames) + BUDGET_WINDOW;
+        (self.overlap_paused() + pause * self.hellos_needed()).min(RESTART_TIME)
     }
 
     /// The same where its kernel is asked first: what is on its way when the fence closes.

@@ -1,27 +1,49 @@
 //! The thread that places addresses: one after the other, each in its own time, and says what has come of it.
 
-use super::network::Said;
+use super::network::{GATEWAY_IPV4, Said};
 use super::{Run, SimEvent};
 use announcer_core::election::Input;
+use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::config::ArpInterval;
+use announcer_core::model::interface::{AnnouncedVip, InterfaceName};
 use announcer_core::model::interface_input::InstalledGroups;
-use std::collections::{BTreeMap, BTreeSet};
+use announcer_core::vip::announce_schedule::{
+    self, AnnounceSchedule, Announcements, FrameKind, Output,
+};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
+use types::address::Vip;
+use types::state_machine::{StateMachine, Time};
 
 /// Addresses are renewed this often.
 const RENEWAL: Duration = Duration::from_secs(20);
-/// Pauses between the announcements of an address, as the program makes them; the last of these repeats. Each is one frame, as
-/// for IPv6.
-const AGAIN: [Duration; 4] = [
-    Duration::from_millis(50),
-    Duration::from_millis(950),
-    Duration::from_secs(4),
-    ANNOUNCED_EVERY,
-];
-/// Time between announcements of an address that has been there for long.
+/// Time between announcements of an address that has been there for long, where there are few.
 const ANNOUNCED_EVERY: Duration = Duration::from_secs(3);
-/// Stands for an announcement that is not repeated.
-const ONCE: usize = usize::MAX;
+
+/// The real schedule of announcements.
+#[derive(Debug)]
+pub(super) struct Announcer {
+    schedule: AnnounceSchedule,
+    /// When it will be woken.
+    alarm: Option<Duration>,
+}
+
+impl Announcer {
+    pub(super) fn new(budget: ArpBudget, has_gateway: bool) -> Self {
+        let interval = ArpInterval { duration: ANNOUNCED_EVERY, is_configured: false };
+        let mut schedule = AnnounceSchedule::new(interval, budget);
+        let routers = has_gateway.then_some((0, GATEWAY_IPV4)).into_iter().collect();
+        schedule.handle_input(Time::START, announce_schedule::Input::RoutersChanged(routers));
+        Self { schedule, alarm: None }
+    }
+
+    pub(super) fn on_router_reply(&mut self, now: Time, ip: IpAddr) {
+        let Ok(vip) = Vip::new(ip) else { return };
+        let reply = announce_schedule::Input::ReplyReceived { index: 0, from: GATEWAY_IPV4, vip };
+        self.schedule.handle_input(now, reply);
+    }
+}
 
 impl Run {
     /// Whether the kernel of a node would answer for an address now, if it were asked.
@@ -68,17 +90,12 @@ impl Run {
     pub(super) fn place(&mut self, who: usize, life: u64) {
         let now = self.now;
         let wanted = self.wanted_addresses(who);
-        let adopted = self.nodes.get_mut(who).filter(|node| node.runs(now) && node.lives == life);
-        let adopted = adopted.map(|node| node.kernel.adopt(|ip| wanted.contains_key(&ip), life));
-        for ip in adopted.into_iter().flatten() {
-            // As if it were new: another node may have it, too.
-            self.announce(who, life, ip, 0);
-        }
         let Some(node) = self.nodes.get_mut(who).filter(|node| node.runs(now)) else { return };
         let clock = node.clock(now);
         let Some(process) = node.process.as_mut().filter(|process| process.life == life) else {
             return;
         };
+        node.kernel.adopt(|ip| wanted.contains_key(&ip), life);
         let settled = process.published.settled;
         let surplus = node
             .kernel
@@ -94,52 +111,74 @@ impl Run {
         } else if let Some((ip, claim)) = missing.map(|(ip, claim)| (*ip, *claim)) {
             node.kernel.add(ip, claim, life, clock);
             self.note(|| format!("n{who} has {ip} of c{claim}"));
-            self.announce(who, life, ip, 0);
         } else {
             process.placing = false;
-            self.announce_afresh(who, life, &wanted);
+            self.update_announced(who, false);
             return self.report_placed(who);
         }
+        self.update_announced(who, true);
         self.judge.kernels_changed = true;
         let delay = Duration::from_micros(20) + self.rng.time(self.scene.placing);
         self.plan(delay, SimEvent::Places(who, life));
         self.report_placed(who);
     }
 
-    /// Everything of claims that are to be announced afresh.
-    fn announce_afresh(&mut self, who: usize, life: u64, wanted: &BTreeMap<IpAddr, usize>) {
-        let mut afresh = BTreeSet::new();
-        if let Some(process) = self.nodes.get_mut(who).and_then(|node| node.process.as_mut()) {
-            for (number, claim) in self.claims.iter().enumerate() {
-                let Some(owned) = process.published.groups.get(&claim.id) else {
-                    process.announced.remove(&number);
-                    continue;
-                };
-                let before = process.announced.insert(number, owned.announce_generation);
-                if before.is_some_and(|before| before != owned.announce_generation) {
-                    afresh.insert(number);
-                }
-            }
-        }
-        for (ip, _) in wanted.iter().filter(|(_, claim)| afresh.contains(claim)) {
-            self.announce(who, life, *ip, ONCE);
-            // The program begins anew with the pauses; here the later announcements keep their times.
-            self.plan(AGAIN[0], SimEvent::Announces(who, life, *ip, ONCE));
+    /// Tells the schedule what is owned and on the interface.
+    fn update_announced(&mut self, who: usize, more_follow: bool) {
+        let Some(node) = self.nodes.get(who) else { return };
+        let Some(process) = &node.process else { return };
+        let groups = process.published.groups.values().filter(|_| process.published.settled);
+        let vips = groups.flat_map(|group| {
+            group.vips.iter().filter(|vip| node.kernel.has(vip.ip())).map(|vip| AnnouncedVip {
+                vip: *vip,
+                interface: InterfaceName(String::new()),
+                index: 0,
+                mac: node.mac,
+                announce_generation: group.announce_generation,
+            })
+        });
+        self.announce(who, Some(Announcements { vips: vips.collect(), more_follow }));
+    }
+
+    pub(super) fn announce_if_due(&mut self, who: usize) {
+        let now = self.now;
+        let node = self.nodes.get_mut(who).filter(|node| node.runs(now));
+        let Some(process) = node.and_then(|node| node.process.as_mut()) else { return };
+        if process.announcer.alarm.take_if(|alarm| *alarm <= now).is_some() {
+            self.announce(who, None);
         }
     }
 
-    /// Tells the segment where an address is, and again later; the fence keeps that back for a silent process.
-    pub(super) fn announce(&mut self, who: usize, life: u64, ip: IpAddr, times: usize) {
-        let now = self.now;
-        let node = self.nodes.get(who).filter(|node| node.lives == life && node.process.is_some());
-        let Some(node) = node.filter(|node| node.kernel.has(ip)) else { return };
-        // The schedule goes on after a pause of the process, as the real one does.
-        if node.runs(now) && self.lets_answer(who) {
-            self.send(who, None, Said::Announcement(ip));
+    /// Sends what is due, after the addresses have become `latest`; the fence keeps that back for a silent process.
+    fn announce(&mut self, who: usize, latest: Option<Announcements>) {
+        let Some(node) = self.nodes.get_mut(who) else { return };
+        let clock = node.clock(self.now);
+        let Some(process) = &mut node.process else { return };
+        let time = process.time(clock);
+        let Announcer { schedule, alarm } = &mut process.announcer;
+        let outputs = match latest {
+            Some(latest) => {
+                schedule.handle_input(time, announce_schedule::Input::VipsChanged(latest))
+            }
+            None => schedule.handle_timeout(time),
+        };
+        if let Some(at) = schedule.next_timeout().map(|due| self.now + due.since(time))
+            && alarm.is_none_or(|alarm| at < alarm)
+        {
+            *alarm = Some(at);
+            self.queue.plan(at, SimEvent::Announces(who));
         }
-        let delay = AGAIN.get(times).or(AGAIN.last()).filter(|_| times != ONCE);
-        if let Some(delay) = delay {
-            self.plan(*delay, SimEvent::Announces(who, life, ip, times + 1));
+        for Output::Send { announced_vip, frame_kind } in outputs {
+            let ip = announced_vip.vip.ip();
+            self.note(|| format!("n{who} announces {ip} {frame_kind:?}"));
+            self.check_budget(who, ip);
+            let said = match frame_kind {
+                FrameKind::RouterArpRequest(_) => Said::RouterRequest(ip),
+                _ => Said::Announcement(ip),
+            };
+            if self.lets_answer(who) {
+                self.send(who, None, said);
+            }
         }
     }
 

@@ -3,11 +3,12 @@
 
 use crate::dsr::message::{AddressId, DsrHello, MAX_OFFERS, NodeId, SenderState};
 use crate::dsr::{JOIN_TIME, Output};
+use crate::model::arp_budget::{ArpBudget, Purpose};
 use crate::model::vip_groups::RESTART_TIME;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 use types::state_machine::Time;
 
 /// Limit of other nodes; more are a misconfiguration or an attack.
@@ -16,6 +17,8 @@ const MAX_PEERS: usize = 2_048;
 const MAX_UNANSWERED: u8 = 3;
 /// Shortest interval that is believed, so that a DSR hello cannot cause a flood of questions.
 const MIN_INTERVAL: Duration = Duration::from_millis(10);
+/// Time after an answer of a kernel until it is asked again. Its answers count against the ARP limit of its switch port.
+const ANSWER_PAUSE: Duration = Duration::from_millis(500);
 
 /// Another node.
 #[derive(Debug, Clone)]
@@ -151,11 +154,17 @@ impl Peers {
         let asked = self.0.values_mut().filter(|peer| peer.unanswered > 0);
         for peer in asked.filter(|peer| peer.hello.addresses.iter().next() == Some(sender)) {
             peer.note_alive(now);
+            peer.ask_at = peer.ask_at.max(now + ANSWER_PAUSE);
         }
     }
 
     /// Asks the kernels of silent nodes, and forgets nodes whose process has not come back.
-    pub(super) fn check(&mut self, now: Time, outputs: &mut Vec<Output>) -> Change {
+    pub(super) fn check(
+        &mut self,
+        now: Time,
+        budget: &ArpBudget,
+        outputs: &mut Vec<Output>,
+    ) -> Change {
         let before = self.0.len();
         self.0.retain(|_, peer| now < peer.expires_at);
         let mut change = if self.0.len() < before { Change::Updated } else { Change::Nothing };
@@ -164,10 +173,15 @@ impl Peers {
                 (peer.is_lost, change) = (true, Change::LostOrBack);
                 continue;
             }
-            (peer.ask_at, peer.unanswered) = (now + peer.interval() / 2, peer.unanswered + 1);
+            peer.ask_at = now + peer.interval() / 2;
             // ARP is preferred: a neighbor solicitation from `::` disturbs a host that is just configuring the address.
-            let ip = peer.hello.addresses.iter().next();
-            outputs.extend(ip.map(|ip| Output::AskKernel { ip, mac: peer.mac }));
+            if let Some(ip) = peer.hello.addresses.iter().next() {
+                if budget.take(now, Family::of(ip), Purpose::Failover).is_err() {
+                    continue;
+                }
+                outputs.push(Output::AskKernel { ip, mac: peer.mac });
+            }
+            peer.unanswered += 1;
         }
         change
     }

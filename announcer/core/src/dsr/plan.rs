@@ -7,6 +7,7 @@ use crate::model::port_blocks::AnswerPlans;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use types::address::Vip;
 use types::kubernetes::{NodeHealth, NodeName, ServiceKey, ServicePort};
 
@@ -62,6 +63,8 @@ pub struct InterfacePlan {
     pub interface_index: u32,
     /// Addresses of this node on it.
     pub own_addresses: NodeAddresses,
+    /// Time for which a bond below it may be silent.
+    pub bond_failover_time: Duration,
     /// [`crate::dsr::message::cluster_id`].
     pub cluster: u64,
     /// Health of this node.

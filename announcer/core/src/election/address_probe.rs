@@ -1,8 +1,15 @@
 //! Duplicate address detection before an address is installed for the first time (RFC 5227 section 2.1). An address
 //! that another host answers for is not installed, and an `AddressConflict` is reported.
 //!
-//! An answer counts only if that host gives it again when it is asked itself: switches may answer questions to all hosts,
-//! from what they remember of an owner that is gone (RFC 9161 section 3).
+//! An answer need not come from a host. Switches answer from what they remember of one that is gone (RFC 9161 section 3), and routers
+//! with proxy ARP for any address (RFC 1027):
+//!
+//! ```text
+//!   ask all --answer--> ask that host --answer--> ask nobody --answers--> ping --reply--> in use
+//!      |                   | none    `-- a router ----|------------------^  | none
+//!      v none              v                          v none                v
+//!    free        ask all again, without it          in use       ask all again, without it
+//! ```
 //!
 //! Addresses of Services are installed although members keep answering for them: in its ipvs mode kube-proxy has all of
 //! them on every node, and a kernel with `arp_ignore=0` answers for them. The exception is the address of a node itself, which a
@@ -12,6 +19,8 @@
 //! Addresses of a previous owner are installed at once, and probed then: the owner may have left one to another host.
 
 use crate::election::{ElectionEvent, HelloElection, Output};
+use crate::model::arp_budget::{ArpBudget, BUDGET_WINDOW, Purpose};
+use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::hello::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -32,9 +41,11 @@ const MAX_FREE_ADDRESS_WAIT: Duration = Duration::from_secs(10);
 const MEMBER_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Delay before the next probes when an unknown host answers that may be the kernel of a node whose process has just
 /// ended.
-const NEW_HOST_RETRY_DELAY: Duration = Duration::from_millis(200);
+const NEW_HOST_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Delay before the next probes when any other unknown host answers.
 const UNKNOWN_HOST_RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The same for each address that is in use, if that is longer. Otherwise the first few would use up the budget of all.
+const RETRY_DELAY_PER_CONFLICT: Duration = Duration::from_millis(600);
 /// Time between two probes of an address that a host has answered for after it was installed: a Wi-Fi host in power save
 /// receives broadcasts up to a third of a second late.
 const SLOW_HOST_PROBE_SPACING: Duration = Duration::from_millis(500);
@@ -42,13 +53,24 @@ const SLOW_HOST_PROBE_SPACING: Duration = Duration::from_millis(500);
 const LATE_ANSWER_TIME: Duration = Duration::from_secs(1);
 /// Time for which the kernel of a member may keep answering after its release, in addition to the fence.
 const MEMBER_RELEASE_GRACE: Duration = Duration::from_secs(1);
+/// Time between two pings, or two probes to nobody. The host, or a router before it, may have to find a hardware address first.
+const PING_SPACING: Duration = Duration::from_millis(100);
+/// A locally administered hardware address that no host has. Only a switch answers a probe that is sent to it.
+const NOBODY: MacAddress = MacAddress::new([0x02, b'k', b'v', b'i', b'p', 0xff]);
 
 impl HelloElection {
     /// Probes new addresses, and adds the free ones to their groups (E23).
     pub(super) fn poll_address_probes(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        outputs.extend(self.node_macs.take_identification_probes(&self.interface.nodes));
-        let (fence_time, nodes) = (self.options.fence_time, &self.interface.nodes);
-        for (group_id, vip) in self.address_probes.poll(now, fence_time, nodes, outputs) {
+        if self.can_send() {
+            outputs.extend(self.node_macs.poll(now, &self.budget));
+        }
+        let context = ProbeContext {
+            fence_time: self.options.fence_time,
+            nodes: &self.interface.nodes,
+            own_addresses: self.own_addresses,
+            budget: &self.budget,
+        };
+        for (group_id, vip) in self.address_probes.poll(now, context, outputs) {
             if let Some(held) = self.held_mut(group_id) {
                 held.free_vips.insert(vip);
                 self.times.found_free_at.get_or_insert(now);
@@ -65,19 +87,41 @@ impl HelloElection {
     }
 }
 
+/// What probes need to know of this node.
+#[derive(Debug, Clone, Copy)]
+struct ProbeContext<'a> {
+    fence_time: Duration,
+    /// Addresses of other nodes.
+    nodes: &'a BTreeSet<IpAddr>,
+    own_addresses: NodeAddresses,
+    budget: &'a ArpBudget,
+}
+
+/// Who is asked in a round of probes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Round {
+    All,
+    /// The host that seems to have answered, by unicast.
+    Host(MacAddress),
+    /// [`NOBODY`], to find out whether a switch answers for this host.
+    Nobody(Responder),
+    /// This host, by ping.
+    Ping(Responder),
+}
+
 /// Probes for one address.
 #[derive(Debug, Clone)]
 struct AddressProbe {
     group_id: GroupId,
     role: Role,
     started_at: Time,
+    /// Number of probes in this round.
     sent: u8,
     next_probe_at: Time,
     spacing: Duration,
     answered: Option<Responder>,
-    /// Host that is asked by unicast, because it seems to have answered.
-    confirming: Option<MacAddress>,
-    /// Hosts that did not answer when they were asked by unicast.
+    round: Round,
+    /// Hosts that did not answer when they were asked themselves.
     refuted: BTreeSet<MacAddress>,
     /// Unknown host that the address is left to for now.
     left_to: Option<MacAddress>,
@@ -89,14 +133,16 @@ struct AddressProbe {
 pub(super) enum Responder {
     /// A member that had the address, and whose kernel still answers; or another node of the cluster.
     Member(MacAddress),
-    /// A host that is no member.
+    /// A gateway, for an address that is not known to be its own.
+    Router(MacAddress),
+    /// Any other host.
     UnknownHost(MacAddress),
 }
 
 impl Responder {
     const fn mac(self) -> MacAddress {
         match self {
-            Self::Member(mac) | Self::UnknownHost(mac) => mac,
+            Self::Member(mac) | Self::Router(mac) | Self::UnknownHost(mac) => mac,
         }
     }
 }
@@ -109,8 +155,12 @@ pub(super) struct AddressProbes {
     queued: BTreeMap<Vip, (GroupId, Role, Time)>,
     /// Addresses that were found to be free, and when.
     free: BTreeMap<Vip, (GroupId, Role, Time)>,
+    /// Those of them that a router has answered for since, which are to be pinged.
+    to_ping: BTreeMap<Vip, MacAddress>,
     /// Addresses that are installed without having been probed.
     unprobed: BTreeMap<Vip, (GroupId, Role)>,
+    /// When the last of these came, and how many there were then.
+    last_move: (Time, usize),
     /// Time from which on some of these, or of the queued ones, are probed.
     next_unprobed_at: Time,
 }
@@ -131,11 +181,32 @@ impl AddressProbes {
     /// Probes `vips` although they are installed: an answer counts as a late one.
     pub(super) fn queue_installed_probes(
         &mut self,
+        now: Time,
         vips: impl IntoIterator<Item = Vip>,
         group_id: GroupId,
         role: Role,
     ) {
         self.unprobed.extend(vips.into_iter().map(|vip| (vip, (group_id, role))));
+        self.last_move = (now, self.unprobed.len());
+    }
+
+    /// Has an installed address pinged if a router has answered its last probe. Returns whether it will be.
+    pub(super) fn verify_late_answer(&mut self, now: Time, vip: Vip, responder: Responder) -> bool {
+        let Responder::Router(mac) = responder else { return false };
+        let is_late = self.free.get(&vip).is_some_and(|(.., at)| now.since(*at) < LATE_ANSWER_TIME);
+        if is_late {
+            self.to_ping.insert(vip, mac);
+        }
+        is_late
+    }
+
+    /// Handles the reply to a ping. Returns whether the address is being probed.
+    pub(super) fn on_echo(&mut self, vip: Vip) -> bool {
+        let Some(probe) = self.probes.get_mut(&vip) else { return false };
+        if let Round::Ping(responder) = probe.round {
+            probe.answered = Some(responder);
+        }
+        true
     }
 
     /// Handles an answer of an unknown host for an address that is installed. If it is a late answer to the probes, the
@@ -153,7 +224,7 @@ impl AddressProbes {
         probe.spacing = SLOW_HOST_PROBE_SPACING;
         // As if this host had answered all probes.
         (probe.sent, probe.answered) = (ADDRESS_PROBE_COUNT, Some(Responder::UnknownHost(mac)));
-        probe.confirming = Some(mac);
+        probe.round = Round::Host(mac);
         Some(group_id)
     }
 
@@ -163,11 +234,19 @@ impl AddressProbes {
         self.queued.retain(|vip, (group_id, ..)| is_wanted(*vip, *group_id));
     }
 
+    /// Drops the probes of installed addresses whose group is not among the `owned` ones any more.
+    pub(super) fn retain_installed(&mut self, owned: &BTreeSet<GroupId>) {
+        self.unprobed.retain(|_, (group_id, _)| owned.contains(group_id));
+    }
+
     /// Handles an answer for `ip`. Returns whether it is a new one.
     pub(super) fn on_answer(&mut self, ip: IpAddr, responder: Responder) -> bool {
         let probe = Vip::new(ip).ok().and_then(|vip| self.probes.get_mut(&vip));
-        let probe = probe.filter(|probe| {
-            probe.confirming.is_some() || !probe.refuted.contains(&responder.mac())
+        let probe = probe.filter(|probe| match probe.round {
+            Round::All => !probe.refuted.contains(&responder.mac()),
+            Round::Host(_) => true,
+            Round::Nobody(asked_for) => asked_for.mac() == responder.mac(),
+            Round::Ping(_) => false,
         });
         probe.is_some_and(|probe| probe.answered.replace(responder) != Some(responder))
     }
@@ -184,12 +263,15 @@ impl AddressProbes {
             if probe.left_to.take_if(|mac| macs.contains(mac)).is_some() {
                 // The late answer did not come from a slow host.
                 probe.spacing = ADDRESS_PROBE_SPACING;
-                probe.retry_at(now + MEMBER_RETRY_DELAY);
+                probe.begin(Round::All, now + MEMBER_RETRY_DELAY);
             }
         }
     }
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {
+        if !self.to_ping.is_empty() {
+            return Some(Time::START);
+        }
         let has_waiting = !self.unprobed.is_empty() || !self.queued.is_empty();
         let unprobed = has_waiting.then_some(self.next_unprobed_at);
         self.probes.values().map(|probe| probe.next_probe_at).chain(unprobed).min()
@@ -199,67 +281,24 @@ impl AddressProbes {
     fn poll(
         &mut self,
         now: Time,
-        fence_time: Duration,
-        nodes: &BTreeSet<IpAddr>,
+        context: ProbeContext<'_>,
         outputs: &mut Vec<Output>,
     ) -> Vec<(GroupId, Vip)> {
+        let to_ping = std::mem::take(&mut self.to_ping);
+        outputs.extend(to_ping.into_iter().filter_map(|(vip, mac)| context.ping(vip, mac)));
         let mut free_vips = Vec::new();
-        let mut sent_now = self.start_waiting_probes(now, outputs);
+        let mut sent_now = self.start_waiting_probes(now, context.budget, outputs);
+        let conflicts = self.probes.values().filter(|probe| probe.is_reported).count();
         for (vip, probe) in self.probes.iter_mut().filter(|(_, probe)| probe.next_probe_at <= now) {
-            if probe.sent < ADDRESS_PROBE_COUNT {
-                if sent_now == MAX_PROBES_AT_ONCE {
-                    probe.next_probe_at = now + ADDRESS_PROBE_SPACING;
-                    continue;
-                }
-                sent_now += 1;
-                if probe.sent == 0 {
-                    // Answers from before this round do not count.
-                    probe.answered = None;
-                }
-                outputs.push(Output::SendProbe { ip: vip.ip(), to: probe.confirming });
-                probe.sent += 1;
-                probe.next_probe_at = now + probe.spacing;
-                continue;
-            }
-            let outlives_any_fence =
-                now.since(probe.started_at) > fence_time + MEMBER_RELEASE_GRACE;
-            let confirming = probe.confirming.take();
-            // E24
-            match probe.answered.take() {
-                Some(responder) if confirming.is_none() => {
-                    probe.confirming = Some(responder.mac());
-                    probe.retry_at(now);
-                }
-                // Another host may have taken the address meanwhile.
-                None if confirming.is_some() => {
-                    probe.refuted.extend(confirming);
-                    probe.retry_at(now);
-                }
-                None => free_vips.push((probe.group_id, *vip)),
-                Some(Responder::Member(_)) if !outlives_any_fence => {
-                    probe.retry_at(now + MEMBER_RETRY_DELAY)
-                }
-                Some(Responder::Member(_))
-                    if probe.role == Role::Services && !nodes.contains(&vip.ip()) =>
-                {
+            if probe.is_round_over() {
+                if probe.end_round(now, *vip, context, conflicts, outputs) {
                     free_vips.push((probe.group_id, *vip));
                 }
-                Some(Responder::Member(mac)) => {
-                    outputs.extend(probe.report_conflict(*vip, mac));
-                    probe.retry_at(now + NEW_HOST_RETRY_DELAY);
-                }
-                Some(Responder::UnknownHost(mac)) if !outlives_any_fence => {
-                    probe.left_to = Some(mac);
-                    probe.retry_at(now + NEW_HOST_RETRY_DELAY);
-                }
-                Some(Responder::UnknownHost(mac)) => {
-                    outputs.extend(probe.report_conflict(*vip, mac));
-                    probe.left_to = Some(mac);
-                    // The slow rounds before and after the delay count as a part of it.
-                    let slower_by = probe.spacing.saturating_sub(ADDRESS_PROBE_SPACING);
-                    let rounds = slower_by * u32::from(ADDRESS_PROBE_COUNT) * 2;
-                    probe.retry_at(now + UNKNOWN_HOST_RETRY_DELAY.saturating_sub(rounds));
-                }
+            } else if sent_now == MAX_PROBES_AT_ONCE {
+                probe.next_probe_at = now + ADDRESS_PROBE_SPACING;
+            } else if let Some(output) = probe.next_probe(now, *vip, context) {
+                outputs.push(output);
+                sent_now += 1;
             }
         }
         let mut silent_hosts = BTreeSet::new();
@@ -277,15 +316,25 @@ impl AddressProbes {
 
     /// Probes installed addresses, and begins with queued ones, as far as the probes that are due leave room. Returns the number
     /// of probes sent.
-    fn start_waiting_probes(&mut self, now: Time, outputs: &mut Vec<Output>) -> usize {
+    fn start_waiting_probes(
+        &mut self,
+        now: Time,
+        budget: &ArpBudget,
+        outputs: &mut Vec<Output>,
+    ) -> usize {
         if now < self.next_unprobed_at || self.unprobed.is_empty() && self.queued.is_empty() {
             return 0;
         }
         self.next_unprobed_at = now + ADDRESS_PROBE_SPACING;
         let mut sent = 0;
+        // In their first second the budget of addresses that have moved is for their announcements.
+        let (moved_at, count) = self.last_move;
+        let moving = if now.since(moved_at) < BUDGET_WINDOW { 1 } else { count };
         while sent < MAX_PROBES_AT_ONCE
-            && let Some((vip, (group_id, role))) = self.unprobed.pop_first()
+            && let Some(next) = self.unprobed.first_entry()
+            && budget.take(now, next.key().family(), Purpose::Repeat { moving }).is_ok()
         {
+            let (vip, (group_id, role)) = next.remove_entry();
             outputs.push(Output::SendProbe { ip: vip.ip(), to: None });
             self.free.insert(vip, (group_id, role, now));
             sent += 1;
@@ -320,6 +369,17 @@ impl AddressProbes {
     }
 }
 
+impl ProbeContext<'_> {
+    /// Returns a ping of `vip` at `to`; `None` if this node has no address to send it from.
+    fn ping(self, vip: Vip, to: MacAddress) -> Option<Output> {
+        Some(Output::SendPing {
+            from: self.own_addresses.of_family(vip.family())?,
+            ip: vip.ip(),
+            to,
+        })
+    }
+}
+
 impl AddressProbe {
     const fn new(group_id: GroupId, role: Role, started_at: Time) -> Self {
         Self {
@@ -330,16 +390,134 @@ impl AddressProbe {
             next_probe_at: started_at,
             spacing: ADDRESS_PROBE_SPACING,
             answered: None,
-            confirming: None,
+            round: Round::All,
             refuted: BTreeSet::new(),
             left_to: None,
             is_reported: false,
         }
     }
 
-    fn retry_at(&mut self, at: Time) {
+    const fn begin(&mut self, round: Round, at: Time) {
+        self.round = round;
         self.sent = 0;
         self.next_probe_at = at;
+    }
+
+    /// Returns whether an answer may still come from a kernel whose fence is about to close.
+    fn may_have_former_owner(&self, now: Time, context: ProbeContext<'_>) -> bool {
+        now.since(self.started_at) <= context.fence_time + MEMBER_RELEASE_GRACE
+    }
+
+    /// Returns whether further probes would not change the result of this round.
+    const fn is_round_over(&self) -> bool {
+        // A single answer to nobody may be a late one to an earlier probe.
+        let needs_all_answers = matches!(self.round, Round::Nobody(_));
+        let is_decided = self.answered.is_some() != needs_all_answers;
+        self.sent >= ADDRESS_PROBE_COUNT || self.sent > 0 && is_decided
+    }
+
+    /// Returns the next probe of this round, unless it has to wait for the budget.
+    fn next_probe(&mut self, now: Time, vip: Vip, context: ProbeContext<'_>) -> Option<Output> {
+        let ask = |to| Output::SendProbe { ip: vip.ip(), to };
+        let (output, spacing) = match self.round {
+            Round::All => (ask(None), self.spacing),
+            Round::Host(mac) => (ask(Some(mac)), self.spacing),
+            Round::Nobody(_) => (ask(Some(NOBODY)), PING_SPACING),
+            Round::Ping(responder) => {
+                let Some(ping) = context.ping(vip, responder.mac()) else {
+                    self.begin(Round::All, now);
+                    return None;
+                };
+                (ping, self.spacing.max(PING_SPACING))
+            }
+        };
+        // An address in use is probed for ever, so it gets no frames of its own until an answer is missing.
+        let seems_in_use = self.is_reported && (self.answered.is_some() || self.sent == 0);
+        let purpose = if seems_in_use && !self.may_have_former_owner(now, context) {
+            Purpose::Check
+        } else {
+            Purpose::NewAddress
+        };
+        if matches!(output, Output::SendProbe { .. })
+            && let Err(retry_at) = context.budget.take(now, vip.family(), purpose)
+        {
+            self.next_probe_at = retry_at;
+            return None;
+        }
+        // Answers from before this probe do not count.
+        self.answered = None;
+        self.sent += 1;
+        self.next_probe_at = now + spacing;
+        Some(output)
+    }
+
+    /// Begins the next round, by the answers to this one (E24). Returns whether the address is free instead.
+    fn end_round(
+        &mut self,
+        now: Time,
+        vip: Vip,
+        context: ProbeContext<'_>,
+        conflicts: usize,
+        outputs: &mut Vec<Output>,
+    ) -> bool {
+        let may_be_former_owner = self.may_have_former_owner(now, context);
+        let is_of_node = context.nodes.contains(&vip.ip());
+        match (self.round, self.answered.take()) {
+            (Round::All, None) => return true,
+            (Round::All, Some(responder)) => self.begin(Round::Host(responder.mac()), now),
+            (Round::Host(mac), None) => self.refute(now, mac),
+            (Round::Host(_), Some(router @ Responder::Router(_))) => {
+                self.begin(Round::Ping(router), now)
+            }
+            (Round::Host(_), Some(Responder::Member(_))) if may_be_former_owner => {
+                // If it has not removed the address at once, its fence has to close.
+                let is_first = now.since(self.started_at) < MEMBER_RETRY_DELAY;
+                let delay = if is_first { MEMBER_RETRY_DELAY } else { NEW_HOST_RETRY_DELAY };
+                self.begin(Round::All, now + delay);
+            }
+            (Round::Host(_), Some(Responder::UnknownHost(mac))) if may_be_former_owner => {
+                self.left_to = Some(mac);
+                self.begin(Round::All, now + NEW_HOST_RETRY_DELAY);
+            }
+            (Round::Host(_), Some(Responder::Member(_)))
+                if self.role == Role::Services && !is_of_node =>
+            {
+                return true;
+            }
+            (Round::Host(_), Some(responder))
+                if !is_of_node && context.ping(vip, responder.mac()).is_some() =>
+            {
+                self.begin(Round::Nobody(responder), now);
+            }
+            (Round::Nobody(responder), Some(_)) => self.begin(Round::Ping(responder), now),
+            (Round::Ping(responder), None) => self.refute(now, responder.mac()),
+            (Round::Host(_) | Round::Ping(_), Some(responder))
+            | (Round::Nobody(responder), None) => {
+                outputs.extend(self.report_conflict(vip, responder.mac()));
+                self.leave_to(now, responder, conflicts);
+            }
+        }
+        false
+    }
+
+    /// Ignores the answers from `mac`, and asks all hosts again: another one may have the address.
+    fn refute(&mut self, now: Time, mac: MacAddress) {
+        self.refuted.insert(mac);
+        self.begin(Round::All, now);
+    }
+
+    /// Waits before an address that is in use is probed again. There are so many `conflicts`.
+    fn leave_to(&mut self, now: Time, responder: Responder, conflicts: usize) {
+        if matches!(responder, Responder::Member(_)) {
+            return self.begin(Round::All, now + NEW_HOST_RETRY_DELAY);
+        }
+        self.left_to = Some(responder.mac());
+        // The slow rounds before and after the delay count as a part of it, and so does a wait for the budget.
+        let slower_by = self.spacing.saturating_sub(ADDRESS_PROBE_SPACING);
+        let rounds = slower_by * u32::from(ADDRESS_PROBE_COUNT) * 2 + BUDGET_WINDOW;
+        let for_all =
+            RETRY_DELAY_PER_CONFLICT.saturating_mul(u32::try_from(conflicts).unwrap_or(u32::MAX));
+        self.begin(Round::All, now + UNKNOWN_HOST_RETRY_DELAY.saturating_sub(rounds).max(for_all));
     }
 
     /// Returns the report of a conflict; once for each address.
@@ -357,6 +535,40 @@ mod tests {
 
     const MAC: MacAddress = MacAddress::new([2, 0, 0, 0, 0, 9]);
     const FENCE: Duration = Duration::from_millis(500);
+
+    fn context<'a>(nodes: &'a BTreeSet<IpAddr>, budget: &'a ArpBudget) -> ProbeContext<'a> {
+        let own_addresses = NodeAddresses { v4: Some([192, 0, 2, 1].into()), v6: None };
+        ProbeContext { fence_time: FENCE, nodes, own_addresses, budget }
+    }
+
+    #[test]
+    fn answer_by_proxy_blocks_an_address_only_if_that_replies_to_ping() {
+        let vip: Vip = "192.0.2.7".parse().unwrap();
+        let responders = [Responder::Router, Responder::UnknownHost, Responder::Member];
+        for (responder, is_alive) in
+            responders.into_iter().flat_map(|kind| [(kind(MAC), false), (kind(MAC), true)])
+        {
+            let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
+            let (nodes, budget) = (BTreeSet::new(), ArpBudget::default());
+            probes.start(vip, GroupId(1), Role::ControlPlane, Time::START);
+            let end = Time::at(Duration::from_secs(if is_alive { 60 } else { 5 }));
+            let mut conflicts = 0;
+            while let Some(now) = probes.next_probe_at().filter(|at| *at < end) {
+                probes.poll(now, context(&nodes, &budget), &mut outputs);
+                match outputs.pop() {
+                    Some(Output::SendProbe { .. }) => drop(probes.on_answer(vip.ip(), responder)),
+                    Some(Output::SendPing { .. }) if is_alive => assert!(probes.on_echo(vip)),
+                    Some(Output::Report(_)) => conflicts += 1,
+                    _ => {}
+                }
+            }
+            assert_eq!(
+                (probes.free.is_empty(), conflicts),
+                (is_alive, usize::from(is_alive)),
+                "{responder:?}"
+            );
+        }
+    }
 
     /// Returns how long an address is probed, and the number of reports, when an unknown host answers every probe until
     /// `answers_until`.
@@ -387,12 +599,17 @@ mod tests {
         }
         loop {
             let now = probes.next_probe_at().unwrap();
-            if !probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
+            if !probes
+                .poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs)
+                .is_empty()
+            {
                 return (now.since_start(), reports);
             }
             for output in outputs.drain(..) {
                 match output {
-                    Output::SendProbe { .. } if now.since_start() < answers_until => {
+                    Output::SendProbe { to: None | Some(MAC), .. }
+                        if now.since_start() < answers_until =>
+                    {
                         probes.on_answer(vip.ip(), responder);
                     }
                     Output::Report(_) => reports += 1,
@@ -417,7 +634,9 @@ mod tests {
         let (mut free, mut end) = (0, Time::START);
         while let Some(now) = probes.next_probe_at() {
             let before = outputs.len();
-            free += probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).len();
+            free += probes
+                .poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs)
+                .len();
             assert!(outputs.len() - before <= MAX_PROBES_AT_ONCE);
             assert!(probes.probes.len() <= 2 * MAX_PROBES_AT_ONCE);
             end = now;
@@ -436,7 +655,10 @@ mod tests {
             probes.start(vip, GroupId(1), role, Time::START);
             let free_at = loop {
                 let now = probes.next_probe_at().unwrap();
-                if !probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
+                if !probes
+                    .poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs)
+                    .is_empty()
+                {
                     break now;
                 }
                 // A switch answers for a node that is gone, but only questions to all hosts.
@@ -444,7 +666,7 @@ mod tests {
                     probes.on_answer(vip.ip(), Responder::Member(MAC));
                 }
             };
-            assert_eq!(free_at.since_start(), ADDRESS_PROBE_SPACING * 9);
+            assert_eq!(free_at.since_start(), ADDRESS_PROBE_SPACING * 7);
         }
     }
 
@@ -483,7 +705,10 @@ mod tests {
         probes.start(vip, GroupId(1), Role::Services, Time::START);
         let mut now = Time::START;
         while now < Time::START + Duration::from_secs(20) {
-            assert_eq!(probes.poll(now, FENCE, &[vip.ip()].into(), &mut outputs), []);
+            assert_eq!(
+                probes.poll(now, context(&[vip.ip()].into(), &ArpBudget::default()), &mut outputs),
+                []
+            );
             probes.on_answer(vip.ip(), Responder::Member(MAC));
             now = probes.next_probe_at().unwrap();
         }
@@ -494,8 +719,15 @@ mod tests {
     fn installed_address_is_left_to_a_host_that_answers_for_it() {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
-        probes.queue_installed_probes([vip], GroupId(1), Role::Services);
-        assert_eq!(probes.poll(Time::START, FENCE, &BTreeSet::new(), &mut outputs), []);
+        probes.queue_installed_probes(Time::START, [vip], GroupId(1), Role::Services);
+        assert_eq!(
+            probes.poll(
+                Time::START,
+                context(&BTreeSet::new(), &ArpBudget::default()),
+                &mut outputs
+            ),
+            []
+        );
         assert_eq!(outputs, [Output::SendProbe { ip: vip.ip(), to: None }]);
         let soon = Time::START + Duration::from_millis(1);
         assert_eq!(probes.on_late_answer(soon, vip, MAC), Some(GroupId(1)));
@@ -508,7 +740,10 @@ mod tests {
         let group_id = GroupId(1);
         probes.start(vip, group_id, Role::Services, Time::START);
         let mut now = Time::START;
-        while probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
+        while probes
+            .poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs)
+            .is_empty()
+        {
             now = probes.next_probe_at().unwrap();
         }
         now = now + Duration::from_millis(250);
@@ -517,8 +752,14 @@ mod tests {
         let end = now + Duration::from_secs(20);
         while now < end {
             outputs.clear();
-            assert_eq!(probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs), []);
-            if outputs.iter().any(|output| matches!(output, Output::SendProbe { .. })) {
+            assert_eq!(
+                probes.poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs),
+                []
+            );
+            if outputs
+                .iter()
+                .any(|output| matches!(output, Output::SendProbe { to: None | Some(MAC), .. }))
+            {
                 let answered_at = now + Duration::from_millis(250);
                 assert!(probes.next_probe_at().unwrap() > answered_at, "it would not be awaited");
                 probes.on_answer(vip.ip(), Responder::UnknownHost(MAC));
@@ -533,12 +774,15 @@ mod tests {
         let vip: Vip = "192.0.2.7".parse().unwrap();
         let (mut probes, mut outputs) = (AddressProbes::default(), Vec::new());
         let mut now = Time::START;
-        probes.queue_installed_probes([vip], GroupId(1), Role::Services);
-        probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+        probes.queue_installed_probes(Time::START, [vip], GroupId(1), Role::Services);
+        probes.poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs);
         assert_eq!(probes.on_late_answer(now, vip, MAC), Some(GroupId(1)));
-        probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+        probes.poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs);
         probes.mark_as_member(&[MAC].into(), now);
-        while probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs).is_empty() {
+        while probes
+            .poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs)
+            .is_empty()
+        {
             now = probes.next_probe_at().unwrap();
         }
         assert_eq!(now.since_start(), MEMBER_RETRY_DELAY + ADDRESS_PROBE_SPACING * 3);
@@ -551,13 +795,15 @@ mod tests {
         vips.iter().for_each(|vip| probes.start(*vip, GroupId(1), Role::Services, Time::START));
         let mut freed_at = Vec::new();
         while let Some(now) = probes.next_probe_at() {
-            let free = probes.poll(now, FENCE, &BTreeSet::new(), &mut outputs);
+            let free =
+                probes.poll(now, context(&BTreeSet::new(), &ArpBudget::default()), &mut outputs);
             freed_at.extend(free.iter().map(|_| now));
             // It falls silent when the first address is announced, for which its answers are lost after a while.
             let answered = if now.since_start() < Duration::from_secs(3) { 0 } else { 1 };
             if freed_at.last().is_none_or(|at| now.since(*at) < ADDRESS_PROBE_SPACING * 4) {
                 for vip in &vips[answered..] {
                     probes.on_answer(vip.ip(), Responder::UnknownHost(MAC));
+                    probes.on_echo(*vip);
                 }
             }
         }

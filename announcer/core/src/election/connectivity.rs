@@ -44,6 +44,8 @@ pub(super) struct SegmentConnectivity {
     /// Do not wait for a first frame: the control-plane address is wanted, and other hosts may be waiting for it before
     /// they send anything.
     urgent: bool,
+    /// Time for which a bond below the interface may be silent while it changes its cable.
+    pub(super) bond_failover_time: Duration,
 }
 
 impl SegmentConnectivity {
@@ -134,15 +136,20 @@ impl SegmentConnectivity {
             && self.last_frame_at.is_some_and(|at| now.since(at) >= ISOLATION_PROBE_AFTER)
     }
 
+    fn isolated_after(&self) -> Duration {
+        ISOLATED_AFTER + self.bond_failover_time
+    }
+
     /// Returns whether this node is isolated: nothing is received in spite of probes.
     pub(super) fn is_timed_out(&self, now: Time) -> bool {
-        self.has_received && self.last_frame_at.is_some_and(|at| now.since(at) >= ISOLATED_AFTER)
+        self.has_received
+            && self.last_frame_at.is_some_and(|at| now.since(at) >= self.isolated_after())
     }
 
     /// Returns whether a host has shown recently that it receives this node. Time before `since` does not count.
     pub(super) fn witness_status(&self, now: Time, since: Time) -> WitnessStatus {
         let time = now.since(self.last_witness_at.unwrap_or_default().max(since));
-        if time >= ISOLATED_AFTER {
+        if time >= self.isolated_after() {
             WitnessStatus::TimedOut
         } else if time >= ISOLATION_PROBE_AFTER {
             WitnessStatus::ProbeDue
@@ -165,7 +172,7 @@ impl SegmentConnectivity {
     pub(super) fn next_change(&self, now: Time) -> Option<Time> {
         let settled = self.settled_at().map(|at| at.max(self.name_conflict_until));
         let needs_probe = self.last_frame_at.map(|at| at + ISOLATION_PROBE_AFTER);
-        let isolated_at = self.last_frame_at.map(|at| at + ISOLATED_AFTER);
+        let isolated_at = self.last_frame_at.map(|at| at + self.isolated_after());
         [settled, needs_probe, isolated_at].into_iter().flatten().filter(|at| *at > now).min()
     }
 }

@@ -3,7 +3,7 @@
 //! ```text
 //!   last hello      half the timeout                     timeout
 //!       |-------------------|-- probe - probe - probe --|---> take over, if nothing has answered
-//!                                                        `--> probe again an interval later otherwise
+//!                                                        `--> probe again later otherwise
 //! ```
 //!
 //! A process may be stopped or dead while its kernel still serves. Then the fence ends that, and only afterwards
@@ -12,6 +12,9 @@
 //! Only the owner itself is asked, by unicast: questions to all hosts may be answered by switches, from what they remember
 //! of an owner that is gone (RFC 9161 section 3).
 //!
+//! A round ends with the first answer. The answers count against the ARP limit of the owner's switch port, so only the first rank
+//! asks several times a second.
+//!
 //! The rounds of all nodes are aligned to the last hello, which they have received at the same time. So one round
 //! begins just after the fence has closed on every node, and the node with the first rank gets its result no later than
 //! the others, which wait for their rank from then on.
@@ -19,11 +22,12 @@
 use crate::election::members::Member;
 use crate::election::ranking::PROBING_RANKS;
 use crate::election::{HelloElection, Output};
-use crate::model::hello::SenderId;
-use std::collections::BTreeSet;
+use crate::model::arp_budget::{ArpBudget, Purpose};
+use crate::model::hello::{GroupId, SenderId};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 use types::state_machine::Time;
 
 /// Probes in one round; three, so that a lost frame does not make a live owner look dead.
@@ -32,6 +36,10 @@ const KERNEL_PROBES_PER_ROUND: u8 = 3;
 const RESTART_REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time between two probes.
 const KERNEL_PROBE_SPACING: Duration = Duration::from_millis(10);
+/// Time between the rounds of the first rank while the kernel answers.
+const KERNEL_ROUND_INTERVAL: Duration = Duration::from_millis(250);
+/// The same for other ranks, and for a kernel that does not answer. It is a multiple, so that the rounds stay aligned.
+const SLOW_KERNEL_ROUND_INTERVAL: Duration = Duration::from_millis(1_250);
 /// Delay after which the fence has certainly closed: kernel timers are not exact.
 const FENCE_SLACK: Duration = Duration::from_millis(10);
 /// Time after the fence from which on answers are ignored: they do not come from the owner's kernel.
@@ -39,13 +47,17 @@ pub(super) const ANSWER_CUTOFF: Duration = Duration::from_secs(1);
 /// Limit of the time for which the kernel of a silent member is believed to answer.
 const MAX_ANSWER_TIME: Duration = Duration::from_secs(60);
 /// Limit of probed addresses. A few show whether the kernel is alive.
-const MAX_SAMPLES: usize = 4;
+const MAX_SAMPLES: usize = 3;
 
 impl HelloElection {
     /// Probes silent members that own groups this node might take over (E14).
     pub(super) fn probe_suspects(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        self.kernel_probes
-            .retain(|id, _| self.members.get(*id).is_some_and(|member| now >= member.suspect_at()));
+        let mut probes = std::mem::take(&mut self.kernel_probes);
+        probes.retain(|id, _| {
+            let member = self.members.get(*id).filter(|member| now >= member.suspect_at());
+            member.is_some_and(|member| self.unreplaced_claims(now, member).next().is_some())
+        });
+        self.kernel_probes = probes;
         let suspects: Vec<SenderId> = self
             .members
             .all()
@@ -63,14 +75,12 @@ impl HelloElection {
             } else if self.is_backup_for_new_suspect(now, id) {
                 // If the first ranks were lost with the owner, nothing is received. That would look like a fault of this
                 // node's own interface, and extend the owner's deadline.
-                outputs.extend(
-                    self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
-                );
+                self.ask_witnesses(now);
             }
         }
         let before = outputs.len();
         for probe in self.kernel_probes.values_mut() {
-            probe.poll(now, outputs);
+            probe.poll(now, &self.budget, outputs);
         }
         if has_new_probe || outputs.len() > before {
             let mut probed = self.kernel_probes.keys().filter_map(|id| self.members.get(*id));
@@ -82,6 +92,16 @@ impl HelloElection {
             };
             self.hello_queue.request_hellos(now, interval);
         }
+    }
+
+    /// Returns the wanted groups that `member` claims, and that have no new owner.
+    fn unreplaced_claims(&self, now: Time, member: &Member) -> impl Iterator<Item = GroupId> {
+        member.claims().map(|(group_id, _)| group_id).filter(move |group_id| {
+            let claimant = self.members.claimant(*group_id, now);
+            self.desired.groups.contains_key(group_id)
+                && !self.index.owned.contains(group_id)
+                && claimant.is_some_and(|(claimant, _)| claimant.id == member.id)
+        })
     }
 
     /// Returns whether the silence of the member `id` has just become suspicious or too long, and this node is among those
@@ -103,19 +123,30 @@ impl HelloElection {
     /// Returns a probe of the member `id`, if this node is among the first ranks for any of its groups.
     fn new_kernel_probe(&self, now: Time, id: SenderId) -> Option<KernelProbe> {
         let member = self.members.get(id)?;
-        let mut may_take_over = false;
+        let (mut may_take_over, mut is_first) = (false, false);
         let mut samples: Vec<IpAddr> = Vec::new();
-        for (group_id, _) in member.claims() {
+        for group_id in self.unreplaced_claims(now, member) {
             let Some(group) = self.desired.groups.get(&group_id) else { continue };
             let ranking = self.ranking(now, group_id, group);
             let Some(our_key) = ranking.our_key() else { continue };
             may_take_over |= ranking.rank_to_replace_owner(our_key, member) < PROBING_RANKS;
-            samples.extend(group.l2_vips().iter().take(1).map(|vip| vip.ip()));
-            if may_take_over && samples.len() >= MAX_SAMPLES {
+            is_first |= ranking.rank(our_key, Some(id)) == 0;
+            if samples.len() < MAX_SAMPLES {
+                samples.extend(group.l2_vips().first().map(|vip| vip.ip()));
+            } else if is_first {
                 break;
             }
         }
-        may_take_over.then(|| KernelProbe::start(member, samples, self.answer_time_of(member), now))
+        if !may_take_over {
+            return None;
+        }
+        let mut period = if is_first { KERNEL_ROUND_INTERVAL } else { SLOW_KERNEL_ROUND_INTERVAL };
+        if self.budget.has_cap() {
+            // Each group may have other first ranks, and the owner's answers to all of them have to stay below its cap.
+            let members = u32::try_from(self.members.all().count()).unwrap_or(u32::MAX);
+            period *= member.owned_count.clamp(1, members.max(1));
+        }
+        Some(KernelProbe::start(member, &samples, self.answer_time_of(member), period, now))
     }
 
     /// Returns how long the kernel of `member` may answer after its last hello (E15).
@@ -138,10 +169,11 @@ pub(super) enum KernelStatus {
 /// Probe of one silent member.
 #[derive(Debug, Clone)]
 pub(super) struct KernelProbe {
-    samples: Vec<IpAddr>,
+    /// Addresses with where to ask for them. The first is asked next; it goes to the end if it does not answer.
+    targets: VecDeque<(IpAddr, MacAddress)>,
     macs: BTreeSet<MacAddress>,
     sent: u8,
-    answered: bool,
+    is_past_cutoff: bool,
     status: KernelStatus,
     next_probe_at: Time,
     spacing: Duration,
@@ -159,35 +191,47 @@ pub(super) struct KernelProbe {
 
 impl KernelProbe {
     /// Begins to probe `samples`, addresses that `member` answered for.
-    fn start(member: &Member, samples: Vec<IpAddr>, answer_time: Duration, now: Time) -> Self {
+    fn start(
+        member: &Member,
+        samples: &[IpAddr],
+        answer_time: Duration,
+        period: Duration,
+        now: Time,
+    ) -> Self {
         let spacing = KERNEL_PROBE_SPACING.min(member.interval / 5);
         let status = if samples.is_empty() {
             KernelStatus::Unresponsive(now)
         } else {
             KernelStatus::Probing
         };
+        let mut macs = vec![member.interface_mac, member.mac];
+        macs.dedup();
         Self {
             status,
-            samples,
+            targets: samples.iter().flat_map(|ip| macs.iter().map(|mac| (*ip, *mac))).collect(),
             macs: member.macs.clone(),
             sent: 0,
-            answered: false,
+            is_past_cutoff: false,
             next_probe_at: now,
             spacing,
             unanswered_since: member.suspect_at(),
             round_due_at: member.suspect_at(),
-            period: spacing * u32::from(KERNEL_PROBES_PER_ROUND) + member.interval.max(spacing),
-            round_start: member.last_hello_at + answer_time + FENCE_SLACK,
+            period,
+            round_start: member.received_at + answer_time + FENCE_SLACK,
             answer_cutoff: member.last_hello_at + answer_time + ANSWER_CUTOFF,
         }
     }
 
-    /// Handles an ARP or NDP answer for `ip`.
-    pub(super) fn on_answer(&mut self, ip: IpAddr, mac: MacAddress) {
-        if self.macs.contains(&mac) && self.samples.contains(&ip) {
-            self.answered = true;
-            self.status = KernelStatus::Alive;
+    /// Handles an ARP or NDP answer for `ip`. Returns whether it counts as one of this kernel.
+    pub(super) fn on_answer(&mut self, now: Time, ip: IpAddr, mac: MacAddress) -> bool {
+        let is_asked = self.targets.iter().any(|(target, _)| *target == ip);
+        if !is_asked || !self.macs.contains(&mac) || now >= self.answer_cutoff {
+            return false;
         }
+        self.status = KernelStatus::Alive;
+        self.end_round(now);
+        self.unanswered_since = self.next_probe_at;
+        true
     }
 
     pub(super) fn status(&self, now: Time) -> KernelStatus {
@@ -200,42 +244,56 @@ impl KernelProbe {
     }
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {
-        (!self.samples.is_empty()).then_some(self.next_probe_at)
+        (!self.targets.is_empty() && !self.is_past_cutoff).then_some(self.next_probe_at)
     }
 
-    /// Sends the probes that are due at `now`.
-    fn poll(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        if self.samples.is_empty() || now < self.next_probe_at {
+    /// Sends the probe that is due at `now`.
+    fn poll(&mut self, now: Time, budget: &ArpBudget, outputs: &mut Vec<Output>) {
+        self.is_past_cutoff = now >= self.answer_cutoff;
+        if self.next_probe_at().is_none_or(|at| now < at) {
             return;
         }
+        if self.sent > 0 {
+            self.targets.rotate_left(1);
+        }
+        let is_unresponsive = matches!(self.status, KernelStatus::Unresponsive(_));
         if self.sent == KERNEL_PROBES_PER_ROUND {
-            self.status = match self.status {
-                _ if self.answered => KernelStatus::Alive,
-                KernelStatus::Unresponsive(since) => KernelStatus::Unresponsive(since),
-                _ => KernelStatus::Unresponsive(
-                    self.round_due_at + self.spacing * u32::from(KERNEL_PROBES_PER_ROUND),
-                ),
-            };
-            self.sent = 0;
-            self.next_probe_at = self.next_round_at(now);
-            if std::mem::take(&mut self.answered) {
-                self.unanswered_since = self.next_probe_at;
+            if !is_unresponsive {
+                let length = self.spacing * u32::from(KERNEL_PROBES_PER_ROUND);
+                self.status = KernelStatus::Unresponsive(self.round_due_at + length);
             }
-            self.round_due_at = self.next_probe_at;
-            return;
+            return self.end_round(now);
         }
-        for ip in &self.samples {
-            outputs
-                .extend(self.macs.iter().map(|mac| Output::SendProbe { ip: *ip, to: Some(*mac) }));
+        let Some(&(ip, mac)) = self.targets.front() else { return };
+        // A round needs its first probe. The others are left out where the budget is short, as when several owners are lost at once.
+        let is_needed = self.sent == 0 && !is_unresponsive;
+        let purpose = if is_needed { Purpose::Failover } else { Purpose::Check };
+        match budget.take(now, Family::of(ip), purpose) {
+            Ok(()) => outputs.push(Output::SendProbe { ip, to: Some(mac) }),
+            Err(retry_at) if is_needed => {
+                self.next_probe_at = retry_at.min(self.answer_cutoff);
+                return;
+            }
+            Err(_) => {}
         }
         self.sent += 1;
         self.next_probe_at = (self.next_probe_at + self.spacing).max(now + self.spacing / 2);
     }
 
+    fn end_round(&mut self, now: Time) {
+        self.sent = 0;
+        self.next_probe_at = self.next_round_at(now).min(self.answer_cutoff);
+        self.round_due_at = self.next_probe_at;
+    }
+
     /// Returns the beginning of the first round after `now`.
     fn next_round_at(&self, now: Time) -> Time {
         let nanos = |time: Time| time.since_start().as_nanos();
-        let period = self.period.as_nanos().max(1);
+        let period = match self.status {
+            KernelStatus::Unresponsive(_) => self.period.max(SLOW_KERNEL_ROUND_INTERVAL),
+            KernelStatus::Probing | KernelStatus::Alive => self.period,
+        };
+        let period = period.as_nanos().max(1);
         // Time since the beginning of the current round, whichever round that is.
         let elapsed = (nanos(now) + period - nanos(self.round_start) % period) % period;
         now + Duration::from_nanos(u64::try_from(period - elapsed).unwrap_or(u64::MAX))

@@ -44,6 +44,8 @@ pub(super) struct Member {
     pub(super) macs: BTreeSet<MacAddress>,
     /// Source address of its hellos.
     pub(super) mac: MacAddress,
+    /// Hardware address of its interface. A bond or a hypervisor may send its hellos from another one.
+    pub(super) interface_mac: MacAddress,
     pub(super) last_hello_at: Time,
     /// `last_hello_at` is not the time of a hello, but of an extension of the deadline; there is one extension for each
     /// silence.
@@ -97,6 +99,7 @@ impl Member {
             knows_egress: hello.knows_egress,
             macs: BTreeSet::new(),
             mac,
+            interface_mac: mac,
             last_hello_at: now,
             is_extended: false,
             received_at: now,
@@ -226,6 +229,7 @@ impl Member {
         self.owned_count = hello.owned_count;
         self.answer_time = hello.answer_time;
         self.mac = mac;
+        self.interface_mac = hello.macs.first().copied().unwrap_or(mac);
         if !(hello.macs.contains(&mac) && self.macs.iter().eq(&hello.macs)) {
             self.macs = hello.macs.iter().copied().chain([mac]).collect();
         }

@@ -1,62 +1,104 @@
-//! Hardware addresses of nodes on which kube-vip does not run.
+//! Hardware addresses of gateways, and of nodes on which kube-vip does not run.
 //!
-//! Where kube-proxy runs in mode ipvs without strictARP, every node answers for every address of a Service. So a host that
-//! answers for an address and is a node is no reason to leave the address to it.
+//! Where kube-proxy runs in mode ipvs without strictARP, every node answers for every address of a Service, and a router with proxy
+//! ARP answers for addresses that nobody has. So an answer of either is no reason yet to leave the address to it.
 
 use crate::election::Output;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::model::arp_budget::{ArpBudget, Purpose};
+use crate::model::interface_input::InterfaceState;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::time::Duration;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 use types::state_machine::Time;
 
-/// Limit of questions that find out whether a host is a node.
-const MAX_QUESTIONS: usize = 256;
-/// Limit of hosts that are asked at a time.
-const MAX_HOSTS: usize = 64;
-/// Shortest time between two rounds of questions to one host.
+/// Shortest time between two rounds of questions to the hosts whose hardware address is not known.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
+/// Time between two questions of a round. It leaves half of their budget to the probes of addresses.
+const ASK_SPACING: Duration = Duration::from_millis(350);
 
-/// Nodes by hardware address, as far as they were heard.
+/// Gateways and nodes, as far as they were heard.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NodeMacs {
-    by_ip: BTreeMap<IpAddr, MacAddress>,
-    asked_at: BTreeMap<MacAddress, Time>,
-    to_ask: BTreeSet<MacAddress>,
+    nodes: BTreeMap<IpAddr, MacAddress>,
+    gateways: BTreeMap<IpAddr, MacAddress>,
+    to_ask: VecDeque<IpAddr>,
+    next_probe_at: Time,
+    next_round_at: Time,
 }
 
 impl NodeMacs {
-    /// Records the hardware address of the node with the address `ip`.
-    pub(super) fn insert(&mut self, ip: IpAddr, mac: MacAddress) {
-        self.by_ip.insert(ip, mac);
-    }
-
-    pub(super) fn get(&self, ip: IpAddr) -> Option<MacAddress> {
-        self.by_ip.get(&ip).copied()
-    }
-
-    pub(super) fn contains(&self, mac: MacAddress) -> bool {
-        self.by_ip.values().any(|known| *known == mac)
-    }
-
-    /// Keeps the addresses of `nodes`.
-    pub(super) fn retain(&mut self, nodes: &BTreeSet<IpAddr>) {
-        self.by_ip.retain(|ip, _| nodes.contains(ip));
-    }
-
-    /// Has the host with this hardware address asked whether it is a node.
-    pub(super) fn queue_identification(&mut self, now: Time, mac: MacAddress) {
-        self.asked_at.retain(|_, at| now.since(*at) < ASK_INTERVAL);
-        if self.asked_at.len() < MAX_HOSTS && !self.asked_at.contains_key(&mac) {
-            self.asked_at.insert(mac, now);
-            self.to_ask.insert(mac);
+    /// Records the hardware address of `ip`, if that is a node or a gateway.
+    pub(super) fn on_neighbor(&mut self, interface: &InterfaceState, ip: IpAddr, mac: MacAddress) {
+        if interface.nodes.contains(&ip) {
+            self.nodes.insert(ip, mac);
+        }
+        if interface.gateways.contains(&ip) {
+            self.gateways.insert(ip, mac);
         }
     }
 
-    /// Returns the questions that are due: each host is asked for the addresses of all `nodes`.
-    pub(super) fn take_identification_probes(&mut self, nodes: &BTreeSet<IpAddr>) -> Vec<Output> {
-        let hosts = std::mem::take(&mut self.to_ask);
-        let ask = |mac| nodes.iter().map(move |ip| Output::SendProbe { ip: *ip, to: Some(mac) });
-        hosts.into_iter().flat_map(ask).take(MAX_QUESTIONS).collect()
+    /// Returns the hardware address of the node with the address `ip`.
+    pub(super) fn get(&self, ip: IpAddr) -> Option<MacAddress> {
+        self.nodes.get(&ip).copied()
     }
+
+    pub(super) fn is_node(&self, mac: MacAddress) -> bool {
+        self.nodes.values().any(|known| *known == mac)
+    }
+
+    /// Returns whether any gateway has been heard.
+    pub(super) fn has_gateway(&self) -> bool {
+        !self.gateways.is_empty()
+    }
+
+    pub(super) fn is_gateway(&self, mac: MacAddress) -> bool {
+        self.gateways.values().any(|known| *known == mac)
+    }
+
+    /// Forgets hosts that are gone, and has new gateways asked.
+    pub(super) fn set_hosts(&mut self, interface: &InterfaceState) {
+        self.nodes.retain(|ip, _| interface.nodes.contains(ip));
+        self.gateways.retain(|ip, _| interface.gateways.contains(ip));
+        self.to_ask.retain(|ip| interface.nodes.contains(ip));
+        for ip in unresolved(&interface.gateways, &self.gateways).rev() {
+            self.to_ask.push_front(ip);
+        }
+    }
+
+    /// Has all nodes and gateways asked whose hardware address is not known: an unknown host may be one of them.
+    pub(super) fn queue_identification(&mut self, now: Time, interface: &InterfaceState) {
+        if self.to_ask.is_empty() && now >= self.next_round_at {
+            self.next_round_at = now + ASK_INTERVAL;
+            self.to_ask.extend(unresolved(&interface.gateways, &self.gateways));
+            self.to_ask.extend(unresolved(&interface.nodes, &self.nodes));
+        }
+    }
+
+    pub(super) fn next_probe_at(&self) -> Option<Time> {
+        (!self.to_ask.is_empty()).then_some(self.next_probe_at)
+    }
+
+    /// Returns the question that is due.
+    pub(super) fn poll(&mut self, now: Time, budget: &ArpBudget) -> Option<Output> {
+        if now < self.next_probe_at {
+            return None;
+        }
+        self.to_ask.retain(|ip| !self.nodes.contains_key(ip) && !self.gateways.contains_key(ip));
+        let ip = *self.to_ask.front()?;
+        if let Err(retry_at) = budget.take(now, Family::of(ip), Purpose::Check) {
+            self.next_probe_at = retry_at;
+            return None;
+        }
+        self.next_probe_at = now + ASK_SPACING;
+        self.to_ask.pop_front();
+        Some(Output::SendProbe { ip, to: None })
+    }
+}
+
+fn unresolved(
+    hosts: &BTreeSet<IpAddr>,
+    known: &BTreeMap<IpAddr, MacAddress>,
+) -> impl DoubleEndedIterator<Item = IpAddr> {
+    hosts.iter().copied().filter(|ip| !known.contains_key(ip))
 }

@@ -66,7 +66,7 @@ impl HelloElection {
             // handing them over, when its process was killed may still answer for half a second.
             if reason != TakeoverReason::Restarted {
                 let vips = free_vips.iter().copied();
-                self.address_probes.queue_installed_probes(vips, group_id, group.role);
+                self.address_probes.queue_installed_probes(now, vips, group_id, group.role);
             }
         }
         self.events.push(ElectionEvent::TakenOver {
@@ -100,6 +100,7 @@ impl HelloElection {
     /// more.
     pub(super) fn sync_probes_and_install_state(&mut self, now: Time) {
         let needs_address_check = std::mem::take(&mut self.flags.needs_address_check);
+        self.address_probes.retain_installed(&self.index.owned);
         let Self { groups, desired, address_probes, installed, hello_queue, .. } = self;
         // First, so that an address that has moved to another group is probed for that.
         address_probes.retain(|vip, group_id| {
@@ -135,6 +136,19 @@ impl HelloElection {
             } else if let Some(held) = self.held_mut(group_id) {
                 held.awaits_record_until = None;
                 self.flags.vips_changed = true;
+            }
+        }
+    }
+
+    /// Has all groups announced again when the timer for that has expired (E55).
+    pub(super) fn announce_again_if_due(&mut self, now: Time) {
+        if !self.timers.is_expired(Timer::Announce, now) || !self.is_settled(now) {
+            return;
+        }
+        self.timers.stop(Timer::Announce);
+        for group_id in self.owned_groups() {
+            if let Some(held) = self.held_mut(group_id) {
+                held.announce_generation = held.announce_generation.saturating_add(1);
             }
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use types::state_machine::Time;
 
 /// Time after the first witness in which an owner that is still there is heard.
-const CONFIRMATION_TIME: Duration = Duration::from_secs(1);
+pub(super) const CONFIRMATION_TIME: Duration = Duration::from_secs(1);
 /// A view of the records within this time after the takeover shows that they could be read and written all along.
 const PROMPT_VIEW_TIME: Duration = Duration::from_millis(1_500);
 /// Time for an owner to renew its record, and for that to be seen here, after the records could not be read.

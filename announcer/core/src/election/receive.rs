@@ -2,6 +2,8 @@
 
 use crate::election::address_probe::Responder;
 use crate::election::handover::INSTALL_TIMEOUT;
+use crate::election::provisional::CONFIRMATION_TIME;
+use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, ReleaseReason};
 use crate::model::hello::{Epoch, GroupId, Hello, HelloKind, ReportedState, SenderId, Statement};
 use crate::model::interface_input::{DesiredState, InterfaceState};
@@ -9,7 +11,7 @@ use crate::model::vip_groups::TakeoverReason;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use types::address::{MacAddress, Vip};
+use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeHealthByRole, Role};
 use types::state_machine::Time;
 
@@ -50,10 +52,17 @@ impl HelloElection {
     }
 
     pub(super) fn on_interface_change(&mut self, now: Time, interface: InterfaceState) {
-        let was_up = std::mem::replace(&mut self.interface, interface).carrier;
-        self.node_macs.retain(&self.interface.nodes);
+        let before = std::mem::replace(&mut self.interface, interface);
+        self.node_macs.set_hosts(&self.interface);
+        self.connectivity.bond_failover_time = self.interface.lower.bond_failover_time;
         self.flags.needs_evaluation = true;
-        if self.interface.carrier == was_up {
+        let ports = &self.interface.lower.active_ports;
+        if !ports.is_empty() && *ports != before.lower.active_ports {
+            // Any frame shows the switches where this node is now.
+            self.hello_queue.mark_urgent();
+            self.announce_again(now, before.lower.active_ports.is_empty());
+        }
+        if self.interface.carrier == before.carrier {
             return;
         }
         if self.interface.carrier {
@@ -67,6 +76,14 @@ impl HelloElection {
         }
     }
 
+    /// Has the owned groups announced again (E55). A node that `was_cut_off` listens first: another one may own them by now.
+    fn announce_again(&mut self, now: Time, was_cut_off: bool) {
+        if !self.index.owned.is_empty() {
+            let delay = if was_cut_off { CONFIRMATION_TIME } else { Duration::ZERO };
+            self.timers.set_no_later(Timer::Announce, now + delay);
+        }
+    }
+
     pub(super) fn on_hello(&mut self, now: Time, mut hello: Hello, mac: MacAddress) {
         let groups =
             [hello.candidate_groups.control_plane, self.desired.candidate_groups.control_plane];
@@ -77,10 +94,7 @@ impl HelloElection {
             };
         // E44
         if is_of_other_group {
-            // Another process on this node proves nothing about the segment.
-            if Some(mac) != self.interface.mac {
-                self.on_frame(now, mac);
-            }
+            self.on_other_frame(now, mac);
             return;
         }
         if hello.sender == self.options.sender {
@@ -91,7 +105,10 @@ impl HelloElection {
         if hello.sender.node == self.options.sender.node {
             return;
         }
-        self.on_frame(now, mac);
+        let may_be_guest = self.may_be_guest(mac) && !self.is_of_this_cluster(&hello);
+        if !may_be_guest {
+            self.on_frame(now, mac);
+        }
         self.remove_implausible_epochs(&mut hello);
         let (hello, id) = (&hello, hello.sender.id());
         let was_replaced_alive = self.was_replaced_alive(id, hello);
@@ -102,8 +119,8 @@ impl HelloElection {
         if let Some(member) = self.members.get(id) {
             self.address_probes.mark_as_member(&member.macs, now);
             // A node whose own frames are lost must not take over: it would hold the Lease, and no client would reach it.
-            if member.receives_us {
-                self.connectivity.on_witness(now);
+            if member.receives_us && !may_be_guest {
+                self.on_witness(now);
             }
         }
         if effect.lost_hellos > 0 && !effect.is_new {
@@ -158,7 +175,7 @@ impl HelloElection {
     }
 
     fn on_name_conflict(&mut self, now: Time, hello: &Hello, mac: MacAddress) {
-        if hello.process_start == self.options.process_start || Some(mac) == self.interface.mac {
+        if hello.process_start == self.options.process_start || self.interface.is_own_mac(mac) {
             return;
         }
         // E9
@@ -298,37 +315,80 @@ impl HelloElection {
         }
     }
 
-    pub(super) fn on_frame(&mut self, now: Time, mac: MacAddress) {
-        if Some(mac) != self.interface.mac && is_unicast(mac) {
-            if let Some(since) = self.connectivity.last_frame_at() {
-                self.members.extend_deadlines(since, now);
-            }
-            self.flags.needs_evaluation |= self.connectivity.on_frame(now);
+    /// Returns whether the host at `mac` may be on a bridge of this node. Its frames then say nothing about the cable (E16).
+    fn may_be_guest(&self, mac: MacAddress) -> bool {
+        self.interface.lower.has_bridge
+            && !self.node_macs.is_gateway(mac)
+            && !self.node_macs.is_node(mac)
+    }
+
+    /// Returns whether the sender competes with this process. Guests may run kube-vip for a cluster of their own.
+    fn is_of_this_cluster(&self, hello: &Hello) -> bool {
+        let (theirs, ours) = (hello.candidate_groups, self.desired.candidate_groups);
+        let is_shared =
+            |role| ours.for_role(role).is_some_and(|id| theirs.for_role(role) == Some(id));
+        theirs == ours
+            || is_shared(Role::Services)
+            || is_shared(Role::ControlPlane)
+            || self.shares_peer_vip(hello)
+    }
+
+    /// Handles a frame of which only the sender matters.
+    pub(super) fn on_other_frame(&mut self, now: Time, mac: MacAddress) {
+        if !self.may_be_guest(mac) {
+            self.on_frame(now, mac);
         }
     }
 
-    pub(super) fn on_neighbor(&mut self, now: Time, ip: IpAddr, mac: MacAddress, gratuitous: bool) {
-        if Some(mac) == self.interface.mac {
+    /// Records a frame that has come from the segment.
+    fn on_frame(&mut self, now: Time, mac: MacAddress) {
+        if self.interface.is_own_mac(mac) || !is_unicast(mac) {
             return;
         }
-        self.on_frame(now, mac);
+        if let Some(since) = self.connectivity.last_frame_at() {
+            self.members.extend_deadlines(since, now);
+        }
+        if self.connectivity.on_frame(now) {
+            self.flags.needs_evaluation = true;
+            // The port may have been blocked so far, as it is under spanning tree.
+            self.announce_again(now, true);
+        }
+    }
+
+    fn on_witness(&mut self, now: Time) {
+        if self.witnesses.are_out_of_reach() && self.node_macs.has_gateway() {
+            self.announce_again(now, true);
+        }
+        self.witnesses.stop_probing();
+        self.connectivity.on_witness(now);
+    }
+
+    pub(super) fn on_neighbor(&mut self, now: Time, ip: IpAddr, mac: MacAddress, gratuitous: bool) {
+        if self.interface.is_own_mac(mac) {
+            return;
+        }
+        self.node_macs.on_neighbor(&self.interface, ip, mac);
+        self.on_other_frame(now, mac);
+        let mut is_kernel_answer = false;
         for kernel_probe in self.kernel_probes.values_mut() {
-            kernel_probe.on_answer(ip, mac);
+            is_kernel_answer |= kernel_probe.on_answer(now, ip, mac);
         }
-        let is_member = self.members.all().any(|member| member.macs.contains(&mac));
+        if is_kernel_answer && self.kernel_probes.len() == 1 {
+            // Nothing is taken over, so no witness is needed.
+            self.witnesses.stop_probing();
+            self.on_frame(now, mac);
+        }
+        let responder = self.responder(ip, mac);
+        let is_member = self.is_member(mac);
         // For a VIP a switch may answer in the name of an owner that is gone (RFC 9161).
-        if !is_member || !self.is_wanted_vip(ip) {
+        let may_be_switch = is_member && self.is_wanted_vip(ip);
+        if !may_be_switch && !self.may_be_guest(mac) {
             self.witnesses.on_neighbor(now, ip, mac);
-            self.connectivity.on_witness(now);
+            self.on_witness(now);
         }
-        if self.interface.nodes.contains(&ip) {
-            self.node_macs.insert(ip, mac);
-        }
-        let is_node = is_member || self.node_macs.contains(mac);
-        let responder = if is_node { Responder::Member(mac) } else { Responder::UnknownHost(mac) };
         if self.address_probes.on_answer(ip, responder) && !is_member {
-            if !is_node {
-                self.node_macs.queue_identification(now, mac);
+            if matches!(responder, Responder::UnknownHost(_)) {
+                self.node_macs.queue_identification(now, &self.interface);
             }
             // It may be a member that was not heard yet, and that has not heard this node.
             self.hello_queue.queue_answer(mac, None);
@@ -338,11 +398,44 @@ impl HelloElection {
         if !is_member && self.interface.leased.contains(&(vip, mac)) {
             return;
         }
-        if gratuitous {
-            self.on_announcement(now, vip, mac, is_member);
-        } else if is_node {
-            self.on_unheard_answer(now, vip, mac);
-        } else if let Some(group_id) = self.address_probes.on_late_answer(now, vip, mac)
+        match responder {
+            _ if self.address_probes.verify_late_answer(now, vip, responder) => {}
+            _ if gratuitous => self.on_announcement(now, vip, mac, is_member),
+            Responder::Member(_) => {}
+            Responder::Router(_) | Responder::UnknownHost(_) => self.on_late_answer(now, vip, mac),
+        }
+    }
+
+    fn is_member(&self, mac: MacAddress) -> bool {
+        self.members.all().any(|member| member.macs.contains(&mac))
+    }
+
+    /// Returns what kind of host answers for `ip` from `mac`.
+    fn responder(&self, ip: IpAddr, mac: MacAddress) -> Responder {
+        // Only a ping tells an address that a router has from one that it answers for by proxy.
+        let can_ping = self.own_addresses.of_family(Family::of(ip)).is_some();
+        if self.is_member(mac) || self.node_macs.is_node(mac) {
+            Responder::Member(mac)
+        } else if self.node_macs.is_gateway(mac)
+            && can_ping
+            && !self.interface.gateways.contains(&ip)
+        {
+            Responder::Router(mac)
+        } else {
+            Responder::UnknownHost(mac)
+        }
+    }
+
+    pub(super) fn on_echo(&mut self, now: Time, ip: IpAddr, mac: MacAddress) {
+        let Ok(vip) = Vip::new(ip) else { return };
+        if !self.address_probes.on_echo(vip) && !self.interface.is_own_mac(mac) {
+            self.on_late_answer(now, vip, mac);
+        }
+    }
+
+    /// Takes an address off the interface if the host at `mac` has answered its last probe late (E25).
+    fn on_late_answer(&mut self, now: Time, vip: Vip, mac: MacAddress) {
+        if let Some(group_id) = self.address_probes.on_late_answer(now, vip, mac)
             && let Some(held) = self.held_mut(group_id)
         {
             held.free_vips.remove(&vip);

@@ -8,11 +8,11 @@
 //! ```
 //!
 //! Other members keep asking the kernel of the silent owner, as after any silence, so a node that is lost meanwhile is
-//! replaced as fast as ever. A new process says nothing before it knows what it owns: its first hello would end what the
-//! hellos of the old one promised. A node that has taken an address all the same sees to it that the kernel hears of that:
-//! see `unheard.rs`.
+//! replaced. A new process says nothing before it knows what it owns: its first hello would end what the hellos of the old one
+//! promised.
 
 use crate::election::{GroupState, HelloElection};
+use crate::model::arp_budget::Purpose;
 use crate::model::hello::GroupId;
 use crate::model::vip_groups::{TakeoverReason, VipGroup};
 use std::collections::BTreeSet;
@@ -118,6 +118,12 @@ impl HelloElection {
             if self.may_take_back(now, *group_id, group) {
                 self.take_over(now, *group_id, group, TakeoverReason::Restarted.into());
             }
+        }
+        // Until now the kernel has answered the probes of other members, and a switch counts those frames, too.
+        for family in
+            BTreeSet::from_iter(self.restart.left_to_kernel.iter().map(|vip| vip.family()))
+        {
+            while self.budget.take(now, family, Purpose::Check).is_ok() {}
         }
         self.restart.left_to_kernel.clear();
         self.hello_queue.mark_urgent();

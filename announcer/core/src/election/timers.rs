@@ -17,16 +17,19 @@ pub(super) enum Timer {
     CatchUp,
     /// End of the time in which a delayed process lets its turns pass (E7).
     Grace,
+    /// Next announcement of all owned groups, because the network may not know of them (E55).
+    Announce,
 }
 
 impl Timer {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Evaluation,
         Self::Handover,
         Self::Rebalance,
         Self::IsolationProbe,
         Self::CatchUp,
         Self::Grace,
+        Self::Announce,
     ];
 }
 

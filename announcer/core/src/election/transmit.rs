@@ -1,6 +1,8 @@
 //! Builds and sends hellos: by multicast when one is due or there is news, by unicast as an answer.
 
 use crate::election::connectivity::WitnessStatus;
+use crate::election::failure_detector::TIMEOUT_INTERVALS;
+use crate::election::frame::MAX_MACS;
 use crate::election::members::Member;
 use crate::election::timers::Timer;
 use crate::election::{ElectionEvent, HelloElection, Output, ReleaseReason};
@@ -42,9 +44,7 @@ impl HelloElection {
             return;
         }
         if self.hello_queue.is_hello_request_pending() {
-            outputs.extend(
-                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
-            );
+            self.ask_witnesses(now);
         }
         let hello_interval = self.update_hello_interval(now);
         for _ in 0..self.hello_queue.take_due_hello_count(now, hello_interval) {
@@ -111,19 +111,30 @@ impl HelloElection {
         }
     }
 
+    /// Returns the interval that hellos state. On a bond it is longer than the real one, so that the timeout of all members, of any
+    /// version, includes the time that the bond needs to change its cable (E5).
+    fn stated_interval(&self, hello_interval: Duration) -> Duration {
+        if hello_interval.is_zero() {
+            return hello_interval;
+        }
+        hello_interval + self.interface.lower.bond_failover_time / TIMEOUT_INTERVALS
+    }
+
     /// Returns a hello without statements.
     fn new_hello(&self, now: Time, hello_interval: Duration) -> Hello {
         let heard = self.members.all().filter(|member| member.is_recently_heard(now));
         let heard: Vec<SenderId> = heard.map(|member| member.id).take(MAX_HEARD_LIST).collect();
+        let cards = self.interface.lower.macs.iter().copied();
+        let cards = cards.filter(|mac| Some(*mac) != self.interface.mac);
         Hello {
             sender: self.options.sender.clone(),
             process_start: self.options.process_start,
             sequence: 0,
-            interval: hello_interval,
+            interval: self.stated_interval(hello_interval),
             health: self.desired.health,
             candidate_groups: self.desired.candidate_groups,
             kind: HelloKind::Regular,
-            macs: self.interface.mac.into_iter().collect(),
+            macs: self.interface.mac.into_iter().chain(cards).take(MAX_MACS).collect(),
             recent_senders: heard,
             owned_count: u32::try_from(self.index.owned.len()).unwrap_or(u32::MAX),
             statements: Vec::new(),
@@ -206,7 +217,7 @@ impl HelloElection {
     }
 
     /// Probes a silent segment, and releases everything when this node is isolated (E32).
-    pub(super) fn check_isolation(&mut self, now: Time, outputs: &mut Vec<Output>) {
+    pub(super) fn check_isolation(&mut self, now: Time) {
         if self.members.expire_members(now) {
             self.flags.needs_evaluation = true;
         }
@@ -215,9 +226,7 @@ impl HelloElection {
         }
         if self.timers.is_expired(Timer::IsolationProbe, now) {
             self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
-            outputs.extend(
-                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
-            );
+            self.ask_witnesses(now);
             self.hello_queue.request_hellos(now, ISOLATION_PROBE_INTERVAL);
         }
         if !self.connectivity.is_timed_out(now) {
@@ -233,7 +242,7 @@ impl HelloElection {
 
     /// Releases everything if this node receives members, but neither they nor the gateway receive it. It would hold the
     /// Lease, and a member that hears no other one leaves the addresses to the holder (E33).
-    pub(super) fn check_one_way_loss(&mut self, now: Time, outputs: &mut Vec<Output>) {
+    pub(super) fn check_one_way_loss(&mut self, now: Time) {
         let live = || self.members.all().filter(|member| member.is_recently_heard(now));
         let is_unheard = live().next().is_some() && live().all(|member| !member.receives_us);
         let was_delayed = self.timers.is_running(Timer::Grace, now);
@@ -256,9 +265,7 @@ impl HelloElection {
             self.release_all(now, &ReleaseReason::Isolated);
         } else if needs_probe && self.timers.is_expired(Timer::IsolationProbe, now) {
             self.timers.set(Timer::IsolationProbe, now + ISOLATION_PROBE_INTERVAL);
-            outputs.extend(
-                self.witnesses.next_probes(&self.interface.gateways, &self.interface.nodes),
-            );
+            self.ask_witnesses(now);
         }
     }
 

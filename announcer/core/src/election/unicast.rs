@@ -4,11 +4,12 @@
 
 use crate::election::Output;
 use crate::election::failure_detector::TIMEOUT_INTERVALS;
+use crate::model::arp_budget::{ArpBudget, Purpose};
 use crate::model::hello::Hello;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 use types::state_machine::Time;
 
 /// Time between two questions for the hardware addresses of peers that are not heard.
@@ -27,6 +28,7 @@ struct Peer {
     /// Time by which its next hello is overdue, and the same for multicast alone.
     heard_until: Time,
     multicast_until: Time,
+    asked_at: Option<Time>,
 }
 
 impl UnicastPeers {
@@ -61,7 +63,12 @@ impl UnicastPeers {
 
     /// Returns the `outputs` of the election with a copy of each multicast hello for the peers that need one, and with
     /// questions for the hardware addresses of silent peers.
-    pub fn add_copies(&mut self, now: Time, mut outputs: Vec<Output>) -> Vec<Output> {
+    pub fn add_copies(
+        &mut self,
+        now: Time,
+        budget: &ArpBudget,
+        mut outputs: Vec<Output>,
+    ) -> Vec<Output> {
         if self.is_empty() {
             return outputs;
         }
@@ -77,15 +84,25 @@ impl UnicastPeers {
         }
         if has_hello && now >= self.next_probe_at {
             self.next_probe_at = now + PEER_PROBE_INTERVAL;
-            let silent = self.peers.iter().filter(|(_, peer)| now >= peer.heard_until);
-            let probes = silent.map(|(ip, _)| Output::SendProbe { ip: *ip, to: None });
-            added.extend(probes.filter(|probe| !outputs.contains(probe)));
+            let silent = self.peers.iter_mut().filter(|(_, peer)| now >= peer.heard_until);
+            // Where the budget does not suffice for all, those come first that were asked longest ago.
+            let mut silent = Vec::from_iter(silent);
+            silent.sort_by_key(|(_, peer)| peer.asked_at);
+            for (ip, peer) in silent {
+                let probe = Output::SendProbe { ip: *ip, to: None };
+                if !outputs.contains(&probe)
+                    && budget.take(now, Family::of(*ip), Purpose::Check).is_ok()
+                {
+                    peer.asked_at = Some(now);
+                    added.push(probe);
+                }
+            }
         }
         // Receivers ignore a hello that is older than the last one, so the order is that of the sequence.
         outputs.append(&mut added);
         outputs.sort_by_key(|output| match output {
             Output::SendHello { hello, .. } => hello.sequence,
-            Output::SendProbe { .. } | Output::Report(_) => 0,
+            Output::SendProbe { .. } | Output::SendPing { .. } | Output::Report(_) => 0,
         });
         outputs
     }

@@ -1,25 +1,34 @@
 //! Witnesses: hosts that answer ARP or NDP, and so show that the interface of this node works.
 //!
 //! Only then does the silence of an owner mean that the owner is lost, and not this node. Any host that stands on the
-//! segment will do: a router, a node without kube-vip, the API server, a client.
+//! segment will do: a router, a node without kube-vip, the API server, a client. They are asked one by one, until one is heard.
 
-use crate::election::Output;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::election::{HelloElection, Output};
+use crate::model::arp_budget::Purpose;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use types::address::MacAddress;
+use std::time::Duration;
+use types::address::{Family, MacAddress};
 use types::state_machine::Time;
 
-/// Limit of hosts that are asked at a time, beside the gateways.
-const MAX_ASKED: usize = 8;
 /// Limit of remembered hosts.
 const MAX_HEARD: usize = 4;
+/// Number of hosts that are asked in quick succession.
+const QUICK_WITNESS_PROBES: usize = 4;
+/// Longest time before each of these. Mostly a member answers by hello before the first.
+const WITNESS_PROBE_SPACING: Duration = Duration::from_millis(5);
+/// Time between later probes.
+const SLOW_WITNESS_PROBE_SPACING: Duration = Duration::from_millis(200);
 
-/// Hosts whose ARP or NDP messages were received.
+/// Hosts whose ARP or NDP messages were received, and the search for one that answers.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Witnesses {
     heard: BTreeMap<IpAddr, (MacAddress, Time)>,
-    /// The last node that was asked; the next time it is the turn of those behind it.
-    last_asked: Option<IpAddr>,
+    /// Number of probes since the last witness.
+    unanswered: usize,
+    last_probe_at: Time,
+    next_probe_at: Option<Time>,
 }
 
 impl Witnesses {
@@ -34,72 +43,77 @@ impl Witnesses {
         }
     }
 
-    /// Returns questions to `gateways`, to the hosts heard last, and to some of `nodes`, which take turns.
-    pub(super) fn next_probes(
-        &mut self,
-        gateways: &BTreeSet<IpAddr>,
-        nodes: &BTreeSet<IpAddr>,
-    ) -> Vec<Output> {
-        let heard = self.heard.iter().map(|(ip, (mac, _))| (*ip, Some(*mac)));
-        let mut asked: BTreeMap<IpAddr, Option<MacAddress>> = heard.collect();
-        let behind_last =
-            self.last_asked.map(|last| nodes.range(last..).filter(move |ip| **ip > last));
-        let in_turn = behind_last.into_iter().flatten().chain(nodes);
-        for ip in in_turn.take(nodes.len()) {
-            if asked.len() >= MAX_ASKED {
-                break;
-            }
-            asked.entry(*ip).or_insert(None);
-            self.last_asked = Some(*ip);
-        }
-        // A gateway may have failed over to another hardware address, so it is asked by broadcast.
-        asked.extend(gateways.iter().map(|ip| (*ip, None)));
-        asked.into_iter().map(|(ip, to)| Output::SendProbe { ip, to }).collect()
+    /// Ends the search.
+    pub(super) const fn stop_probing(&mut self) {
+        self.unanswered = 0;
+        self.next_probe_at = None;
+    }
+
+    /// Returns whether nobody has answered for about a second.
+    pub(super) const fn are_out_of_reach(&self) -> bool {
+        self.unanswered >= 2 * QUICK_WITNESS_PROBES
+    }
+
+    pub(super) const fn next_probe_at(&self) -> Option<Time> {
+        self.next_probe_at
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::time::Duration;
-
-    fn ip(last: u8) -> IpAddr {
-        IpAddr::from([192, 0, 2, last])
+impl HelloElection {
+    /// Has hosts asked, unless a witness is heard first (E16).
+    pub(super) fn ask_witnesses(&mut self, now: Time) {
+        let witnesses = &mut self.witnesses;
+        if now.since(witnesses.last_probe_at) > SLOW_WITNESS_PROBE_SPACING * 5 {
+            // The last search was given up.
+            witnesses.unanswered = 0;
+        }
+        let mut at = now + WITNESS_PROBE_SPACING.min(self.options.interval / 10);
+        if witnesses.unanswered >= QUICK_WITNESS_PROBES {
+            at = at.max(witnesses.last_probe_at + SLOW_WITNESS_PROBE_SPACING);
+        }
+        witnesses.next_probe_at.get_or_insert(at);
     }
 
-    fn asked(outputs: &[Output]) -> BTreeSet<IpAddr> {
-        let ips = outputs.iter().filter_map(|output| match output {
-            Output::SendProbe { ip, .. } => Some(*ip),
-            _ => None,
+    /// Asks the next host, if that is due.
+    pub(super) fn probe_witness(&mut self, now: Time, outputs: &mut Vec<Output>) {
+        if self.witnesses.next_probe_at.take_if(|at| *at <= now).is_none() {
+            return;
+        }
+        let Some((ip, to)) = self.next_witness(now) else { return };
+        if let Err(retry_at) = self.budget.take(now, Family::of(ip), Purpose::Failover) {
+            self.witnesses.next_probe_at = Some(retry_at);
+            return;
+        }
+        outputs.push(Output::SendProbe { ip, to });
+        self.witnesses.last_probe_at = now;
+        self.witnesses.unanswered = self.witnesses.unanswered.saturating_add(1);
+        if self.witnesses.unanswered < QUICK_WITNESS_PROBES {
+            self.ask_witnesses(now);
+        }
+    }
+
+    /// Returns the host whose turn it is, with its hardware address if it is asked by unicast.
+    fn next_witness(&self, now: Time) -> Option<(IpAddr, Option<MacAddress>)> {
+        let (gateways, nodes) = (&self.interface.gateways, &self.interface.nodes);
+        let heard = &self.witnesses.heard;
+        let mut others = Vec::from_iter(heard.iter().filter(|(ip, _)| !gateways.contains(ip)));
+        others.sort_by_key(|(_, (_, at))| Reverse(*at));
+        // A gateway may have failed over to another hardware address, so it is asked by broadcast.
+        let mut hosts = Vec::from_iter(gateways.iter().map(|ip| (*ip, None)));
+        hosts.extend(others.into_iter().map(|(ip, (mac, _))| (*ip, Some(*mac))));
+        hosts.extend(nodes.iter().filter(|ip| !heard.contains_key(ip)).map(|ip| (*ip, None)));
+        // Nodes whose hellos are missing come last.
+        let suspects = self.members.all().filter(|member| now >= member.suspect_at());
+        let suspects = Vec::from_iter(suspects.map(|member| member.mac));
+        hosts.sort_by_key(|(ip, to)| {
+            to.or(self.node_macs.get(*ip)).is_some_and(|mac| suspects.contains(&mac))
         });
-        ips.collect()
-    }
-
-    #[test]
-    fn nodes_are_asked_a_few_at_a_time() {
-        let mut witnesses = Witnesses::default();
-        let nodes: BTreeSet<IpAddr> = (1..=50).map(ip).collect();
-        let mut all = BTreeSet::new();
-        for _ in 0..7 {
-            let outputs = witnesses.next_probes(&[ip(254)].into(), &nodes);
-            assert!(outputs.len() <= MAX_ASKED + 1, "{outputs:?}");
-            all.extend(asked(&outputs));
-        }
-        assert_eq!(all.len(), 51);
-    }
-
-    #[test]
-    fn recent_hosts_are_asked_by_unicast() {
-        let mut witnesses = Witnesses::default();
-        let mac = MacAddress::new([2, 0, 0, 0, 0, 9]);
-        for last in 1..=20 {
-            let now = Time::at(Duration::from_secs(last.into()));
-            witnesses.on_neighbor(now, ip(last), mac);
-        }
-        let outputs = witnesses.next_probes(&BTreeSet::new(), &BTreeSet::new());
-        assert_eq!(asked(&outputs), (17..=20).map(ip).collect());
-        assert!(
-            outputs.iter().all(|output| matches!(output, Output::SendProbe { to: Some(_), .. }))
-        );
+        // The first host is the most likely to answer, so it gets every other probe after the quick ones: frames may be lost.
+        let turn = match self.witnesses.unanswered.checked_sub(QUICK_WITNESS_PROBES) {
+            None => self.witnesses.unanswered,
+            Some(slow) if slow.is_multiple_of(2) => 0,
+            Some(slow) => QUICK_WITNESS_PROBES + slow / 2,
+        };
+        hosts.get(turn.checked_rem(hosts.len())?).copied()
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::forwarding::rules::ForwardingRules;
 use crate::forwarding::{MAX_SILENCE, Output, TableState};
+use crate::model::arp_budget::{ArpBudget, Purpose};
 use crate::model::forwarding_advert::{
     ForwardingAdvert, MAX_RING_NODES, NodeAddresses, VipBuckets,
 };
@@ -23,6 +24,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const MIN_SILENCE: Duration = Duration::from_millis(150);
 /// Probes without an answer after which a next hop is lost. They are many, because a mistake ends all its connections.
 const MAX_PROBES: u8 = 10;
+/// Of these, so many are sent even if the ARP budget is short. The others are left out then.
+const MIN_PROBES: u8 = 3;
+/// Shortest time after an answer of the kernel until it is asked again. Its answers count against the ARP limit of its switch port.
+const ANSWER_PAUSE: Duration = Duration::from_millis(400);
 /// Packets that have to be missing in a row; fewer are ordinary loss.
 const MIN_MISSING_PACKETS: u64 = 3;
 /// Hellos that have to say so: the times in a single one are wrong if it was delayed.
@@ -109,7 +114,7 @@ impl NextHop {
 
     fn probe_at(&self, peer: &Peer) -> Time {
         let timeout = if self.expects_confirmation() { MIN_SILENCE } else { peer.hello_timeout() };
-        peer.hello_at.max(self.answered_at) + timeout
+        (peer.hello_at + timeout).max(self.answered_at + timeout.max(ANSWER_PAUSE))
     }
 
     fn check_at(&self, peer: &Peer) -> Time {
@@ -335,7 +340,12 @@ impl Peers {
     }
 
     /// Probes silent next hops, and asks for hellos where packets are not confirmed. Returns whether one is lost.
-    pub(super) fn check_next_hops(&mut self, now: Time, outputs: &mut Vec<Output>) -> bool {
+    pub(super) fn check_next_hops(
+        &mut self,
+        now: Time,
+        budget: &ArpBudget,
+        outputs: &mut Vec<Output>,
+    ) -> bool {
         let before = self.by_address.len();
         for (ip, next_hop) in &mut self.next_hops {
             let Some(peer) = self.by_address.get(ip).filter(|peer| now >= next_hop.check_at(peer))
@@ -353,9 +363,18 @@ impl Peers {
             if next_hop.unanswered_probes >= MAX_PROBES {
                 self.by_address.remove(ip);
             } else if now >= next_hop.probe_at(peer) {
-                next_hop.unanswered_probes += 1;
-                let to = peer.source.as_ref().map(|source| source.mac);
-                outputs.push(Output::SendProbe { ip: peer.probed_address(*ip), to });
+                let ip = peer.probed_address(*ip);
+                // The last ones, so that a link which is silent for a moment has the time to come back.
+                let is_needed = next_hop.unanswered_probes >= MAX_PROBES - MIN_PROBES;
+                let purpose = if is_needed { Purpose::Failover } else { Purpose::Check };
+                let may_send = budget.take(now, Family::of(ip), purpose).is_ok();
+                if may_send {
+                    let to = peer.source.as_ref().map(|source| source.mac);
+                    outputs.push(Output::SendProbe { ip, to });
+                }
+                if may_send || !is_needed {
+                    next_hop.unanswered_probes += 1;
+                }
             }
         }
         self.by_address.len() < before

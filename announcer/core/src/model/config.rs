@@ -228,7 +228,12 @@ pub struct HelloConfig {
 
 /// Interval of gratuitous ARP and NDP announcements after the first burst (`vip_arpRate`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ArpInterval(pub Duration);
+pub struct ArpInterval {
+    /// The interval with few addresses.
+    pub duration: Duration,
+    /// The user has set it, so it holds beyond the budget of a node at rest.
+    pub is_configured: bool,
+}
 
 /// Settings of BGP mode.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -119,6 +119,13 @@ pub struct InterfaceState {
     pub other_macs: BTreeSet<MacAddress>,
 }
 
+impl InterfaceState {
+    /// Returns whether `mac` is any hardware address of this node (RFC 5227 section 2.1.1).
+    pub(crate) fn is_own_mac(&self, mac: MacAddress) -> bool {
+        self.mac == Some(mac) || self.lower.macs.contains(&mac) || self.other_macs.contains(&mac)
+    }
+}
+
 /// What the election needs to know of the links that an interface is made of, itself included.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LowerLinks {

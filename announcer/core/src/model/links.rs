@@ -63,6 +63,9 @@ pub struct BondMonitor {
     pub arp_missed_max: u8,
 }
 
+/// Limit of the wait for a bond. With a slower one clients are better off on another node.
+const MAX_BOND_FAILOVER_TIME: Duration = Duration::from_secs(5);
+
 impl BondMonitor {
     fn failover_time(self) -> Duration {
         if self.miimon.is_zero() {
@@ -87,7 +90,8 @@ pub fn lower_links(links: &Links, index: u32) -> LowerLinks {
         lower.macs.extend(cards.iter().filter_map(|card| card.port.permanent_mac));
         // Cards without carrier count: the time is needed just when one has lost it.
         if cards.len() > 1 {
-            lower.bond_failover_time = lower.bond_failover_time.max(monitor.failover_time());
+            let time = monitor.failover_time().min(MAX_BOND_FAILOVER_TIME);
+            lower.bond_failover_time = lower.bond_failover_time.max(time);
         }
     }
     for link in stack(links, index, |link| !link.port.is_blocked) {

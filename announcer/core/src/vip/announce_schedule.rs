@@ -4,36 +4,41 @@
 //!   VIP installed    50 ms        1 s           5 s         every interval, at a phase of its own
 //!        |            |            |             |            |           |           |
 //!   IPv4: request    request      request       request      request     request     ...
+//!         request to the router, in each round until it has answered
 //!         reply      reply        reply         reply        reply       reply
-//!         request to the router
 //!   IPv6: advert     advert       advert        advert       advert      advert      ...
 //! ```
 //!
-//! While VIPs are being installed, only their first frames are sent. Nothing is sent for a VIP after its removal. All VIPs share one rate limit ([`crate::vip::rate_limiter`]). When it is reached, the first
-//! frames of new VIPs are sent before the rest of their bursts, and both before periodic announcements. Those use at
-//! most a fiftieth of the limit, so their interval grows with the number of VIPs, and they are sent in batches of a
-//! fifth of a second, or of a second where that interval is long.
+//! While VIPs are being installed, only their first frames are sent. Nothing is sent for a VIP after its removal. A frame waits for the
+//! [budget](crate::model::arp_budget) of its interface and for the [socket](crate::vip::rate_limiter), and the most urgent goes first.
+//! The interval of periodic announcements grows with the number of VIPs. They are sent in batches.
 
+use crate::model::arp_budget::{ArpBudget, Purpose};
+use crate::model::config::ArpInterval;
 use crate::model::interface::AnnouncedVip;
 use crate::vip::rate_limiter::RateLimiter;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::time::Duration;
-use types::address::Family;
+use types::address::{Family, Vip};
 use types::state_machine::{StateMachine, Time};
 
 /// Times of the rounds of a burst, counted from the first frame.
 const BURST_OFFSETS: [Duration; 4] =
     [Duration::ZERO, Duration::from_millis(50), Duration::from_secs(1), Duration::from_secs(5)];
 
-/// Minimum spacing of periodic frames: 100 frames/s for all VIPs together. Hosts refresh old ARP and NDP entries
-/// themselves; periodic announcements are for those that do not, and every host on the segment has to process them.
-const PERIODIC_SPACING: Duration = Duration::from_millis(10);
+/// Average spacing of the periodic frames of all VIPs. Hosts refresh old ARP and NDP entries themselves; periodic announcements
+/// are for those that do not, and every host on the segment has to process them.
+pub const PERIODIC_SPACING: Duration = Duration::from_millis(300);
+
+/// The same where the user has set their interval.
+const CONFIGURED_PERIODIC_SPACING: Duration = Duration::from_millis(10);
 
 /// Periodic frames are sent at multiples of this duration, so that they wake every host on the segment five times a
 /// second and not once per frame.
 const PERIODIC_BATCH_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The same where it delays an announcement by a hundredth of its interval at most.
+/// The same for a configured interval, where it delays an announcement by a hundredth of that at most.
 const LONG_BATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Type of frame.
@@ -43,8 +48,8 @@ pub enum FrameKind {
     Request,
     /// Gratuitous ARP reply.
     Reply,
-    /// ARP request for the router with the VIP as sender. Sent once, for routers that ignore gratuitous ARP.
-    RouterArpRequest,
+    /// ARP request for this router with the VIP as sender, because some routers ignore gratuitous ARP.
+    RouterArpRequest(Ipv4Addr),
     /// Unsolicited neighbor advertisement.
     Advertisement,
 }
@@ -54,6 +59,17 @@ pub enum FrameKind {
 pub enum Input {
     /// Complete set of VIPs to announce.
     VipsChanged(Announcements),
+    /// The gateways, by interface index.
+    RoutersChanged(BTreeMap<u32, Ipv4Addr>),
+    /// An ARP reply to a VIP was received.
+    ReplyReceived {
+        /// Index of the interface.
+        index: u32,
+        /// Its sender.
+        from: Ipv4Addr,
+        /// Its target.
+        vip: Vip,
+    },
 }
 
 /// What is to be announced.
@@ -80,158 +96,272 @@ pub enum Output {
 /// Announcement schedule of all VIPs on this node.
 #[derive(Debug)]
 pub struct AnnounceSchedule {
-    interval: Duration,
+    interval: ArpInterval,
+    budget: ArpBudget,
     rate_limiter: RateLimiter,
-    numbers: BTreeMap<AnnouncedVip, SequenceNumber>,
-    progress_by_number: BTreeMap<SequenceNumber, VipProgress>,
-    queues: Queues,
+    routers: BTreeMap<u32, Ipv4Addr>,
+    /// By interface index. Each has a budget, and must not wait for another.
+    interfaces: BTreeMap<(u32, Family), InterfaceSchedule>,
+    only_first_frames: bool,
     next_number: SequenceNumber,
-    /// Number of frames that announce every VIP once.
-    frames_per_round: u32,
 }
 
-/// Sequence number of a VIP, which also determines its phase.
+/// Sequence number of a VIP, which determines its phase.
 type SequenceNumber = u64;
+
+/// Urgency of a frame, the most urgent first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    First,
+    FirstToRouter,
+    /// The first frame of a later burst.
+    FirstAgain,
+    Burst,
+    Periodic,
+}
+
+/// The VIPs of one family on one interface.
+#[derive(Debug, Default)]
+struct InterfaceSchedule {
+    vips: BTreeMap<Vip, VipProgress>,
+    queues: BTreeMap<Priority, Queue>,
+}
+
+/// The VIPs whose next frame has one priority.
+#[derive(Debug, Default)]
+struct Queue {
+    by_due_time: BTreeSet<(Time, Vip)>,
+    /// Until then the budget has no room for them.
+    blocked_until: Time,
+}
 
 /// Progress of one VIP.
 #[derive(Debug)]
 struct VipProgress {
     announced_vip: AnnouncedVip,
+    number: SequenceNumber,
+    is_first_burst: bool,
     round: usize,
     next_frame: FrameKind,
     due: Time,
     /// Time of the first frame; the burst is scheduled relative to it.
     started_at: Time,
+    /// The router that has answered since the burst began.
+    answered_by: Option<Ipv4Addr>,
 }
 
-/// VIPs by the time of their next frame, most urgent queue first.
-#[derive(Debug, Default)]
-struct Queues {
-    first_frames: BTreeSet<(Time, SequenceNumber)>,
-    burst_frames: BTreeSet<(Time, SequenceNumber)>,
-    periodic_frames: BTreeSet<(Time, SequenceNumber)>,
-    /// The other two queues wait.
-    only_first_frames: bool,
-}
+impl InterfaceSchedule {
+    fn insert(&mut self, progress: VipProgress) {
+        let vip = progress.announced_vip.vip;
+        self.queues.entry(progress.priority()).or_default().by_due_time.insert((progress.due, vip));
+        self.vips.insert(vip, progress);
+    }
 
-impl Queues {
-    fn queue_for(&mut self, progress: &VipProgress) -> &mut BTreeSet<(Time, SequenceNumber)> {
-        match progress.round {
-            0 if progress.next_frame == first_frame(&progress.announced_vip) => {
-                &mut self.first_frames
+    fn remove(&mut self, vip: Vip) -> Option<VipProgress> {
+        let progress = self.vips.remove(&vip)?;
+        self.queues.get_mut(&progress.priority())?.by_due_time.remove(&(progress.due, vip));
+        Some(progress)
+    }
+
+    /// Begins another burst for a VIP that has had a frame.
+    fn restart_burst(&mut self, vip: Vip, now: Time) {
+        let Some(mut progress) = self.remove(vip) else { return };
+        if progress.priority() != Priority::First {
+            progress = VipProgress::new(progress.announced_vip, progress.number, now);
+            progress.is_first_burst = false;
+        }
+        self.insert(progress);
+    }
+
+    /// Records the answer of the `router` to the request of `vip`.
+    fn on_router_reply(&mut self, now: Time, vip: Vip, router: Ipv4Addr) {
+        let is_waiting = |progress: &VipProgress| {
+            progress.priority() == Priority::Periodic && progress.answered_by != Some(router)
+        };
+        let Some(progress) = self.vips.get_mut(&vip) else { return };
+        let was_waiting = is_waiting(progress);
+        progress.answered_by = Some(router);
+        if was_waiting {
+            // The router is new, or was away. It must not wait for the periodic turn of each other VIP.
+            let waiting = self.vips.iter().filter(|(_, progress)| is_waiting(progress));
+            for vip in Vec::from_iter(waiting.map(|(vip, _)| *vip)) {
+                self.restart_burst(vip, now);
             }
-            round if round < BURST_OFFSETS.len() => &mut self.burst_frames,
-            _ => &mut self.periodic_frames,
         }
     }
 
-    fn next_due(&self, now: Time) -> Option<SequenceNumber> {
-        let heads = [&self.first_frames, &self.burst_frames, &self.periodic_frames]
-            .into_iter()
-            .take(self.open_queue_count())
-            .filter_map(BTreeSet::first);
-        heads.filter(|(due, _)| *due <= now).map(|(_, number)| *number).next()
+    fn purpose(&self, priority: Priority, interval: ArpInterval) -> Purpose {
+        match priority {
+            Priority::First | Priority::FirstToRouter => Purpose::FirstAnnouncement,
+            Priority::FirstAgain | Priority::Burst => {
+                let at_rest =
+                    self.queues.get(&Priority::Periodic).map_or(0, |queue| queue.by_due_time.len());
+                Purpose::Repeat { moving: self.vips.len().saturating_sub(at_rest) }
+            }
+            Priority::Periodic if interval.is_configured => Purpose::Configured,
+            Priority::Periodic => Purpose::Repeat { moving: 0 },
+        }
     }
+}
 
-    /// Returns the time of the next frame; periodic ones are sent at multiples of `batch_interval`.
-    fn next_send_time(&self, batch_interval: Duration) -> Option<Time> {
-        let head = |queue: &BTreeSet<(Time, SequenceNumber)>| queue.first().map(|(due, _)| *due);
-        let periodic_frames = head(&self.periodic_frames).map(|due| round_up(due, batch_interval));
-        [head(&self.first_frames), head(&self.burst_frames), periodic_frames]
-            .into_iter()
-            .take(self.open_queue_count())
-            .flatten()
-            .min()
-    }
-
-    const fn open_queue_count(&self) -> usize {
-        if self.only_first_frames { 1 } else { 3 }
-    }
+/// The next frame of a queue. They are ordered by urgency.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueHead {
+    priority: Priority,
+    due: Time,
+    index: u32,
+    vip: Vip,
 }
 
 impl AnnounceSchedule {
-    /// Creates an empty schedule with the interval of periodic announcements (`vip_arpRate`).
+    /// Creates an empty schedule with the interval of periodic announcements.
     #[must_use]
-    pub fn new(interval: Duration) -> Self {
+    pub fn new(interval: ArpInterval, budget: ArpBudget) -> Self {
         Self {
             interval,
+            budget,
             rate_limiter: RateLimiter::default(),
-            numbers: BTreeMap::new(),
-            progress_by_number: BTreeMap::new(),
-            queues: Queues::default(),
+            routers: BTreeMap::new(),
+            interfaces: BTreeMap::new(),
+            only_first_frames: false,
             next_number: 0,
-            frames_per_round: 0,
         }
     }
 
-    fn remove(&mut self, announced_vip: &AnnouncedVip) {
-        let progress = self
-            .numbers
-            .remove(announced_vip)
-            .and_then(|number| Some((number, self.progress_by_number.remove(&number)?)));
-        if let Some((number, progress)) = progress {
-            self.queues.queue_for(&progress).remove(&(progress.due, number));
-            self.frames_per_round =
-                self.frames_per_round.saturating_sub(frames_per_round(announced_vip));
+    fn set_vips(&mut self, now: Time, announced_vips: BTreeSet<AnnouncedVip>) {
+        let wanted = BTreeSet::from_iter(
+            announced_vips.iter().map(|announced| (announced.vip, announced.index)),
+        );
+        self.interfaces.retain(|(index, _), interface| {
+            let removed = interface.vips.keys().filter(|vip| !wanted.contains(&(**vip, *index)));
+            for vip in Vec::from_iter(removed.copied()) {
+                interface.remove(vip);
+            }
+            !interface.vips.is_empty()
+        });
+        for announced_vip in announced_vips {
+            let vip = announced_vip.vip;
+            let interface = self.interfaces.entry((announced_vip.index, vip.family())).or_default();
+            match interface.vips.get_mut(&vip) {
+                Some(progress) if progress.announced_vip == announced_vip => continue,
+                Some(progress) => {
+                    progress.announced_vip = announced_vip;
+                    interface.restart_burst(vip, now);
+                }
+                None => {
+                    interface.insert(VipProgress::new(announced_vip, self.next_number, now));
+                    self.next_number = self.next_number.wrapping_add(1);
+                }
+            }
+            // The budget has grown.
+            interface.queues.values_mut().for_each(|queue| queue.blocked_until = now);
         }
     }
 
-    fn add(&mut self, announced_vip: AnnouncedVip, now: Time) {
-        let number = self.next_number;
-        self.next_number = number.wrapping_add(1);
-        let next_frame = first_frame(&announced_vip);
-        let progress = VipProgress {
-            announced_vip: announced_vip.clone(),
-            round: 0,
-            next_frame,
-            due: now,
-            started_at: now,
-        };
-        self.queues.queue_for(&progress).insert((now, number));
-        self.frames_per_round =
-            self.frames_per_round.saturating_add(frames_per_round(&announced_vip));
-        self.numbers.insert(announced_vip, number);
-        self.progress_by_number.insert(number, progress);
-    }
-
-    /// Returns the interval of periodic announcements, increased if so many VIPs would exceed their share of the rate
-    /// limit.
+    /// Returns the interval of periodic announcements, increased for many VIPs.
     fn periodic_interval(&self) -> Duration {
-        self.interval.max(PERIODIC_SPACING.saturating_mul(self.frames_per_round))
+        let frames = self.interfaces.iter().map(|((_, family), interface)| match family {
+            Family::V4 => interface.vips.len() * 2,
+            Family::V6 => interface.vips.len(),
+        });
+        let frames = u32::try_from(frames.sum::<usize>()).unwrap_or(u32::MAX);
+        let spacing = if self.interval.is_configured {
+            CONFIGURED_PERIODIC_SPACING
+        } else {
+            PERIODIC_SPACING
+        };
+        self.interval.duration.max(spacing.saturating_mul(frames))
     }
 
-    /// Returns all frames that are due, as far as the rate limit permits.
+    fn queue_heads(&self) -> impl Iterator<Item = QueueHead> {
+        let heads = self.interfaces.iter().flat_map(|(&(index, _), interface)| {
+            interface.queues.iter().filter_map(move |(&priority, queue)| {
+                let &(due, vip) = queue.by_due_time.first()?;
+                Some(QueueHead { priority, due: due.max(queue.blocked_until), index, vip })
+            })
+        });
+        heads.filter(|head| !self.only_first_frames || head.priority == Priority::First)
+    }
+
+    /// Returns all frames that are due, as far as the budget and the rate limit permit.
     fn send_due_frames(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
         let interval = self.periodic_interval();
-        while let Some(number) = self.queues.next_due(now) {
-            if !self.rate_limiter.try_acquire(now) {
-                break;
+        while self.rate_limiter.available_at() <= now {
+            let next = self.queue_heads().filter(|head| head.due <= now).min();
+            let Some(QueueHead { priority, index, vip, .. }) = next else { break };
+            let Some(interface) = self.interfaces.get_mut(&(index, vip.family())) else { break };
+            let purpose = interface.purpose(priority, self.interval);
+            if let Err(retry_at) = self.budget.on_interface(index).take(now, vip.family(), purpose)
+            {
+                interface.queues.entry(priority).or_default().blocked_until = retry_at;
+                continue;
             }
-            let Some(mut progress) = self.progress_by_number.remove(&number) else { break };
-            self.queues.queue_for(&progress).remove(&(progress.due, number));
+            self.rate_limiter.try_acquire(now);
+            let Some(mut progress) = interface.remove(vip) else { break };
             outputs.push(Output::Send {
                 announced_vip: progress.announced_vip.clone(),
                 frame_kind: progress.next_frame,
             });
-            progress.advance(now, interval, number);
-            self.queues.queue_for(&progress).insert((progress.due, number));
-            self.progress_by_number.insert(number, progress);
+            progress.advance(now, interval, self.routers.get(&index).copied());
+            interface.insert(progress);
         }
         outputs
+    }
+
+    /// Returns when the frame of `head` is sent: a periodic one waits for its batch.
+    fn send_time(&self, head: QueueHead) -> Time {
+        if head.priority != Priority::Periodic {
+            return head.due;
+        }
+        let batch_interval = match self.periodic_interval() {
+            interval if self.interval.is_configured && interval >= LONG_BATCH_INTERVAL * 100 => {
+                LONG_BATCH_INTERVAL
+            }
+            // At most one interval, so that no announcement is skipped.
+            interval => PERIODIC_BATCH_INTERVAL.min(interval),
+        };
+        round_up(head.due, batch_interval)
     }
 }
 
 impl VipProgress {
+    const fn new(announced_vip: AnnouncedVip, number: SequenceNumber, now: Time) -> Self {
+        Self {
+            next_frame: first_frame(&announced_vip),
+            announced_vip,
+            number,
+            is_first_burst: true,
+            round: 0,
+            due: now,
+            started_at: now,
+            answered_by: None,
+        }
+    }
+
+    const fn priority(&self) -> Priority {
+        match (self.round, self.next_frame) {
+            (0, FrameKind::Request | FrameKind::Advertisement) if self.is_first_burst => {
+                Priority::First
+            }
+            (0, FrameKind::Request | FrameKind::Advertisement) => Priority::FirstAgain,
+            (0, FrameKind::RouterArpRequest(_)) if self.is_first_burst => Priority::FirstToRouter,
+            (round, _) if round < BURST_OFFSETS.len() => Priority::Burst,
+            _ => Priority::Periodic,
+        }
+    }
+
     /// Schedules the frame after the one sent at `now`.
-    fn advance(&mut self, now: Time, interval: Duration, number: SequenceNumber) {
+    fn advance(&mut self, now: Time, interval: Duration, router: Option<Ipv4Addr>) {
         if self.round == 0 && self.next_frame == first_frame(&self.announced_vip) {
             self.started_at = now;
         }
-        let following_frame = match self.next_frame {
-            FrameKind::Request => Some(FrameKind::Reply),
-            FrameKind::Reply if self.round == 0 => Some(FrameKind::RouterArpRequest),
-            _ => None,
+        let following_frame = match (self.next_frame, router) {
+            (FrameKind::Request, Some(router)) if self.answered_by != Some(router) => {
+                Some(FrameKind::RouterArpRequest(router))
+            }
+            (FrameKind::Request | FrameKind::RouterArpRequest(_), _) => Some(FrameKind::Reply),
+            (FrameKind::Reply | FrameKind::Advertisement, _) => None,
         };
         if let Some(following_frame) = following_frame {
             self.next_frame = following_frame;
@@ -239,9 +369,16 @@ impl VipProgress {
         }
         self.next_frame = first_frame(&self.announced_vip);
         self.round = self.round.saturating_add(1);
+        // Of several rounds that have waited for the budget, one is enough.
+        while BURST_OFFSETS
+            .get(self.round + 1)
+            .is_some_and(|offset| self.started_at + *offset <= now)
+        {
+            self.round += 1;
+        }
         self.due = match BURST_OFFSETS.get(self.round) {
             Some(offset) => self.started_at + *offset,
-            None if self.round == BURST_OFFSETS.len() => self.due + phase_offset(interval, number),
+            None if self.round == BURST_OFFSETS.len() => now + phase_offset(interval, self.number),
             None => next_multiple_after(self.due, now, interval),
         };
     }
@@ -276,37 +413,27 @@ const fn first_frame(announced_vip: &AnnouncedVip) -> FrameKind {
     }
 }
 
-/// Returns the number of frames that announce `announced_vip` once, except for the first time.
-const fn frames_per_round(announced_vip: &AnnouncedVip) -> u32 {
-    match announced_vip.vip.family() {
-        Family::V4 => 2,
-        Family::V6 => 1,
-    }
-}
-
 impl StateMachine for AnnounceSchedule {
     type Input = Input;
     type Output = Output;
 
-    fn handle_input(
-        &mut self,
-        now: Time,
-        Input::VipsChanged(Announcements { vips: announced_vips, more_follow }): Input,
-    ) -> Vec<Output> {
-        self.queues.only_first_frames = more_follow;
-        let removed: Vec<AnnouncedVip> = self
-            .numbers
-            .keys()
-            .filter(|announced_vip| !announced_vips.contains(announced_vip))
-            .cloned()
-            .collect();
-        removed.iter().for_each(|announced_vip| self.remove(announced_vip));
-        for announced_vip in announced_vips {
-            if !self.numbers.contains_key(&announced_vip) {
-                self.add(announced_vip, now);
+    fn handle_input(&mut self, now: Time, input: Input) -> Vec<Output> {
+        match input {
+            Input::VipsChanged(Announcements { vips, more_follow }) => {
+                self.only_first_frames = more_follow;
+                self.set_vips(now, vips);
+                return self.send_due_frames(now);
+            }
+            Input::RoutersChanged(routers) => self.routers = routers,
+            Input::ReplyReceived { index, from, vip } => {
+                if self.routers.get(&index) == Some(&from)
+                    && let Some(interface) = self.interfaces.get_mut(&(index, vip.family()))
+                {
+                    interface.on_router_reply(now, vip, from);
+                }
             }
         }
-        self.send_due_frames(now)
+        Vec::new()
     }
 
     fn handle_timeout(&mut self, now: Time) -> Vec<Output> {
@@ -314,14 +441,8 @@ impl StateMachine for AnnounceSchedule {
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        let batch_interval = match self.periodic_interval() {
-            interval if interval >= LONG_BATCH_INTERVAL * 100 => LONG_BATCH_INTERVAL,
-            // At most one interval, so that no announcement is skipped.
-            interval => PERIODIC_BATCH_INTERVAL.min(interval),
-        };
-        self.queues
-            .next_send_time(batch_interval)
-            .map(|due| due.max(self.rate_limiter.available_at()))
+        let due = self.queue_heads().map(|head| self.send_time(head)).min()?;
+        Some(due.max(self.rate_limiter.available_at()))
     }
 }
 

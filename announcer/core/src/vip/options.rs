@@ -1,5 +1,6 @@
 //! Options of VIPs on interfaces, and of their announcement by ARP and NDP.
 
+use crate::model::arp_budget::MIN_CAP;
 use crate::model::interface::InterfaceName;
 use crate::vip::subnets::PrefixLengths;
 use types::define_settings;
@@ -39,7 +40,12 @@ define_settings! {
             variable: "vip_arpRate", keys: &["arpBroadcastRate"],
             default: "3000",
             parser: |text| parse_as(text, "a number of whole milliseconds, such as 3000"),
-            help: "Interval of gratuitous ARP and NDP announcements after the first burst, in milliseconds; at least 500.",
+            help: "Interval of gratuitous ARP and NDP announcements after the first burst, in milliseconds; at least 500. Unless it is set, it grows so that three frames are sent a second.",
+        }
+        ARP_MAX_RATE: usize {
+            flag: "arpMaxRate", variable: "vip_arp_max_rate",
+            default_description: "12, and 2 for each address that moves", since: "0.4.0", parser: parse_max_rate,
+            help: "Most ARP frames in a second on an interface, and likewise NDP; at least 10. For switches with ARP inspection or storm control.",
         }
         LO_GLOBAL_SCOPE: bool {
             flag: "loInterfaceGlobalScope", variable: "vip_interfaceloglobal",
@@ -47,6 +53,16 @@ define_settings! {
             help: "Configure VIPs on the interface lo with global scope instead of host scope.",
         }
     ];
+}
+
+fn parse_max_rate(text: &str) -> Result<usize, String> {
+    let rate = parse_as(text, "a number of frames in a second, such as 12")?;
+    if rate < MIN_CAP {
+        return Err(format!(
+            "{rate} frames in a second are too few for a failover, use at least {MIN_CAP}"
+        ));
+    }
+    Ok(rate)
 }
 
 /// Parses a prefix length for each family, or a single one. Those up to 32 are for IPv4. `auto` and 0 stand for the subnet of

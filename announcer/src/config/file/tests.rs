@@ -37,7 +37,7 @@ cp_detect:
         assert_eq!(control_plane.lease_annotations["team"], "net", "{name}");
         assert!(daemon_config.planner.services, "{name}");
         assert_eq!(daemon_config.planner.node.0, "node-b", "{name}");
-        assert_eq!(daemon_config.arp_interval.0, Duration::from_secs(1), "{name}");
+        assert_eq!(daemon_config.arp_interval.duration, Duration::from_secs(1), "{name}");
         assert_eq!(daemon_config.http_address.map(|address| address.port()), Some(9000), "{name}");
         assert_eq!(daemon_config.election.settings.duration, Duration::from_secs(15), "{name}");
         assert_eq!(daemon_config.warnings, [""; 0], "{name}");

@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 73] = [
+const EXAMPLE_VALUES: [(&str, &str); 74] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -36,6 +36,7 @@ const EXAMPLE_VALUES: [(&str, &str); 73] = [
     ("prometheusHTTPServer", ":9999"),
     ("healthCheckPort", "8080"),
     ("vip_arpRate", "1000"),
+    ("arpMaxRate", "12"),
     ("helloInterval", "20ms"),
     ("helloPort", "2120"),
     ("helloKeyFile", "/etc/kube-vip/key"),

@@ -153,7 +153,7 @@ fn invalid_interface_is_reported_once() {
 #[test]
 fn short_arp_interval_warns_and_uses_the_default() {
     let daemon_config = read(&["--services"], &[("vip_arpRate", "100")]).unwrap();
-    assert_eq!(daemon_config.arp_interval.0, Duration::from_secs(3));
+    assert_eq!(daemon_config.arp_interval.duration, Duration::from_secs(3));
     let message = "vip_arpRate=100 is below the minimum of 500 ms, using 3000 ms";
     assert_eq!(daemon_config.warnings, [message]);
 }

@@ -3,6 +3,7 @@
 /// Bytes of a frame that are passed on; more than any of these frames has.
 pub(crate) const SNAP_LEN: u32 = 2_048;
 
+pub(crate) const ICMP: u32 = 1;
 pub(crate) const UDP: u32 = 17;
 pub(crate) const ICMPV6: u32 = 58;
 pub(crate) const NEIGHBOR_SOLICITATION: u32 = 135;

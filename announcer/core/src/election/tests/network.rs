@@ -263,6 +263,7 @@ impl SimulatedNetwork {
                         .handle_input(now, Input::HelloReceived { hello: hello.clone(), mac });
                 }
             }
+            Output::SendPing { .. } => panic!("these nodes have no address to ping from"),
             Output::SendProbe { ip, to } => {
                 let vip = Vip::new(ip).unwrap();
                 let is_plugged = self.nodes[from].is_plugged;

@@ -5,6 +5,20 @@ use types::address::MacAddress;
 
 const INTERVAL: Duration = Duration::from_secs(3);
 
+const ROUTER: Ipv4Addr = Ipv4Addr::new(10, 255, 255, 254);
+
+fn configured(duration: Duration) -> AnnounceSchedule {
+    AnnounceSchedule::new(ArpInterval { duration, is_configured: true }, ArpBudget::default())
+}
+
+/// Returns a schedule with the default interval.
+fn behind_router(cap: Option<usize>) -> AnnounceSchedule {
+    let interval = ArpInterval { duration: INTERVAL, is_configured: false };
+    let mut schedule = AnnounceSchedule::new(interval, ArpBudget::new(cap));
+    schedule.handle_input(at(0), Input::RoutersChanged([(2, ROUTER)].into()));
+    schedule
+}
+
 fn announced_vip(ip: IpAddr) -> AnnouncedVip {
     AnnouncedVip {
         vip: types::address::Vip::new(ip).unwrap(),
@@ -49,46 +63,92 @@ fn record(sent: &mut Sent, now: Time, outputs: Vec<Output>) {
 fn run(schedule: &mut AnnounceSchedule, sent: &mut Sent, end: Time) {
     while let Some(deadline) = schedule.next_timeout().filter(|deadline| *deadline < end) {
         let outputs = schedule.handle_timeout(deadline);
-        assert!(!outputs.is_empty(), "a deadline that moves nothing: {deadline:?}");
+        assert!(
+            schedule.next_timeout() > Some(deadline),
+            "a deadline that moves nothing: {deadline:?}"
+        );
         record(sent, deadline, outputs);
     }
 }
 
 #[test]
 fn new_vip_is_announced_at_0_ms_50_ms_1_s_and_5_s() {
-    use FrameKind::{Reply, Request, RouterArpRequest};
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    use FrameKind::{Reply, Request};
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     record(&mut sent, at(100), schedule.handle_input(at(100), vips_changed([ipv4_vip(0)])));
     run(&mut schedule, &mut sent, at(5_101));
     let moments: Vec<_> = sent.iter().map(|(time, _, frame_kind)| (*time, *frame_kind)).collect();
-    let mut expected =
-        [100, 150, 1_100, 5_100].map(|ms| [(at(ms), Request), (at(ms), Reply)]).concat();
-    expected.insert(2, (at(100), RouterArpRequest));
-    assert_eq!(moments[..9], expected);
+    let expected = [100, 150, 1_100, 5_100].map(|ms| [(at(ms), Request), (at(ms), Reply)]).concat();
+    assert_eq!(moments[..8], expected);
+}
+
+/// Plays a minute in which `count` VIPs are announced, and the router answers from `router_back_at` on.
+fn announce_for_a_minute(count: u32, cap: Option<usize>, router_back_at: Time) -> Sent {
+    let (mut schedule, mut sent, mut now) = (behind_router(cap), Sent::new(), at(0));
+    let mut outputs = schedule.handle_input(now, vips_changed((0..count).map(ipv4_vip)));
+    while now < at(60_000) {
+        for Output::Send { announced_vip, frame_kind } in &outputs {
+            if *frame_kind == FrameKind::RouterArpRequest(ROUTER) && now >= router_back_at {
+                let reply = Input::ReplyReceived { index: 2, from: ROUTER, vip: announced_vip.vip };
+                schedule.handle_input(now, reply);
+            }
+        }
+        record(&mut sent, now, outputs);
+        now = schedule.next_timeout().unwrap();
+        outputs = schedule.handle_timeout(now);
+    }
+    sent
+}
+
+fn router_requests(sent: &Sent, since: Time) -> Vec<Time> {
+    let requests = sent.iter().filter(|(.., kind)| *kind == FrameKind::RouterArpRequest(ROUTER));
+    requests.map(|(time, ..)| *time).filter(|time| *time >= since).collect()
+}
+
+fn most_in_a_second(sent: &Sent, since: Time) -> usize {
+    let before = |end: Time| sent.partition_point(|(time, ..)| *time < end);
+    let starts = sent.iter().map(|(time, ..)| *time).filter(|time| *time >= since);
+    starts.map(|start| before(start + Duration::from_secs(1)) - before(start)).max().unwrap()
 }
 
 #[test]
 fn router_is_asked_once_per_vip_after_first_frames() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
-    let mut sent = Sent::new();
-    record(
-        &mut sent,
-        at(0),
-        schedule.handle_input(at(0), vips_changed((0..300).map(ipv4_vip).chain([ipv6_vip(0)]))),
-    );
-    run(&mut schedule, &mut sent, at(60_000));
-    let is_router_request = |frame_kind: &FrameKind| *frame_kind == FrameKind::RouterArpRequest;
-    let router_requests: Vec<_> =
-        sent.iter().filter(|(.., frame_kind)| is_router_request(frame_kind)).collect();
-    assert_eq!(router_requests.len(), 300);
-    assert_eq!(router_requests.iter().map(|(_, vip, _)| vip).collect::<BTreeSet<_>>().len(), 300);
-    assert!(sent[..301].iter().all(|(.., frame_kind)| !is_router_request(frame_kind)));
+    let sent = announce_for_a_minute(1_000, None, at(0));
+    let requests = router_requests(&sent, at(0));
+    assert_eq!(requests.len(), 1_000);
+    assert!(sent[..1_000].iter().all(|(.., frame_kind)| *frame_kind == FrameKind::Request));
+    assert!(sent[999].0 < at(160) && requests[999] < at(400), "{:?}", requests[999]);
+}
+
+#[test]
+fn router_that_was_away_is_asked_until_it_answers() {
+    for (count, back_at) in [(1, 700), (1, 30_000), (100, 700), (100, 30_000)] {
+        let requests =
+            router_requests(&announce_for_a_minute(count, None, at(back_at)), at(back_at));
+        assert_eq!(requests.len(), count as usize);
+        assert!(requests.last() <= Some(&at(back_at + 4_000)), "{count}: {:?}", requests.last());
+    }
+}
+
+#[test]
+fn hundred_vips_stay_within_the_budget_while_they_move_and_at_rest() {
+    let sent = announce_for_a_minute(100, None, at(0));
+    assert_eq!(most_in_a_second(&sent, at(0)), 204);
+    assert_eq!(most_in_a_second(&sent, at(10_000)), 4);
+}
+
+#[test]
+fn hundred_vips_are_announced_within_12_s_under_a_cap_of_12() {
+    let sent = announce_for_a_minute(100, Some(12), at(0));
+    assert_eq!(most_in_a_second(&sent, at(0)), 9);
+    assert_eq!(BTreeSet::from_iter(sent[..100].iter().map(|(_, vip, _)| vip)).len(), 100);
+    assert!(sent[99].0 < at(12_000), "{:?}", sent[99].0);
 }
 
 #[test]
 fn ipv6_vip_is_advertised_on_same_schedule() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed([ipv6_vip(0)])));
     run(&mut schedule, &mut sent, at(5_000));
@@ -98,7 +158,7 @@ fn ipv6_vip_is_advertised_on_same_schedule() {
 
 #[test]
 fn periodic_announcements_keep_their_interval() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     record(
         &mut sent,
@@ -122,7 +182,7 @@ fn periodic_announcements_keep_their_interval() {
 
 #[test]
 fn removed_vip_is_not_announced_any_more() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0), ipv4_vip(1)]));
     record(&mut sent, at(10), schedule.handle_input(at(10), vips_changed([ipv4_vip(1)])));
@@ -131,31 +191,27 @@ fn removed_vip_is_not_announced_any_more() {
     assert!(sent.len() > 10);
     schedule.handle_input(at(20_000), vips_changed([]));
     assert_eq!(schedule.next_timeout(), None);
-    assert!(
-        schedule.progress_by_number.is_empty()
-            && schedule.numbers.is_empty()
-            && schedule.frames_per_round == 0
-    );
+    assert!(schedule.interfaces.is_empty());
 }
 
 #[test]
 fn returning_vip_is_announced_at_once() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     schedule.handle_input(at(10), vips_changed([]));
-    assert_eq!(schedule.handle_input(at(20), vips_changed([ipv4_vip(0)])).len(), 3);
+    assert_eq!(schedule.handle_input(at(20), vips_changed([ipv4_vip(0)])).len(), 2);
 }
 
 #[test]
 fn unchanged_set_sends_nothing() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     assert_eq!(schedule.handle_input(at(10), vips_changed([ipv4_vip(0)])), []);
 }
 
 #[test]
 fn waking_before_the_deadline_changes_nothing() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     let deadline = schedule.next_timeout();
     assert_eq!(schedule.handle_timeout(at(49)), []);
@@ -164,7 +220,7 @@ fn waking_before_the_deadline_changes_nothing() {
 
 #[test]
 fn first_frames_of_all_vips_precede_second_frames() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed((0..600).map(ipv4_vip))));
     run(&mut schedule, &mut sent, at(1_000));
@@ -176,7 +232,7 @@ fn first_frames_of_all_vips_precede_second_frames() {
 
 #[test]
 fn new_vip_precedes_periodic_frames_of_ten_thousand() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
     run(&mut schedule, &mut sent, at(30_000));
@@ -189,7 +245,7 @@ fn new_vip_precedes_periodic_frames_of_ten_thousand() {
 
 #[test]
 fn frames_stay_under_5000_per_second_and_are_spread() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     let announced_vips = (0..3_000).map(ipv4_vip).chain((0..1_000).map(ipv6_vip));
     record(&mut sent, at(0), schedule.handle_input(at(0), vips_changed(announced_vips)));
@@ -209,7 +265,7 @@ fn frames_stay_under_5000_per_second_and_are_spread() {
 
 #[test]
 fn period_stretches_above_100_frames_per_second() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
     run(&mut schedule, &mut sent, at(60_000));
@@ -219,7 +275,7 @@ fn period_stretches_above_100_frames_per_second() {
 
 #[test]
 fn periodic_frames_are_batched_five_times_a_second() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..1_000).map(ipv4_vip)));
     run(&mut schedule, &mut sent, at(60_000));
@@ -234,7 +290,7 @@ fn periodic_frames_are_batched_five_times_a_second() {
 
 #[test]
 fn periodic_frames_of_ten_thousand_are_batched_once_a_second() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed((0..10_000).map(ipv4_vip)));
     run(&mut schedule, &mut Sent::new(), at(100_000));
@@ -245,7 +301,7 @@ fn periodic_frames_of_ten_thousand_are_batched_once_a_second() {
 
 #[test]
 fn batching_skips_no_announcement_of_a_short_interval() {
-    let mut schedule = AnnounceSchedule::new(Duration::from_millis(130));
+    let mut schedule = configured(Duration::from_millis(130));
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv6_vip(0)]));
     run(&mut schedule, &mut sent, at(36_000));
@@ -255,7 +311,7 @@ fn batching_skips_no_announcement_of_a_short_interval() {
 
 #[test]
 fn missed_rounds_are_skipped() {
-    let mut schedule = AnnounceSchedule::new(INTERVAL);
+    let mut schedule = configured(INTERVAL);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv6_vip(0)]));
     run(&mut schedule, &mut sent, at(20_000));
@@ -265,7 +321,7 @@ fn missed_rounds_are_skipped() {
 
 #[test]
 fn interval_of_zero_does_not_loop() {
-    let mut schedule = AnnounceSchedule::new(Duration::ZERO);
+    let mut schedule = configured(Duration::ZERO);
     let mut sent = Sent::new();
     schedule.handle_input(at(0), vips_changed([ipv4_vip(0)]));
     run(&mut schedule, &mut sent, at(6_000));
@@ -274,7 +330,7 @@ fn interval_of_zero_does_not_loop() {
 
 #[test]
 fn no_vip_is_announced_again_while_more_are_being_installed() {
-    let (mut schedule, mut sent) = (AnnounceSchedule::new(Duration::from_secs(3)), Sent::new());
+    let (mut schedule, mut sent) = (configured(Duration::from_secs(3)), Sent::new());
     for (millis, count, more_follow) in [(0, 10, true), (2_000, 20, true), (4_000, 30, false)] {
         run(&mut schedule, &mut sent, at(millis));
         let vips = (0..count).map(ipv4_vip).collect();
@@ -283,5 +339,5 @@ fn no_vip_is_announced_again_while_more_are_being_installed() {
     }
     let first: BTreeSet<_> = sent[..30].iter().map(|(_, vip, _)| vip).collect();
     assert_eq!(first.len(), 30);
-    assert!(sent.len() >= 90, "the bursts follow: {} frames", sent.len());
+    assert!(sent.len() >= 60, "the bursts follow: {} frames", sent.len());
 }

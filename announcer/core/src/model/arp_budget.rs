@@ -1,0 +1,192 @@
+//! The budget for the ARP frames of an interface, and another one for its NDP frames (E54).
+//!
+//! A switch with ARP inspection shuts a port that sends more than 15 ARP frames in a second, and storm control drops broadcasts. So
+//! whoever wants to send a frame asks here first. A node sends 12 in any second, two more for each address that moves to it, and three
+//! more for each that is new.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use types::address::Family;
+use types::state_machine::Time;
+
+/// Time for which a frame counts. It is more than a second because a frame leaves some time after it was permitted.
+pub const BUDGET_WINDOW: Duration = Duration::from_millis(1_050);
+/// Frames in a window while no address moves.
+pub const BASE_FRAMES: usize = 12;
+/// Smallest cap with which frames of each purpose are still sent.
+pub const MIN_CAP: usize = 10;
+/// Further frames for each address that moves.
+const FRAMES_PER_MOVING_ADDRESS: usize = 2;
+/// The share of the base for announcements.
+const BASE_ANNOUNCEMENTS: usize = 4;
+/// The share of the base for probes that can wait.
+const BASE_CHECKS: usize = 6;
+/// Frames that probes which can wait leave to those that cannot.
+const FAILOVER_RESERVE: usize = 3;
+/// Frames of a cap that are left to the kernel, which answers and asks by itself.
+const KERNEL_RESERVE: usize = 2;
+
+/// Why a frame is sent. That decides how much of the budget it may use.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// A probe that a failover waits for.
+    Failover,
+    /// Any other probe of a host.
+    Check,
+    /// A probe of an address that waits to be installed. It takes three, and a few more while its former owner answers.
+    NewAddress,
+    /// The first announcement of an address on this node, or its first request to the router.
+    FirstAnnouncement,
+    /// A later announcement or probe of an address.
+    Repeat {
+        /// Number of addresses that are moving to this node.
+        moving: usize,
+    },
+    /// A periodic announcement at the interval that the user has set.
+    Configured,
+}
+
+/// The budget of one interface. Clones count together, because several threads send.
+#[derive(Debug, Clone, Default)]
+pub struct ArpBudget {
+    /// By interface index.
+    windows: Arc<Mutex<BTreeMap<(u32, Family), Window>>>,
+    index: u32,
+    cap: Option<usize>,
+}
+
+impl ArpBudget {
+    /// Creates the budgets of a process. `cap` limits the frames in any second, however many addresses move (`vip_arp_max_rate`).
+    #[must_use]
+    pub fn new(cap: Option<usize>) -> Self {
+        Self { cap, ..Self::default() }
+    }
+
+    /// Returns the budget of the interface with the kernel's `index`.
+    #[must_use]
+    pub fn on_interface(&self, index: u32) -> Self {
+        Self { index, ..self.clone() }
+    }
+
+    pub(crate) const fn has_cap(&self) -> bool {
+        self.cap.is_some()
+    }
+
+    /// Counts a frame if it may be sent at `now`.
+    ///
+    /// # Errors
+    /// The frame must not be sent. The error is the time at which it is worth asking again.
+    pub fn take(&self, now: Time, family: Family, purpose: Purpose) -> Result<(), Time> {
+        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        if !windows.contains_key(&(self.index, family)) {
+            // An interface that is made anew gets another index.
+            windows.retain(|_, window| window.all.back().is_some_and(|until| now < *until));
+        }
+        windows.entry((self.index, family)).or_default().take(now, purpose, self.cap)
+    }
+}
+
+/// The frames that still count, each by the time until which it does.
+#[derive(Debug, Default)]
+struct Window {
+    all: VecDeque<Time>,
+    probes: VecDeque<Time>,
+    announcements: VecDeque<Time>,
+    /// Until then the first frame of an address waits for the cap, and what is less urgent must not take its place.
+    reserved_until: Time,
+}
+
+impl Window {
+    fn take(&mut self, now: Time, purpose: Purpose, cap: Option<usize>) -> Result<(), Time> {
+        for frames in [&mut self.all, &mut self.probes, &mut self.announcements] {
+            while frames.pop_front_if(|until| *until <= now).is_some() {}
+        }
+        let until = now + BUDGET_WINDOW;
+        if !self.has_room(purpose) || cap.is_some_and(|cap| !self.is_below_cap(now, purpose, cap)) {
+            let retry_at = self.all.front().copied().unwrap_or(until);
+            if matches!(purpose, Purpose::NewAddress | Purpose::FirstAnnouncement) {
+                self.reserved_until = retry_at + BUDGET_WINDOW / 10;
+            }
+            return Err(retry_at);
+        }
+        self.all.push_back(until);
+        match purpose {
+            Purpose::Failover | Purpose::Check => self.probes.push_back(until),
+            Purpose::NewAddress | Purpose::FirstAnnouncement | Purpose::Repeat { .. } => {
+                self.announcements.push_back(until);
+            }
+            Purpose::Configured => {}
+        }
+        Ok(())
+    }
+
+    fn has_room(&self, purpose: Purpose) -> bool {
+        let (probes, announcements) = (self.probes.len(), self.announcements.len());
+        // The frames of further addresses come on top of the base, so a large move does not hold up the next failover.
+        let of_base = probes + announcements.min(BASE_ANNOUNCEMENTS + FRAMES_PER_MOVING_ADDRESS);
+        match purpose {
+            Purpose::Failover => of_base < BASE_FRAMES,
+            Purpose::Check => probes < BASE_CHECKS && of_base + FAILOVER_RESERVE < BASE_FRAMES,
+            Purpose::Repeat { moving } => {
+                let share = BASE_ANNOUNCEMENTS + FRAMES_PER_MOVING_ADDRESS * moving;
+                announcements + probes.saturating_sub(BASE_CHECKS) < share
+            }
+            Purpose::NewAddress | Purpose::FirstAnnouncement | Purpose::Configured => true,
+        }
+    }
+
+    fn is_below_cap(&self, now: Time, purpose: Purpose, cap: usize) -> bool {
+        let reserve = match purpose {
+            Purpose::Failover => 0,
+            Purpose::NewAddress | Purpose::FirstAnnouncement => 1,
+            _ if now < self.reserved_until => return false,
+            Purpose::Check | Purpose::Repeat { .. } | Purpose::Configured => FAILOVER_RESERVE,
+        };
+        self.all.len() + reserve + KERNEL_RESERVE < cap
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many of 1,000 frames are permitted.
+    fn use_up(budget: &ArpBudget, now: Time, purpose: Purpose) -> usize {
+        (0..1_000).filter(|_| budget.take(now, Family::V4, purpose).is_ok()).count()
+    }
+
+    #[test]
+    fn base_is_shared_in_any_order_and_has_a_reserve_for_failovers() {
+        let mut purposes = [Purpose::Failover, Purpose::Check, Purpose::Repeat { moving: 1 }];
+        for order in 0..6 {
+            purposes.swap(order % 2, 2);
+            let budget = ArpBudget::default();
+            let counts = purposes.map(|purpose| use_up(&budget, Time::START, purpose));
+            assert_eq!(counts.iter().sum::<usize>(), BASE_FRAMES, "{purposes:?}");
+        }
+        let budget = ArpBudget::default();
+        assert_eq!(use_up(&budget, Time::START, Purpose::Repeat { moving: 100 }), 204);
+        assert_eq!(use_up(&budget, Time::START, Purpose::Check), 3);
+        assert_eq!(use_up(&budget, Time::START, Purpose::Failover), FAILOVER_RESERVE);
+    }
+
+    #[test]
+    fn each_interface_and_family_has_its_own_budget() {
+        let (budget, now) = (ArpBudget::default(), Time::START);
+        use_up(&budget.on_interface(2), now, Purpose::Failover);
+        let take = |index, family| budget.on_interface(index).take(now, family, Purpose::Failover);
+        assert_eq!([take(3, Family::V4), take(2, Family::V6)], [Ok(()); 2]);
+        assert_eq!(take(2, Family::V4), Err(now + BUDGET_WINDOW));
+    }
+
+    #[test]
+    fn first_announcements_that_wait_for_the_cap_come_before_repeats() {
+        let budget = ArpBudget::new(Some(12));
+        assert_eq!(use_up(&budget, Time::START, Purpose::FirstAnnouncement), 9);
+        let later = Time::START + BUDGET_WINDOW;
+        assert_eq!(use_up(&budget, later, Purpose::Repeat { moving: 100 }), 0);
+        assert_eq!(use_up(&budget, later, Purpose::FirstAnnouncement), 9);
+        assert_eq!(use_up(&budget, later, Purpose::Failover), 1);
+    }
+}
