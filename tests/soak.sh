@@ -35,6 +35,19 @@ PARTS=(
 
 build() { make --no-print-directory "$@"; }
 
+# test_program TARGET: prints the program with the tests of that target, from the one build of the tests.
+test_program() {
+  tests/build.sh >&2
+  sed -n 's/.*"name":"'"$1"'".*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p' target/test/artifacts.json
+}
+
+# run_tests TARGET ARGUMENT...: of the package `tests`, in its folder as cargo does.
+run_tests() {
+  local program
+  program=$(test_program "$1")
+  env -C tests "$program" "${@:2}"
+}
+
 # on_cluster COMMAND...
 on_cluster() {
   "$BED" build
@@ -44,37 +57,37 @@ on_cluster() {
 
 # cluster_tests MODULE
 cluster_tests() {
-  cargo test --workspace --locked --test cluster --no-run
-  on_cluster cargo test --workspace --locked --test cluster -- --test-threads=1 "$1::"
+  local program
+  program=$(test_program cluster)
+  on_cluster env -C "$PWD/tests" "$program" --test-threads=1 "$1::"
 }
 
 # network_scenario VARIABLE=VALUE...: plays it on a test cluster with these settings.
 network_scenario() {
+  local program
+  program=$(test_program cluster)
   say "$*"
-  env "$@" "$BED" run tests/on-bed.sh cargo test --workspace --locked --test cluster -- --nocapture --test-threads=1 networks:: "${ALSO[@]}"
+  env "$@" "$BED" run tests/on-bed.sh env -C "$PWD/tests" "$program" --nocapture --test-threads=1 networks:: "${ALSO[@]}"
 }
 
 # booted_tests FILTER...: of tests/netns, on Linux 5.10.
 booted_tests() {
   local program
-  program=$(cargo test --workspace --locked --test netns --no-run --message-format json-render-diagnostics |
-    sed -n 's/.*"name":"netns".*"executable":"\([^"]*\)".*/\1/p')
+  program=$(test_program netns)
   tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
 }
 
 bond_tests() {
   local program
   "$BED" need
-  tests/build.sh
-  program=$(sed -n 's/.*"name":"netns".*"executable":"\([^"]*\)".*/\1/p' target/test/artifacts.json)
+  program=$(test_program netns)
   KUBE_VIP_BIN_DIR=$PWD/target/test/bin tests/platforms/bonds.sh "$program" --test-threads=1 bonds::
 }
 
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
 vary_property_seeds() {
   local round seed
-  local command=(cargo test --locked --quiet --lib -p announcer-core -p ipam -p shared -p types)
-  "${command[@]}" --no-run
+  local command=(tests/test.sh announcer_core:: ipam:: shared:: types::)
   for ((round = 1; round <= ${PROPERTY_SEEDS:-20}; round++)); do
     seed=$((RANDOM << 15 | RANDOM))
     say "round $round, seed $seed"
@@ -93,7 +106,7 @@ upgrade_from_older_releases() {
     tests/released.sh "$version" >/dev/null # the test cluster has no route to the outside
     UPGRADE_FROM=$version cluster_tests disruptive::upgrade
   done
-  cargo test --workspace --locked --test netns -- --test-threads=1 0_2_0
+  run_tests netns --test-threads=1 0_2_0
 }
 
 # run PART
@@ -109,7 +122,7 @@ run() {
     limits)
       "$BED" build
       build static
-      SERVICES_AT_LIMITS=200 cargo test --workspace --locked --test netns -- --nocapture l2_failover::limits
+      SERVICES_AT_LIMITS=200 run_tests netns --nocapture l2_failover::limits
       ;;
     kills | cuts)
       build tools
@@ -119,10 +132,12 @@ run() {
     kubeadm) BED_CONTROL_PLANES=3 BED_PEERS=1 cluster_tests kubeadm_guide ;;
     upgrade) upgrade_from_older_releases ;;
     e2e)
+      "$BED" need
       build images
       tests/e2e/e2e.sh
       ;;
     e2e-dsr)
+      "$BED" need
       build images
       DSR=true tests/e2e/e2e.sh 4
       DSR=true BED_PROXY=iptables tests/e2e/e2e.sh 4
@@ -146,6 +161,7 @@ run() {
       booted_tests booted::
       ;;
     kubernetes)
+      "$BED" need
       build images
       network_scenario KUBERNETES_VERSION=oldest BED_PROXY=iptables
       network_scenario KUBERNETES_VERSION=newest
