@@ -3,6 +3,8 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . packaging/common.sh
+. tools/packages.sh
+. tests/setup/unpack.sh
 
 # Its own folder, so that tests can be built and run at the same time: cargo locks the one it builds in.
 export CARGO_TARGET_DIR=$PWD/target/lint
@@ -21,7 +23,7 @@ lint() {
       ;;
     rustdoc) RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet ;;
     shell)
-      type -P shellcheck >/dev/null || tests/setup.sh fetch extended
+      type -P shellcheck >/dev/null || unpack_set lint
       mapfile -t scripts < <(find tests tools packaging manifests -name '*.sh')
       shellcheck -x "${scripts[@]}" packaging/debian/p* packaging/lld/ld tests/bed/config/systemctl .ci/run
       ;;

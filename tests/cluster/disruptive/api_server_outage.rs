@@ -39,6 +39,8 @@ async fn addresses_move_only_on_cable_pull_and_allocation_resumes() -> Result<()
     let cable = cluster.bed.cut(&owner).await?;
     let next = watch.next_owner(&owner, LATER).await?;
     cable.mend();
+    watch.steady(Duration::from_secs(1)).await?;
+    let mended = watch.mark();
 
     tokio::task::spawn_blocking(move || stopped.start()).await.context("the API server")?;
     cluster.restart_node_agents().await?;
@@ -50,5 +52,7 @@ async fn addresses_move_only_on_cable_pull_and_allocation_resumes() -> Result<()
     cluster.settled().await?;
     ensure_sole_owner(&scene, &next).await?;
     assert_eq!(watch.since(&mark).owners, [owner, next]);
+    let verdict = watch.since(&mended);
+    ensure!(verdict.overlap.is_zero(), "after the outage: {verdict:?}");
     Ok(())
 }

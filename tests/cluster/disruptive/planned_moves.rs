@@ -31,7 +31,7 @@ async fn cordon_moves_vip_once_and_breaks_no_connection() -> Result<()> {
     // Each address leaves each worker.
     for node in ["n2", "n3"] {
         cluster.settled().await?;
-        let _cordoned = Cordoned::new(node).await?;
+        let _cordoned = Cordoned::new(&cluster.bed, node).await?;
         wait::answer(&format!("no address on {node}"), SOON, || async {
             for address in &addresses {
                 ensure!(

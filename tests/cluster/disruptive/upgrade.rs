@@ -340,7 +340,7 @@ impl Services {
     /// Cordons the worker `from` until all addresses are on the worker `to`.
     async fn hand_over(&self, from: &str, to: &str) -> Result<()> {
         let before = status_with_all_members(&self.lan, to).await?;
-        let cordoned = Cordoned::new(from).await?;
+        let cordoned = Cordoned::new(&self.lan, from).await?;
         self.settled(&[to]).await?;
         drop(cordoned);
         wait::answer(&format!("{from} to be healthy again"), SOON, || async {

@@ -71,11 +71,14 @@ pub async fn pull_until<T>(
     meanwhile: impl AsyncFnOnce(Duration) -> Result<T>,
 ) -> Result<(Failover, T)> {
     let from = watch.steady(REST).await?;
+    // Before the time starts, because it waits until the nodes have settled.
+    let settled = keeper.lan().begin_fault().await?;
     let mark = watch.mark();
     let fault = match cut {
         Cut::Cable => keeper.lan().cut(&from).await?,
         Cut::Uplink => keeper.lan().detach(&from).await?,
     };
+    drop(settled);
     watch.back_after(&mark, now(), LATER).await.with_context(|| format!("{from} was cut off"))?;
     let to = watch.next_owner(&from, LATER).await?;
     let seen = meanwhile(mark.at).await?;

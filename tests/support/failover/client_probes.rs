@@ -16,7 +16,7 @@ const BEFORE: Duration = Duration::from_millis(50);
 
 /// Some addresses that move together, watched until this is dropped.
 pub struct Watch {
-    lan: Lan,
+    pub(super) lan: Lan,
     judge: ArpObserver,
     pings: Vec<(IpAddr, Reach)>,
     visits: Vec<(IpAddr, Reach)>,

@@ -6,6 +6,7 @@ use super::client_probes::Watch;
 use super::vip_owner::VipOwner;
 use crate::cluster::programs::ANNOUNCER;
 use crate::cluster::{Cluster, SYSTEM};
+use crate::lan::Lan;
 use crate::process::{kubectl, output, put_back};
 use anyhow::Result;
 use std::time::Duration;
@@ -44,7 +45,7 @@ pub async fn rest(watch: &mut Watch, time: Duration) -> Result<Verdict> {
 pub async fn cordon(watch: &mut Watch) -> Result<Verdict> {
     let from = watch.steady(REST).await?;
     let mark = watch.mark();
-    let cordoned = Cordoned::new(&from).await?;
+    let cordoned = Cordoned::new(&watch.lan, &from).await?;
     // Whether it has moved is counted by whoever asked.
     drop(watch.next_owner(&from, MOVES_WITHIN).await);
     drop(cordoned);
@@ -58,11 +59,12 @@ pub struct Cordoned {
 }
 
 impl Cordoned {
-    /// `kubectl cordon`.
+    /// `kubectl cordon`, once the nodes have settled.
     ///
     /// # Errors
     /// kubectl fails.
-    pub async fn new(node: &str) -> Result<Self> {
+    pub async fn new(lan: &Lan, node: &str) -> Result<Self> {
+        lan.settled().await?;
         output(kubectl(&["cordon", node])).await?;
         Ok(Self { node: node.to_owned() })
     }

@@ -183,7 +183,7 @@ async fn spreadings(cluster: &Cluster) -> Result<Outcome> {
     let mut workers = WORKERS.into_iter().cycle();
     let spread = async || {
         let node = workers.next().context("no worker")?;
-        let cordoned = Cordoned::new(node).await?;
+        let cordoned = Cordoned::new(&cluster.bed, node).await?;
         await_addresses(node, false).await?;
         drop(cordoned);
         await_addresses(node, true).await?;
