@@ -11,6 +11,7 @@ use announcer_core::health::api_server::{
     API_SERVER_PROBE_TIMEOUT, ApiServerMonitor, Input, Output, ProbeResponse, UNRESPONSIVE_AFTER,
 };
 use announcer_core::health::checks::{HealthCheckMonitor, KubeProxyMonitor};
+use announcer_core::model::needs::NO_ANSWER;
 use announcer_core::model::state::health::{HealthEvent, Need, ServerHealth};
 use announcer_core::planner::state::Event;
 use futures::future::BoxFuture;
@@ -233,6 +234,7 @@ pub async fn run_kube_proxy_probe(
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("no response within {} ms", KUBE_PROXY_PROBE_TIMEOUT.as_millis()),
         };
+        let has_answered = matches!(response, Ok(Err(HttpGetError::ErrorStatus { .. })));
         let changed = match response {
             Ok(Ok(_)) => proxy.record(true),
             Ok(Err(HttpGetError::ErrorStatus { .. })) => proxy.record(false),
@@ -243,7 +245,7 @@ pub async fn run_kube_proxy_probe(
             tracing::info!("kube-proxy on this host is healthy");
         } else {
             tracing::warn!(reason = failure, "kube-proxy on this host is unhealthy");
-            reasons.report(&failure).await;
+            reasons.report(if has_answered { &failure } else { NO_ANSWER }).await;
         }
         if events_tx
             .send(Event::Health(HealthEvent::KubeProxyHealthChanged(is_healthy)))

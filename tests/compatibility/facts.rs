@@ -61,6 +61,7 @@ impl Facts {
         for (path, leaf) in leaves(path, value) {
             // It may hold nothing at one moment, and something at another.
             self.add(path.clone());
+            self.extend(path.strip_suffix("[]").map(str::to_owned));
             match leaf {
                 Value::String(text) if !text.contains(' ') => self.add(format!("{path} = {text}")),
                 Value::String(_) => self.add(format!("{path}: text")),

@@ -53,7 +53,6 @@ use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardMembers;
 use crate::election::witnesses::Witnesses;
 use crate::model::arp_budget::ArpBudget;
-use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::heard_members::HeardMembers;
 use crate::model::hello::{BootId, Epoch, GroupId, Hello, Sender, SenderId};
 use crate::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
@@ -76,7 +75,6 @@ pub struct HelloElection {
     our_id: SenderId,
     desired: DesiredState,
     interface: InterfaceState,
-    own_addresses: NodeAddresses,
     budget: ArpBudget,
     recorded_owners: Option<Arc<RecordedOwners>>,
     installed: InstalledGroups,
@@ -148,7 +146,6 @@ impl HelloElection {
             options,
             desired: DesiredState::default(),
             interface: InterfaceState::default(),
-            own_addresses: NodeAddresses::default(),
             budget: ArpBudget::default(),
             recorded_owners: None,
             installed: InstalledGroups::default(),
@@ -180,11 +177,6 @@ impl HelloElection {
     /// Lets probes count against the `budget` that the other senders on the interface use.
     pub fn share_budget(&mut self, budget: ArpBudget) {
         self.budget = budget;
-    }
-
-    /// Sets the addresses of this node on the interface. Without one of its family an address cannot be pinged.
-    pub const fn set_own_addresses(&mut self, addresses: NodeAddresses) {
-        self.own_addresses = addresses;
     }
 
     /// Groups that this node owns, and their addresses.
@@ -548,6 +540,8 @@ pub enum Output {
         ip: IpAddr,
         /// Destination hardware address.
         to: MacAddress,
+        /// Hop limit.
+        ttl: u8,
     },
     /// Log this event, and emit Kubernetes Events for it.
     Report(ElectionEvent),

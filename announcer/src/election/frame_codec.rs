@@ -80,8 +80,8 @@ impl HelloCodec {
                 Some(ArpMessage::probe(*ip, source.mac).frame(destination).to_vec())
             }
             Output::SendProbe { ip: IpAddr::V6(ip), to } => Some(ndp::probe(*ip, source.mac, *to)),
-            Output::SendPing { from, ip, to } => {
-                let (ether_type, packet) = echo::request(*from, *ip)?;
+            Output::SendPing { from, ip, to, ttl } => {
+                let (ether_type, packet) = echo::request(*from, *ip, *ttl)?;
                 let header = Header { destination: *to, source: source.mac, ether_type };
                 Some([header.encode().as_slice(), &packet].concat())
             }

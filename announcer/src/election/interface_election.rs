@@ -167,7 +167,6 @@ impl InterfaceElection {
         if let Some(driver) = &mut self.forwarding {
             driver.forwarder.share_budget(self.budget.clone());
         }
-        self.election.set_own_addresses(interface_input.forwarding.addresses);
         let was_unused = self.closes_at.take().is_some();
         let previous = std::mem::replace(&mut self.interface_input, interface_input.clone());
         if previous.index != interface_input.index {

@@ -49,6 +49,10 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
 }
 
 async fn check_etcd(server: LocalApiServer, lease: ObjectKey) -> CheckResult {
+    // Timeouts of a server that hangs say nothing about its etcd, and must not count when it is back.
+    if !server.is_up() {
+        return CheckResult::Inconclusive;
+    }
     let ObjectKey { namespace, name } = lease;
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
     match server.get(&path).await {

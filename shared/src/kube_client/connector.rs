@@ -410,7 +410,7 @@ impl LocalServerHealth {
         });
     }
 
-    fn is_up(&self) -> bool {
+    pub(super) fn is_up(&self) -> bool {
         self.0.borrow().is_up
     }
 

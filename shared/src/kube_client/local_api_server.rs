@@ -62,6 +62,12 @@ impl LocalApiServer {
         self.credentials.local_server_health.set(is_up);
     }
 
+    /// Returns what [`Self::set_health`] has set last.
+    #[must_use]
+    pub fn is_up(&self) -> bool {
+        self.credentials.local_server_health.is_up()
+    }
+
     /// Returns the status of `GET path`. Connecting takes at most 300 ms; the caller limits the rest. Dropping
     /// the future before the response closes the connection.
     ///

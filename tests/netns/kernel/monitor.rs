@@ -89,10 +89,16 @@ async fn bridge_port_below_macvlan_is_active_while_it_forwards() {
     let (top, port) = (node.index("top"), node.index("eth0"));
     let is_active = |view: &View| lower_links(&view.stacked, top).active_ports.contains(&port);
     let mut view = View::of(node, 64).await;
+    // Not with `ip link`: after a change by that, the bridge enables its port again.
+    let set_state = |state| {
+        let status =
+            node.command("bridge").args(["link", "set", "dev", "eth0", "state", state]).status();
+        assert!(status.unwrap().success());
+    };
     view.until("the port forwards", is_active).await;
-    node.ip("link set eth0 type bridge_slave state 0");
+    set_state("0");
     view.until("it is disabled", |view| !is_active(view)).await;
-    node.ip("link set eth0 type bridge_slave state 3");
+    set_state("3");
     view.until("it forwards again", is_active).await;
 }
 

@@ -51,9 +51,11 @@ async fn control_plane_address_leaves_a_server_without_etcd() -> Result<()> {
         let mut settings = vec![("port", port.as_str()), ("KUBECONFIG", &*kubeconfig)];
         settings.extend(CONTROL_PLANE);
         segment.start_announcer(node, &settings)?;
+        let healthy = "API server on this host is healthy";
+        let is_logged = |line: &str| line.contains(healthy).then_some(());
+        segment.announcer(node)?.line(0, is_logged, healthy, LATER).await?;
         await_owner(&segment, ipv4(200), "n1").await?;
     }
-    segment.settled().await?;
 
     // Such a server passes its other checks, and holds every request for an object.
     let _hits =

@@ -27,7 +27,7 @@ impl Run {
         match output {
             Output::SendHello { hello, to } => (frame::encode(hello, None).ok(), to).hash(hasher),
             Output::SendProbe { ip, to } => (ip, to).hash(hasher),
-            Output::SendPing { from, ip, to } => (from, ip, to).hash(hasher),
+            Output::SendPing { from, ip, to, ttl } => (from, ip, to, ttl).hash(hasher),
             Output::Report(event) => event.hash(hasher),
         }
     }

@@ -178,11 +178,6 @@ impl Run {
         let budget = ArpBudget::new(self.scene.arp_cap);
         let mut machine = HelloElection::new(settings);
         machine.share_budget(budget.clone());
-        // The reply to a ping finds its way by the hardware address, so any source will do.
-        machine.set_own_addresses(NodeAddresses {
-            v4: Some(Ipv4Addr::LOCALHOST),
-            v6: Some(Ipv6Addr::LOCALHOST),
-        });
         node.access = Access::Unsure;
         let mut process = Process {
             unicast,
@@ -242,6 +237,11 @@ impl Run {
             mac: node.map(|node| node.mac),
             gateways: self.scene.gateway.then(gateway_ip).into_iter().collect(),
             nodes: (0..self.scene.nodes).filter(|other| *other != who).map(node_ip).collect(),
+            // The reply to a ping finds its way by the hardware address, so any source will do.
+            ping_sources: NodeAddresses {
+                v4: Some(Ipv4Addr::LOCALHOST),
+                v6: Some(Ipv6Addr::LOCALHOST),
+            },
             lower: LowerLinks {
                 bond_failover_time: self.scene.bond_failover_time,
                 has_bridge: self.scene.has_bridges,
@@ -294,7 +294,7 @@ impl Run {
         }
         // The fence is for ARP and NDP only.
         if let Said::Ping(ip) = frame.said
-            && node.kernel.has(ip)
+            && (node.kernel.has(ip) || ip == node_ip(to))
         {
             self.send(to, Some(mac), Said::Echo(ip));
         }

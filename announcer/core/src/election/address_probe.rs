@@ -62,12 +62,13 @@ impl HelloElection {
     /// Probes new addresses, and adds the free ones to their groups (E23).
     pub(super) fn poll_address_probes(&mut self, now: Time, outputs: &mut Vec<Output>) {
         if self.can_send() {
+            outputs.extend(self.node_macs.take_pings(&self.interface));
             outputs.extend(self.node_macs.poll(now, &self.budget));
         }
         let context = ProbeContext {
             fence_time: self.options.fence_time,
             nodes: &self.interface.nodes,
-            own_addresses: self.own_addresses,
+            ping_sources: self.interface.ping_sources,
             budget: &self.budget,
         };
         for (group_id, vip) in self.address_probes.poll(now, context, outputs) {
@@ -93,7 +94,7 @@ struct ProbeContext<'a> {
     fence_time: Duration,
     /// Addresses of other nodes.
     nodes: &'a BTreeSet<IpAddr>,
-    own_addresses: NodeAddresses,
+    ping_sources: NodeAddresses,
     budget: &'a ArpBudget,
 }
 
@@ -362,8 +363,8 @@ impl AddressProbes {
             |probe: &&mut AddressProbe| probe.left_to.is_some_and(|mac| macs.contains(&mac));
         for probe in self.probes.values_mut().filter(is_theirs) {
             probe.started_at = now;
-            if probe.sent == 0 {
-                probe.next_probe_at = probe.next_probe_at.min(now + NEW_HOST_RETRY_DELAY);
+            if probe.sent == 0 || matches!(probe.round, Round::Nobody(_) | Round::Ping(_)) {
+                probe.begin(Round::All, probe.next_probe_at.min(now + NEW_HOST_RETRY_DELAY));
             }
         }
     }
@@ -373,9 +374,10 @@ impl ProbeContext<'_> {
     /// Returns a ping of `vip` at `to`; `None` if this node has no address to send it from.
     fn ping(self, vip: Vip, to: MacAddress) -> Option<Output> {
         Some(Output::SendPing {
-            from: self.own_addresses.of_family(vip.family())?,
+            from: self.ping_sources.of_family(vip.family())?,
             ip: vip.ip(),
             to,
+            ttl: 64,
         })
     }
 }
@@ -428,7 +430,9 @@ impl AddressProbe {
                     self.begin(Round::All, now);
                     return None;
                 };
-                (ping, self.spacing.max(PING_SPACING))
+                // A host that is known to be there must not lose its address by a short sleep.
+                let spacing = if self.is_reported { SLOW_HOST_PROBE_SPACING } else { PING_SPACING };
+                (ping, spacing.max(self.spacing))
             }
         };
         // An address in use is probed for ever, so it gets no frames of its own until an answer is missing.
@@ -473,7 +477,8 @@ impl AddressProbe {
                 // If it has not removed the address at once, its fence has to close.
                 let is_first = now.since(self.started_at) < MEMBER_RETRY_DELAY;
                 let delay = if is_first { MEMBER_RETRY_DELAY } else { NEW_HOST_RETRY_DELAY };
-                self.begin(Round::All, now + delay);
+                let latest = self.started_at + context.fence_time + MEMBER_RELEASE_GRACE;
+                self.begin(Round::All, (now + delay).min(latest));
             }
             (Round::Host(_), Some(Responder::UnknownHost(mac))) if may_be_former_owner => {
                 self.left_to = Some(mac);
@@ -537,8 +542,8 @@ mod tests {
     const FENCE: Duration = Duration::from_millis(500);
 
     fn context<'a>(nodes: &'a BTreeSet<IpAddr>, budget: &'a ArpBudget) -> ProbeContext<'a> {
-        let own_addresses = NodeAddresses { v4: Some([192, 0, 2, 1].into()), v6: None };
-        ProbeContext { fence_time: FENCE, nodes, own_addresses, budget }
+        let ping_sources = NodeAddresses { v4: Some([192, 0, 2, 1].into()), v6: None };
+        ProbeContext { fence_time: FENCE, nodes, ping_sources, budget }
     }
 
     #[test]

@@ -53,8 +53,9 @@ impl HelloElection {
     /// Probes silent members that own groups this node might take over (E14).
     pub(super) fn probe_suspects(&mut self, now: Time, outputs: &mut Vec<Output>) {
         let mut probes = std::mem::take(&mut self.kernel_probes);
-        probes.retain(|id, _| {
-            let member = self.members.get(*id).filter(|member| now >= member.suspect_at());
+        probes.retain(|id, probe| {
+            let member =
+                self.members.get(*id).filter(|member| member.last_hello_at == probe.last_hello_at);
             member.is_some_and(|member| self.unreplaced_claims(now, member).next().is_some())
         });
         self.kernel_probes = probes;
@@ -172,6 +173,8 @@ pub(super) struct KernelProbe {
     /// Addresses with where to ask for them. The first is asked next; it goes to the end if it does not answer.
     targets: VecDeque<(IpAddr, MacAddress)>,
     macs: BTreeSet<MacAddress>,
+    /// Beginning of the silence that this probe is for.
+    last_hello_at: Time,
     sent: u8,
     is_past_cutoff: bool,
     status: KernelStatus,
@@ -212,10 +215,12 @@ impl KernelProbe {
             macs: member.macs.clone(),
             sent: 0,
             is_past_cutoff: false,
-            next_probe_at: now,
+            last_hello_at: member.last_hello_at,
+            // A process that runs answers the hello request first, and then no ARP is needed.
+            next_probe_at: now.max(member.suspect_at() + spacing),
             spacing,
             unanswered_since: member.suspect_at(),
-            round_due_at: member.suspect_at(),
+            round_due_at: member.suspect_at() + spacing,
             period,
             round_start: member.received_at + answer_time + FENCE_SLACK,
             answer_cutoff: member.last_hello_at + answer_time + ANSWER_CUTOFF,
@@ -265,8 +270,13 @@ impl KernelProbe {
             return self.end_round(now);
         }
         let Some(&(ip, mac)) = self.targets.front() else { return };
-        // A round needs its first probe. The others are left out where the budget is short, as when several owners are lost at once.
-        let is_needed = self.sent == 0 && !is_unresponsive;
+        // The first round comes on top of missing hellos, so one probe will do where the budget is short, as when several owners
+        // are lost at once. Later, only a whole round shows that a kernel has stopped answering (E54).
+        let is_needed = match self.status {
+            KernelStatus::Probing => self.sent == 0,
+            KernelStatus::Alive => true,
+            KernelStatus::Unresponsive(_) => false,
+        };
         let purpose = if is_needed { Purpose::Failover } else { Purpose::Check };
         match budget.take(now, Family::of(ip), purpose) {
             Ok(()) => outputs.push(Output::SendProbe { ip, to: Some(mac) }),

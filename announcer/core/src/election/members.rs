@@ -430,6 +430,13 @@ impl Members {
         self.sorted.binary_search_by_key(&id, |member| member.id)
     }
 
+    /// Records that the kernel of a silent member was heard. The silence is not the fault of this node then, and its deadline stays.
+    pub(super) fn confirm_silence(&mut self, id: SenderId) {
+        if let Some(member) = self.position(id).ok().and_then(|index| self.sorted.get_mut(index)) {
+            member.is_extended = true;
+        }
+    }
+
     pub(super) fn record_false_positive(&mut self, id: SenderId, now: Time) {
         if let Some(member) = self.position(id).ok().and_then(|index| self.sorted.get_mut(index)) {
             member.record_false_positive(now);

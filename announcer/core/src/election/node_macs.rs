@@ -16,12 +16,18 @@ use types::state_machine::Time;
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time between two questions of a round. It leaves half of their budget to the probes of addresses.
 const ASK_SPACING: Duration = Duration::from_millis(350);
+/// Limit of pings that find out whether a host is a node.
+const MAX_PINGS: usize = 256;
+/// Limit of hosts that are pinged in one [`ASK_INTERVAL`].
+const MAX_HOSTS: usize = 64;
 
 /// Gateways and nodes, as far as they were heard.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NodeMacs {
     nodes: BTreeMap<IpAddr, MacAddress>,
     gateways: BTreeMap<IpAddr, MacAddress>,
+    pinged_at: BTreeMap<MacAddress, Time>,
+    to_ping: BTreeSet<MacAddress>,
     to_ask: VecDeque<IpAddr>,
     next_probe_at: Time,
     next_round_at: Time,
@@ -66,8 +72,18 @@ impl NodeMacs {
         }
     }
 
-    /// Has all nodes and gateways asked whose hardware address is not known: an unknown host may be one of them.
-    pub(super) fn queue_identification(&mut self, now: Time, interface: &InterfaceState) {
+    /// Finds out whether the host at `mac` is a node or a gateway. Pings need no budget, and ARP is for hosts that drop them.
+    pub(super) fn queue_identification(
+        &mut self,
+        now: Time,
+        mac: MacAddress,
+        interface: &InterfaceState,
+    ) {
+        self.pinged_at.retain(|_, at| now.since(*at) < ASK_INTERVAL);
+        if self.pinged_at.len() < MAX_HOSTS && !self.pinged_at.contains_key(&mac) {
+            self.pinged_at.insert(mac, now);
+            self.to_ping.insert(mac);
+        }
         if self.to_ask.is_empty() && now >= self.next_round_at {
             self.next_round_at = now + ASK_INTERVAL;
             self.to_ask.extend(unresolved(&interface.gateways, &self.gateways));
@@ -77,6 +93,16 @@ impl NodeMacs {
 
     pub(super) fn next_probe_at(&self) -> Option<Time> {
         (!self.to_ask.is_empty()).then_some(self.next_probe_at)
+    }
+
+    /// Returns pings to one host, for the addresses of all unknown nodes. It replies to its own, and must not forward the others.
+    pub(super) fn take_pings(&mut self, interface: &InterfaceState) -> Vec<Output> {
+        let Some(to) = self.to_ping.pop_first() else { return Vec::new() };
+        let pings = unresolved(&interface.nodes, &self.nodes).filter_map(|ip| {
+            let from = interface.ping_sources.of_family(Family::of(ip))?;
+            Some(Output::SendPing { from, ip, to, ttl: 1 })
+        });
+        pings.take(MAX_PINGS).collect()
     }
 
     /// Returns the question that is due.

@@ -112,6 +112,10 @@ impl HelloElection {
         self.remove_implausible_epochs(&mut hello);
         let (hello, id) = (&hello, hello.sender.id());
         let was_replaced_alive = self.was_replaced_alive(id, hello);
+        if self.was_replaced_without_process(id, hello) {
+            // Its kernel may have answered meanwhile, and no process was there to say "released".
+            self.announce_again(now, false);
+        }
         let effect = self.members.apply_hello(now, id, hello, mac, self.our_id);
         if was_replaced_alive {
             self.members.record_false_positive(id, now);
@@ -140,6 +144,15 @@ impl HelloElection {
                 self.on_statement(now, id, hello, mac, statement);
             }
         }
+    }
+
+    /// Returns whether the sender is a new process, and this node has taken a group from the one before it.
+    fn was_replaced_without_process(&self, id: SenderId, hello: &Hello) -> bool {
+        let before =
+            self.members.get(id).filter(|member| member.process_start != hello.process_start);
+        before.is_some_and(|member| {
+            member.claims().any(|(group_id, _)| self.index.owned.contains(&group_id))
+        })
     }
 
     /// Returns whether a group was taken from the sender while it was sending hellos that were lost.
@@ -370,8 +383,11 @@ impl HelloElection {
         self.node_macs.on_neighbor(&self.interface, ip, mac);
         self.on_other_frame(now, mac);
         let mut is_kernel_answer = false;
-        for kernel_probe in self.kernel_probes.values_mut() {
-            is_kernel_answer |= kernel_probe.on_answer(now, ip, mac);
+        for (id, kernel_probe) in &mut self.kernel_probes {
+            if kernel_probe.on_answer(now, ip, mac) {
+                is_kernel_answer = true;
+                self.members.confirm_silence(*id);
+            }
         }
         if is_kernel_answer && self.kernel_probes.len() == 1 {
             // Nothing is taken over, so no witness is needed.
@@ -388,7 +404,7 @@ impl HelloElection {
         }
         if self.address_probes.on_answer(ip, responder) && !is_member {
             if matches!(responder, Responder::UnknownHost(_)) {
-                self.node_macs.queue_identification(now, &self.interface);
+                self.node_macs.queue_identification(now, mac, &self.interface);
             }
             // It may be a member that was not heard yet, and that has not heard this node.
             self.hello_queue.queue_answer(mac, None);
@@ -413,7 +429,7 @@ impl HelloElection {
     /// Returns what kind of host answers for `ip` from `mac`.
     fn responder(&self, ip: IpAddr, mac: MacAddress) -> Responder {
         // Only a ping tells an address that a router has from one that it answers for by proxy.
-        let can_ping = self.own_addresses.of_family(Family::of(ip)).is_some();
+        let can_ping = self.interface.ping_sources.of_family(Family::of(ip)).is_some();
         if self.is_member(mac) || self.node_macs.is_node(mac) {
             Responder::Member(mac)
         } else if self.node_macs.is_gateway(mac)
@@ -427,6 +443,11 @@ impl HelloElection {
     }
 
     pub(super) fn on_echo(&mut self, now: Time, ip: IpAddr, mac: MacAddress) {
+        if self.interface.nodes.contains(&ip) && !self.node_macs.is_gateway(mac) {
+            self.node_macs.on_neighbor(&self.interface, ip, mac);
+            self.address_probes.mark_as_member(&[mac].into(), now);
+            return;
+        }
         let Ok(vip) = Vip::new(ip) else { return };
         if !self.address_probes.on_echo(vip) && !self.interface.is_own_mac(mac) {
             self.on_late_answer(now, vip, mac);
@@ -439,6 +460,7 @@ impl HelloElection {
             && let Some(held) = self.held_mut(group_id)
         {
             held.free_vips.remove(&vip);
+            self.node_macs.queue_identification(now, mac, &self.interface);
             self.flags.vips_changed = true;
             self.flags.needs_evaluation = true;
         }

@@ -26,6 +26,8 @@ use types::kubernetes::{NodeHealth, NodeName};
 use types::state_machine::StateMachine;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// From the last answer of a kernel to the end of the next round, which the ARP budget allows four times a second.
+const ROUND_OF_PROBES_MILLIS: u32 = 250 + 30;
 
 /// Returns three nodes that have agreed on an owner, and that owner.
 fn three_nodes_with_owner() -> (SimulatedNetwork, usize) {
@@ -223,7 +225,7 @@ fn unfenced_owner_is_replaced_after_its_addresses_expire() {
         network.run(MS * 3_300);
         assert!(network.owners().is_empty(), "its kernel serves");
         network.nodes[owner].kernel_answers = false;
-        assert!(millis_until_takeover(&mut network, owner) <= 100);
+        assert!(millis_until_takeover(&mut network, owner) <= ROUND_OF_PROBES_MILLIS);
     }
 }
 

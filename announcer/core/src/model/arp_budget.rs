@@ -105,7 +105,7 @@ impl Window {
         let until = now + BUDGET_WINDOW;
         if !self.has_room(purpose) || cap.is_some_and(|cap| !self.is_below_cap(now, purpose, cap)) {
             let retry_at = self.all.front().copied().unwrap_or(until);
-            if matches!(purpose, Purpose::NewAddress | Purpose::FirstAnnouncement) {
+            if purpose == Purpose::FirstAnnouncement {
                 self.reserved_until = retry_at + BUDGET_WINDOW / 10;
             }
             return Err(retry_at);
@@ -139,8 +139,9 @@ impl Window {
     fn is_below_cap(&self, now: Time, purpose: Purpose, cap: usize) -> bool {
         let reserve = match purpose {
             Purpose::Failover => 0,
-            Purpose::NewAddress | Purpose::FirstAnnouncement => 1,
+            Purpose::FirstAnnouncement => 1,
             _ if now < self.reserved_until => return false,
+            Purpose::NewAddress => 1,
             Purpose::Check | Purpose::Repeat { .. } | Purpose::Configured => FAILOVER_RESERVE,
         };
         self.all.len() + reserve + KERNEL_RESERVE < cap

@@ -113,6 +113,8 @@ pub struct InterfaceState {
     pub nodes: BTreeSet<IpAddr>,
     /// VIPs from DHCP with the hardware addresses of their leases, which every owner uses.
     pub leased: BTreeSet<(Vip, MacAddress)>,
+    /// Addresses of this node that a router forwards a ping from.
+    pub ping_sources: NodeAddresses,
     /// Bonds, bridges and cards between the interface and the cables.
     pub lower: LowerLinks,
     /// Hardware addresses of the other interfaces of this node. One of them may be on the same segment.

@@ -11,6 +11,9 @@ use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
 /// Start of the notes about failed checks, by which `kube-vip doctor` finds them in the status.
 pub const FAILED_CHECK_PREFIX: &str = "failed check of ";
 
+/// Reason of a failed check where nothing listens, or nothing answers in time.
+pub const NO_ANSWER: &str = "it does not answer";
+
 /// Whether the API of a cloud moves addresses to this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloudAccess {
@@ -122,7 +125,9 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         Need::ApiServer => !config.arp,
         // Routers often peer with some of the nodes only; the others must not stop a rollout.
         Need::BgpSession => false,
-        Need::Etcd | Need::HealthUrl | Need::Api | Need::KubeProxy => true,
+        // It may have been removed for good, in favour of a network plugin.
+        Need::KubeProxy => reason != NO_ANSWER,
+        Need::Etcd | Need::HealthUrl | Need::Api => true,
     };
     FailedCheck { need, reason: reason.to_owned(), is_blocking }
 }

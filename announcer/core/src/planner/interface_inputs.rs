@@ -28,12 +28,15 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
         for (_, mac) in &leased {
             other_macs.remove(mac);
         }
+        let ip = source_ipv4(state, name);
+        let routable_ipv6 = stable_ipv6(state, name).find(|ip| !ip.is_unicast_link_local());
         let interface_state = InterfaceState {
             carrier: interface.carrier && interface.mac.is_some(),
             mac: interface.mac,
             gateways: state.network.gateways(name),
             nodes: state.nodes_in_subnets_of(name),
             leased,
+            ping_sources: NodeAddresses { v4: ip, v6: routable_ipv6 },
             lower: lower_links(state.network.links(), interface.index),
             other_macs,
         };
@@ -48,7 +51,6 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
             shutting_down: state.shutting_down,
         };
         add_peer_vips(&mut desired, plan);
-        let ip = source_ipv4(state, name);
         let forwarding = ForwardingPlan {
             interface_index: interface.index,
             addresses: NodeAddresses { v4: ip, v6: next_hop_ipv6(state, name) },
@@ -104,10 +106,12 @@ fn source_ipv4(state: &State, interface: &InterfaceName) -> Option<Ipv4Addr> {
 
 /// An address by which neighbors on `interface` reach this node. The link-local one is preferred: it needs no common subnet.
 fn next_hop_ipv6(state: &State, interface: &InterfaceName) -> Option<Ipv6Addr> {
-    let stable = state.network.other_addresses().iter().filter(|address| {
+    stable_ipv6(state, interface).min_by_key(|ip| !ip.is_unicast_link_local())
+}
+
+fn stable_ipv6(state: &State, interface: &InterfaceName) -> impl Iterator<Item = Ipv6Addr> {
+    let stable = state.network.other_addresses().iter().filter(move |address| {
         !address.is_host_prefix() && !address.is_temporary && address.interface == *interface
     });
-    let ipv6 =
-        stable.filter_map(|address| if let IpAddr::V6(ip) = address.ip { Some(ip) } else { None });
-    ipv6.min_by_key(|ip| !ip.is_unicast_link_local())
+    stable.filter_map(|address| if let IpAddr::V6(ip) = address.ip { Some(ip) } else { None })
 }

@@ -299,11 +299,17 @@ impl AnnounceSchedule {
             }
             self.rate_limiter.try_acquire(now);
             let Some(mut progress) = interface.remove(vip) else { break };
-            outputs.push(Output::Send {
-                announced_vip: progress.announced_vip.clone(),
-                frame_kind: progress.next_frame,
-            });
-            progress.advance(now, interval, self.routers.get(&index).copied());
+            let router = self.routers.get(&index).copied().filter(|_| vip.family() == Family::V4);
+            // Under a cap the second frame may come many seconds later. Every router learns from the request to it, and since that
+            // is a broadcast, so do most hosts.
+            let frame_kind = match (priority, router.filter(|_| self.budget.has_cap())) {
+                (Priority::First, Some(router)) => FrameKind::RouterArpRequest(router),
+                (Priority::FirstToRouter, Some(_)) => FrameKind::Request,
+                _ => progress.next_frame,
+            };
+            outputs
+                .push(Output::Send { announced_vip: progress.announced_vip.clone(), frame_kind });
+            progress.advance(now, interval, router);
             interface.insert(progress);
         }
         outputs

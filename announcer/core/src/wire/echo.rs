@@ -9,16 +9,15 @@ pub const ECHO_TAG: [u8; 4] = *b"kvip";
 
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
-const TTL: u8 = 64;
 
 /// Encodes the IP packet of a request; `None` if the families differ.
 #[must_use]
-pub fn request(from: IpAddr, to: IpAddr) -> Option<(EtherType, Vec<u8>)> {
+pub fn request(from: IpAddr, to: IpAddr, ttl: u8) -> Option<(EtherType, Vec<u8>)> {
     let checksum = |parts: &[&[u8]]| (!internet_checksum(parts)).to_be_bytes();
     match (from, to) {
         (IpAddr::V4(from), IpAddr::V4(to)) => {
             let addresses = [from.octets(), to.octets()].concat();
-            let (header, kind) = ([0x45, 0, 0, 28, 0, 0, 0, 0, TTL, ICMP], [8, 0]);
+            let (header, kind) = ([0x45, 0, 0, 28, 0, 0, 0, 0, ttl, ICMP], [8, 0]);
             let header_sum = checksum(&[&header, &addresses]);
             let sum = checksum(&[&kind, &ECHO_TAG]);
             let parts = [header.as_slice(), &header_sum, &addresses, &kind, &sum, &ECHO_TAG];
@@ -26,7 +25,7 @@ pub fn request(from: IpAddr, to: IpAddr) -> Option<(EtherType, Vec<u8>)> {
         }
         (IpAddr::V6(from), IpAddr::V6(to)) => {
             let addresses = [from.octets(), to.octets()].concat();
-            let (header, kind) = ([0x60, 0, 0, 0, 0, 8, ICMPV6, TTL], [128, 0]);
+            let (header, kind) = ([0x60, 0, 0, 0, 0, 8, ICMPV6, ttl], [128, 0]);
             let sum = checksum(&[&addresses, &[0, 8, 0, ICMPV6], &kind, &ECHO_TAG]);
             let parts = [header.as_slice(), &addresses, &kind, &sum, &ECHO_TAG];
             Some((EtherType::IPV6, parts.concat()))
@@ -71,7 +70,7 @@ mod tests {
             [("192.0.2.1", "192.0.2.7", 20, 0), ("2001:db8::1", "2001:db8::7", 40, 129)]
         {
             let from = from.parse().unwrap();
-            let (ether_type, mut packet) = request(from, to.parse().unwrap()).unwrap();
+            let (ether_type, mut packet) = request(from, to.parse().unwrap(), 64).unwrap();
             assert_eq!(decode(ether_type, &packet), Some((Kind::Other, from)));
             packet[offset] = reply_type;
             assert_eq!(decode(ether_type, &packet), Some((Kind::Reply, from)));

@@ -44,6 +44,8 @@ pub(super) struct SimulatedNetwork {
     pub(super) is_unfenced: bool,
     /// What the Leases say; `None` without an API server.
     recorded_owners: Option<Arc<RecordedOwners>>,
+    /// Number of ARP probes of all nodes.
+    pub(super) probes: usize,
     /// Number of forged hellos.
     pub(super) forged_hellos: u64,
     /// A node with version 0.1.0, whose hellos lack the answer time.
@@ -82,6 +84,7 @@ impl SimulatedNetwork {
             drops_owner_hellos: false,
             is_unfenced: false,
             recorded_owners: has_api.then(Arc::default),
+            probes: 0,
             forged_hellos: 0,
             old_version: None,
         };
@@ -265,6 +268,7 @@ impl SimulatedNetwork {
             }
             Output::SendPing { .. } => panic!("these nodes have no address to ping from"),
             Output::SendProbe { ip, to } => {
+                self.probes += 1;
                 let vip = Vip::new(ip).unwrap();
                 let is_plugged = self.nodes[from].is_plugged;
                 let answers = self.nodes.iter().enumerate().filter(|(number, node)| {

@@ -1,6 +1,6 @@
 //! Restarts in place: the kernel answers until the next process is there.
 
-use super::{SECOND, millis_until_takeover, three_nodes_with_owner};
+use super::{ROUND_OF_PROBES_MILLIS, SECOND, millis_until_takeover, three_nodes_with_owner};
 use crate::election::Input;
 use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::vip_groups::{RESTART_TIME, TakeoverReason};
@@ -57,12 +57,12 @@ fn process_that_does_not_return_loses_its_groups() {
 }
 
 #[test]
-fn node_lost_during_restart_is_replaced_at_once() {
+fn node_lost_during_restart_is_replaced_after_the_next_probes() {
     let (mut network, owner) = network_during_restart();
     network.run(SECOND * 5);
     network.nodes[owner].kernel_answers = false;
     let elapsed_millis = millis_until_takeover(&mut network, owner);
-    assert!(elapsed_millis <= 150, "{elapsed_millis} ms");
+    assert!(elapsed_millis <= ROUND_OF_PROBES_MILLIS, "{elapsed_millis} ms");
 }
 
 #[test]
@@ -83,31 +83,27 @@ fn announcements(network: &SimulatedNetwork, node: usize) -> u32 {
 }
 
 #[test]
-fn answer_of_a_restarting_kernel_causes_an_announcement() {
+fn group_is_announced_again_once_when_a_replaced_node_has_restarted() {
     let (mut network, owner) = network_during_restart();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND * 5);
     let next = network.owner();
     assert_eq!(announcements(&network, next), 0);
     network.nodes[owner].is_plugged = true;
-    network.run(MS * 101);
-    assert!(announcements(&network, next) > 0);
-    // The kernel has heard that.
-    network.nodes[owner].kernel_answers = false;
-    let before = announcements(&network, next);
-    network.run(SECOND * 5);
-    assert_eq!(announcements(&network, next), before);
+    network.start_after(owner);
+    network.run(SECOND * 10);
+    assert_eq!((network.owner(), announcements(&network, next)), (next, 1));
 }
 
 #[test]
-fn kernel_that_never_falls_silent_causes_few_announcements() {
+fn probes_end_when_there_is_a_new_owner() {
     let (mut network, owner) = network_during_restart();
     network.nodes[owner].is_plugged = false;
     network.run(SECOND);
-    network.nodes[owner].is_plugged = true;
-    network.run(SECOND * 100);
-    let count = announcements(&network, network.owner());
-    assert!((40..=60).contains(&count), "{count}");
+    assert_ne!(network.owner(), owner);
+    let before = network.probes;
+    network.run(SECOND * 60);
+    assert_eq!(network.probes, before);
 }
 
 /// Asserts that the owner hands its group over when it is asked to shut down now.

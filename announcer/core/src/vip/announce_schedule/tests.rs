@@ -124,9 +124,13 @@ fn router_is_asked_once_per_vip_after_first_frames() {
 #[test]
 fn router_that_was_away_is_asked_until_it_answers() {
     for (count, back_at) in [(1, 700), (1, 30_000), (100, 700), (100, 30_000)] {
-        let requests =
-            router_requests(&announce_for_a_minute(count, None, at(back_at)), at(back_at));
-        assert_eq!(requests.len(), count as usize);
+        let sent = announce_for_a_minute(count, None, at(back_at));
+        let is_heard = |time: &Time, kind: &FrameKind| {
+            *time >= at(back_at) && *kind == FrameKind::RouterArpRequest(ROUTER)
+        };
+        let told = sent.iter().filter(|(time, _, kind)| is_heard(time, kind));
+        assert_eq!(BTreeSet::from_iter(told.map(|(_, vip, _)| vip)).len(), count as usize);
+        let requests = router_requests(&sent, at(back_at));
         assert!(requests.last() <= Some(&at(back_at + 4_000)), "{count}: {:?}", requests.last());
     }
 }
@@ -143,7 +147,7 @@ fn hundred_vips_are_announced_within_12_s_under_a_cap_of_12() {
     let sent = announce_for_a_minute(100, Some(12), at(0));
     assert_eq!(most_in_a_second(&sent, at(0)), 9);
     assert_eq!(BTreeSet::from_iter(sent[..100].iter().map(|(_, vip, _)| vip)).len(), 100);
-    assert!(sent[99].0 < at(12_000), "{:?}", sent[99].0);
+    assert!(router_requests(&sent, at(0))[99] < at(12_000), "{:?}", sent[99].0);
 }
 
 #[test]

@@ -79,7 +79,12 @@ fn explicit_default_is_the_same_as_no_value() {
     let all: Vec<_> = SETTINGS.iter().filter(is_literal).collect();
     assert!(all.len() > 50, "{}", all.len());
     for setting in all {
-        let unset = parse_with_prerequisites(setting, |_, _| {});
+        let mut unset = parse_with_prerequisites(setting, |_, _| {});
+        if let Ok(config) = &mut unset {
+            // An interval that is set holds for many addresses, too.
+            assert!(!config.arp_interval.is_configured);
+            config.arp_interval.is_configured = setting.variable == "vip_arpRate";
+        }
         assert_eq!(by_variable(setting, setting.default), unset, "{setting:?}");
     }
 }
