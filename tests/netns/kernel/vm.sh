@@ -63,6 +63,8 @@ mount -t devtmpfs dev /dev
 mount -t tmpfs run /run
 for module in /modules/*; do insmod \$module; done
 ip link set lo up
+# The keepalive timers of thousands of connections expire together, and loopback drops what exceeds this queue.
+echo 100000 >/proc/sys/net/core/netdev_max_backlog
 /bin/program ${*@Q}
 echo "exit status \$?"
 poweroff -f
