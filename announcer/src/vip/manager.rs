@@ -525,10 +525,16 @@ impl VipManager {
 
     fn count_expired(&mut self, missing: &[InterfaceAddress]) {
         let now = self.config.election_heartbeat.now();
-        let mut expired =
-            missing.iter().filter(|address| self.lifetime_tracker.take_expired(address, now));
-        let Some(first) = expired.next() else { return };
-        let count = expired.count().saturating_add(1);
+        let expired: Vec<_> = missing
+            .iter()
+            .filter(|address| self.lifetime_tracker.take_expired(address, now))
+            .collect();
+        self.report_expired(&expired);
+    }
+
+    fn report_expired(&self, expired: &[&InterfaceAddress]) {
+        let Some(first) = expired.first() else { return };
+        let count = expired.len();
         self.expired.inc_by(count as u64);
         tracing::warn!(count, first = %first.ip, "VIPs expired before they were renewed, adding them again");
     }
@@ -789,6 +795,11 @@ impl VipManager {
             let now = self.config.election_heartbeat.now();
             match timeout(NETLINK_TIMEOUT, self.addresses.renew(&batch, lifetime.valid)).await {
                 Ok(errors) if errors.is_empty() => {
+                    let late: Vec<_> = batch
+                        .iter()
+                        .filter(|address| self.lifetime_tracker.is_renewal_late(address, now))
+                        .collect();
+                    self.report_expired(&late);
                     batch.iter().for_each(|address| {
                         self.lifetime_tracker.mark_renewed(address, now, lifetime)
                     });

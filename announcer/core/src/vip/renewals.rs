@@ -34,6 +34,12 @@ impl Renewal {
     fn due_at(self) -> Time {
         self.last.map_or(Time::START, |(at, _)| at + self.interval)
     }
+
+    fn has_ended(self, now: Time) -> bool {
+        let Some((at, lifetime)) = self.last else { return false };
+        // The time of a renewal is taken before the request, and the kernel may remove an address 20 ms early.
+        now.since(at).saturating_add(Duration::from_millis(20)) >= lifetime.valid
+    }
 }
 
 impl LifetimeTracker {
@@ -46,11 +52,16 @@ impl LifetimeTracker {
 
     /// Forgets a missing address. Returns whether its lifetime had ended.
     pub fn take_expired(&mut self, address: &InterfaceAddress, now: Time) -> bool {
-        // The time of a renewal is taken before the request, and the kernel may remove an address 20 ms early.
-        let has_ended = |(at, lifetime): (Time, Lifetime)| {
-            now.since(at).saturating_add(Duration::from_millis(20)) >= lifetime.valid
-        };
-        self.remove(address).and_then(|renewal| renewal.last).is_some_and(has_ended)
+        self.remove(address).is_some_and(|renewal| renewal.has_ended(now))
+    }
+
+    /// Returns whether a renewal at `now` comes after the lifetime has ended. It then adds the address again, which is never seen to
+    /// be missing. A lifetime of a single round always ends at its renewal, and does not count.
+    #[must_use]
+    pub fn is_renewal_late(&self, address: &InterfaceAddress, now: Time) -> bool {
+        let Some(renewal) = self.renewals.get(address) else { return false };
+        let Some((_, lifetime)) = renewal.last else { return false };
+        lifetime.valid > ROUND_INTERVAL && renewal.has_ended(now)
     }
 
     /// Returns the indexes of the interfaces on which an address was last given `lifetime`.
@@ -201,6 +212,7 @@ mod tests {
         for (seconds, has_expired) in [(2, false), (3, true)] {
             let mut tracker = LifetimeTracker::default();
             tracker.mark_renewed(&address(1), Time::START, Lifetime::UNFENCED);
+            assert_eq!(tracker.is_renewal_late(&address(1), at(seconds)), has_expired);
             assert_eq!(tracker.take_expired(&address(1), at(seconds)), has_expired);
             assert!(!tracker.take_expired(&address(1), at(seconds)), "it counts once");
         }
