@@ -88,6 +88,11 @@ impl Report {
         }
         for (name, outcome) in outcomes.iter().filter(|(_, outcome)| !outcome.has_passed) {
             text += &format!("  tests/test.sh {name}\n      log: {}\n", outcome.log.display());
+            // Of a run in CI, often only these last lines are kept.
+            let log = std::fs::read(&outcome.log).unwrap_or_default();
+            for line in error_lines(&String::from_utf8_lossy(&log)) {
+                text += &format!("      | {line:.300}\n");
+            }
         }
         let mut skipped = self.skipped.clone();
         if outcomes.len() < planned {
@@ -105,6 +110,13 @@ impl Report {
         let skipped: usize = skipped.values().sum();
         text + &format!("\ntest: {} passed, {failed} failed, {skipped} skipped\n", self.passed())
     }
+}
+
+/// The beginning of the first error or panic in the log of a test.
+fn error_lines(log: &str) -> impl Iterator<Item = &str> {
+    log.lines()
+        .skip_while(|line| !line.starts_with("Error") && !line.contains("panicked at"))
+        .take(4)
 }
 
 const fn result(outcome: &Outcome) -> &'static str {
