@@ -399,6 +399,7 @@ impl HelloThread {
                 send_event(outputs, InterfaceEvent { interface: name.clone(), event });
             }
         }
+        config.arp_budget.mark_sent(now, config.clock.now());
         self.publish_ownership();
         self.publish_heard_members();
     }

@@ -162,9 +162,10 @@ impl Announcer {
             for reply in sender.read_replies() {
                 schedule.handle_input(clock.now(), reply);
             }
+            let now = clock.now();
             let outputs = match latest {
-                Some(latest) => schedule.handle_input(clock.now(), Input::VipsChanged(latest)),
-                None => schedule.handle_timeout(clock.now()),
+                Some(latest) => schedule.handle_input(now, Input::VipsChanged(latest)),
+                None => schedule.handle_timeout(now),
             };
             for Output::Send { announced_vip, frame_kind } in outputs {
                 if !may_announce() {
@@ -175,6 +176,7 @@ impl Announcer {
                     on_sent(&announced_vip);
                 }
             }
+            schedule.budget().mark_sent(now, clock.now());
         }
     }
 }

@@ -85,6 +85,22 @@ impl ArpBudget {
         }
         windows.entry((self.index, family)).or_default().take(now, purpose, self.cap)
     }
+
+    /// Records that the frames which were permitted since `permitted_at` have left by `now`, and counts them from then on. A busy
+    /// node sends late, and these frames would otherwise be in one second with those of the next window.
+    pub fn mark_sent(&self, permitted_at: Time, now: Time) {
+        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        for window in windows.values_mut() {
+            for frames in [&mut window.all, &mut window.probes, &mut window.announcements] {
+                let newest_first = frames.iter_mut().rev();
+                for until in
+                    newest_first.take_while(|until| **until >= permitted_at + BUDGET_WINDOW)
+                {
+                    *until = Time::max(*until, now + BUDGET_WINDOW);
+                }
+            }
+        }
+    }
 }
 
 /// The frames that still count, each by the time until which it does.
@@ -170,6 +186,18 @@ mod tests {
         assert_eq!(use_up(&budget, Time::START, Purpose::Repeat { moving: 100 }), 204);
         assert_eq!(use_up(&budget, Time::START, Purpose::Check), 3);
         assert_eq!(use_up(&budget, Time::START, Purpose::Failover), FAILOVER_RESERVE);
+    }
+
+    #[test]
+    fn frames_that_leave_late_count_from_then() {
+        let budget = ArpBudget::default();
+        let [permitted_at, sent_at] =
+            [100, 400].map(|millis| Time::at(Duration::from_millis(millis)));
+        assert_eq!(use_up(&budget, Time::START, Purpose::Check), BASE_CHECKS);
+        let late = use_up(&budget, permitted_at, Purpose::Failover);
+        budget.mark_sent(permitted_at, sent_at);
+        assert_eq!(use_up(&budget, permitted_at + BUDGET_WINDOW, Purpose::Failover), BASE_CHECKS);
+        assert_eq!(use_up(&budget, sent_at + BUDGET_WINDOW, Purpose::Failover), late);
     }
 
     #[test]

@@ -283,6 +283,12 @@ impl AnnounceSchedule {
         heads.filter(|head| !self.only_first_frames || head.priority == Priority::First)
     }
 
+    /// Returns the budget that its frames are taken from.
+    #[must_use]
+    pub const fn budget(&self) -> &ArpBudget {
+        &self.budget
+    }
+
     /// Returns all frames that are due, as far as the budget and the rate limit permit.
     fn send_due_frames(&mut self, now: Time) -> Vec<Output> {
         let mut outputs = Vec::new();
