@@ -12,7 +12,8 @@ pub(crate) mod ipvs;
 
 use crate::context::RingChannels;
 use crate::net::netfilter::NetfilterError;
-use crate::net::nftables::{InstanceTables, NftablesTable};
+use crate::net::nftables::NftablesTable;
+use crate::net::nftables::pairs::TablePairs;
 use announcer_core::forwarding::rules::ForwardingRules;
 use announcer_core::forwarding::table::{self, FORMER_SET, NEXT_HOPS_SET, RECEIVED_COUNTER};
 use announcer_core::forwarding::{MAX_SILENCE, TableState};
@@ -41,7 +42,6 @@ const TABLE_LIFETIME: Duration = MAX_SILENCE.saturating_add(RENEW_INTERVAL);
 const COUNTER_INTERVAL: Duration = Duration::from_millis(80);
 
 const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
-const TABLE_KINDS: [TableKind; 2] = [TableKind::ForwardingA, TableKind::ForwardingB];
 
 /// Rules of all interfaces for which they are known.
 pub type RulesByInterface = BTreeMap<InterfaceName, Arc<ForwardingRules>>;
@@ -83,23 +83,14 @@ impl ForwardingMetrics {
     }
 }
 
-/// A table in the kernel.
-#[derive(Debug)]
-struct Table {
-    kernel: NftablesTable,
-    family: Family,
-    /// Counters as they were read last.
-    counters: BTreeMap<String, u64>,
-}
-
 /// The tables of one interface.
 #[derive(Debug, Default)]
 struct InterfaceTables {
     /// `None` for tables of the process before this one.
     rules: Option<Arc<ForwardingRules>>,
-    /// The oldest first.
-    tables: Vec<Table>,
-    /// Time at which they are installed anew, or removed if nobody wants them.
+    /// Counters of each installed table, as they were read last.
+    counters: BTreeMap<Family, BTreeMap<String, u64>>,
+    /// Time at which the tables are installed anew, or removed if nobody wants them.
     renew_at: Time,
     state: TableState,
 }
@@ -107,8 +98,7 @@ struct InterfaceTables {
 /// Owner of all forwarding tables of this instance.
 #[derive(Debug)]
 pub struct ForwardingTables {
-    /// One for each of [`TABLE_KINDS`].
-    kinds: [InstanceTables; 2],
+    pairs: TablePairs,
     clock: Clock,
     metrics: ForwardingMetrics,
     interfaces: BTreeMap<InterfaceName, InterfaceTables>,
@@ -128,28 +118,32 @@ impl ForwardingTables {
         metrics: ForwardingMetrics,
         rings: RingChannels,
     ) -> Option<(Self, ForwarderChannels)> {
-        let mut kinds = TABLE_KINDS.map(|kind| InstanceTables::new(kind, instance.to_owned()));
-        let found = match find_tables(&mut kinds) {
-            Ok(found) => found,
-            Err(error) if is_enabled => {
+        let mut pairs =
+            TablePairs::new("forwarding", TableKind::ForwardingA, TableKind::ForwardingB, instance);
+        if let Err(error) = pairs.inherit() {
+            if is_enabled {
                 tracing::warn!(%error, "cannot use nftables, connections end when their VIP moves");
-                return None;
             }
-            Err(_) => return None,
-        };
-        if !is_enabled {
-            found.iter().for_each(Table::remove);
             return None;
         }
-        let (mut inherited, mut interfaces) = (BTreeMap::new(), BTreeMap::new());
-        for table in found {
-            let interface = InterfaceName(table.kernel.name().interface().to_owned());
-            if let Err(error) = table.read_rules(inherited.entry(interface.clone()).or_default()) {
-                tracing::warn!(table = %table.kernel.name(), %error, "cannot read the nftables table of the previous process, its connections may end");
+        let mut interfaces = BTreeMap::new();
+        for table in pairs.outdated() {
+            let name = InterfaceName(table.name().interface().to_owned());
+            let renew_at = clock.now() + TABLE_LIFETIME;
+            interfaces.insert(name, InterfaceTables { renew_at, ..InterfaceTables::default() });
+        }
+        if !is_enabled {
+            for name in interfaces.keys() {
+                pairs.remove_all(&name.0);
             }
-            let on_interface: &mut InterfaceTables = interfaces.entry(interface).or_default();
-            on_interface.renew_at = clock.now() + TABLE_LIFETIME;
-            on_interface.tables.push(table);
+            return None;
+        }
+        let mut inherited = BTreeMap::new();
+        for table in pairs.outdated() {
+            let name = InterfaceName(table.name().interface().to_owned());
+            if let Err(error) = read_rules(table, inherited.entry(name).or_default()) {
+                tracing::warn!(table = %table.name(), %error, "cannot read the nftables table of the previous process, its connections may end");
+            }
         }
         let (rules_tx, rules_rx) = watch::channel(BTreeMap::new());
         let (tables_tx, tables_rx) = watch::channel(BTreeMap::new());
@@ -161,7 +155,7 @@ impl ForwardingTables {
             metrics.connections.clone(),
         );
         let tables = Self {
-            kinds,
+            pairs,
             clock,
             metrics,
             interfaces,
@@ -181,7 +175,7 @@ impl ForwardingTables {
     /// Keeps the tables up to date; never ends, and may be cancelled.
     pub(crate) async fn run(&mut self) {
         loop {
-            let has_tables = self.interfaces.values().any(|interface| !interface.tables.is_empty());
+            let has_tables = self.interfaces.keys().any(|name| self.pairs.has_tables(&name.0));
             tokio::select! {
                 Ok(()) = self.rules_rx.changed() => {}
                 () = sleep_until(has_tables.then(|| self.clock.instant(self.count_at))) => self.read_counters(),
@@ -198,15 +192,15 @@ impl ForwardingTables {
         }
         for (name, interface) in &mut self.interfaces {
             let now = self.clock.now();
-            let is_due = now >= interface.renew_at && !interface.tables.is_empty();
+            let is_due = now >= interface.renew_at && self.pairs.has_tables(&name.0);
             let rules = wanted.get(name);
             if !is_due && rules == interface.rules.as_ref() {
                 continue;
             }
-            self.metrics.packets.inc_by(interface.read_counters(self.clock));
+            self.metrics.packets.inc_by(interface.read_counters(&mut self.pairs, name, self.clock));
             interface.rules = rules.cloned();
             interface.renew_at = now + RENEW_INTERVAL;
-            let installed = interface.replace(&mut self.kinds, name);
+            let installed = interface.replace(&mut self.pairs, name);
             interface.state.error = installed.err().map(|error| error.to_string());
             interface.state.installed_at = self.clock.now();
         }
@@ -215,8 +209,8 @@ impl ForwardingTables {
 
     fn read_counters(&mut self) {
         self.count_at = self.clock.now() + COUNTER_INTERVAL;
-        for interface in self.interfaces.values_mut() {
-            self.metrics.packets.inc_by(interface.read_counters(self.clock));
+        for (name, interface) in &mut self.interfaces {
+            self.metrics.packets.inc_by(interface.read_counters(&mut self.pairs, name, self.clock));
         }
     }
 
@@ -237,38 +231,22 @@ impl ForwardingTables {
 }
 
 impl InterfaceTables {
-    /// Installs new tables, then removes the old ones. In one transaction, a packet could pass the new chain before it has
-    /// rules, and the old one after it has lost them.
-    fn replace(
-        &mut self,
-        kinds: &mut [InstanceTables; 2],
-        interface: &InterfaceName,
-    ) -> io::Result<()> {
+    /// Installs new tables, then removes the old ones.
+    fn replace(&mut self, pairs: &mut TablePairs, interface: &InterfaceName) -> io::Result<()> {
         let rules = self.rules.clone().unwrap_or_default();
+        self.counters.clear();
         for family in FAMILIES {
-            let mut current = None;
             if rules.has_family(family) {
-                let [a, b] = kinds.each_mut().map(|kind| kind.table(family.into(), &interface.0));
-                let (a, b) = (a?, b?);
-                let newest = self.tables.iter().rfind(|table| table.family == family);
-                let mut kernel =
-                    if newest.is_some_and(|table| table.kernel.name() == a.name()) { b } else { a };
-                let name = kernel.name().clone();
-                let batches =
-                    table::install_batches(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose());
-                // Another program may flush the ruleset between two batches, and an error ends all kept connections.
-                let installed =
-                    kernel.install(batches.clone()).or_else(|_| kernel.install(batches));
-                // After an error a part of it may be there.
-                self.tables.retain(|table| table.family != family || *table.kernel.name() != name);
-                self.tables.push(Table { kernel, family, counters: BTreeMap::new() });
-                installed?;
-                current = Some(name);
+                let spare = pairs.spare(&interface.0, family.into())?;
+                let name = spare.name().clone();
+                pairs.install(spare, || {
+                    table::install_batches(&name, family, &rules, TABLE_LIFETIME, is_tcp_loose())
+                })?;
+                self.counters.insert(family, BTreeMap::new());
+            } else {
+                pairs.retire(&interface.0, family.into());
             }
-            let is_old = |table: &mut Table| {
-                table.family == family && Some(table.kernel.name()) != current.as_ref()
-            };
-            self.tables.extract_if(.., is_old).for_each(|table| table.remove());
+            pairs.remove_outdated(&interface.0, family.into());
         }
         self.state.buckets = rules.buckets;
         self.state.sent.retain(|ip, _| rules.next_hops.contains_key(ip));
@@ -276,74 +254,67 @@ impl InterfaceTables {
     }
 
     /// Updates the state from the counters. Returns the number of packets that were forwarded since the last time.
-    fn read_counters(&mut self, clock: Clock) -> u64 {
+    fn read_counters(
+        &mut self,
+        pairs: &mut TablePairs,
+        interface: &InterfaceName,
+        clock: Clock,
+    ) -> u64 {
         let Some(rules) = self.rules.as_ref().filter(|_| self.state.error.is_none()) else {
             return 0;
         };
         let started_at = clock.now();
+        // A flushed table keeps its counters, but they stand still. Other nodes would conclude that the network drops their packets,
+        // so the tables are verified at every reading.
+        if !pairs.verify(&interface.0) {
+            self.renew_at = Time::START;
+            return 0;
+        }
         let mut forwarded = 0_u64;
-        for table in &mut self.tables {
-            let counters = table.kernel.read_counters().unwrap_or_default();
+        for (family, before) in &mut self.counters {
+            let table = pairs.current(&interface.0, (*family).into());
+            let counters = table.and_then(|table| table.read_counters().ok()).unwrap_or_default();
             if counters.is_empty() {
-                tracing::debug!(table = %table.kernel.name(), "nftables table is gone, reinstalling it");
+                tracing::debug!(%interface, "forwarding table is gone, reinstalling it");
                 self.renew_at = Time::START;
                 return forwarded;
             }
-            let increase = |name: &str| {
-                let [now, before] = [&counters, &table.counters]
-                    .map(|counts| counts.get(name).copied().unwrap_or(0));
-                now.saturating_sub(before)
-            };
-            if increase(RECEIVED_COUNTER) > 0 {
-                self.state.received_at.insert(table.family, clock.now());
+            if increase(before, &counters, RECEIVED_COUNTER) > 0 {
+                self.state.received_at.insert(*family, clock.now());
             }
             for next_hop in rules.next_hops.keys() {
-                let count = increase(&next_hop_name(*next_hop));
+                let count = increase(before, &counters, &next_hop_name(*next_hop));
                 let sent = self.state.sent.entry(*next_hop).or_default();
                 *sent = sent.saturating_add(count);
                 forwarded = forwarded.saturating_add(count);
             }
-            table.counters = counters;
+            *before = counters;
         }
         self.state.counted_at = Some(started_at);
         forwarded
     }
 }
 
-impl Table {
-    fn remove(&self) {
-        if let Err(error) = self.kernel.remove_by_name().map_err(io::Error::from) {
-            tracing::warn!(table = %self.kernel.name(), %error, "failed to remove nftables table, its entries expire by themselves");
-        }
-    }
+/// Returns by how much the counter `name` has grown between two readings.
+fn increase(before: &BTreeMap<String, u64>, after: &BTreeMap<String, u64>, name: &str) -> u64 {
+    let before = before.get(name).copied().unwrap_or(0);
+    let after = after.get(name).copied().unwrap_or(0);
+    after.saturating_sub(before)
+}
 
-    /// Adds the next hops and the former VIPs in this table to `rules`.
-    fn read_rules(&self, rules: &mut ForwardingRules) -> Result<(), NetfilterError> {
-        let vips = |addresses: Vec<IpAddr>| addresses.into_iter().flat_map(Vip::new);
-        rules.former.extend(
-            vips(self.kernel.read_set_addresses(FORMER_SET)?).map(|vip| (vip, Time::START)),
-        );
-        for next_hop in self.kernel.read_set_addresses(NEXT_HOPS_SET)? {
-            let forwarded = rules.next_hops.entry(next_hop).or_default();
-            forwarded.extend(vips(self.kernel.read_set_addresses(&next_hop_name(next_hop))?));
-        }
-        Ok(())
+/// Adds the next hops and the former VIPs in `table` to `rules`.
+fn read_rules(table: &NftablesTable, rules: &mut ForwardingRules) -> Result<(), NetfilterError> {
+    let vips = |addresses: Vec<IpAddr>| addresses.into_iter().flat_map(Vip::new);
+    rules.former.extend(vips(table.read_set_addresses(FORMER_SET)?).map(|vip| (vip, Time::START)));
+    for next_hop in table.read_set_addresses(NEXT_HOPS_SET)? {
+        let forwarded = rules.next_hops.entry(next_hop).or_default();
+        forwarded.extend(vips(table.read_set_addresses(&next_hop_name(next_hop))?));
     }
+    Ok(())
 }
 
 /// Returns whether conntrack picks up connections whose beginning it has not seen, as it does by default.
 fn is_tcp_loose() -> bool {
     !std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_tcp_loose")
         .is_ok_and(|value| value.trim() == "0")
-}
-
-fn find_tables(kinds: &mut [InstanceTables; 2]) -> io::Result<Vec<Table>> {
-    let mut found = Vec::new();
-    for family in FAMILIES {
-        for kind in &mut *kinds {
-            let tables = kind.find(family.into())?.into_iter();
-            found.extend(tables.map(|kernel| Table { kernel, family, counters: BTreeMap::new() }));
-        }
-    }
-    Ok(found)
 }

@@ -1,7 +1,8 @@
 //! Keeps the steering tables in the kernel, and reads their counters.
 
 use crate::kernel_features;
-use crate::net::nftables::{InstanceTables, NftablesTable, is_bridge};
+use crate::net::nftables::pairs::TablePairs;
+use crate::net::nftables::{NftablesTable, is_bridge};
 use announcer_core::dsr::table::{HERE_COUNTER, SteeringRules, SteeringTable, TableContents};
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::hello::Sender;
@@ -30,9 +31,9 @@ const TABLE_LIFETIME: Duration = Duration::from_secs(90);
 
 /// Rules by interface; `None` where inherited ones have to stay.
 pub(super) type WantedRules = BTreeMap<InterfaceName, Option<Arc<SteeringRules>>>;
-/// Those that the kernel has taken, or why it has not.
+/// The rules that the kernel has taken, or its error.
 pub(super) type InstallResult = Result<Arc<SteeringRules>, String>;
-/// The same by interface.
+/// Results by interface.
 pub(super) type InstallResults = BTreeMap<InterfaceName, InstallResult>;
 
 /// Metrics of direct server return.
@@ -67,7 +68,6 @@ impl DsrMetrics {
 /// A table that this process has installed.
 struct Installed {
     table: SteeringTable,
-    kernel: NftablesTable,
     contents: TableContents,
     /// Counters as they were read last.
     counters: BTreeMap<String, u64>,
@@ -78,16 +78,13 @@ struct Installed {
 struct InterfaceTables {
     rules: Option<Arc<SteeringRules>>,
     installed: BTreeMap<TableFamily, Installed>,
-    /// Tables that go as soon as others have taken their place.
-    outdated: Vec<NftablesTable>,
     renew_at: Option<Instant>,
     result: Option<InstallResult>,
 }
 
 /// Owner of all steering tables of this instance.
 pub(super) struct SteeringTables {
-    /// A table is filled under one name while that of the other still steers.
-    kinds: [InstanceTables; 2],
+    pairs: TablePairs,
     node: NodeName,
     message_port: u16,
     metrics: DsrMetrics,
@@ -97,18 +94,22 @@ pub(super) struct SteeringTables {
 impl SteeringTables {
     /// Takes over the tables of the process before this one.
     pub(super) fn find(sender: Sender, message_port: u16, metrics: DsrMetrics) -> Self {
-        let mut interfaces: BTreeMap<_, InterfaceTables> = BTreeMap::new();
-        let kinds = [TableKind::SteeringA, TableKind::SteeringB];
-        for kind in kinds {
-            // With a socket that is closed again if there are none.
-            let mut tables = InstanceTables::new(kind, sender.instance.clone());
-            for table in kind.families().iter().flat_map(|family| tables.find(*family)).flatten() {
-                let name = InterfaceName(table.name().interface().to_owned());
-                interfaces.entry(name).or_default().outdated.push(table);
-            }
+        let mut pairs = TablePairs::new(
+            "direct server return",
+            TableKind::SteeringA,
+            TableKind::SteeringB,
+            &sender.instance,
+        );
+        if let Err(error) = pairs.inherit() {
+            tracing::debug!(%error, "cannot list the DSR tables of the previous process");
         }
-        let kinds = kinds.map(|kind| InstanceTables::new(kind, sender.instance.clone()));
-        Self { kinds, node: sender.node, message_port, metrics, interfaces }
+        pairs.close_unused_sockets();
+        let mut interfaces = BTreeMap::new();
+        for table in pairs.outdated() {
+            let name = InterfaceName(table.name().interface().to_owned());
+            interfaces.insert(name, InterfaceTables::default());
+        }
+        Self { pairs, node: sender.node, message_port, metrics, interfaces }
     }
 
     /// Returns the interfaces that have tables.
@@ -143,9 +144,8 @@ impl SteeringTables {
     }
 
     fn sync(&mut self, wanted: &WantedRules, is_check_due: bool) {
-        for (_, mut unused) in self.interfaces.extract_if(.., |name, _| !wanted.contains_key(name))
-        {
-            unused.remove_all();
+        for (unused, _) in self.interfaces.extract_if(.., |name, _| !wanted.contains_key(name)) {
+            self.pairs.remove_all(&unused.0);
         }
         for (name, rules) in wanted {
             let Some(rules) = rules else { continue };
@@ -153,10 +153,10 @@ impl SteeringTables {
             let has_changed =
                 tables.rules.as_ref() != Some(rules) && !matches!(tables.result, Some(Err(_)));
             if has_changed || is_check_due {
-                tables.read_counters(&self.node, &self.metrics);
+                self.read_counters(name, &mut tables);
             }
-            if is_check_due {
-                tables.forget_damaged();
+            if is_check_due && !self.pairs.verify(&name.0) {
+                tables.renew_at = None;
             }
             if has_changed || tables.renew_at.is_none_or(|at| Instant::now() >= at) {
                 self.apply(name, &mut tables, rules);
@@ -178,10 +178,12 @@ impl SteeringTables {
             if tables.result.as_ref() != Some(&result) {
                 tracing::warn!(interface = %name, %error, "cannot install the nftables tables for direct server return");
             }
-            tables.remove_all();
+            tables.installed.clear();
+            self.pairs.remove_all(&name.0);
         }
         tables.rules = Some(Arc::clone(rules));
-        (tables.result, tables.renew_at) = (Some(result), Some(Instant::now() + RENEW_INTERVAL));
+        tables.result = Some(result);
+        tables.renew_at = Some(Instant::now() + RENEW_INTERVAL);
     }
 
     fn install(
@@ -195,101 +197,90 @@ impl SteeringTables {
             return Err(io::Error::other(format!("the kernel lacks {}", missing.name())));
         }
         for family in [None, Some(Family::V4), Some(Family::V6)] {
-            let table_family = family.map_or(TableFamily::Netdev, TableFamily::from);
-            let [a, b] = self.kinds.each_mut().map(|kind| kind.table(table_family, &name.0));
-            let (a, b, before) = (a?, b?, tables.installed.remove(&table_family));
-            let mut table = SteeringTable {
-                name: before.as_ref().map_or(a.name(), |before| &before.table.name).clone(),
-                family,
-                interface_index: rules.interface_index,
-                is_bridge: is_bridge(&name.0),
-                message_port: self.message_port,
-                seed: rules.seed,
-            };
-            let contents = table.contents(rules);
-            let is_needed = family.is_none() || !contents.is_empty();
-            if let Some(mut before) = before {
-                if is_needed && before.table == table && before.change(&contents) {
-                    tables.installed.insert(table_family, before);
-                    continue;
-                }
-                tables.outdated.push(before.kernel);
-            }
-            if is_needed {
-                let newest = tables.outdated.iter().rfind(|old| old.family() == table_family);
-                let mut kernel =
-                    if newest.is_some_and(|old| old.name() == a.name()) { b } else { a };
-                tables
-                    .outdated
-                    .retain(|old| (old.family(), old.name()) != (table_family, kernel.name()));
-                table.name = kernel.name().clone();
-                let (created, empty) = (table.create_batches(), TableContents::default());
-                let batches = || {
-                    created.clone().into_iter().chain(table.change_batches(
-                        &empty,
-                        &contents,
-                        TABLE_LIFETIME,
-                    ))
-                };
-                // Another program may flush the ruleset between two batches.
-                let result = kernel.install(batches()).or_else(|_| kernel.install(batches()));
-                tables.installed.insert(
-                    table_family,
-                    Installed { table, kernel, contents, counters: BTreeMap::new() },
-                );
-                result?;
-            }
+            self.install_family(name, family, tables, rules)?;
         }
-        tables.outdated.drain(..).for_each(|table| remove(&table));
+        for family in TableKind::SteeringA.families() {
+            self.pairs.remove_outdated(&name.0, *family);
+        }
         Ok(())
     }
-}
 
-impl Installed {
-    /// Returns false if the table has to be installed anew.
-    fn change(&mut self, contents: &TableContents) -> bool {
-        let result = (self.table.change_batches(&self.contents, contents, TABLE_LIFETIME))
-            .try_for_each(|batch| self.kernel.change(&batch));
-        self.contents = contents.clone();
-        let names = contents.counter_names();
-        self.counters.retain(|name, _| names.contains(name));
-        result.inspect_err(|error| tracing::info!(table = %self.table.name, %error, "failed to change nftables table, reinstalling it")).is_ok()
+    /// Changes one table in place if that is possible, and replaces it otherwise. `family` is `None` for the table of the device.
+    fn install_family(
+        &mut self,
+        name: &InterfaceName,
+        family: Option<Family>,
+        tables: &mut InterfaceTables,
+        rules: &SteeringRules,
+    ) -> io::Result<()> {
+        let table_family = family.map_or(TableFamily::Netdev, TableFamily::from);
+        let spare = self.pairs.spare(&name.0, table_family)?;
+        let table = SteeringTable {
+            name: spare.name().clone(),
+            family,
+            interface_index: rules.interface_index,
+            is_bridge: is_bridge(&name.0),
+            message_port: self.message_port,
+            seed: rules.seed,
+        };
+        let contents = table.contents(rules);
+        // The table of the device is needed even if it steers nothing: it drops probes.
+        if family.is_some() && contents.is_empty() {
+            tables.installed.remove(&table_family);
+            self.pairs.retire(&name.0, table_family);
+            return Ok(());
+        }
+        if let Some(installed) = tables.installed.get_mut(&table_family)
+            && let Some(kernel) = self.pairs.current(&name.0, table_family)
+            && installed.has_settings_of(&table)
+            && installed.change(kernel, &contents)
+        {
+            return Ok(());
+        }
+        let empty = TableContents::default();
+        self.pairs.install(spare, || {
+            let with_contents = table.change_batches(&empty, &contents, TABLE_LIFETIME);
+            table.create_batches().into_iter().chain(with_contents)
+        })?;
+        let installed = Installed { table, contents, counters: BTreeMap::new() };
+        tables.installed.insert(table_family, installed);
+        Ok(())
     }
-}
 
-impl InterfaceTables {
-    fn read_counters(&mut self, own: &NodeName, metrics: &DsrMetrics) {
+    fn read_counters(&self, interface: &InterfaceName, tables: &mut InterfaceTables) {
         let mut nodes =
-            self.rules.as_ref().map(|rules| rules.nodes_by_counter()).unwrap_or_default();
-        nodes.insert(HERE_COUNTER.to_owned(), own.clone());
-        for installed in self.installed.values_mut() {
-            let Ok(counters) = installed.kernel.read_counters() else { continue };
+            tables.rules.as_ref().map(|rules| rules.nodes_by_counter()).unwrap_or_default();
+        nodes.insert(HERE_COUNTER.to_owned(), self.node.clone());
+        for (family, installed) in &mut tables.installed {
+            let Some(kernel) = self.pairs.current(&interface.0, *family) else { continue };
+            let Ok(counters) = kernel.read_counters() else { continue };
             for (name, node) in &nodes {
-                let [now, before] =
-                    [&counters, &installed.counters].map(|all| all.get(name).copied().unwrap_or(0));
-                metrics.count_packets(node, now.saturating_sub(before));
+                let now = counters.get(name).copied().unwrap_or(0);
+                let before = installed.counters.get(name).copied().unwrap_or(0);
+                self.metrics.count_packets(node, now.saturating_sub(before));
             }
             installed.counters = counters;
         }
     }
-
-    fn forget_damaged(&mut self) {
-        for (_, damaged) in
-            self.installed.extract_if(.., |_, table| !table.kernel.verify("direct server return"))
-        {
-            self.outdated.push(damaged.kernel);
-            self.renew_at = None;
-        }
-    }
-
-    fn remove_all(&mut self) {
-        let installed = std::mem::take(&mut self.installed).into_values().map(|table| table.kernel);
-        installed.chain(self.outdated.drain(..)).for_each(|table| remove(&table));
-    }
 }
 
-fn remove(table: &NftablesTable) {
-    if let Err(error) = table.remove_by_name().map_err(io::Error::from) {
-        tracing::warn!(table = %table.name(), %error, "failed to remove nftables table, its entries expire by themselves");
+impl Installed {
+    /// Returns whether `other` differs from this table in nothing but its name.
+    fn has_settings_of(&self, other: &SteeringTable) -> bool {
+        self.table == SteeringTable { name: self.table.name.clone(), ..*other }
+    }
+
+    /// Returns false if the table has to be installed anew.
+    fn change(&mut self, kernel: &NftablesTable, contents: &TableContents) -> bool {
+        for batch in self.table.change_batches(&self.contents, contents, TABLE_LIFETIME) {
+            if let Err(error) = kernel.change(&batch) {
+                tracing::info!(table = %self.table.name, %error, "failed to change nftables table, reinstalling it");
+                return false;
+            }
+        }
+        self.contents = contents.clone();
+        let names = contents.counter_names();
+        self.counters.retain(|name, _| names.contains(name));
+        true
     }
 }

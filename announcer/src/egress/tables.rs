@@ -2,13 +2,13 @@
 
 use crate::net::conntrack::{delete_matching_entries, for_each_entry};
 use crate::net::netfilter::NetfilterSocket;
-use crate::net::nftables::{InstanceTables, NftablesTable, remove_table};
+use crate::net::nftables::pairs::TablePairs;
+use crate::net::nftables::remove_table;
 use announcer_core::egress::connections::{Counter, Outdated, UsageByVip};
 use announcer_core::egress::rules::EgressRules;
 use announcer_core::egress::table::{TABLE_SUFFIX, install_batches};
 use announcer_core::model::hello::Sender;
 use announcer_core::wire::nftables::TableKind;
-use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant};
 use types::address::{Family, Vip};
@@ -26,10 +26,7 @@ const TABLE_LIFETIME: Duration = Duration::from_secs(90);
 
 /// Owner of the egress tables of this instance. A change fills a table under one name while that of the other still translates.
 pub(super) struct EgressTables {
-    kinds: [InstanceTables; 2],
-    installed: BTreeMap<Family, NftablesTable>,
-    /// Tables that go as soon as others have taken their place.
-    outdated: Vec<NftablesTable>,
+    pairs: TablePairs,
     /// `None` before the first ones.
     rules: Option<EgressRules>,
     error: Option<String>,
@@ -43,20 +40,18 @@ pub(super) struct EgressTables {
 impl EgressTables {
     /// Takes over the tables of the process before this one.
     pub(super) fn find(sender: &Sender, removes_original: bool) -> Self {
-        let kinds = || {
-            [TableKind::EgressA, TableKind::EgressB]
-                .map(|kind| InstanceTables::new(kind, sender.instance.clone()))
-        };
-        let find = |mut kind: InstanceTables| FAMILIES.map(|family| kind.find(family.into()));
-        let outdated = kinds().into_iter().flat_map(find).flatten().flatten().collect();
+        let mut pairs =
+            TablePairs::new("egress", TableKind::EgressA, TableKind::EgressB, &sender.instance);
+        if let Err(error) = pairs.inherit() {
+            tracing::debug!(%error, "cannot list the egress tables of the previous process");
+        }
+        pairs.close_unused_sockets();
         if removes_original {
             remove_original_tables(sender.instance_name());
         }
         let now = Instant::now();
         Self {
-            kinds: kinds(),
-            installed: BTreeMap::new(),
-            outdated,
+            pairs,
             rules: None,
             error: None,
             socket: None,
@@ -67,12 +62,12 @@ impl EgressTables {
         }
     }
 
-    pub(super) const fn has_inherited(&self) -> bool {
-        self.rules.is_none() && !self.outdated.is_empty()
+    pub(super) fn has_inherited(&self) -> bool {
+        self.rules.is_none() && !self.pairs.outdated().is_empty()
     }
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        (!self.installed.is_empty() || self.error.is_some()).then_some(self.check_at)
+        (self.pairs.has_tables(TABLE_SUFFIX) || self.error.is_some()).then_some(self.check_at)
     }
 
     /// Has the kernel follow `rules`. Returns why it does not.
@@ -81,7 +76,7 @@ impl EgressTables {
         let mut is_due = self.rules.as_ref() != Some(rules) || now >= self.renew_at;
         if now >= self.check_at {
             self.check_at = now + CHECK_INTERVAL;
-            is_due |= !self.installed.values().all(|table| table.verify("egress"));
+            is_due |= !self.pairs.verify(TABLE_SUFFIX);
         }
         if !is_due {
             return self.error.clone();
@@ -122,30 +117,18 @@ impl EgressTables {
     }
 
     fn install(&mut self, family: Family, rules: &EgressRules) -> io::Result<()> {
-        self.outdated.extend(self.installed.remove(&family));
         if !rules.has_family(family) {
+            self.pairs.retire(TABLE_SUFFIX, family.into());
             return Ok(());
         }
-        let [a, b] = self.kinds.each_mut().map(|kind| kind.table(family.into(), TABLE_SUFFIX));
-        let (a, b) = (a?, b?);
-        let newest = self.outdated.iter().rfind(|old| old.family() == family.into());
-        let mut table = if newest.is_some_and(|old| old.name() == a.name()) { b } else { a };
-        self.outdated.retain(|old| (old.family(), old.name()) != (table.family(), table.name()));
-        let batches = install_batches(table.name(), family, rules, TABLE_LIFETIME);
-        // Another program may flush the ruleset between two batches.
-        let result = table.install(batches.clone()).or_else(|_| table.install(batches));
-        match result {
-            Ok(()) => drop(self.installed.insert(family, table)),
-            Err(_) => self.outdated.insert(0, table),
-        }
-        Ok(result?)
+        let spare = self.pairs.spare(TABLE_SUFFIX, family.into())?;
+        let name = spare.name().clone();
+        self.pairs.install(spare, || install_batches(&name, family, rules, TABLE_LIFETIME))
     }
 
     fn remove_outdated(&mut self) {
-        for table in self.outdated.drain(..) {
-            if let Err(error) = table.remove_by_name().map_err(io::Error::from) {
-                tracing::warn!(table = %table.name(), %error, "failed to remove nftables table, its entries expire by themselves");
-            }
+        for family in FAMILIES {
+            self.pairs.remove_outdated(TABLE_SUFFIX, family.into());
         }
     }
 
@@ -157,10 +140,14 @@ impl EgressTables {
             return;
         }
         self.count_at = now + COUNT_INTERVAL;
-        for family in self.installed.keys().filter(|_| !rules.translations.is_empty()) {
+        for family in FAMILIES {
+            let is_installed = self.pairs.current(TABLE_SUFFIX, family.into()).is_some();
+            if !is_installed || rules.translations.is_empty() {
+                continue;
+            }
             self.socket = self.socket.take().or_else(|| NetfilterSocket::open().ok());
             let add = |entry| counter.add(&entry);
-            let dump = |socket| for_each_entry(socket, *family, now + COUNT_TIMEOUT, add);
+            let dump = |socket| for_each_entry(socket, family, now + COUNT_TIMEOUT, add);
             if let Some(Err(error)) = self.socket.as_ref().map(dump) {
                 tracing::debug!(%error, "failed to count the connections of egress");
                 self.socket = None;

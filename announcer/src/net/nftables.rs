@@ -3,6 +3,8 @@
 //! Every call may wait for a transaction of another program (see `netfilter.rs`). Closing a socket waits, too, until the kernel has
 //! freed removed tables.
 
+pub(crate) mod pairs;
+
 use crate::net::netfilter::{NetfilterError, NetfilterSocket};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::wire::nftables::queries::{NftResponse, NftResponses, Query, ResponseBody};
@@ -17,6 +19,9 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Limit of the addresses that one transaction renews: each takes up to 100 bytes, and the batch must fit into the socket buffer.
+const MAX_RENEWALS_PER_BATCH: usize = 1_000;
 
 /// A table of this program. Dropping the value leaves it in the kernel.
 #[derive(Debug)]
@@ -146,6 +151,22 @@ impl NftablesTable {
             ipv4.or_else(|_| <[u8; 16]>::try_from(key).map(IpAddr::from)).ok()
         };
         Ok(self.read_set_keys(set)?.iter().filter_map(|key| parse(key)).collect())
+    }
+
+    /// Lets the addresses that `set` has now last for `lifetime`, also in an inherited table. Returns false if there is no such set.
+    pub(crate) fn renew_set_addresses(
+        &self,
+        set: &str,
+        lifetime: Duration,
+    ) -> Result<bool, NetfilterError> {
+        let Some(addresses) = default_if_not_found(self.read_set_addresses(set).map(Some))? else {
+            return Ok(false);
+        };
+        for chunk in addresses.chunks(MAX_RENEWALS_PER_BATCH) {
+            let batch = Batch::new(self.family, self.name.table());
+            self.change(&batch.renew_addresses(set, chunk, lifetime))?;
+        }
+        Ok(true)
     }
 
     /// Returns the time until the last element of `set` expires.

@@ -4,13 +4,14 @@ use crate::wire::netlink::{
     Attributes, NLM_F_ACK, NLM_F_REQUEST, encode_message, nested_attribute, nfgenmsg, parse_string,
 };
 use crate::wire::nftables::rule::{Rule, data_value, goto_verdict};
-use crate::wire::nftables::set::{Element, ElementLifetime, Set, TYPE_INTEGER};
+use crate::wire::nftables::set::{Element, ElementLifetime, KeyType, Set, TYPE_INTEGER};
 use crate::wire::nftables::table::TableFamily;
 use crate::wire::nftables::uapi::*;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use types::address::MacAddress;
+use types::address::{Family, MacAddress};
 
 /// Maximum number of elements in one message: each has up to 40 bytes, and the list must fit into one attribute (64
 /// KiB).
@@ -298,6 +299,16 @@ impl Batch {
         })
     }
 
+    /// Gives `addresses` a new `lifetime` in the existing `set`. They are deleted first, which kernels before Linux 6.12 need.
+    #[must_use]
+    pub fn renew_addresses(self, set: &str, addresses: &[IpAddr], lifetime: Duration) -> Self {
+        let Some(first) = addresses.first() else { return self };
+        let set = Set::expiring(set, 1, KeyType::address(Family::of(*first)));
+        let elements: Vec<_> = addresses.iter().copied().map(Element::from_address).collect();
+        let without = self.delete_elements_if_present(&set, &elements);
+        without.add_elements(&set, &elements, Some(lifetime))
+    }
+
     /// Deletes all elements of `set`.
     pub(crate) fn flush_set(self, set: &Set) -> Self {
         let attributes = self.list_attributes(set);
@@ -323,6 +334,22 @@ impl Batch {
             let name = parse_string(name.unwrap_or_default());
             let count = counts.entry((request.family, name)).or_default();
             *count = count.saturating_add(1);
+        }
+        counts
+    }
+
+    /// Returns [`Self::rule_counts`] of the base chains that this batch creates. For other chains, the kernel counts rules and
+    /// references together.
+    #[must_use]
+    pub fn base_chain_rule_counts(&self) -> RuleCounts {
+        let mut all = self.rule_counts();
+        let mut counts = RuleCounts::new();
+        for request in self.requests.iter().filter(|request| request.message == NFT_MSG_NEWCHAIN) {
+            let attributes = request.attributes.as_bytes();
+            if nested_attribute(attributes, &[NFTA_CHAIN_HOOK]).is_some() {
+                let name = nested_attribute(attributes, &[NFTA_CHAIN_NAME]).unwrap_or_default();
+                counts.extend(all.remove_entry(&(request.family, parse_string(name))));
+            }
         }
         counts
     }
@@ -400,4 +427,20 @@ fn element_attributes(key: &Element, lifetime: Option<Duration>) -> Attributes {
 /// Converts to milliseconds; at least 1, because 0 means no expiry.
 fn to_milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn base_chain_rule_counts_leave_out_other_chains() {
+        let batch = Batch::new(Family::V4, "table")
+            .add_base_chain("base", "filter", NF_INET_PRE_ROUTING, 0)
+            .add_chain("other")
+            .add_rules("other", [Rule::new().accept()])
+            .add_rules("base", [Rule::new().goto("other"), Rule::new().accept()]);
+        let expected = RuleCounts::from([((TableFamily::Ip, "base".to_owned()), 2)]);
+        assert_eq!(batch.base_chain_rule_counts(), expected);
+    }
 }
