@@ -103,9 +103,9 @@ pub(crate) struct Context {
 /// Channels between direct server return and the rings that keep connections, which the hello thread runs.
 #[derive(Debug, Clone, Default)]
 pub struct RingChannels {
-    /// From the former.
+    /// Written by DSR.
     pub(crate) requests: watch::Sender<BTreeMap<InterfaceName, Arc<RingRequest>>>,
-    /// From the latter, for the interfaces with a request.
+    /// Written by the hello thread, for the interfaces with a request.
     pub(crate) states: watch::Sender<BTreeMap<InterfaceName, RingState>>,
 }
 

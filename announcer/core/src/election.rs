@@ -602,8 +602,10 @@ pub enum ReleaseReason {
     LeaseHeldElsewhere,
     /// The group is not wanted on this node any more.
     NotNeeded,
-    /// The process is shutting down or may not have the group any more, and no other member has taken it.
+    /// The process is shutting down, and no other member has taken the group.
     ShutDown,
+    /// This node may not own the group any more, and no other member has taken it.
+    NotEligible,
 }
 
 impl ReleaseReason {
@@ -630,7 +632,7 @@ impl ReleaseReason {
             Self::DuplicateNodeName => "duplicate_name",
             Self::LeaseHeldElsewhere => "recorded",
             Self::NotNeeded => "not_wanted",
-            Self::ShutDown => "left",
+            Self::ShutDown | Self::NotEligible => "left",
         }
     }
 
@@ -650,7 +652,8 @@ impl fmt::Display for ReleaseReason {
             Self::DuplicateNodeName => f.write_str("duplicate node name on the network"),
             Self::LeaseHeldElsewhere => f.write_str("Lease has another holder"),
             Self::NotNeeded => f.write_str("not needed on this node any more"),
-            Self::ShutDown => f.write_str("this node is shutting down or may not have it any more, and no other has taken it over"),
+            Self::ShutDown => f.write_str("kube-vip is shutting down, no successor"),
+            Self::NotEligible => f.write_str("this node is no longer eligible, no successor"),
         }
     }
 }

@@ -194,7 +194,12 @@ impl HelloElection {
 
     fn on_no_successor(&mut self, now: Time, group_id: GroupId, on_refusal: OnRefusal) {
         if on_refusal == OnRefusal::Release {
-            self.release(now, group_id, ReleaseReason::ShutDown);
+            let reason = if self.desired.shutting_down {
+                ReleaseReason::ShutDown
+            } else {
+                ReleaseReason::NotEligible
+            };
+            self.release(now, group_id, reason);
             return;
         }
         let Some(held) = self.held_mut(group_id) else { return };

@@ -171,6 +171,7 @@ impl HelloElection {
                 reason,
                 ReleaseReason::NotNeeded
                     | ReleaseReason::ShutDown
+                    | ReleaseReason::NotEligible
                     | ReleaseReason::LeaseHeldElsewhere
             ) {
                 state.highest_epoch = state.highest_epoch.max(epoch);
