@@ -155,9 +155,10 @@ fn log_api_server_health(server_health: ServerHealth, was_healthy: bool, reason:
 fn log_startup_hint(server: &LocalApiServer, reason: &str) {
     tracing::warn!(
         address = %server.address(), path = READYZ_PATH, reason = reason,
-        "API server on this host has not been healthy yet, so this node takes the control plane's address only if no \
-         other control-plane node can; if it is running, let it listen on this address too: without --bind-address, or \
-         with 0.0.0.0 or ::, and on the port that kube-vip has as --port"
+        "API server on this host has not been healthy yet, so this node takes the control plane's \
+         address only if no other control-plane node can; if the server is running, check that \
+         its --bind-address is unset, 0.0.0.0 or ::, and that --port of kube-vip is the server's \
+         port"
     );
 }
 

@@ -176,7 +176,7 @@ impl RaftTask {
         let member = match started.await {
             Ok(member) => Arc::new(member),
             Err(error) => {
-                tracing::error!(%error, "cannot start raft, hellos alone decide");
+                tracing::error!(%error, "cannot start raft, hellos alone decide which peer owns the VIP");
                 return self.run_alone().await;
             }
         };
@@ -233,7 +233,8 @@ impl RaftTask {
             match &leader {
                 Some(leader) => tracing::info!(leader, term, "raft leader elected"),
                 None => tracing::warn!(
-                    "no raft leader: a majority of the peers is missing or electing one"
+                    "no raft leader: a majority of the peers is missing or electing one; if this \
+                     lasts, check that the peers run and reach each other"
                 ),
             }
             self.leader.clone_from(&leader);

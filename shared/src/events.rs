@@ -361,7 +361,7 @@ impl EventWriter {
             EventWriteResult::Forbidden(error) => {
                 self.shared.count_dropped(severity);
                 if !std::mem::replace(&mut self.forbidden, true) {
-                    tracing::warn!(%error, "not allowed to create Events, check the RBAC rules");
+                    tracing::warn!(%error, "not allowed to create Events, check the RBAC rules: the verb create on events is needed");
                 }
             }
             EventWriteResult::Rejected(error) => self.shared.count_and_log_drop(severity, &error),

@@ -21,7 +21,7 @@ use crate::status::Status;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use types::address::{MacAddress, Vip};
 use types::cloud_request::Failure;
 
@@ -36,6 +36,8 @@ pub struct Facts {
     pub sender: Sender,
     /// Whether hellos are sent; without them the Lease decides.
     pub hellos: bool,
+    /// UDP port of hellos.
+    pub hello_port: u16,
     /// The cluster and the interfaces of this host, as the planner of a running process would know them.
     pub planner: Planner,
     /// Objects of the cluster that could not be listed.
@@ -131,8 +133,8 @@ pub enum ProcessState {
     NotReady(String),
     /// It runs and does not answer; the reason.
     Silent(String),
-    /// Another node or instance answers at the address of metrics; its name.
-    Other(String),
+    /// Another node or instance answers at the address of metrics; its name, and that address.
+    Other(String, SocketAddr),
     /// None runs.
     NotRunning,
 }

@@ -81,7 +81,7 @@ impl KernelFeature {
             Self::Duplication => Cost("open connections end when their address moves"),
             Self::Steering => Cost("this node takes no part in direct server return"),
             Self::Redirects => Cost(
-                "a load balancer on the port of a server of this host gets no connections, that server gets them all",
+                "if a server on this host has the port of a load balancer, that server gets all connections",
             ),
             Self::RouteTypes => {
                 Substitute("the rules of a load balancer follow its VIP a moment after a takeover")

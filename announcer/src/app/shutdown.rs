@@ -29,7 +29,9 @@ pub(super) async fn run(context: &Context, controller: &mut Controller, daemon: 
 async fn release_vips(context: &Context, controller: &mut Controller, daemon: &mut Daemon) {
     // First, while this node may still announce: leased addresses go back to its own hardware address.
     if !matches!(timeout(STEP_TIMEOUT, daemon.stop(dhcp::TASK)).await, Ok(Ok(()))) {
-        tracing::warn!("failed to delete the interfaces of DHCP leases, the next process does");
+        tracing::warn!(
+            "failed to delete the interfaces of DHCP leases, kube-vip cleans them up at its next start"
+        );
     }
     for (interface, installed) in context.installed.borrow().iter() {
         if installed.groups.unfenced && !installed.vips.is_empty() {
@@ -88,6 +90,8 @@ async fn release_vips(context: &Context, controller: &mut Controller, daemon: &m
         }
     }
     if timeout(STEP_TIMEOUT, daemon.stop(routing_table::subnets::TASK)).await.is_err() {
-        tracing::warn!("removing the routes to subnets of VIPs timed out, the next process does");
+        tracing::warn!(
+            "removing the routes to subnets of VIPs timed out, kube-vip cleans them up at its next start"
+        );
     }
 }

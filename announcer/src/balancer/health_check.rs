@@ -87,7 +87,8 @@ impl Checker {
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::warn!(
                             backend = %self.target.address, %error,
-                            "no source port or file is left for a backend; see net.ipv4.tcp_tw_reuse and ip_local_port_range"
+                            "no source port or file descriptor is left for a backend; check \
+                             net.ipv4.tcp_tw_reuse, ip_local_port_range and ulimit -n"
                         );
                     }
                 }
@@ -253,6 +254,7 @@ fn explain_incompatible(error: io::Error) -> io::Error {
         return error;
     }
     io::Error::other(format!(
-        "{error}; a request needs TLS 1.3, or 1.2 with ECDHE, GCM or ChaCha20, and a key other than P-521, but the type tls without expect does not"
+        "{error}; a request needs TLS 1.3, or 1.2 with ECDHE, GCM or ChaCha20, and a key other \
+         than P-521; for other servers use the type tls without expect"
     ))
 }

@@ -141,6 +141,7 @@ async fn gather_facts(mut daemon_config: DaemonConfig, files: LoadedFiles) -> Fa
         capabilities: host::capabilities(),
         programs: host::other_programs(),
         hellos: daemon_config.hello.interval.is_some(),
+        hello_port: daemon_config.hello.port,
         sender: daemon_config.hello.sender,
         setting_warnings: daemon_config.warnings,
         config: daemon_config.planner,

@@ -211,19 +211,22 @@ fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
         LogKind::NameConflict(interface, mac) => {
             tracing::error!(
                 %interface, %mac, %node,
-                "duplicate node name on the network, not taking over VIPs"
+                "duplicate node name on the network, not taking over VIPs; give each node its own name (vip_nodename)"
             );
         }
         LogKind::AddressConflict(interface, mac) => {
             tracing::error!(
                 %interface, %mac, addresses = %names,
-                "address conflict: a host outside this cluster uses addresses of Services"
+                "address conflict: a host outside this cluster uses addresses of Services; remove \
+                 them from the host with this MAC address, or give the Services other addresses"
             );
         }
         LogKind::ControlPlaneConflict(interface, mac) => {
             tracing::error!(
                 %interface, %mac, addresses = %names,
-                "address conflict: a host that sends no hellos answers for the VIP, such as one with kube-vip 0.x or keepalived"
+                "address conflict: a host that sends no hellos answers for the VIP; remove the VIP \
+                 from the host with this MAC address, which may run the original kube-vip 0.x or \
+                 keepalived"
             );
         }
         LogKind::TakenOver(interface, reason) => {
@@ -242,7 +245,9 @@ fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
         LogKind::SplitSegment(interface) => {
             tracing::warn!(
                 %interface, groups = %names, count,
-                "VIPs have two owners: the holder of their Lease is alive, but its hellos do not arrive on this interface"
+                "VIPs have two owners: the holder of their Lease is alive, but its hellos do not \
+                 arrive on this interface; check that the nodes are in one layer 2 network, and \
+                 run kube-vip doctor"
             );
         }
         LogKind::HelloIntervalRaised(interface, interval) => {

@@ -306,8 +306,13 @@ impl Macvlans {
             }
         }
         let index = created.map_err(|error| match error.kind() {
-            io::ErrorKind::AlreadyExists => format!("interface {name} belongs to another program, use another {MACVLAN_NAME}"),
-            _ => format!("cannot create the macvlan interface {name}: {error}; dhcp_node_mac or {DHCP_NODE_MAC} needs none"),
+            io::ErrorKind::AlreadyExists => {
+                format!("interface {name} belongs to another program, use another {MACVLAN_NAME}")
+            }
+            _ => format!(
+                "cannot create the macvlan interface {name}: {error}; set dhcp_node_mac or \
+                 {DHCP_NODE_MAC} to use DHCP without a macvlan"
+            ),
         })?;
         // Over netlink, because /proc/sys is read-only in a pod. A kernel without IPv6 refuses the second.
         let no_link_local =

@@ -44,7 +44,7 @@ pub async fn probe_addresses(interface: &Interface, vips: &BTreeSet<Vip>) -> Pro
     let codec = HelloCodec { port: 0, key: None };
     let facts = observe(interface, codec, vips, QUICK_PROBE_INTERVAL, listen_time).await;
     if let Some(error) = &facts.error {
-        tracing::warn!(interface = %interface.name, error, "failed to probe addresses, taking them for free");
+        tracing::warn!(interface = %interface.name, error, "failed to probe addresses, assuming that no other host uses them");
     }
     facts.probed.iter().map(|vip| (*vip, facts.answers.contains_key(&vip.ip()))).collect()
 }

@@ -256,7 +256,7 @@ impl FenceManager {
                         Ok(()) => drop(self.left_open.insert(interface)),
                         Err(error) => tracing::warn!(
                             %interface, %error,
-                            "failed to leave VIPs to the kernel for the restart, another node takes over"
+                            "cannot keep VIPs on this node during the restart, another node takes over"
                         ),
                     }
                 }

@@ -137,11 +137,12 @@ impl ClusterIdTask {
         if !is_noted {
             tracing::warn!(
                 %lease, uid,
-                "access to the Lease is denied, so the cluster is identified by the UID of the Service default/kubernetes, \
-                 and VIPs move when that is deleted: allow get, create and update on leases"
+                "access to the Lease is denied, so the cluster is identified by the UID of the \
+                 Service default/kubernetes, and VIPs move if that Service is deleted: allow get, \
+                 create and update on leases"
             );
         } else if matches!(*self.state_tx.borrow(), ClusterIdState::Identified(_)) {
-            tracing::warn!(%lease, uid, "the Lease identifies the cluster differently now");
+            tracing::warn!(%lease, uid, "the cluster ID in the Lease has changed, using the new ID");
         } else {
             tracing::debug!(%lease, uid, "cluster identified");
         }

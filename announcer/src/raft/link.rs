@@ -118,7 +118,7 @@ impl LinkTask {
         };
         result.await.map_err(|error: io::Error| match error.kind() {
             UnexpectedEof | ConnectionReset | BrokenPipe | InvalidData if is_new => {
-                "it closes new connections: its helloKeyFile differs, or it runs kube-vip 0.x"
+                "it closes new connections: its helloKeyFile differs, or it runs the original kube-vip 0.x"
                     .to_owned()
             }
             _ => format!("no answer at {}: {error}", self.peer.host.with_port(self.peer.port)),

@@ -110,7 +110,8 @@ async fn accept(member: &Member, tcp: TcpStream) -> io::Result<Stream> {
         // The raft library of kube-vip 0.x sends the type of a request, and a map in MessagePack.
         ([0..=4, 0x80..=0x8f], _) => {
             return Err(refuse(
-                "it runs kube-vip 0.x, which elects an owner of the VIP by itself; stop it, or replace it by this version",
+                "it runs the original kube-vip 0.x, which elects an owner of the VIP by itself; \
+                 stop it, or replace it by this version",
             ));
         }
         ([TLS_HANDSHAKE, _], Some(encryption)) => {
@@ -122,7 +123,9 @@ async fn accept(member: &Member, tcp: TcpStream) -> io::Result<Stream> {
         ([TLS_HANDSHAKE, _], None) => {
             return Err(refuse("refused: it has a key, and this host has no helloKeyFile"));
         }
-        (_, Some(_)) => return Err(refuse("refused: it has no key")),
+        (_, Some(_)) => {
+            return Err(refuse("refused: it has no key; set helloKeyFile on that peer"));
+        }
         (_, None) => Box::new(tcp),
     };
     let mut preamble = [0; PREAMBLE.len()];

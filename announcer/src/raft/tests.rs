@@ -152,7 +152,7 @@ async fn raft_of_kube_vip_0_is_detected() {
         tokio::net::TcpStream::connect(("127.0.0.1", configs[0].local.port)).await.unwrap();
     // The start of a RequestVote: its type, a map of six fields, and the name of the first.
     old.write_all(b"\x01\x86\xa9Candidate").await.unwrap();
-    peer.await_problem("127.0.0.1: it runs kube-vip 0.x").await;
+    peer.await_problem("127.0.0.1: it runs the original kube-vip 0.x").await;
 }
 
 async fn lone_member() -> Member {

@@ -536,7 +536,7 @@ impl VipManager {
         let Some(first) = expired.first() else { return };
         let count = expired.len();
         self.expired.inc_by(count as u64);
-        tracing::warn!(count, first = %first.ip, "VIPs expired before they were renewed, adding them again");
+        tracing::warn!(count, first = %first.ip, "VIPs expired before they were renewed, adding them again; check whether kube-vip is short of CPU time");
     }
 
     /// Tells the nftables thread what is installed and `wanted`, and lets the addresses `to_add` wait for it.

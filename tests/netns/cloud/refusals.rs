@@ -34,10 +34,7 @@ async fn other_region(segment: &mut BareSegment) -> Result<()> {
     let web = segment.expose("web", &[VIP], segment.nodes()).await?;
     segment.start_announcer("n1", &settings)?;
     let warning = web.event("CloudAssignmentFailed", TURNS).await?.message.unwrap_or_default();
-    ensure!(
-        warning.contains("/region = fra, and this node can only have one with ams"),
-        "{warning}"
-    );
+    ensure!(warning.contains("/region = fra, but this node requires ams"), "{warning}");
     logs(segment.announcer("n1")?, GIVING_UP).await?;
     ensure!(server.state().writes().is_empty(), "{:?}", server.state().writes());
 

@@ -278,7 +278,7 @@ fn problem(error: &NodeError) -> String {
         NodeError::InterfaceDown(link) => format!("interface {link} is down"),
         NodeError::LabelTooLong(service) => format!("label for Service {service} is too long"),
         NodeError::NodeUnknown(name) => format!("no Node {name}"),
-        NodeError::NoControlPlaneAddress => "no control-plane address".to_owned(),
+        NodeError::NoControlPlaneAddress(_) => "no control-plane address".to_owned(),
         NodeError::ControlPlaneAddressIsLocal(vip) => {
             format!("control-plane address {vip} belongs to this host")
         }

@@ -56,7 +56,9 @@ pub struct ListenerPlan {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum ListenerProblem {
     /// Connections to the backend would arrive at a load balancer of this process again.
-    #[error("backend {0} is left out: it leads back to the load balancer")]
+    #[error(
+        "backend {0} is left out: it leads back to the load balancer; use the server's own address and port"
+    )]
     Loop(SocketAddr),
     /// The name of a backend has no address.
     #[error("backend {0} is left out: its name does not resolve")]

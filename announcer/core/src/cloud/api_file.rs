@@ -279,7 +279,7 @@ impl CloudApi for FileCloud {
         {
             let found = text_at(item, pointer);
             return Ok(Observation::Impossible(format!(
-                "it has {pointer} = {}, and this node can only have one with {}",
+                "the address has {pointer} = {}, but this node requires {}",
                 printable(&found, MAX_SAVED_LENGTH),
                 values.join(" or ")
             )));

@@ -248,7 +248,9 @@ impl Assignment {
                 "the control plane has the same {HWADDR}, {MACVLAN_NAME} or {HOSTNAME}, use another"
             ))
         } else if self.leases.len() >= MAX_LEASES {
-            Err(format!("Services have {MAX_LEASES} leases already, use an address pool"))
+            Err(format!(
+                "Services have {MAX_LEASES} leases already, which is the limit; use an address pool"
+            ))
         } else {
             Ok(())
         }

@@ -612,7 +612,8 @@ fn problem_message(
                 AddressUser::Vip => "another Service or the control plane".to_owned(),
             };
             format!(
-                "declined {address}, which {user} has; asking again, take it out of the pool of the DHCP server"
+                "declined {address}, which {user} has; asking again; exclude that address from \
+                 the pool of the DHCP server"
             )
         }
         Problem::Unusable(why) => {
@@ -827,7 +828,7 @@ impl Leases {
             {
                 (
                     Reply::Unusable(
-                        "it offers the address of a node; have it tell clients apart by their identifier",
+                        "it offers the address of a node; configure the server to tell clients apart by their identifier",
                     ),
                     None,
                 )

@@ -340,15 +340,18 @@ impl DhcpServices {
         if let Some((annotation, _)) = overruled.into_iter().find(|(_, is_overruled)| *is_overruled)
         {
             return Some(LeaseProblem::Ignored(format!(
-                "it is shared with a Service that has another {annotation}; give all of them the same, or stop sharing"
+                "it is shared with a Service that has another {annotation}; set the same value on \
+                 all these Services, or stop sharing"
             )));
         }
         let mut requested =
             own.requested.iter().filter(|_| request.written.requested_ip == Author::User);
         requested.find_map(|requested| {
-            let leased = self.address(service, requested.family()).filter(|leased| leased != requested)?;
+            let leased =
+                self.address(service, requested.family()).filter(|leased| leased != requested)?;
             Some(LeaseProblem::Ignored(format!(
-                "it has {leased}, not {requested} of {REQUESTED_IP}; reserve that for {} at the DHCP server, or remove the annotation",
+                "it has {leased}, not {requested} of {REQUESTED_IP}; reserve {requested} for {} \
+                 at the DHCP server, or remove the annotation",
                 lease.mac
             )))
         })

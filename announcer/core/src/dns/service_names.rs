@@ -160,8 +160,8 @@ impl ServiceNames {
         let unresolved = self.first_unresolved_name(service)?;
         let explanation = match &unresolved.error {
             Some(error) => format!(
-                "{} gives it no address: correct the annotation {LOADBALANCER_IPS} or the records of the name; error of \
-                 the last lookup: {error}",
+                "{} gives the Service no address: correct the annotation {LOADBALANCER_IPS} or \
+                 the records of the name; error of the last lookup: {error}",
                 unresolved.name
             ),
             None => unresolved.to_string(),

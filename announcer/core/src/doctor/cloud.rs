@@ -22,8 +22,8 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         findings.push(Finding::warning(
             "cloud",
             "helloInterval is 0, so the holder of the Lease owns all addresses",
-            "it keeps them even if the cloud refuses to assign them to it",
-            "remove the setting; the default also works where the network drops hellos",
+            "that node keeps the addresses even if the cloud refuses to assign them",
+            "remove helloInterval; the default also works where the network drops hellos",
         ));
     }
     findings
@@ -60,7 +60,7 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
         Finding::warning(
             "cloud",
             format!("the cloud cannot assign {} to this node: {reason}", short_list(vips)),
-            "this node cannot replace their owner, and a failover takes longer when it tries",
+            "this node cannot take these addresses over, and a failover takes longer when it tries",
             "run kube-vip only on nodes in the region of the addresses",
         )
     });
@@ -72,7 +72,7 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
             "no address can be moved to this node",
             match failure.status {
                 Some(401 | 403) => "check that the API key is valid, and may read the addresses",
-                _ => "try again, and check the way to the API and the status page of the cloud",
+                _ => "try again, and check the connection to the API and the status page of the cloud",
             },
         ));
     } else if cloud.unchecked > 0 {
@@ -82,8 +82,8 @@ fn check_api(cloud: &CloudFacts) -> Vec<Finding> {
                 "the cloud API did not answer in time for {} of the addresses",
                 cloud.unchecked
             ),
-            "whether it knows them was not checked",
-            "try again, and check the way to the API",
+            "these addresses were not checked",
+            "try again, and check the connection to the API",
         ));
     }
     if !known.is_empty() {

@@ -21,7 +21,7 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
         findings.push(Finding::warning(
             "apiServer",
             format!("the API server did not list {} in time", short_list(&facts.unread_lists)),
-            "kube-vip waits for them before it announces a Service; doctor knows less of them",
+            "kube-vip announces no Service until it has these lists, and this report is incomplete",
             "try again, and look at the load of the API server",
         ));
     }
@@ -32,13 +32,13 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
 
 fn api_error_finding(facts: &Facts, error: &str) -> Finding {
     let message = format!("the API server cannot be used: {error}");
-    let remedy = "check k8s_config_file or the ServiceAccount, and the way to the API server";
+    let remedy = "check the kubeconfig (k8s_config_file) or the ServiceAccount, and the connection to the API server";
     if facts.config.services {
         let effect =
-            "a process that starts now announces no Services; one that runs keeps those it knows";
+            "kube-vip sees no changes to Services, and a newly started kube-vip announces none";
         Finding::fails("apiServer", message, effect, remedy)
     } else {
-        let effect = "none for the control plane's address, which does not need it";
+        let effect = "none: the control-plane VIP is announced without the API server";
         Finding::warning("apiServer", message, effect, remedy)
     }
 }
@@ -47,14 +47,14 @@ fn check_permissions(api: &ApiFacts) -> Finding {
     let denied = &api.denied;
     let remedy = "apply the rules that \"kube-vip manifest rbac\" prints with the same settings";
     if denied.is_empty() {
-        return Finding::ok("permissions", "it grants all rights that kube-vip needs");
+        return Finding::ok("permissions", "RBAC grants all rights that kube-vip needs");
     }
     let message = format!("these rights are missing: {}", short_list(denied));
     if denied.iter().all(|permission| permission.resource == "events") {
         return Finding::warning(
             "permissions",
             message,
-            "there are no Events about problems",
+            "kube-vip cannot report problems as Events",
             remedy,
         );
     }
@@ -91,7 +91,7 @@ fn check_node(facts: &Facts) -> Option<Finding> {
     Some(Finding::warning(
         "node",
         format!("Node {name} {reason}"),
-        "it gives its addresses to healthier nodes, and takes none while there are others",
+        "this node owns addresses only if no healthier node can take them",
         remedy,
     ))
 }

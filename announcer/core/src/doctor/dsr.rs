@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::text::short_list;
 
 const CHECK: &str = "dsr";
-const EFFECT: &str = "fewer nodes get connections than have pods, or the owner alone";
+const EFFECT: &str = "some nodes with pods get no DSR traffic";
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     if let Some(requirement) = unmet_requirement(&facts.config).filter(|_| facts.config.dsr) {

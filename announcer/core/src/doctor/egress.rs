@@ -12,8 +12,10 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
 fn of_service(status: &EgressStatus) -> Vec<Finding> {
     let service = &status.service;
     let problems = status.problems.iter().map(|problem| {
-        let (cause, remedy) = problem.split_once("; ").unwrap_or((problem, "see its Events"));
-        let effect = "some connections of its pods fail, or have another address than expected";
+        let (cause, remedy) =
+            problem.split_once("; ").unwrap_or((problem, "see the Events of the Service"));
+        let effect =
+            "some outgoing connections of the Service's pods fail, or have the wrong source IP";
         Finding::warning(CHECK, format!("{service}: {cause}"), effect, remedy)
     });
     let working = status.addresses.iter().filter_map(|address| {

@@ -68,11 +68,8 @@ fn check_capabilities(facts: &Facts) -> Option<Finding> {
     Some(Finding::fails(
         "capabilities",
         format!("missing capabilities: {}", names.join(", ")),
-        format!(
-            "kube-vip cannot {}; with these rights doctor sees less, too",
-            effects.join(", nor ")
-        ),
-        "run it as root, or list them in securityContext.capabilities.add of the pod",
+        format!("kube-vip cannot {}, and this report is incomplete", effects.join(", nor ")),
+        "run kube-vip as root, or list the capabilities in securityContext.capabilities.add of the pod",
     ))
 }
 
@@ -82,11 +79,11 @@ fn node_error_finding(error: &NodeError) -> Finding {
         NodeError::TenantPoolsMissing(_) => "give each namespace a pool".to_owned(),
         NodeError::InterfaceDown(name) => {
             format!(
-                "ip link set {name} up; check the cable, the port of the switch and, of a bridge or bond, its ports"
+                "ip link set {name} up; check the cable, the switch port, and the members of a bridge or bond"
             )
         }
         NodeError::NoDefaultRoute | NodeError::InterfaceMissing(_) => {
-            "set vip_interface to one that \"ip link\" shows".to_owned()
+            "set vip_interface to an interface that \"ip link\" shows".to_owned()
         }
         NodeError::RequestedInterfaceMissing(name) => {
             format!("correct the annotation of the Services, or give this node an interface {name}")
@@ -96,7 +93,7 @@ fn node_error_finding(error: &NodeError) -> Finding {
         }
         NodeError::LabelTooLong(_) => "shorten the name of the Service".to_owned(),
         NodeError::NodeUnknown(_) => "set vip_nodename".to_owned(),
-        NodeError::NoControlPlaneAddress => {
+        NodeError::NoControlPlaneAddress(_) => {
             "correct the setting \"address\", or the resolver of this host".to_owned()
         }
         NodeError::ControlPlaneAddressIsLocal(_) => {
@@ -113,10 +110,15 @@ fn node_error_finding(error: &NodeError) -> Finding {
         }
     };
     if error.is_blocking() {
-        let effect = "this node does not announce what it should";
+        let effect = "this node is not ready, and does not announce some or all of its VIPs";
         Finding::fails("interface", error.to_string(), effect, remedy)
     } else {
-        Finding::warning("interface", error.to_string(), "a part of its work is left out", remedy)
+        Finding::warning(
+            "interface",
+            error.to_string(),
+            "this node stays ready, but this feature or address does not work as configured",
+            remedy,
+        )
     }
 }
 
@@ -153,11 +155,12 @@ fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>)
             state.network.addresses().iter().find(|address| has_subnet_of(address, **first));
         let remedy = match other {
             Some(other) => format!(
-                "{} has that subnet: set vip_servicesinterface=auto, or that interface",
+                "{} has that subnet: set vip_servicesinterface=auto, or name that interface there",
                 other.interface
             ),
             None => {
-                "use addresses of the interface's subnet, or let routers lead to them".to_owned()
+                "use addresses of the interface's subnet, or add a route for them on the router"
+                    .to_owned()
             }
         };
         if own.clone().next().is_none() && !has_gateway {
@@ -173,7 +176,7 @@ fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>)
             findings.push(Finding::warning(
                 "subnet",
                 format!("no subnet of {interface} contains {}", short_list(outside)),
-                "hosts of the network ask their router for it, and not this node",
+                "clients send traffic for these addresses to their router instead of this node",
                 remedy,
             ));
         }
@@ -208,7 +211,7 @@ fn check_foreign_vips(
             "another program has added addresses that kube-vip announces on {interface}: {}",
             short_list(&foreign)
         ),
-        "this host answers for them beside their owner",
+        "this host answers for these addresses even when another node owns them",
         format!(
             "stop that program (keepalived, the original kube-vip), then remove what it left: ip address del {}",
             first.replace(" on ", " dev ")
@@ -238,7 +241,7 @@ fn check_arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Find
             "arpIgnore",
             format!("net.ipv4.conf.{{all,{interface}}}.arp_ignore is {arp_ignore}"),
             "the kernel does not answer ARP for addresses without a subnet, which all VIPs are",
-            "set it to 0, or to 1 with kube-proxy in mode ipvs (sysctl, /etc/sysctl.d)",
+            "set arp_ignore to 0, or to 1 with kube-proxy in mode ipvs (sysctl, /etc/sysctl.d)",
         ),
         _ if has_ipvs
             && facts
@@ -249,7 +252,7 @@ fn check_arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Find
             Finding::warning(
                 "strictARP",
                 format!("kube-proxy runs in mode ipvs, and arp_announce is below 2 on {interface}"),
-                "ARP requests of this node may name the address of a Service as their sender",
+                "ARP requests of this node may carry a VIP as source, which draws its traffic away from the owner",
                 "set ipvs.strictARP: true in the configuration of kube-proxy",
             )
         }
@@ -277,7 +280,8 @@ fn check_reverse_path_filter(
         format!(
             "rp_filter is strict (1) on {interface}, and the default route does not use {interface}"
         ),
-        "packets of clients behind a router are dropped, unless a routing rule leads back through it",
+        "packets of clients behind a router are dropped, unless a routing rule sends return \
+         traffic through this interface",
         format!(
             "sysctl -w net.ipv4.conf.{interface}.rp_filter=2 (loose), and keep it in /etc/sysctl.d"
         ),
@@ -335,7 +339,7 @@ fn check_ipv6_enabled(
     Some(Finding::fails(
         "ipv6",
         format!("IPv6 is disabled on {interface}"),
-        format!("this node cannot have {}", short_list(vips)),
+        format!("this node cannot announce {}", short_list(vips)),
         format!(
             "sysctl -w net.ipv6.conf.{interface}.disable_ipv6=0, or boot without ipv6.disable=1"
         ),

@@ -10,13 +10,16 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
         return vec![Finding::warning(
             CHECK,
             "nftables did not answer in time",
-            "what the kernel lacks is not known",
+            "the features of the kernel were not checked",
             "try again, and look for a program that loads many rules",
         )];
     };
     // Without the capability the kernel answers no question.
     if missing.is_empty() && facts.capabilities.is_none_or(|capabilities| capabilities.net_admin) {
-        return vec![Finding::ok(CHECK, "the kernel has all of nftables that these settings use")];
+        return vec![Finding::ok(
+            CHECK,
+            "the kernel has all nftables features that these settings use",
+        )];
     }
     missing.iter().copied().map(missing_feature_finding).collect()
 }
@@ -27,8 +30,11 @@ fn missing_feature_finding(feature: KernelFeature) -> Finding {
         Consequence::Substitute(substitute) => {
             Finding::ok(CHECK, format!("{message}; {substitute}"))
         }
-        Consequence::Cost(cost) => {
-            Finding::warning(CHECK, message, cost, "use a kernel that has it, and restart kube-vip")
-        }
+        Consequence::Cost(cost) => Finding::warning(
+            CHECK,
+            message,
+            cost,
+            "use a kernel with this feature, and restart kube-vip",
+        ),
     }
 }

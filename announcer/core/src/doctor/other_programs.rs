@@ -37,7 +37,7 @@ fn check_other_announcers(facts: &Facts) -> Vec<Finding> {
         Finding::warning(
             "otherProgram",
             format!("{program} runs on this host"),
-            "an address that both announce answers from two hosts",
+            "if both programs announce the same address, two hosts answer for it",
             format!("make sure that no address of kube-vip is in the configuration of {program}"),
         )
     });
@@ -61,7 +61,7 @@ fn check_vips_as_node_address(facts: &Facts) -> Vec<Finding> {
             "nodeAddress",
             format!("Node {} has the VIP {vip} as its own address, in {field}", facts.config.node),
             "traffic for this node and its pods goes to whichever node has the VIP",
-            "give the kubelet --node-ip, and let the network plugin use that address (Calico: kubernetes-internal-ip)",
+            "give the kubelet --node-ip, and let the CNI plugin use that address (Calico: kubernetes-internal-ip)",
         )
     });
     findings.collect()
@@ -95,9 +95,13 @@ fn check_managed_macvlans(facts: &Facts, plan: &Plan) -> Option<Finding> {
     (!managed.is_empty()).then(|| {
         Finding::warning(
             "networkManager",
-            format!("another program configures the interfaces of DHCP leases: {}", short_list(managed)),
+            format!(
+                "another program configures the interfaces of DHCP leases: {}",
+                short_list(managed)
+            ),
             "its DHCP client asks with the MAC address of the lease, and gets no answer",
-            "let it leave them alone: Unmanaged=yes for systemd-networkd, unmanaged-devices for NetworkManager",
+            "exclude these interfaces from that program: Unmanaged=yes for systemd-networkd, \
+             unmanaged-devices for NetworkManager",
         )
     })
 }

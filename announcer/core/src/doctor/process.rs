@@ -15,7 +15,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
                 "health",
                 note.as_str(),
                 "this node leaves addresses to nodes on which the check passes",
-                "repair what is checked, or the access of kube-vip to it; its log may say more",
+                "check that this component runs and that kube-vip can reach it; see the log of kube-vip",
             )
         }));
         findings.extend(status.load_balancers.iter().flat_map(check_load_balancer));
@@ -30,35 +30,35 @@ fn check_process(facts: &Facts) -> Finding {
         ProcessState::Ready => Finding::ok("process", "kube-vip runs on this host and is ready"),
         ProcessState::NotAsked => Finding::ok(
             "process",
-            "kube-vip runs on this host; whether it is ready was not asked (prometheus_server is empty)",
+            "kube-vip runs on this host; its readiness was not checked (prometheus_server is empty)",
         ),
         ProcessState::NotReady(reason) => Finding::fails(
             "process",
             format!("kube-vip runs on this host and is not ready: {}", reason.replace('\n', "; ")),
-            "it announces nothing, or not everything",
-            "see the other findings, and its log",
+            "some or all VIPs are not announced from this node",
+            "see the other findings, and the log of kube-vip",
         ),
         ProcessState::Silent(reason) => Finding::fails(
             "process",
             format!(
                 "kube-vip with instance_name {instance} runs on this host and does not answer: {reason}"
             ),
-            "it may hang; a second process with the same instance_name waits for it and does nothing",
-            "see its log; set prometheus_server to the same address for it and for doctor",
+            "the process may be stuck; a second process with the same instance_name waits for it and does nothing",
+            "see the log of kube-vip, and run doctor with the same prometheus_server as that process",
         ),
-        ProcessState::Other(name) => Finding::fails(
+        ProcessState::Other(name, address) => Finding::fails(
             "process",
             format!(
-                "at the address of metrics (prometheus_server) answers {name}, not this instance ({instance})"
+                "{name} answers at the metrics address {address}, instead of this instance ({instance})"
             ),
-            "of two processes with one address only the first serves metrics, status and probes",
-            "give each its own prometheus_server, and doctor the settings of the one that is meant",
+            "this instance cannot serve metrics, status and probes at that address",
+            "give each process its own prometheus_server, and run doctor with the settings of the process to check",
         ),
         ProcessState::NotRunning => Finding::warning(
             "process",
             format!("no kube-vip with instance_name {instance} runs on this host"),
             "this node announces no addresses",
-            "start it, unless other nodes shall announce them alone",
+            "start kube-vip if this node should announce addresses",
         ),
     }
 }
@@ -77,7 +77,7 @@ fn check_load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
             None => Finding::warning(
                 "loadBalancer",
                 message(problem),
-                "it does not serve all that is configured",
+                "a part of the load balancer's configuration is not in effect",
                 "see \"kube-vip status\" and the log",
             ),
         }
@@ -87,7 +87,7 @@ fn check_load_balancer(status: &LoadBalancerStatus) -> Vec<Finding> {
         findings.push(Finding::warning(
             "loadBalancer",
             format!("load balancer {frontend} takes no connections"),
-            "its clients are refused, or reach the server of this host alone",
+            "clients are refused, or reach only the server on this host",
             "\"kube-vip status\" shows why each backend is down; their firewalls have to admit this host",
         ));
     } else if findings.is_empty() {

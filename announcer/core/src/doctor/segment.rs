@@ -17,7 +17,7 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
             findings.push(Finding::warning(
                 "hellos",
                 format!("cannot listen on {interface}: {error}"),
-                "whether other nodes are heard, and who answers for the addresses, was not checked",
+                "hellos and address conflicts were not checked on this interface",
                 "run doctor with the capability NET_RAW",
             ));
             continue;
@@ -41,7 +41,7 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
             Finding::fails(
                 "hellos",
                 format!("a hello of {mac} on {interface} is refused: {reason}"),
-                "this node does not know of that one; both may answer for the same addresses",
+                "this node ignores that host, so both may answer for the same addresses (split brain)",
                 "use the same helloKeyFile and helloPort on all nodes",
             )
         })
@@ -81,8 +81,12 @@ fn check_hellos(facts: &Facts, interface: &InterfaceName, segment: &SegmentFacts
                 "no hello of another node arrives on {interface}, and the cluster has {}",
                 short_list(other_nodes)
             ),
-            "if kube-vip runs there, addresses move after five seconds instead of a fifth of one, or answer twice",
-            "let the switch, hypervisor or cloud pass UDP to 224.0.0.190 port 2119 (helloPort), or set helloInterval to 0",
+            "if kube-vip runs on those nodes, failover takes 5 s instead of 0.2 s, or two nodes answer for one address",
+            format!(
+                "allow UDP to 224.0.0.190 port {} in the switch, hypervisor or cloud, or set \
+                 helloInterval to 0",
+                facts.hello_port
+            ),
         ));
     }
     findings
@@ -152,7 +156,7 @@ fn check_vip_owners(
             "owner",
             format!("no host answers on {interface} for {}", short_list(silent)),
             "clients cannot reach these addresses",
-            "\"kube-vip status\" shows who should; its log says why it does not",
+            "\"kube-vip status\" shows the owner; see the log of kube-vip on that node",
         ));
     }
     findings
@@ -171,13 +175,13 @@ fn foreign_host_finding(
     Finding::fails(
         "conflict",
         format!(
-            "{who} answers on {interface} for {}, and is no node of this cluster that sends hellos",
+            "{who} answers on {interface} for {}, but is not known as a node of this cluster",
             short_list(vips)
         ),
-        "clients reach that host; kube-vip does not use an address that somebody else has",
+        "clients reach that host; kube-vip does not use an address that is already in use",
         format!(
-            "find the host with this hardware address (MetalLB, keepalived, the original kube-vip, any machine{or_node}), \
-             and take the addresses from one of the two"
+            "find the host with this MAC address (MetalLB, keepalived, the original kube-vip, any \
+             machine{or_node}), and remove the addresses there, or give kube-vip other addresses"
         ),
     )
 }
@@ -187,8 +191,8 @@ fn several_owners_finding(interface: &InterfaceName, who: &str, vips: &[&Vip]) -
         "conflict",
         format!("{who} answer on {interface} for {}", short_list(vips)),
         "clients reach one or the other, and connections break",
-        "with kube-proxy in mode ipvs set strictARP on all nodes; else remove the addresses where \"kube-vip status\" does \
-         not show the owner",
+        "with kube-proxy in mode ipvs set strictARP on all nodes; otherwise remove the addresses \
+         from every node except the owner in \"kube-vip status\"",
     )
 }
 

@@ -70,6 +70,7 @@ fn healthy() -> Facts {
         setting_warnings: Vec::new(),
         sender: sender("n1"),
         hellos: true,
+        hello_port: 2119,
         planner: Planner::new(config()),
         unread_lists: Vec::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),
@@ -387,6 +388,9 @@ fn missing_or_rejected_hellos_are_reported() {
     (segment.members, segment.answers) = (BTreeMap::new(), BTreeMap::new());
     segment.probed.clear();
     facts.assert_only_problem(Level::Warning, "hellos", &["no hello of another node", "n2"]);
+    facts.hello_port = 3000;
+    let findings = diagnose(&facts);
+    assert!(findings.iter().any(|finding| finding.remedy.contains("port 3000")), "{findings:?}");
     let mut facts = healthy();
     facts.segment().refused.insert(mac(5), "bad signature".to_owned());
     facts.assert_only_problem(Level::Fails, "hellos", &["02:00:00:00:00:05", "bad signature"]);
@@ -431,7 +435,10 @@ fn other_processes_and_programs_are_reported() {
             "no default route; and more",
         ),
         (ProcessState::Silent("no response".to_owned()), "does not answer"),
-        (ProcessState::Other("another program".to_owned()), "another program"),
+        (
+            ProcessState::Other("another program".to_owned(), "127.0.0.1:2112".parse().unwrap()),
+            "another program answers at the metrics address 127.0.0.1:2112",
+        ),
     ] {
         let facts = Facts { process, ..healthy() };
         facts.assert_only_problem(Level::Fails, "process", &[part]);

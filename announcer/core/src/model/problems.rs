@@ -125,8 +125,8 @@ impl NotAnnouncedReason {
             | Self::InterfaceInvalid(detail)
             | Self::NotAllowed(detail) => detail.clone(),
             Self::PoolsUnreadable(key) => format!(
-                "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the administrator to allow it to \
-                 list and watch that"
+                "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the \
+                 administrator to grant list and watch on that ConfigMap"
             ),
             Self::ModeUnsupported(mode) => unusable_mode_message(*mode),
         }
@@ -136,10 +136,14 @@ impl NotAnnouncedReason {
 fn no_endpoints_message(policy: TrafficPolicy) -> String {
     match policy {
         TrafficPolicy::Local => {
-            "no node has a ready pod of it, which externalTrafficPolicy Local needs: check its pods and its selector".to_owned()
+            "no node has a ready pod of this Service, which externalTrafficPolicy Local needs: \
+             check its pods and its selector"
+                .to_owned()
         }
         TrafficPolicy::Cluster => {
-            format!("no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}")
+            format!(
+                "no endpoints: check its pods and its selector, or set the annotation {WITHOUT_ENDPOINTS}"
+            )
         }
     }
 }
@@ -251,8 +255,9 @@ impl fmt::Display for ServiceWarning {
             Self::AddressShared(detail) => write!(f, "ignoring {detail}"),
             Self::NodeUnknown(name) => write!(
                 f,
-                "not announced by {name}: the cluster has no Node of that name, and externalTrafficPolicy Local needs a \
-                 pod on the node; set vip_nodename there"
+                "not announced by {name}: the cluster has no Node of that name, and \
+                 externalTrafficPolicy Local needs a pod on the node; set vip_nodename on that \
+                 host to the name of its Node"
             ),
             Self::FeatureUnsupported(features) => {
                 let explanations: Vec<_> =
@@ -304,8 +309,8 @@ pub enum NodeError {
     LabelTooLong(String),
     /// The cluster has Nodes, but none of this name.
     NodeUnknown(NodeName),
-    /// No DNS name of the control plane resolves.
-    NoControlPlaneAddress,
+    /// No DNS name of the control plane resolves; with the names.
+    NoControlPlaneAddress(String),
     /// The control-plane address is a regular address of this host.
     ControlPlaneAddressIsLocal(Vip),
     /// A VIP is announced on one interface, and belongs to the subnet of another.
@@ -338,7 +343,7 @@ impl NodeError {
             | Self::InterfaceMissing(_)
             | Self::InterfaceWithoutMac(_)
             | Self::InterfaceDown(_)
-            | Self::NoControlPlaneAddress
+            | Self::NoControlPlaneAddress(_)
             | Self::ControlPlaneAddressIsLocal(_)
             | Self::NoRouterId
             | Self::WaitingForPeers(..)
@@ -378,13 +383,13 @@ impl fmt::Display for NodeError {
                  create it, or set KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP"
             ),
             Self::InterfaceWithoutMac(name) => {
-                write!(f, "cannot announce on {name}: it is not an Ethernet interface")
+                write!(f, "cannot announce on {name}: it is not an Ethernet interface; use another interface, or BGP")
             }
             Self::LabelTooLong(service) => {
                 write!(
                     f,
-                    "cannot label this node with Service {service}: name and namespace exceed the 63 characters of a \
-                     label"
+                    "cannot label this node with Service {service}: name and namespace exceed the \
+                     63 characters of a label; use a shorter name"
                 )
             }
             Self::NodeUnknown(name) => {
@@ -394,8 +399,9 @@ impl fmt::Display for NodeError {
                      here: set vip_nodename to the name of this Node"
                 )
             }
-            Self::NoControlPlaneAddress => f.write_str(
-                "no control-plane address: no DNS name in \"address\" resolved, check the setting and the resolver",
+            Self::NoControlPlaneAddress(names) => write!(
+                f,
+                "no control-plane address: no usable DNS record for {names}; check the records and the resolver of this host"
             ),
             Self::ControlPlaneAddressIsLocal(vip) => {
                 write!(

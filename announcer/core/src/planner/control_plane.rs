@@ -15,6 +15,7 @@ use crate::planner::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{Family, Vip};
 use types::kubernetes::{Access, NodeHealth, Role};
+use types::text::short_list;
 
 /// A group as the configuration describes it.
 pub(super) struct ConfiguredGroup<'a> {
@@ -92,6 +93,15 @@ pub(super) fn add_vip_groups(
     }
 }
 
+/// Returns the DNS names of the control plane, for a message.
+fn dns_names(config: &Config) -> String {
+    let addresses = config.control_plane.iter().flat_map(|control_plane| &control_plane.addresses);
+    short_list(addresses.filter_map(|address| match address {
+        ControlPlaneAddress::Dns(name) => Some(name),
+        ControlPlaneAddress::Vip(_) => None,
+    }))
+}
+
 fn add_vip_group(
     vip_groups: &mut PlannedGroups,
     configured: ConfiguredGroup<'_>,
@@ -106,9 +116,9 @@ fn add_vip_group(
         .node_errors
         .extend(own_addresses.iter().copied().map(NodeError::ControlPlaneAddressIsLocal));
     if vips.is_empty() {
-        vip_groups
-            .node_errors
-            .extend(own_addresses.is_empty().then_some(NodeError::NoControlPlaneAddress));
+        if own_addresses.is_empty() {
+            vip_groups.node_errors.insert(NodeError::NoControlPlaneAddress(dns_names(config)));
+        }
         if !features.leases_control_plane_address() {
             return;
         }

@@ -76,9 +76,10 @@ pub(super) fn reason(
             nodes.keys().take(MAX_LISTED_NODES).map(|node| node.0.as_str()).collect();
         let (state, remedy) = match config.hellos {
             true => ("no hellos of kube-vip arrive from", "run kube-vip there"),
-            false => {
-                ("only the holder of the Lease announces, and that is not among", "turn hellos on")
-            }
+            false => (
+                "only the holder of the Lease announces, and the holder is not among",
+                "turn hellos on",
+            ),
         };
         return Some(format!(
             "{state} the nodes of its pods ({}), which externalTrafficPolicy Local needs: {remedy}, move the pods, or \
@@ -107,7 +108,7 @@ pub(super) fn reason(
             if records_owner && is_unrecorded && *lease != config.services_lease =>
         {
             Some(format!(
-                "no node takes it while another program holds the Lease {lease}: use another {LEASE_NAME}"
+                "no node takes the address while another program holds the Lease {lease}: use another {LEASE_NAME}"
             ))
         }
         _ => None,

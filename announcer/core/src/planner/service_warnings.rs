@@ -149,8 +149,9 @@ fn local_unreachable_reason(
     let (node, (interface, _)) = (&config.node, eligible.group.as_ref()?);
     if eligible.eligible_nodes.health_of(node).is_none() {
         return Some(format!(
-            "its address is on node {node} for another Service, and externalTrafficPolicy Local needs a pod there: run \
-             one there, or use the policy Cluster or another address"
+            "its address is on node {node} for another Service, and externalTrafficPolicy Local \
+             needs a pod there: run a pod on {node}, set externalTrafficPolicy to Cluster, or use \
+             another address"
         ));
     }
     let is_missing = |vip: &_| {

@@ -229,7 +229,8 @@ pub(super) fn placements(
             sharing.firsts_in_other_namespaces(requester).find(|(_, host)| is_elsewhere(host))
         {
             return Err(format!(
-                "{vip} of Service {} is announced apart from its other addresses, use another address",
+                "cannot share {vip} with Service {}, because this Service's other addresses are in \
+                 another VIP group: use another address",
                 host.requester.key()
             ));
         }

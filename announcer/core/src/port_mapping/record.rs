@@ -190,8 +190,8 @@ pub enum Problem {
     PortTaken(Option<Ipv4Addr>),
     /// The rules of the router forbid it.
     #[error(
-        "the router does not allow it: permit port sharing for this address and port there (FRITZ!Box: independent \
-         port sharing of the device; miniupnpd: an \"allow\" rule)"
+        "the router does not allow the mapping: permit port sharing for this address and port \
+         there (FRITZ!Box: independent port sharing of the device; miniupnpd: an \"allow\" rule)"
     )]
     NotAllowed,
     /// An IPv6 pinhole for a well-known port was refused.

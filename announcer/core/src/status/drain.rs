@@ -158,8 +158,8 @@ fn no_next_reason(group: &VipGroupStatus, node: &str) -> String {
         )
     } else if is(NoSuccessorReason::NoEndpoint) && group.role == Role::Services {
         format!(
-            "no node but {node} has a ready pod of it, which externalTrafficPolicy Local needs; it follows the pods when \
-             they start elsewhere"
+            "no node but {node} has a ready pod of this Service, which externalTrafficPolicy \
+             Local needs; the VIP follows the pods when they start elsewhere"
         )
     } else if is(NoSuccessorReason::LeaseDecides) {
         "hellos are off (vip_hello_interval=0): the next owner is the node that acquires the Lease"

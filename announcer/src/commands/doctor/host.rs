@@ -51,7 +51,7 @@ pub(super) async fn query_process_state(
         }
         Err(_) => "another program".to_owned(),
     };
-    (ProcessState::Other(other), None)
+    (ProcessState::Other(other, address), None)
 }
 
 /// Reads the kernel parameters of `interfaces`, and those that are for all.

@@ -63,6 +63,7 @@ fn facts() -> Facts {
         setting_warnings: Vec::new(),
         sender: Sender { node, instance: "cp".to_owned() },
         hellos: true,
+        hello_port: 2119,
         planner,
         unread_lists: Vec::new(),
         capabilities: Some(Capabilities { net_admin: true, net_raw: true }),

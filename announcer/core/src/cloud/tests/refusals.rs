@@ -245,7 +245,7 @@ fn address_of_another_region_is_given_up_without_being_detached() {
     assert_eq!(fixture.moves, 0);
     assert_eq!(
         fixture.mover.refusals().given_up[&GROUP].problem,
-        "it has /region = ams, and this node can only have one with fra"
+        "the address has /region = ams, but this node requires fra"
     );
 }
 

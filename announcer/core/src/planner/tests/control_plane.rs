@@ -103,7 +103,8 @@ fn all_resolved_addresses_are_one_group() {
     assert_eq!((before.node_errors, before.vip_groups.len()), (BTreeSet::new(), 0));
     state.apply(Event::ControlPlaneAddressesResolved(BTreeSet::new()));
     let unresolved = plan(&state, &config);
-    assert_eq!(unresolved.node_errors, BTreeSet::from([NodeError::NoControlPlaneAddress]));
+    let error = NodeError::NoControlPlaneAddress("api.example.com".to_owned());
+    assert_eq!(unresolved.node_errors, BTreeSet::from([error]));
     assert!(unresolved.vip_groups.is_empty());
     let found = BTreeSet::from([vip("192.0.2.40"), vip("2001:db8::40")]);
     state.apply(Event::ControlPlaneAddressesResolved(found.clone()));
