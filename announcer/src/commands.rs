@@ -1,8 +1,9 @@
-//! Commands of `kube-vip`. `--help`, dispatch and shell completion use the same list.
+//! Commands of `kube-vip`. Dispatch and shell completion use the same list; [`help`] has a page for each.
 
 pub mod completion;
 pub mod doctor;
 pub mod dry_run;
+pub mod help;
 pub mod manifest;
 pub mod sample;
 pub mod status;
@@ -10,7 +11,7 @@ pub mod status;
 use crate::commands::status::QueryCommand;
 use crate::config::flags::{DAEMON_FLAGS, MANIFEST_FLAGS};
 use crate::config::options::{SETTINGS, STANDALONE_SETTINGS};
-use types::settings::{Setting, help_table};
+use types::settings::Setting;
 
 /// A command.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +22,7 @@ pub struct Command {
     pub aliases: &'static [&'static str],
     /// Values of its first argument.
     pub kinds: &'static [&'static str],
-    /// Description for `--help` and shell completion.
+    /// Description for shell completion.
     pub about: &'static str,
     /// Returns its options.
     pub options: fn() -> Vec<Setting>,
@@ -48,13 +49,13 @@ pub enum Action {
     PrintHelpOrVersion,
 }
 
-/// All commands, in the order of `--help`.
+/// All commands.
 pub const COMMANDS: &[Command] = &[
     Command {
         name: "manager",
         aliases: &["service"],
         kinds: &[],
-        about: "run kube-vip",
+        about: help::MANAGER.summary,
         options: || with_settings(DAEMON_FLAGS),
         action: Action::Announce,
     },
@@ -62,7 +63,7 @@ pub const COMMANDS: &[Command] = &[
         name: "start",
         aliases: &[],
         kinds: &[],
-        about: "the same, and -c FILE names the configuration file",
+        about: help::START.summary,
         options: || with_settings(DAEMON_FLAGS),
         action: Action::Announce,
     },
@@ -70,7 +71,7 @@ pub const COMMANDS: &[Command] = &[
         name: status::STATUS.name,
         aliases: &[],
         kinds: &[],
-        about: "print the owner of each VIP, as seen by the process on this host",
+        about: help::STATUS.summary,
         options: status::STATUS.options,
         action: Action::Query(status::STATUS),
     },
@@ -78,7 +79,7 @@ pub const COMMANDS: &[Command] = &[
         name: status::BGP.name,
         aliases: &[],
         kinds: &[],
-        about: "print BGP sessions and advertised routes",
+        about: help::BGP.summary,
         options: status::BGP.options,
         action: Action::Query(status::BGP),
     },
@@ -86,31 +87,31 @@ pub const COMMANDS: &[Command] = &[
         name: doctor::NAME,
         aliases: &[],
         kinds: &[],
-        about: "print what would keep a VIP from answering, and the remedy",
+        about: help::DOCTOR.summary,
         options: doctor::options,
         action: Action::Diagnose,
     },
     Command {
         name: "manifest",
         aliases: &[],
-        kinds: &["pod", "daemonset", "rbac"],
-        about: "print a static pod, a DaemonSet, or their RBAC rules",
+        kinds: manifest::MANIFEST_KINDS,
+        about: help::MANIFEST.summary,
         options: || with_settings(MANIFEST_FLAGS),
         action: Action::PrintManifest,
     },
     Command {
         name: "kubeadm",
         aliases: &[],
-        kinds: &["init", "join"],
-        about: "print a static pod for a kubeadm control-plane node",
+        kinds: manifest::KUBEADM_KINDS,
+        about: help::KUBEADM.summary,
         options: || with_settings(MANIFEST_FLAGS),
         action: Action::PrintManifest,
     },
     Command {
         name: "sample",
         aliases: &[],
-        kinds: &["config", "manifest"],
-        about: "print a configuration file for peers without a cluster, or its static pod",
+        kinds: sample::KINDS,
+        about: help::SAMPLE.summary,
         options: sample::options,
         action: Action::PrintSample,
     },
@@ -118,7 +119,7 @@ pub const COMMANDS: &[Command] = &[
         name: "completion",
         aliases: &[],
         kinds: completion::SHELLS,
-        about: "print a shell completion script",
+        about: help::COMPLETION.summary,
         options: Vec::new,
         action: Action::PrintCompletion,
     },
@@ -126,7 +127,7 @@ pub const COMMANDS: &[Command] = &[
         name: "version",
         aliases: &[],
         kinds: &[],
-        about: "print the version",
+        about: help::VERSION.summary,
         options: Vec::new,
         action: Action::PrintHelpOrVersion,
     },
@@ -134,7 +135,7 @@ pub const COMMANDS: &[Command] = &[
         name: "help",
         aliases: &[],
         kinds: &[],
-        about: "print all commands and options",
+        about: help::HELP.summary,
         options: Vec::new,
         action: Action::PrintHelpOrVersion,
     },
@@ -152,9 +153,10 @@ impl Command {
         COMMANDS.iter().find(|command| command.name == name || command.aliases.contains(&name))
     }
 
-    /// Returns the command line for `--help`, such as `kube-vip kubeadm init|join`.
-    fn usage(&self) -> String {
-        format!("kube-vip {} {}", self.name, self.kinds.join("|")).trim_end().to_owned()
+    /// Returns the name of the command if `word` is an old name of one, else `word`.
+    #[must_use]
+    pub fn current_name(word: &str) -> &str {
+        Self::by_name(word).map_or(word, |command| command.name)
     }
 }
 
@@ -166,36 +168,15 @@ pub fn queries() -> impl Iterator<Item = QueryCommand> + Send {
     })
 }
 
-/// Returns the text of `--help`.
-#[must_use]
-pub fn help() -> String {
-    let width = COMMANDS.iter().map(|command| command.usage().len()).max().unwrap_or_default();
-    let line = |command: &Command| format!("  {:<width$}   {}\n", command.usage(), command.about);
-    let commands: String = COMMANDS.iter().map(line).collect();
-    format!(
-        "kube-vip announces the addresses of LoadBalancer Services and of the control plane from this node.\n\n\
-         {commands}\n\
-         Options, as flag or environment variable (a flag wins); docs/reference/kube-vip.md has the keys of a configuration file:\n{}\n\
-         Options of peers without a cluster, and of load balancers:\n{}\n\
-         Flags of manager only:\n{}\nFlags of manifest and kubeadm only:\n{}",
-        help_table(SETTINGS),
-        help_table(STANDALONE_SETTINGS),
-        help_table(DAEMON_FLAGS),
-        help_table(MANIFEST_FLAGS)
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
     #[test]
-    fn help_has_every_command_and_names_are_unique() {
-        let help = help();
+    fn command_names_are_unique() {
         let mut names = BTreeSet::new();
         for command in COMMANDS {
-            assert!(help.contains(&format!("\n  {} ", command.usage())), "{}", command.name);
             for name in std::iter::once(&command.name).chain(command.aliases) {
                 assert!(names.insert(name), "{name} is listed twice");
                 assert_eq!(Command::by_name(name).map(|found| found.name), Some(command.name));

@@ -1,15 +1,15 @@
 //! `kube-vip`: makes addresses of Services and of the control plane reachable from this node.
 
 use announcer::commands::manifest::GeneratedManifest;
-use announcer::commands::{Action, Command, completion, doctor, dry_run, manifest, sample};
+use announcer::commands::{Action, Command, completion, doctor, dry_run, help, manifest, sample};
 use announcer::config::cloud::CloudFiles;
 use announcer::config::file::ConfigFile;
 use announcer::config::{ConfigErrors, Environment, ParsedConfig, bgp, standalone};
 use announcer::reload::ConfigSources;
-use announcer::{app, commands, config};
+use announcer::{app, config};
 use shared::cli::{
-    environment_variables, exit_with_usage_error, handle_help_and_version, host_name, print_stderr,
-    print_stdout,
+    environment_variables, exit_with_unknown_command, exit_with_usage_error, handle_help,
+    handle_version, help_text, host_name, print_stderr, print_stdout,
 };
 use std::process::ExitCode;
 use tokio::runtime::Builder;
@@ -39,10 +39,14 @@ async fn run_command() -> ExitCode {
     }
     let (name, rest) = match arguments.split_first() {
         Some((name, rest)) => (name.as_str(), rest),
-        None => return exit_with_usage_error(&commands::help()),
+        None => return exit_with_usage_error(&help_text(&help::PROGRAM)),
     };
+    let words: Vec<&str> = arguments.iter().map(|word| Command::current_name(word)).collect();
+    if let Some(answer) = handle_help(&help::PROGRAM, &words) {
+        return answer;
+    }
     let action = Command::by_name(name).map(|command| command.action);
-    // These have a help of their own.
+    // These answer `--version` with their own name.
     match action {
         Some(Action::Query(query)) => return query.run(rest, &environment_variables()).await,
         Some(Action::Diagnose) => {
@@ -58,7 +62,7 @@ async fn run_command() -> ExitCode {
         _ => {}
     }
     let version = env!("CARGO_PKG_VERSION");
-    if let Some(answer) = handle_help_and_version(&arguments, "kube-vip", version, commands::help) {
+    if let Some(answer) = handle_version(&arguments, "kube-vip", version) {
         return answer;
     }
     match action {
@@ -77,7 +81,7 @@ async fn run_command() -> ExitCode {
             Err(error) => exit_with_usage_error(&error),
         },
         Some(Action::Query(_) | Action::Diagnose | Action::PrintHelpOrVersion) | None => {
-            exit_with_usage_error(&format!("unknown command {name:?}; see kube-vip --help"))
+            exit_with_unknown_command(&help::PROGRAM, name)
         }
     }
 }

@@ -23,16 +23,12 @@ const TOPICS: [(&str, &str); 11] = [
     ("Routing table", "table"),
 ];
 
-fn has_effect(setting: &Setting) -> bool {
-    !setting.help.starts_with("No effect")
-}
-
 fn tables_by_topic() -> String {
     let (mut tables, mut rest) = (Vec::new(), SETTINGS);
     for (topic, first) in TOPICS.into_iter().rev() {
         let start = rest.iter().position(|setting| setting.name() == first).unwrap();
         let (before, settings) = rest.split_at(start);
-        let settings: Vec<_> = settings.iter().copied().filter(has_effect).collect();
+        let settings: Vec<_> = settings.iter().copied().filter(Setting::has_effect).collect();
         tables.insert(0, format!("\n## {topic}\n\n{}", full_settings_markdown(&settings)));
         rest = before;
     }
@@ -62,7 +58,7 @@ fn documentation_has_every_option() {
     // In one test, because two tests would write the same page concurrently.
     check_table("reference/kube-vip.md", "announcer settings", &tables_by_topic());
     let without_effect: Vec<_> =
-        SETTINGS.iter().filter(|setting| !has_effect(setting)).copied().collect();
+        SETTINGS.iter().filter(|setting| !setting.has_effect()).copied().collect();
     check_table(
         "reference/kube-vip.md",
         "without effect",

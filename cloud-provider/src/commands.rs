@@ -6,6 +6,7 @@
 //! ```
 
 pub mod check;
+pub mod help;
 pub mod pools;
 mod reservations;
 
@@ -15,9 +16,9 @@ use futures::future::LocalBoxFuture;
 use shared::cli;
 use shared::cli::{OUTPUT_FLAG, OutputFormat, print_stderr};
 use std::process::ExitCode;
-use types::settings::{ParsedSettings, Setting, help_table, unknown_variables};
+use types::settings::{ParsedSettings, Setting, unknown_variables};
 
-/// All commands, for `--help` and dispatch.
+/// All commands. Each has a page in [`help`].
 const COMMANDS: [&Command; 2] = [&pools::COMMAND, &check::COMMAND];
 
 /// Runs the command that the first argument names. Returns `None` if it names none.
@@ -27,21 +28,11 @@ pub async fn run_command(
 ) -> Option<ExitCode> {
     let (name, rest) = arguments.split_first()?;
     let command = COMMANDS.iter().find(|command| command.name == name)?;
+    let program = format!("kube-vip-cloud-provider {name}");
+    if let Some(exit_code) = cli::handle_version(rest, &program, env!("CARGO_PKG_VERSION")) {
+        return Some(exit_code);
+    }
     Some((command.run)(rest, environment).await)
-}
-
-/// Returns the list of commands for `--help`.
-fn command_list() -> String {
-    COMMANDS.iter().map(|command| format!("  {:<8} {}\n", command.name, command.about)).collect()
-}
-
-/// Returns the text of `--help`.
-#[must_use]
-pub fn help() -> String {
-    let intro = "kube-vip-cloud-provider assigns addresses to Services of type LoadBalancer.\n\n\
-                 Address pools are read from the ConfigMap kubevip, see docs/reference/address-pools.md. Without a command the program\n\
-                 runs as a controller until it is stopped. Commands:\n\n";
-    format!("{intro}{}\n{}", command_list(), help_table(SETTINGS))
 }
 
 /// A command and its flags.
@@ -49,10 +40,6 @@ pub fn help() -> String {
 pub struct Command {
     /// Name on the command line.
     pub name: &'static str,
-    /// Description in one sentence.
-    pub about: &'static str,
-    /// More text for `--help`, such as the exit statuses.
-    pub notes: &'static str,
     /// The flags that only this command has.
     pub settings: &'static [Setting],
     /// Runs it with its arguments and the environment, and returns the exit status.
@@ -76,23 +63,6 @@ impl Command {
     #[must_use]
     pub fn all_settings(&self) -> Vec<Setting> {
         [self.settings, &CLUSTER_SETTINGS].concat()
-    }
-
-    /// Handles `--help` and `--version`. Returns `None` if neither is given.
-    fn handle_help_and_version(
-        &self,
-        arguments: &[String],
-        help: fn() -> String,
-    ) -> Option<ExitCode> {
-        let program = format!("kube-vip-cloud-provider {}", self.name);
-        cli::handle_help_and_version(arguments, &program, env!("CARGO_PKG_VERSION"), help)
-    }
-
-    /// Returns the text of `--help`.
-    fn help(&self) -> String {
-        let Self { name, about, notes, .. } = self;
-        let flags = help_table(&self.all_settings());
-        format!("kube-vip-cloud-provider {name}: {about}\n\n{notes}\n\n{flags}")
     }
 
     /// Parses the arguments and the environment. `parse_own_flags` reads the flags of this command and builds the result.

@@ -11,13 +11,13 @@ use shared::log::LogLevel;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
-use types::define_settings;
 use types::kubernetes::ObjectKey;
 use types::leader_election::LeaseSettings;
 use types::settings::{
     ParsedSettings, Setting, ValueKind, parse_as, parse_from_str, parse_go_bool, parse_go_duration,
     parse_text, unknown_variables,
 };
+use types::{define_settings, join_settings};
 
 /// The configuration of the program.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,34 +49,76 @@ pub struct Config {
 #[error("cannot start:\n  {}", .0.join("\n  "))]
 pub struct ReadConfigError(pub Vec<String>);
 
+/// All settings. The table in docs/reference/cloud-provider.md is made from them; `--help` has a heading for each list.
+pub const SETTINGS: &[Setting] = join_settings![
+    POOL_SETTINGS,
+    KUBECONFIG_SETTINGS,
+    ELECTION_SETTINGS,
+    MONITORING_SETTINGS,
+    METAL_SETTINGS
+];
+
 define_settings! {
-    /// All settings. `--help` and docs/reference/cloud-provider.md are made from this table.
-    pub const SETTINGS = [
+    /// Which pools are used, and for which Services.
+    pub const POOL_SETTINGS = [
         NAMESPACE: String {
             variable: "KUBEVIP_NAMESPACE",
             default: "kube-system", parser: parse_text,
+            value_name: "NAMESPACE",
             help: "Namespace of the ConfigMap with the address pools.",
         }
         CONFIG_MAP: String {
             variable: "KUBEVIP_CONFIG_MAP",
             default: "kubevip", parser: parse_text,
+            value_name: "NAME",
             help: "Name of the ConfigMap with the address pools.",
         }
         CLASS_ENABLED: bool {
             variable: "KUBEVIP_ENABLE_LOADBALANCERCLASS",
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Serve Services with a certain spec.loadBalancerClass instead of those without one.",
+            help: "Serve the Services whose spec.loadBalancerClass is KUBEVIP_CUSTOM_LOADBALANCERCLASS_NAME, instead of those without a class.",
         }
         CLASS_NAME: String {
             variable: "KUBEVIP_CUSTOM_LOADBALANCERCLASS_NAME",
             default: "kube-vip.io/kube-vip-class", parser: parse_class,
+            value_name: "NAME",
             help: "The spec.loadBalancerClass to serve.",
         }
         CONTROL_PLANE_LEASES: Vec<ObjectKey> {
             variable: "KUBEVIP_CONTROL_PLANE_LEASES",
             default: "kube-system/plndr-cp-lock", since: "0.3.0", parser: parse_leases,
-            help: "Leases of kube-vip for the control plane, as NAMESPACE/NAME with commas between; their addresses are not given to Services.",
+            value_name: "LEASES",
+            help: "Control-plane Leases of kube-vip, as NAMESPACE/NAME, comma-separated. The VIPs recorded on them are not assigned to Services.",
         }
+        // One name for both programs.
+        TENANT_ISOLATION: bool {
+            flag: "tenant-isolation", variable: "tenant_isolation",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Isolate namespaces: assign only addresses from a namespace's own pool, and never share one across namespaces. Set this for kube-vip, too.",
+        }
+    ];
+}
+
+define_settings! {
+    /// Access to the cluster.
+    pub const KUBECONFIG_SETTINGS = [
+        KUBECONFIG: PathBuf {
+            flag: "kubeconfig",
+            parser: parse_from_str,
+            value_name: "FILE",
+            help: "Kubeconfig to use outside a pod.",
+        }
+        OUTSIDE_CLUSTER: bool {
+            flag: "OutSideCluster",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Use the kubeconfig in the home directory.",
+        }
+    ];
+}
+
+define_settings! {
+    /// Leader election.
+    pub const ELECTION_SETTINGS = [
         LEADER_ELECT: bool {
             flag: "leader-elect",
             kind: Bool, default: "true", parser: parse_go_bool,
@@ -85,69 +127,74 @@ define_settings! {
         LEASE_NAME: String {
             flag: "leader-elect-resource-name",
             default: "kube-vip-cloud-controller", parser: parse_text,
+            value_name: "NAME",
             help: "Name of the Lease.",
         }
         LEASE_NAMESPACE: String {
             flag: "leader-elect-resource-namespace",
             default: "kube-system", parser: parse_text,
+            value_name: "NAMESPACE",
             help: "Namespace of the Lease.",
         }
         LEASE_DURATION: Duration {
             flag: "leader-elect-lease-duration",
             default: "15s", parser: parse_duration,
+            value_name: "DURATION",
             help: "How long the Lease is valid without a renewal.",
         }
         RENEW_DEADLINE: Duration {
             flag: "leader-elect-renew-deadline",
             default: "10s", parser: parse_duration,
+            value_name: "DURATION",
             help: "How long a leader keeps leading without a successful renewal.",
         }
         RETRY_PERIOD: Duration {
             flag: "leader-elect-retry-period",
             default: "2s", parser: parse_duration,
+            value_name: "DURATION",
             help: "Pause between two attempts to acquire or renew the Lease.",
         }
+    ];
+}
+
+define_settings! {
+    /// Metrics, probes and logs.
+    pub const MONITORING_SETTINGS = [
         SECURE_PORT: u16 {
             flag: "secure-port",
             default: "10258", parser: |text| parse_as(text, "a port, such as 10258"),
+            value_name: "PORT",
             help: "Port for metrics and probes (plain HTTP); 0 disables it.",
         }
         BIND_ADDRESS: IpAddr {
             flag: "bind-address",
             default: "::", parser: |text| parse_as(text, "an IP address, such as 0.0.0.0"),
+            value_name: "ADDRESS",
             help: "Listen address for metrics and probes.",
-        }
-        OUTSIDE_CLUSTER: bool {
-            flag: "OutSideCluster",
-            kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Use the kubeconfig in the home directory.",
-        }
-        KUBECONFIG: PathBuf {
-            flag: "kubeconfig",
-            parser: parse_from_str,
-            help: "Kubeconfig to use outside a pod.",
-        }
-        // These two have variables because `kubectl apply` keeps a variable that a patch has added, but not an argument.
-        PROVIDER_CONFIG: PathBuf {
-            flag: "provider-config", variable: "KUBEVIP_PROVIDER_CONFIG",
-            parser: parse_from_str,
-            help: "JSON file with the settings of Equinix Metal; Services without a pool get a reserved address.",
-        }
-        FREE_UNUSED: bool {
-            flag: "free-unused-reservations", variable: "KUBEVIP_FREE_UNUSED_RESERVATIONS",
-            kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Give back reservations of this cluster that belong to no Service, instead of only logging them.",
-        }
-        // One name for both programs.
-        TENANT_ISOLATION: bool {
-            flag: "tenant-isolation", variable: "tenant_isolation",
-            kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Services get only addresses of their namespace's pool, and share none across namespaces. Set it for kube-vip, too.",
         }
         VERBOSITY: u8 {
             flag: "v",
             default: "2", parser: |text| parse_as(text, "a log level from 0 to 255, such as 2"),
+            value_name: "LEVEL",
             help: "Log level; 4 or higher enables debug messages.",
+        }
+    ];
+}
+
+define_settings! {
+    /// Equinix Metal.
+    pub const METAL_SETTINGS = [
+        // These two have variables because `kubectl apply` keeps a variable that a patch has added, but not an argument.
+        PROVIDER_CONFIG: PathBuf {
+            flag: "provider-config", variable: "KUBEVIP_PROVIDER_CONFIG",
+            parser: parse_from_str,
+            value_name: "FILE",
+            help: "JSON file with the settings of Equinix Metal. With it, a floating IP is reserved for each Service that has no pool.",
+        }
+        FREE_UNUSED: bool {
+            flag: "free-unused-reservations", variable: "KUBEVIP_FREE_UNUSED_RESERVATIONS",
+            kind: Bool, default: "false", parser: parse_go_bool,
+            help: "Release this cluster's IP reservations that no Service uses, instead of only logging them.",
         }
     ];
 }

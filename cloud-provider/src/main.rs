@@ -1,5 +1,6 @@
 //! Binary `kube-vip-cloud-provider`: assigns addresses to Services of type LoadBalancer.
 
+use cloud_provider::commands::help::PROGRAM;
 use cloud_provider::{app, commands, config};
 use std::process::ExitCode;
 
@@ -8,16 +9,21 @@ async fn main() -> ExitCode {
     shared::resolver::disable_nss_modules();
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let environment = shared::cli::environment_variables();
+    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if let Some(exit_code) = shared::cli::handle_help(&PROGRAM, &words) {
+        return exit_code;
+    }
     if let Some(exit_code) = commands::run_command(&arguments, &environment).await {
         return exit_code;
     }
-    if let Some(exit_code) = shared::cli::handle_help_and_version(
-        &arguments,
-        "kube-vip-cloud-provider",
-        env!("CARGO_PKG_VERSION"),
-        commands::help,
-    ) {
+    let version = env!("CARGO_PKG_VERSION");
+    if let Some(exit_code) = shared::cli::handle_version(&arguments, PROGRAM.name, version) {
         return exit_code;
+    }
+    if let Some(first) = arguments.first()
+        && !first.starts_with('-')
+    {
+        return shared::cli::exit_with_unknown_command(&PROGRAM, first);
     }
     let host = shared::cli::host_name();
     let identity = shared::cli::unique_name(&host);

@@ -1,5 +1,7 @@
 //! `--help`, `--version`, usage errors, and the identity of the process.
 
+mod terminal;
+
 use crate::log;
 use serde::Serialize;
 use std::fmt::Display;
@@ -8,25 +10,42 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 use types::define_settings;
+use types::help::{MAX_WIDTH, Page};
 use types::text::printable;
 
-/// Handles `--help` and `version`; returns `None` when neither was requested.
+/// Prints the help of `program` that `arguments` ask for; returns `None` if they ask for none.
 #[must_use]
-pub fn handle_help_and_version(
-    arguments: &[String],
-    program: &str,
-    version: &str,
-    help: impl FnOnce() -> String,
-) -> Option<ExitCode> {
-    let is_given =
-        |flags: &[&str]| arguments.iter().any(|argument| flags.contains(&argument.as_str()));
-    if is_given(&["-h", "--help", "help"]) {
-        return Some(print_stdout(&help()));
+pub fn handle_help(program: &Page, arguments: &[&str]) -> Option<ExitCode> {
+    let request = program.help_request(arguments)?;
+    let status = print_stdout(&help_text(request.page));
+    // After the page, so that it does not scroll out of sight.
+    if let Some(word) = request.unknown_command {
+        print_stderr(&format!("\n{}", request.page.unknown_command_message(word)));
     }
-    if is_given(&["--version"]) || arguments.first().is_some_and(|first| first == "version") {
+    Some(status)
+}
+
+/// Returns the text of `page`, wrapped to the terminal.
+#[must_use]
+pub fn help_text(page: &Page) -> String {
+    page.render(terminal::columns().unwrap_or(MAX_WIDTH))
+}
+
+/// Handles `--version` and `version`; returns `None` if neither was given.
+#[must_use]
+pub fn handle_version(arguments: &[String], program: &str, version: &str) -> Option<ExitCode> {
+    let has_flag = arguments.iter().any(|argument| argument == "--version");
+    if has_flag || arguments.first().is_some_and(|first| first == "version") {
         return Some(print_stdout(&format!("{program} {version}\n")));
     }
     None
+}
+
+/// Prints that `word` is no command of `program`, and returns exit status 2.
+#[must_use]
+pub fn exit_with_unknown_command(program: &Page, word: &str) -> ExitCode {
+    let message = program.unknown_command_message(word);
+    exit_with_usage_error(&format!("{message}; see {} --help", program.name))
 }
 
 /// Prints `text` to standard output and returns the exit status.
@@ -92,6 +111,7 @@ define_settings! {
     pub const OUTPUT_FLAG: OutputFormat {
         flag: "output", aliases: &["o"],
         default: "text", parser: OutputFormat::parse,
+        value_name: "FORMAT",
         help: "Output format: text or json.",
     }
 }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
+use tests::help::{entries, entries_under, listed_commands};
 use tests::local::{ScratchFile, program, root};
 use tests::process::{Ended, run};
 use tests::scratch::ScratchFolder;
@@ -68,8 +69,65 @@ pub(crate) async fn facts_about(subject: &'static str) -> Result<Facts> {
     Ok(facts)
 }
 
-/// Adds what a help text lists: in columns, flags first, then the variable, then a sentence that may end in `[default]`.
+/// Adds the flags, variables and defaults that a help text lists.
 fn add_help(facts: &mut Facts, command: &str, help: &str) {
+    if !help.contains("\nUsage:\n") {
+        add_help_in_columns(facts, command, help);
+        return;
+    }
+    for entry in entries(help) {
+        let mut named = None;
+        for flag in entry.split(' ').take_while(|word| word.starts_with('-')) {
+            let flag = flag.trim_end_matches(',');
+            facts.add(format!("{command}: flag {flag}"));
+            named = Some(flag);
+        }
+        let variable = if entry.contains("(environment variable)") {
+            entry.split('=').next()
+        } else {
+            detail(&entry, "[env: ")
+        };
+        if let Some(variable) = variable {
+            facts.add(format!("{command}: name {variable}"));
+            named = Some(variable);
+        }
+        if let Some(named) = named
+            && let Some(default) = detail(&entry, "[default: ")
+            && !default.contains(' ')
+        {
+            facts.add(format!("{command}: {named} is {default}"));
+        }
+    }
+}
+
+/// Returns what `entry` has between `opening` and the next closing bracket.
+fn detail<'a>(entry: &'a str, opening: &str) -> Option<&'a str> {
+    let (_, rest) = entry.split_once(opening)?;
+    rest.split(']').next()
+}
+
+/// Adds the commands of both programs. A usage line with `manifest pod|daemonset` counts as two.
+async fn add_commands(facts: &mut Facts) -> Result<()> {
+    for name in listed_commands(&kube_vip(&["--help"], &[]).await?.stdout) {
+        let help = kube_vip(&[name.as_str(), "--help"], &[]).await?.stdout;
+        let usage = entries_under(&help, "Usage").join(" ");
+        let Some(kinds) = usage.split(' ').find(|word| word.contains('|')) else {
+            facts.add(format!("kube-vip: command kube-vip {name}"));
+            continue;
+        };
+        for kind in kinds.split('|') {
+            facts.add(format!("kube-vip: command kube-vip {name} {kind}"));
+        }
+    }
+    for name in listed_commands(&cloud_provider(&["--help"]).await?.stdout) {
+        facts.add(format!("kube-vip-cloud-provider: name {name}"));
+    }
+    Ok(())
+}
+
+/// Reads the help of versions up to 0.3.0, to record them. It has columns: a command or flags, the variable, then a sentence
+/// that may end in `[default]`.
+fn add_help_in_columns(facts: &mut Facts, command: &str, help: &str) {
     for line in help.lines().filter(|line| line.starts_with("  ")) {
         let columns: Vec<_> =
             line.split("  ").map(str::trim).filter(|column| !column.is_empty()).collect();
@@ -102,10 +160,15 @@ fn add_help(facts: &mut Facts, command: &str, help: &str) {
 #[tokio::test]
 async fn flags_variables_and_defaults_match_recording() -> Result<()> {
     let mut facts = facts_about("flags").await?;
-    for words in [&["--help"][..], &["status", "--help"], &["bgp", "--help"], &["doctor", "--help"]]
-    {
-        let name = ["kube-vip", words[0]].join(" ").replace(" --help", "");
-        add_help(&mut facts, &name, &kube_vip(words, &[]).await?.stdout);
+    add_commands(&mut facts).await?;
+    // Together these pages have all options of the daemon and of its manifests.
+    for typed in ["manager -h", "manifest daemonset -h", "manifest rbac -h", "kubeadm join -h"] {
+        let words: Vec<_> = typed.split(' ').collect();
+        add_help(&mut facts, "kube-vip", &kube_vip(&words, &[]).await?.stdout);
+    }
+    for name in ["status", "bgp", "doctor"] {
+        let help = kube_vip(&[name, "--help"], &[]).await?.stdout;
+        add_help(&mut facts, &format!("kube-vip {name}"), &help);
     }
     for words in [&["--help"][..], &["pools", "--help"], &["check", "--help"]] {
         let name = ["kube-vip-cloud-provider", words[0]].join(" ").replace(" --help", "");

@@ -28,6 +28,7 @@ pub mod e2e_hosts;
 pub mod egress;
 pub mod failover;
 pub mod footprint;
+pub mod help;
 pub mod home_router;
 pub mod invariants;
 pub mod keepalived;

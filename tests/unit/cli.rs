@@ -3,6 +3,7 @@
 
 mod commands;
 mod dry_run;
+mod help;
 
 use anyhow::{Result, ensure};
 use std::time::Duration;

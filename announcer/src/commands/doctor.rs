@@ -22,15 +22,14 @@ use futures::future::{OptionFuture, join_all};
 use prometheus_client::registry::Registry;
 use serde::Serialize;
 use shared::cli::{
-    OUTPUT_FLAG, OutputFormat, exit_with_usage_error, handle_help_and_version, print_stdout,
-    to_json,
+    OUTPUT_FLAG, OutputFormat, exit_with_usage_error, handle_version, print_stdout, to_json,
 };
 use shared::kube_client;
 use shared::kube_client::metrics::ApiRequestMetrics;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Arc;
-use types::settings::{Setting, help_table};
+use types::settings::Setting;
 use types::text::printable;
 
 /// Limit of a sentence of a finding, in bytes.
@@ -57,9 +56,7 @@ pub fn options() -> Vec<Setting> {
 /// Looks at this node and its cluster, and prints the findings.
 pub async fn run(arguments: &[String], env: impl FnOnce() -> Environment) -> ExitCode {
     let program = format!("kube-vip {NAME}");
-    if let Some(answer) =
-        handle_help_and_version(arguments, &program, env!("CARGO_PKG_VERSION"), help)
-    {
+    if let Some(answer) = handle_version(arguments, &program, env!("CARGO_PKG_VERSION")) {
         return answer;
     }
     let (options, output, strict) = match parse(arguments, &env()) {
@@ -83,16 +80,6 @@ pub async fn run(arguments: &[String], env: impl FnOnce() -> Environment) -> Exi
     };
     let printed = print_stdout(&text);
     if failures > 0 || strict && warnings > 0 { ExitCode::FAILURE } else { printed }
-}
-
-fn help() -> String {
-    format!(
-        "kube-vip {NAME}: Prints what on this node or in its cluster would keep an address from answering, and the remedy.\n\n\
-         Uses the options of manager (see kube-vip --help), so that it tests what manager would do, or with -c FILE those\n\
-         of start. Changes nothing, and ends within ten seconds.\n\
-         Exit status: 0 if nothing fails (warnings are allowed), 1 if something does, 2 on a usage error.\n\n{}",
-        help_table(DOCTOR_FLAGS)
-    )
 }
 
 type ParsedArgs = ((DaemonConfig, LoadedFiles), OutputFormat, bool);

@@ -37,7 +37,13 @@ use announcer_core::raft::options::{DISABLE_VIP, LOCAL_PEER, REMOTE_PEERS};
 use announcer_core::vip::options::{ARP, INTERFACE};
 use std::path::Path;
 use types::settings::{ParsedSettings, Setting, ValueKind, parse_go_bool};
+use types::spelling::did_you_mean;
 use types::text::without_url_passwords;
+
+/// First arguments of `kube-vip manifest`.
+pub(super) const MANIFEST_KINDS: &[&str] = &["pod", "daemonset", "rbac"];
+/// First arguments of `kube-vip kubeadm`.
+pub(super) const KUBEADM_KINDS: &[&str] = &["init", "join"];
 
 /// Kind of manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +86,10 @@ pub fn generate(
         ("manifest", "pod") => (ManifestKind::Pod, false),
         ("manifest", "daemonset") => (ManifestKind::DaemonSet, false),
         ("manifest", "rbac") => (ManifestKind::Rbac, false),
-        _ => return Err(ConfigErrors(vec![unknown_kind_message(command, kind)])),
+        _ => {
+            let kinds = if command == "kubeadm" { KUBEADM_KINDS } else { MANIFEST_KINDS };
+            return Err(ConfigErrors(vec![unknown_kind_message(command, kind, kinds)]));
+        }
     };
     let accepted_options = accepted_options();
     let mut first_pass = parse_sources(&accepted_options, flags, env);
@@ -157,12 +166,16 @@ pub fn accepted_options() -> Vec<Setting> {
     SETTINGS.iter().chain(MANIFEST_FLAGS).chain(other_options()).copied().collect()
 }
 
-fn unknown_kind_message(command: &str, name: &str) -> String {
-    let kinds = if command == "kubeadm" { "init or join" } else { "pod, daemonset or rbac" };
-    match name {
-        "" => format!("{command}: a kind is required: {kinds}"),
-        other => format!("{command}: unknown kind {other:?}; use {kinds}"),
+/// Returns the message for the first argument of `command`, which is empty or none of its `kinds`.
+pub(super) fn unknown_kind_message(command: &str, typed: &str, kinds: &[&str]) -> String {
+    let choices = match kinds.split_last() {
+        Some((last, others)) => format!("{} or {last}", others.join(", ")),
+        None => String::new(),
+    };
+    if typed.is_empty() {
+        return format!("{command}: a kind is required: {choices}");
     }
+    format!("{command}: unknown kind {typed:?}{}; use {choices}", did_you_mean(typed, kinds))
 }
 
 /// Returns `env` with the defaults of a manifest added.

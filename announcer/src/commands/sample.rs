@@ -1,7 +1,7 @@
 //! `kube-vip sample config` and `kube-vip sample manifest`: print a configuration file for hosts outside a cluster, and the static
 //! pod that runs with it.
 
-use crate::commands::manifest::GeneratedManifest;
+use crate::commands::manifest::{GeneratedManifest, unknown_kind_message};
 use crate::config::control_plane::ADDRESS;
 use crate::config::flags::IMAGE;
 use crate::config::{ConfigErrors, DaemonConfig, Environment, all_options, parse_config};
@@ -14,6 +14,9 @@ use announcer_core::raft::Peer;
 use announcer_core::raft::options::{LOCAL_PEER, REMOTE_PEERS, SINGLE_NODE, START_AS_LEADER};
 use announcer_core::vip::options::{ARP, INTERFACE};
 use types::settings::{ParsedSettings, Setting};
+
+/// First arguments of `kube-vip sample`.
+pub(super) const KINDS: &[&str] = &["config", "manifest"];
 
 const API_SERVER_PORT: u16 = 6443;
 
@@ -40,6 +43,11 @@ pub fn options() -> Vec<Setting> {
     CONFIG_OPTIONS.iter().map(|(setting, _)| *setting).chain([IMAGE.setting]).collect()
 }
 
+/// Returns the options of `sample config`, with the values of the sample as their defaults.
+pub(super) fn config_options() -> Vec<Setting> {
+    CONFIG_OPTIONS.into_iter().map(|(setting, default)| Setting { default, ..setting }).collect()
+}
+
 /// Returns the sample that `arguments` ask for: the kind, then flags.
 ///
 /// # Errors
@@ -51,7 +59,8 @@ pub fn generate(
     match arguments.split_first() {
         Some((kind, flags)) if kind == "config" => generate_config(flags, env),
         Some((kind, flags)) if kind == "manifest" => generate_manifest(flags),
-        _ => Err(ConfigErrors(vec!["sample: a kind is required: config or manifest".to_owned()])),
+        Some((kind, _)) => Err(ConfigErrors(vec![unknown_kind_message("sample", kind, KINDS)])),
+        None => Err(ConfigErrors(vec![unknown_kind_message("sample", "", KINDS)])),
     }
 }
 

@@ -22,15 +22,13 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::Role;
-use types::settings::{ParsedSettings, Setting, help_table, parse_text};
+use types::settings::{ParsedSettings, Setting, parse_text};
 
 /// A subcommand that queries the process. The process serves JSON at the path of the same name.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryCommand {
     /// Name of the subcommand.
     pub name: &'static str,
-    /// What it prints, for its own `--help`.
-    pub about: &'static str,
     /// Returns its options.
     pub options: fn() -> Vec<Setting>,
     /// Formats the JSON answer.
@@ -40,7 +38,6 @@ pub struct QueryCommand {
 /// `kube-vip status`.
 pub const STATUS: QueryCommand = QueryCommand {
     name: "status",
-    about: "the owner of each VIP, since when and why, and the next candidate",
     options: status_options,
     formatter: |answer, output| {
         format_answer(answer, output, |status: &Status| {
@@ -53,7 +50,6 @@ pub const STATUS: QueryCommand = QueryCommand {
 /// `kube-vip bgp`.
 pub const BGP: QueryCommand = QueryCommand {
     name: "bgp",
-    about: "BGP sessions and the routes advertised to each peer",
     options: query_options,
     formatter: |answer, output| format_answer(answer, output, status::render_bgp_status),
 };
@@ -89,7 +85,8 @@ define_settings! {
     const SIMULATE_DRAIN: String {
         flag: "simulate-drain",
         parser: parse_text,
-        help: "Print where the VIPs of the named node would go if it was drained.",
+        value_name: "NODE",
+        help: "Show where the VIPs of this node would move if it were drained.",
     }
 }
 
@@ -109,10 +106,7 @@ impl QueryCommand {
     /// Queries the process and prints the answer.
     pub async fn run(self, arguments: &[String], environment: &[(String, String)]) -> ExitCode {
         let name = format!("kube-vip {}", self.name);
-        let help = || self.help();
-        if let Some(query) =
-            cli::handle_help_and_version(arguments, &name, env!("CARGO_PKG_VERSION"), help)
-        {
+        if let Some(query) = cli::handle_version(arguments, &name, env!("CARGO_PKG_VERSION")) {
             return query;
         }
         let args = match parse_args(&(self.options)(), arguments, environment) {
@@ -140,17 +134,6 @@ impl QueryCommand {
     /// `answer` is not the JSON that this query returns.
     pub fn format(&self, answer: &str, output: OutputFormat) -> serde_json::Result<String> {
         (self.formatter)(answer, output)
-    }
-
-    /// Returns the text of `--help`.
-    fn help(&self) -> String {
-        let Self { name, about, options, .. } = self;
-        format!(
-            "kube-vip {name}: Prints {about}.\n\n\
-             Queries the kube-vip process on this host. Exit status: 0 on success, 1 if the process does not answer,\n\
-             2 on a usage error.\n\n{}",
-            help_table(&options())
-        )
     }
 
     async fn query(&self, args: &QueryArgs) -> anyhow::Result<String> {

@@ -32,11 +32,13 @@ define_settings! {
         ADDRESS: Vec<ControlPlaneAddress> {
             flag: "address", variable: "address", aliases: &["vip", "vip_address"],
             parser: |text| Ok(parse_addresses(text)?.0),
-            help: "Control-plane VIPs: addresses, with a prefix length as in vip_subnet or without, and DNS names, comma-separated. Names are resolved every 3 s; an address that is no longer in DNS is kept for 60 s.",
+            value_name: "ADDRESS",
+            help: "Control-plane VIPs as IP addresses or DNS names, comma-separated. An address may have a prefix length, which works like vip_subnet. Names are resolved every 3 s, and an address that disappears from DNS is kept for 60 s.",
         }
         PORT: u16 {
             flag: "port", variable: "port",
             default: "6443", parser: parse_port,
+            value_name: "PORT",
             help: "Port of the API server on this node.",
         }
         DETECT_CONTROL_PLANE: bool {
@@ -48,6 +50,7 @@ define_settings! {
             flag: "controlPlaneHealthCheckAddress", variable: "control_plane_health_check_address",
             keys: &["controlPlaneHealthCheck.address"],
             parser: parse_from_str,
+            value_name: "URL",
             help: "URL of the control-plane health check, instead of /readyz of the API server on this node.",
         }
     ];

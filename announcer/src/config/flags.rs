@@ -10,7 +10,7 @@ define_settings! {
     pub(crate) const DRY_RUN: bool {
         flag: "dry-run",
         kind: Bool, default: "false", parser: parse_go_bool,
-        help: "Print the value and source of each option and exit.",
+        help: "Check the options, print the value and source of each, and exit.",
     }
 }
 
@@ -50,13 +50,14 @@ define_settings! {
             flag: "image",
             default: DEFAULT_IMAGE,
             parser: |text| image_reference(text, concat!("v", env!("CARGO_PKG_VERSION"))),
+            value_name: "IMAGE",
             help: "Container image; the default tag is this version.",
         }
         IN_CLUSTER: bool {
             flag: "inCluster",
             kind: Bool, default_description: "true for a DaemonSet, false for a pod",
             parser: parse_go_bool,
-            help: "Use the ServiceAccount kube-vip; false: mount the directory of the kubeconfig (k8s_config_file).",
+            help: "Authenticate with the ServiceAccount kube-vip. If false, the pod mounts the directory of the kubeconfig (k8s_config_file) instead.",
         }
         TAINT: bool {
             flag: "taint",
@@ -66,17 +67,18 @@ define_settings! {
         JOIN_KUBECONFIG: String {
             flag: "config",
             default: ADMIN_CONF, parser: parse_text,
+            value_name: "FILE",
             help: "kubeadm join only: kubeconfig to mount; if set, the file must exist.",
         }
         ROLE: bool {
             flag: "role",
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "manifest rbac: print a Role and a RoleBinding for svc_namespace, or else for the namespace of the pod, instead of cluster-wide rights.",
+            help: "For manifest rbac: print a Role and a RoleBinding instead of cluster-wide permissions. They apply to svc_namespace if it is set, else to the namespace of the pod.",
         }
         ROLE_BINDING: bool {
             flag: "rolebinding",
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "manifest rbac: bind the ClusterRole only in svc_namespace, or else in the namespace of the pod.",
+            help: "For manifest rbac: bind the ClusterRole in one namespace only. That is svc_namespace if it is set, else the namespace of the pod.",
         }
     ];
 }

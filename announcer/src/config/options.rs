@@ -11,7 +11,8 @@ use announcer_core::{
 use types::join_settings;
 use types::settings::Setting;
 
-/// The supported options. `--help` and docs/reference/kube-vip.md are generated from them, in this order.
+/// The supported options. docs/reference/kube-vip.md is generated from them, in this order. A new list also needs a heading
+/// in `commands/help.rs`.
 pub const SETTINGS: &[Setting] = join_settings![
     process::SETTINGS,
     control_plane::SETTINGS,

@@ -15,38 +15,45 @@ define_settings! {
         NODE_NAME: String {
             flag: "nodeName", variable: "vip_nodename", keys: &["nodeName", "leaseNodeName"],
             default_description: "the host name", parser: parse_text,
-            help: "Name of this Node, used as holder of the Lease. If no Node is called like the host, the one with an address of this host is used.",
+            value_name: "NAME",
+            help: "Name of this Node, also used as the holder of Leases. If unset and no Node matches the host name, the Node with an IP address of this host is used.",
         }
         HTTP_ADDRESS: SocketAddr {
             flag: "prometheusHTTPServer", variable: "prometheus_server",
             default: ":2112", parser: parse_http_address,
-            help: "Address of the HTTP server for metrics, status and probes; an empty flag turns it off.",
+            value_name: "ADDRESS:PORT",
+            help: "Address of the HTTP server for metrics, status and probes. Give the flag an empty value to turn the server off.",
         }
         HEALTH_CHECK_PORT: Option<SocketAddr> {
             flag: "healthCheckPort", variable: "health_check_port",
             default: "0", parser: parse_probes_port,
-            help: "Additional port for probes, with /healthz for the manifests of the original kube-vip: 1024 or more; 0 for none.",
+            value_name: "PORT",
+            help: "Additional port for probes: 1024 or higher, or 0 for none. It serves /healthz, which manifests of the original kube-vip use.",
         }
         LOG_LEVEL: LogLevel {
             flag: "log", variable: "vip_loglevel", keys: &["logging"],
             default: "0", parser: parse_log_level,
+            value_name: "LEVEL",
             help: "Log level: -4 debug, 0 info, 4 warn, 8 error.",
         }
         KUBECONFIG: String {
             flag: "k8sConfigPath", variable: "k8s_config_file", keys: &["k8sConfigFile"],
             aliases: &["kubeConfig"],
             default: ADMIN_CONF, parser: parse_text,
+            value_name: "FILE",
             help: "Kubeconfig; if the file exists, it takes precedence over the pod's ServiceAccount.",
         }
         KUBERNETES_ADDRESS: ServerAddress {
             variable: "kubernetes_addr", keys: &["kubernetesAddr"],
             default_description: "from the kubeconfig",
             parser: |text| parse_as(text, "a URL, such as https://192.0.2.1:6443"),
+            value_name: "URL",
             help: "URL of the API server.",
         }
         CONFIG_FILE: String {
             flag: "config-file", variable: "config_file", keys: &["configFile"],
             parser: parse_text,
+            value_name: "FILE",
             help: "Configuration file, .yaml, .yml or .json; flags and variables take precedence.",
         }
     ];

@@ -26,12 +26,14 @@ define_settings! {
         SERVICE_NAMESPACE: String {
             variable: "svc_namespace", keys: &["serviceNamespace"],
             default_description: "all namespaces", parser: parse_namespace,
+            value_name: "NAMESPACE",
             help: "Namespace whose Services are announced.",
         }
         LB_CLASS_NAME: String {
             flag: "lbClassName", variable: "lb_class_name",
             keys: &["lbClassName", "loadBalancerClassName"],
             default: "kube-vip.io/kube-vip-class", empty_means_none: true, parser: parse_text,
+            value_name: "NAME",
             help: "loadBalancerClass to serve; set it to an empty value for none.",
         }
         LB_CLASS_ONLY: bool {
@@ -44,32 +46,34 @@ define_settings! {
             flag: "lbClassNameLegacyHandling", variable: "lb_class_legacy_handling",
             keys: &["lbClassNameLegacyHandling", "loadBalancerClassLegacyHandling"],
             kind: Bool, default: "true", parser: parse_go_bool,
-            help: "Also announce Services without a loadBalancerClass; false: only if lb_class_name is set to an empty value.",
+            help: "Also announce Services without a loadBalancerClass. If false, they are announced only when lb_class_name is empty.",
         }
         DISABLE_SERVICE_UPDATES: bool {
             flag: "disableServiceUpdates", variable: "disable_service_updates",
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Do not write the status and the annotation kube-vip.io/vipHost of Services, but announce an address that another controller has written into the status.",
+            help: "Do not write the status or the annotation kube-vip.io/vipHost of Services. Addresses that another controller writes into the status are announced.",
         }
         ENABLE_NODE_LABELING: bool {
             flag: "enableNodeLabeling", variable: "enable_node_labeling",
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Label the Node with the Services that it announces, and with the control-plane address if it owns that.",
+            help: "Label the Node with the Services that it announces, and with the control-plane VIP while it is the owner.",
         }
         TENANT_ISOLATION: bool {
             flag: "tenantIsolation", variable: "tenant_isolation",
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "Announce only addresses of a namespace's own pool, share none across namespaces, and allow DHCP, hardware addresses, interfaces, port mappings and egress only by allow-features-NAMESPACE in the ConfigMap. Set it for the cloud provider, too.",
+            help: "Isolate namespaces: announce only addresses from a namespace's own pool, and never share one across namespaces. A namespace needs allow-features-NAMESPACE in the ConfigMap to use DHCP, MAC addresses, interfaces, port mappings or egress. Set this for the cloud provider, too.",
         }
         // The names of the cloud provider, so that both programs can have the same variables.
         POOLS_NAMESPACE: String {
             flag: "poolsNamespace", variable: "KUBEVIP_NAMESPACE",
             default: "kube-system", since: "0.3.0", parser: parse_text,
+            value_name: "NAMESPACE",
             help: "Namespace of the ConfigMap with the address pools, for tenant_isolation.",
         }
         POOLS_CONFIG_MAP: String {
             flag: "poolsConfigMap", variable: "KUBEVIP_CONFIG_MAP",
             default: "kubevip", since: "0.3.0", parser: parse_text,
+            value_name: "NAME",
             help: "Name of the ConfigMap with the address pools, for tenant_isolation.",
         }
     ];
@@ -142,17 +146,20 @@ define_settings! {
         ROUTING_TABLE_ID: u32 {
             flag: "tableID", variable: "vip_routingtableid", keys: &["routingTableID"],
             default: "198", parser: parse_table_id,
+            value_name: "NUMBER",
             help: "Number of the routing table.",
         }
         ROUTE_TYPE: RouteType {
             flag: "tableType", variable: "vip_routingtabletype", keys: &["routingTableType"],
             default: "1", parser: parse_route_type,
+            value_name: "NUMBER",
             help: "Type of the routes in the routing table: 1 unicast, 2 local, 6 blackhole, 7 unreachable, 8 prohibit.",
         }
         ROUTE_PROTOCOL: u8 {
             flag: "routingProtocol", variable: "vip_routingprotocol",
             default_description: "248; 249 if only the control plane is announced",
             parser: parse_route_protocol,
+            value_name: "NUMBER",
             help: "Protocol number that marks the routes of kube-vip.",
         }
         CLEAN_ROUTING_TABLE: bool {

@@ -23,9 +23,6 @@ use types::text::copy_and_paste_fault;
 /// The `check` command.
 pub const COMMAND: Command = Command {
     name: "check",
-    about: "Validates a ConfigMap with address pools before it is applied.",
-    notes: "Reads files and, without --offline, the cluster that the ConfigMap is for; writes nothing. The exit status is 0\n\
-            without errors (warnings are allowed), 1 with errors, 2 if a file cannot be read or on a usage error.",
     settings: &[FILENAME, OFFLINE.setting, STRICT.setting, OUTPUT_FLAG.setting],
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
@@ -33,7 +30,8 @@ pub const COMMAND: Command = Command {
 define_settings! {
     const FILENAME {
         flag: "filename", aliases: &["f"],
-        help: "YAML or JSON file with the ConfigMap; other objects in it are ignored. - reads standard input. May be repeated.",
+        value_name: "FILE",
+        help: "YAML or JSON file with the ConfigMap, or - for standard input. Other objects in the file are ignored. May be repeated.",
     }
 }
 define_settings! {
@@ -91,9 +89,6 @@ struct FindingJson {
 
 /// Runs the command and returns its exit status.
 async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
-    if let Some(exit_code) = COMMAND.handle_help_and_version(arguments, || COMMAND.help()) {
-        return exit_code;
-    }
     let args = COMMAND.parse(arguments, environment, |parsed_settings, output, cluster_options| {
         let files: Vec<_> = parsed_settings.all_values(&FILENAME).map(str::to_owned).collect();
         if files.is_empty() && parsed_settings.errors.is_empty() {

@@ -39,10 +39,6 @@ use types::settings::parse_go_bool;
 /// The `pools` command.
 pub const COMMAND: Command = Command {
     name: "pools",
-    about: "Prints the usage of the address pools, the holder of each address, and the Services that wait for one.",
-    notes: "Reads the cluster and, with --provider-config, the reservations at Equinix Metal; writes nothing. What cannot be read\n\
-            is reported on standard error. The exit status is 0,\n\
-             1 if the cluster, its Services or the ConfigMap cannot be read, 2 on a usage error.",
     settings: &[OUTPUT_FLAG.setting, SUMMARY.setting],
     run: |arguments, environment| Box::pin(run(arguments, environment)),
 };
@@ -67,9 +63,6 @@ struct PoolsArgs {
 
 /// Runs the command and returns its exit status.
 async fn run(arguments: &[String], environment: &[(String, String)]) -> ExitCode {
-    if let Some(exit_code) = COMMAND.handle_help_and_version(arguments, || COMMAND.help()) {
-        return exit_code;
-    }
     let args = COMMAND.parse(arguments, environment, |parsed_settings, output, cluster_options| {
         let summary = parsed_settings.get(&SUMMARY);
         let metal = read_metal_config(parsed_settings, environment);

@@ -8,6 +8,7 @@ pub mod cloud_request;
 pub mod dhcp;
 pub mod egress;
 pub mod hash;
+pub mod help;
 pub mod kubernetes;
 pub mod leader_election;
 pub mod limits;

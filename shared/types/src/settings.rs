@@ -7,7 +7,7 @@
 //! the environment over the file, and the file over defaults. As in kube-vip, an empty variable counts as
 //! unset.
 
-use crate::spelling::unknown_key_message;
+use crate::spelling::{intended, unknown_key_message};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
@@ -44,6 +44,8 @@ pub struct Setting {
     pub kind: ValueKind,
     /// The default as it is shown: a value, or a description if it depends on something else; empty if there is none.
     pub default: &'static str,
+    /// Placeholder of the value in `--help`, such as `FILE`.
+    pub value_name: &'static str,
     /// Description for `--help` and the documentation.
     pub help: &'static str,
     /// First version with this setting.
@@ -61,6 +63,7 @@ impl Setting {
         aliases: &[],
         kind: ValueKind::Text,
         default: "",
+        value_name: "VALUE",
         help: "",
         since: "0.1.0",
         empty_means_none: false,
@@ -80,6 +83,21 @@ impl Setting {
     #[must_use]
     pub fn key(&self) -> &'static str {
         self.keys.first().copied().unwrap_or(self.name())
+    }
+
+    /// Whether the setting does anything. Others are only accepted, and their description begins by saying so.
+    #[must_use]
+    pub fn has_effect(&self) -> bool {
+        !self.help.starts_with("No effect")
+    }
+
+    /// The flag as it is shown, such as `-o, --output`; empty if there is none.
+    pub(crate) fn flag_with_short_form(&self) -> String {
+        match (self.flag, self.short_flag()) {
+            ("", _) => String::new(),
+            (flag, None) => format!("--{flag}"),
+            (flag, Some(letter)) => format!("-{letter}, --{flag}"),
+        }
     }
 
     /// The short form of the flag.
@@ -182,6 +200,7 @@ macro_rules! define_settings {
         $(keys: $keys:expr,)? $(aliases: $aliases:expr,)?
         $(kind: $kind:ident,)? $(default: $default:expr,)? $(default_description: $prose:expr,)?
         $(empty_means_none: $empty:expr,)? $(since: $since:expr,)? $(parser: $parser:expr,)?
+        $(value_name: $value_name:literal,)?
         help: $help:literal,
     }) => {
         #[doc = $help]
@@ -189,7 +208,7 @@ macro_rules! define_settings {
             $crate::define_settings!(@value $crate::settings::Setting {
                 $(flag: $flag,)? $(variable: $variable,)? $(keys: $keys,)? $(aliases: $aliases,)?
                 $(kind: $crate::settings::ValueKind::$kind,)? $(default: $default,)? $(default: $prose,)?
-                $(empty_means_none: $empty,)? $(since: $since,)?
+                $(empty_means_none: $empty,)? $(since: $since,)? $(value_name: $value_name,)?
                 help: $help,
                 ..$crate::settings::Setting::EMPTY
             } $(, $parser)?);
@@ -518,7 +537,8 @@ impl ParsedSettings {
                     && (setting.flag == flag || setting.aliases.contains(&flag))
             };
             let Some(setting) = settings.iter().find(named) else {
-                self.errors.push(format!("{flag_as_typed}: there is no such flag"));
+                let message = unknown_flag_message(settings, flag);
+                self.errors.push(format!("{flag_as_typed}: {message}"));
                 continue;
             };
             if setting.flag != flag && setting.short_flag() != Some(flag) {
@@ -555,6 +575,29 @@ impl ParsedSettings {
     }
 }
 
+/// Returns what is wrong with `flag`, which none of `settings` has, and names what was probably meant.
+fn unknown_flag_message(settings: &[Setting], flag: &str) -> String {
+    // Every command takes this flag, but it is handled before any table is read.
+    let help = Setting { flag: "help", ..Setting::EMPTY };
+    let mut known: Vec<(&str, &Setting)> = vec![(help.flag, &help)];
+    // Of equally similar names the first wins, so flags come first.
+    known.extend(settings.iter().map(|setting| (setting.flag, setting)));
+    // People also type the name that they know from a manifest or a file.
+    for setting in settings {
+        known.push((setting.variable, setting));
+        known.extend(setting.aliases.iter().chain(setting.keys).map(|name| (*name, setting)));
+    }
+    let Some(setting) = intended(flag, &known) else {
+        return "there is no such flag".to_owned();
+    };
+    let meant = match (setting.flag, setting.variable) {
+        ("", "") => format!("the key {} of the configuration file", setting.key()),
+        ("", variable) => format!("the environment variable {variable}"),
+        (flag, _) => format!("--{flag}"),
+    };
+    format!("there is no such flag (did you mean {meant}?)")
+}
+
 /// Returns whether `key` in a configuration file names one of `settings`.
 #[must_use]
 pub fn is_known_key(settings: &[Setting], key: &str) -> bool {
@@ -581,34 +624,7 @@ fn is_deprecated_key(setting: &Setting, key: &str) -> bool {
     !is_key(setting, key) && setting.deprecated_names().any(|name| name.eq_ignore_ascii_case(key))
 }
 
-// Tables of settings for `--help` and the documentation.
-
-/// The table for `--help`: flag, variable, description and default.
-#[must_use]
-pub fn help_table(settings: &[Setting]) -> String {
-    let flags: Vec<_> = settings.iter().map(flag_with_short_form).collect();
-    let max_width = |texts: &mut dyn Iterator<Item = &str>| texts.map(str::len).max().unwrap_or(0);
-    let flag_width = max_width(&mut flags.iter().map(String::as_str));
-    let variable_width = max_width(&mut settings.iter().map(|setting| setting.variable));
-    let rows = settings.iter().zip(flags).map(|(setting, flag)| {
-        let default = if setting.default.is_empty() {
-            String::new()
-        } else {
-            format!(" [{}]", setting.default)
-        };
-        let (variable, help) = (setting.variable, setting.help);
-        format!("  {flag:<flag_width$}  {variable:<variable_width$}  {help}{default}\n")
-    });
-    rows.collect()
-}
-
-fn flag_with_short_form(setting: &Setting) -> String {
-    match (setting.flag, setting.short_flag()) {
-        ("", _) => String::new(),
-        (flag, None) => format!("--{flag}"),
-        (flag, Some(letter)) => format!("-{letter}, --{flag}"),
-    }
-}
+// Tables of settings for the documentation.
 
 /// Markdown table with flag, variable, default and description.
 #[must_use]
@@ -616,7 +632,7 @@ pub fn settings_markdown(settings: &[Setting]) -> String {
     let rows = settings.iter().map(|setting| {
         let variable = code_list([setting.variable]);
         [
-            code_list([flag_with_short_form(setting)]),
+            code_list([setting.flag_with_short_form()]),
             variable,
             setting.default.to_owned(),
             setting.help.to_owned(),
@@ -630,7 +646,7 @@ pub fn settings_markdown(settings: &[Setting]) -> String {
 pub fn full_settings_markdown(settings: &[Setting]) -> String {
     let rows = settings.iter().map(|setting| {
         [
-            code_list([flag_with_short_form(setting)]),
+            code_list([setting.flag_with_short_form()]),
             code_list([setting.variable]),
             keys_markdown(setting),
             setting.default.to_owned(),
@@ -649,7 +665,7 @@ pub fn setting_names_markdown<'a>(
 ) -> String {
     let rows = settings.into_iter().map(|(setting, feature)| {
         let names = [
-            code_list([flag_with_short_form(setting)]),
+            code_list([setting.flag_with_short_form()]),
             code_list([setting.variable]),
             keys_markdown(setting),
         ];

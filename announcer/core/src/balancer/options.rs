@@ -14,7 +14,7 @@ define_settings! {
         LOAD_BALANCERS {
             keys: &["loadBalancers"],
             kind: Object, since: "0.2.0",
-            help: "List of load balancers, in a file only; docs/reference/load-balancers.md has their keys.",
+            help: "List of load balancers. Their keys are in docs/reference/load-balancers.md.",
         }
         LB_ENABLE: bool {
             flag: "enableLoadBalancer", variable: "lb_enable",
@@ -24,44 +24,51 @@ define_settings! {
         LB_PORT {
             flag: "lbPort", variable: "lb_port", keys: &["lbPort", "loadBalancerPort"],
             default_description: "6443 with lb_enable", since: "0.2.0",
+            value_name: "PORT",
             help: "Port of the load balancer.",
         }
         LB_FORWARDING_METHOD {
             flag: "lbForwardingMethod", variable: "lb_fwdmethod",
             keys: &["lbForwardingMethod", "loadBalancerForwardingMethod"],
             default: "local", since: "0.2.0",
-            help: "With lb_enable: local or masquerade, which both proxy connections; the other methods of IPVS do the same, with a warning.",
+            value_name: "METHOD",
+            help: "Forwarding method for lb_enable: local or masquerade. Both proxy the connections. Other IPVS methods are accepted with a warning, and proxy too.",
         }
         LB_CHECK_INTERVAL {
             variable: "backend_health_check_interval", keys: &["backendHealthCheckInterval"],
             default_description: "half a second", since: "0.2.0",
+            value_name: "SECONDS",
             help: "With lb_enable: seconds between two health checks of an API server.",
         }
         LB_DRAIN_TIME: Option<Duration> {
             flag: "lbDrainTime", variable: "lb_drain_time",
             default_description: "60s with lb_enable, else 0", since: "0.2.0",
             parser: parse_optional_duration,
-            help: "Time over which long connections are closed to move them, when a backend goes or comes back; 0 for never.",
+            value_name: "DURATION",
+            help: "When a backend leaves or returns, rebalance long-lived connections by closing them gradually over this time. 0 leaves them open.",
         }
         LB_BACKENDS {
             flag: "lbBackends", variable: "lb_backends",
             since: "0.2.0",
+            value_name: "BACKENDS",
             help: "Backends of the first load balancer, address:port, comma-separated.",
         }
         LB_NAME: String {
             flag: "lbName", variable: "lb_name",
             default_description: "its port", since: "0.2.0", parser: parse_name,
+            value_name: "NAME",
             help: "Name of the first load balancer.",
         }
         LB_TYPE: BalancerType {
             flag: "lbType", variable: "lb_type",
             default: "tcp", since: "0.2.0", parser: parse_type,
+            value_name: "TYPE",
             help: "Type of the first load balancer: tcp, udp, or http, which is served as tcp.",
         }
         LB_BIND_TO_VIP: bool {
             flag: "lbBindToVip", variable: "lb_bindtovip",
             kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
-            help: "The first load balancer listens on the VIP only.",
+            help: "Make the first load balancer listen on the VIP only.",
         }
     ];
 }

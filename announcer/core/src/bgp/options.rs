@@ -19,92 +19,107 @@ define_settings! {
         BGP: bool {
             flag: "bgp", variable: "bgp_enable", keys: &["enableBGP"],
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Advertise VIPs by BGP, from every node that can serve them, or with leader election from one.",
+            help: "Advertise VIPs by BGP. Every node that can serve a VIP advertises it; with leader election only its owner does.",
         }
         LOCAL_AS: AsNumber {
             flag: "localAS", variable: "bgp_as", keys: &["BGPConfig.AS"],
             default: "65000", parser: parse_as_number,
+            value_name: "ASN",
             help: "AS number of this node.",
         }
         // A secret, because it contains the passwords of the peers.
         BGP_PEERS: String {
             flag: "bgppeers", variable: "bgp_peers", keys: &["BGPConfig.Peers"],
             kind: Secret, parser: parse_text,
+            value_name: "PEERS",
             help: "BGP peers, comma-separated: address:AS:password:multihop:port:options:BFD.",
         }
         PEER_ADDRESS: IpAddr {
             flag: "peerAddress", variable: "bgp_peeraddress", keys: &["BGPPeerConfig.Address"],
             parser: parse_from_str,
-            help: "Address of an additional peer.",
+            value_name: "ADDRESS",
+            help: "Address of one BGP peer, in addition to those in bgp_peers.",
         }
         PEER_AS: AsNumber {
             flag: "peerAS", variable: "bgp_peeras", keys: &["BGPPeerConfig.AS"],
             default: "65000", parser: parse_as_number,
+            value_name: "ASN",
             help: "AS number of the peer at bgp_peeraddress.",
         }
         PEER_PASSWORD: String {
             flag: "peerPass", variable: "bgp_peerpass", keys: &["BGPPeerConfig.Password"],
             kind: Secret, parser: parse_text,
-            help: "TCP MD5 password of the peer at bgp_peeraddress; without such a peer, of all peers in bgp_peers that have none.",
+            value_name: "PASSWORD",
+            help: "TCP MD5 password of the peer at bgp_peeraddress. If no such peer is set, it applies to all peers in bgp_peers that have no password.",
         }
         PEER_PASSWORD_FILE: PathBuf {
             flag: "peerPassFile", variable: "bgp_peerpass_file",
             parser: parse_secret_path,
+            value_name: "FILE",
             help: "File with the TCP MD5 password, instead of bgp_peerpass.",
         }
         MULTIHOP: bool {
             flag: "multihop", variable: "bgp_multihop", keys: &["BGPPeerConfig.MultiHop"],
             aliases: &["multiHop"],
             kind: Bool, default: "false", parser: parse_go_bool,
-            help: "Whether the peer at bgp_peeraddress is behind other routers.",
+            help: "Allow the peer at bgp_peeraddress to be several hops away (eBGP multihop).",
         }
         ROUTER_ID: RouterId {
             flag: "bgpRouterID", variable: "bgp_routerid", keys: &["BGPConfig.RouterID"],
             default_description: "the first IPv4 address of the default route's interface",
             parser: parse_router_id,
+            value_name: "ADDRESS",
             help: "BGP router ID of this node, written as an IPv4 address; must be unique.",
         }
         ROUTER_INTERFACE: String {
             variable: "bgp_routerinterface",
             parser: parse_text,
+            value_name: "INTERFACE",
             help: "Interface whose first IPv4 address is the router ID.",
         }
         SOURCE_ADDRESS: IpAddr {
             flag: "sourceIP", variable: "bgp_sourceip", keys: &["BGPConfig.SourceIP"],
             aliases: &["bgp_source_ip"],
             default_description: "from the routing table", parser: parse_from_str,
+            value_name: "ADDRESS",
             help: "Source address of BGP connections.",
         }
         SOURCE_INTERFACE: String {
             flag: "sourceIF", variable: "bgp_sourceif", keys: &["BGPConfig.SourceIF"],
             aliases: &["bgp_source_if"],
             default_description: "from the routing table", parser: parse_text,
+            value_name: "INTERFACE",
             help: "Source interface of BGP connections, instead of an address.",
         }
         MPBGP_NEXT_HOP: String {
             variable: "mpbgp_nexthop", keys: &["BGPConfig.MpbgpNexthop"],
             default: "auto_sourceif", parser: parse_text,
-            help: "Next hop for the address family that the session does not use: auto_sourceip and auto_sourceif take it from the interface to the peer, fixed takes mpbgp_ipv4 and mpbgp_ipv6.",
+            value_name: "MODE",
+            help: "Next hop of IPv6 routes on an IPv4 session, and the reverse. auto_sourceip and auto_sourceif use an address of the interface to the peer; fixed uses mpbgp_ipv4 and mpbgp_ipv6.",
         }
         MPBGP_IPV4: String {
             variable: "mpbgp_ipv4", keys: &["BGPConfig.MpbgpIPv4"],
             parser: parse_text,
+            value_name: "ADDRESS",
             help: "IPv4 next hop for mpbgp_nexthop=fixed.",
         }
         MPBGP_IPV6: String {
             variable: "mpbgp_ipv6", keys: &["BGPConfig.MpbgpIPv6"],
             parser: parse_text,
+            value_name: "ADDRESS",
             help: "IPv6 next hop for mpbgp_nexthop=fixed.",
         }
         HOLD_TIME: Duration {
             flag: "bgpHoldTimer", variable: "bgp_hold_time", keys: &["BGPConfig.HoldTime"],
             default: "30", parser: parse_hold_time,
+            value_name: "SECONDS",
             help: "BGP hold time in seconds: 3 or more, or 0 for none.",
         }
         KEEPALIVE_INTERVAL: Duration {
             flag: "bgpKeepAliveInterval", variable: "bgp_keepalive_interval",
             keys: &["BGPConfig.KeepaliveInterval"],
             default: "10", parser: parse_keepalive,
+            value_name: "SECONDS",
             help: "BGP keepalive interval in seconds; at most a third of the hold time is used.",
         }
         BGP_LISTEN: bool {
@@ -115,6 +130,7 @@ define_settings! {
         BGP_AGGREGATE: BTreeSet<IpNet> {
             flag: "bgpAggregate", variable: "bgp_aggregate",
             parser: parse_aggregates,
+            value_name: "CIDRS",
             help: "Prefixes to advertise instead of the VIPs in them, comma-separated.",
         }
         BGP_ATTACH_VIPS: bool {
@@ -125,7 +141,8 @@ define_settings! {
         ANNOTATIONS: String {
             flag: "annotations", variable: "annotation",
             parser: parse_text,
-            help: "Read peers from annotations of the Node with this prefix, such as metal.equinix.com, and wait for them.",
+            value_name: "PREFIX",
+            help: "Read BGP peers from the Node annotations with this prefix, such as metal.equinix.com. kube-vip waits until the annotations exist.",
         }
     ];
 }

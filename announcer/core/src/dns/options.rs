@@ -9,7 +9,8 @@ define_settings! {
         DNS_MODE: DnsMode {
             flag: "dnsMode", variable: "dns_mode", keys: &["dnsMode", "dnsDualStackMode"],
             default: "first", parser: parse_dns_mode,
-            help: "Addresses to use from a DNS name: first, ipv4, ipv6, dual.",
+            value_name: "MODE",
+            help: "Which addresses of a DNS name to use as VIPs: first, ipv4, ipv6 or dual.",
         }
     ];
 }

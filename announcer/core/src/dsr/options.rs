@@ -9,7 +9,7 @@ define_settings! {
         DSR: bool {
             flag: "servicesDSR", variable: "svc_dsr",
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "Direct server return for all Services with externalTrafficPolicy Local: the owner of an address passes connections to all nodes with ready pods. The annotation kube-vip.io/dsr decides for one Service.",
+            help: "Use direct server return (DSR) for all Services with externalTrafficPolicy Local. The owner of a VIP spreads connections over all nodes with ready pods, and pods see the client IP. The annotation kube-vip.io/dsr overrides this for one Service.",
         }
     ];
 }

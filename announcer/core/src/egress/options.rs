@@ -11,22 +11,24 @@ define_settings! {
         POD_NETWORKS: String {
             variable: "egress_podcidr", keys: &["egressPodCidr"],
             since: "0.3.0", parser: parse_text,
-            help: "Networks of all pods, comma-separated; egress leaves traffic to them alone. Without it, those in the Nodes are used.",
+            value_name: "CIDRS",
+            help: "Pod CIDRs to exclude from egress SNAT, comma-separated. If unset, they are read from the Nodes.",
         }
         SERVICE_NETWORKS: String {
             variable: "egress_servicecidr", keys: &["egressServiceCidr"],
             since: "0.3.0", parser: parse_text,
-            help: "The same for cluster IPs. Without it, those in the ServiceCIDR objects are used.",
+            value_name: "CIDRS",
+            help: "Service CIDRs to exclude from egress SNAT, comma-separated. If unset, they are read from the ServiceCIDR objects.",
         }
         ALWAYS_EXCLUDE_INTERNAL: bool {
             flag: "enableInternalSNAT", variable: "egress_enableinternalsnat", keys: &["enableInternalSNAT"],
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "Egress leaves traffic inside the cluster alone also for Services with kube-vip.io/egress-no-internal-traffic. The name says the opposite, as in the original kube-vip.",
+            help: "Exclude traffic inside the cluster from egress SNAT, even for Services with the annotation kube-vip.io/egress-no-internal-traffic. The name of this option suggests the opposite; it comes from the original kube-vip.",
         }
         CLEAN: bool {
             flag: "egressClean", variable: "egress_clean", keys: &["egressClean"], aliases: &["EGRESS_CLEAN"],
             kind: Bool, default: "false", since: "0.3.0", parser: parse_go_bool,
-            help: "Remove the nftables tables for egress that the original kube-vip has left, at the start.",
+            help: "At startup, remove the nftables tables for egress SNAT that the original kube-vip left behind.",
         }
     ];
 }

@@ -34,29 +34,34 @@ define_settings! {
             flag: "loseLeadershiptTimeoutSeconds", variable: "vip_loseleadership_timeout_seconds",
             keys: &["loseLeadershipTimeoutSeconds"],
             parser: |text| parse_as(text, "a number of whole seconds, such as 30"),
+            value_name: "SECONDS",
             help: "No effect: VIPs move without a delay.",
         }
         HELLO_INTERVAL: Option<Duration> {
             flag: "helloInterval", variable: "vip_hello_interval",
             default: "50ms", parser: parse_hello_interval,
-            help: "Interval of hellos, the heartbeats between nodes: a duration or milliseconds, 5ms to 2s; 0 turns them off, so that failover depends on the Leases.",
+            value_name: "DURATION",
+            help: "Interval of hellos, the heartbeats between nodes: 5ms to 2s. A plain number means milliseconds. A shorter interval gives faster failover and uses more CPU. 0 turns hellos off, and failover then depends on the Leases.",
         }
         // This port is not assigned to another multicast protocol.
         HELLO_PORT: u16 {
             flag: "helloPort", variable: "vip_hello_port",
             default: "2119", parser: parse_port,
+            value_name: "PORT",
             help: "UDP port of hellos.",
         }
         HELLO_KEY_FILE: PathBuf {
             flag: "helloKeyFile", variable: "vip_hello_key",
             parser: parse_secret_path,
+            value_name: "FILE",
             help: "File with the key that signs hellos and encrypts raft, at least 16 bytes; must be the same on all nodes.",
         }
         INSTANCE_NAME: String {
             flag: "instanceName", variable: "instance_name", aliases: &["INSTANCE_NAME"],
             default_description: "svc; cp if only the control plane is announced",
             parser: parse_instance,
-            help: "Nodes with the same name share addresses. Processes on one node that differ in class, Lease or interface need no names of their own.",
+            value_name: "NAME",
+            help: "Name of this installation. Only processes with the same name take over each other's Service VIPs. Two processes on one node need no separate names if they differ in load balancer class, Lease or interface.",
         }
     ];
 }

@@ -9,7 +9,7 @@ define_settings! {
         KEEP_CONNECTIONS: bool {
             flag: "keepConnections", variable: "vip_keep_connections",
             kind: Bool, default: "true", since: "0.2.0", parser: parse_go_bool,
-            help: "When the VIP of a Service moves to another node on purpose, forward established TCP connections to the former one.",
+            help: "Keep established TCP connections during a planned move of a Service VIP: the new owner forwards them to the previous one.",
         }
     ];
 }

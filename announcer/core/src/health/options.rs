@@ -12,6 +12,7 @@ define_settings! {
             variable: "control_plane_health_check_period_seconds",
             keys: &["controlPlaneHealthCheck.periodSeconds"],
             default: "5", parser: parse_positive,
+            value_name: "SECONDS",
             help: "Interval of the control-plane health check in seconds.",
         }
         HEALTH_CHECK_TIMEOUT: u32 {
@@ -19,6 +20,7 @@ define_settings! {
             variable: "control_plane_health_check_timeout_seconds",
             keys: &["controlPlaneHealthCheck.timeoutSeconds"],
             default: "3", parser: parse_positive,
+            value_name: "SECONDS",
             help: "Timeout of the control-plane health check in seconds.",
         }
         HEALTH_CHECK_THRESHOLD: u32 {
@@ -26,12 +28,14 @@ define_settings! {
             variable: "control_plane_health_check_failure_threshold",
             keys: &["controlPlaneHealthCheck.failureThreshold"],
             default: "3", parser: parse_positive,
-            help: "Consecutive failures after which the control plane counts as down; one success ends that.",
+            value_name: "NUMBER",
+            help: "Number of failed checks in a row after which the control plane counts as down. One successful check marks it as up again.",
         }
         HEALTH_CHECK_CA_FILE: String {
             flag: "controlPlaneHealthCheckCAPath", variable: "control_plane_health_check_ca_path",
             keys: &["controlPlaneHealthCheck.caPath"],
             default_description: "from the system", parser: parse_text,
+            value_name: "FILE",
             help: "File with the CA certificates for an HTTPS health check.",
         }
     ];

@@ -14,36 +14,43 @@ define_settings! {
         SERVICES_LEASE_NAME: LeaseName {
             flag: "servicesLeaseName", variable: "svc_leasename",
             default: "plndr-svcs-lock", parser: parse_lease_name,
+            value_name: "NAME",
             help: "Lease for Services, as name or namespace/name.",
         }
         LEASE_DURATION: Duration {
             flag: "leaseDuration", variable: "vip_leaseduration",
             default: "5", parser: parse_seconds,
+            value_name: "SECONDS",
             help: "Lease duration in seconds.",
         }
         LEASE_RENEW_DEADLINE: Duration {
             flag: "leaseRenewDuration", variable: "vip_renewdeadline", keys: &["renewDeadline"],
             default: "3", parser: parse_seconds,
+            value_name: "SECONDS",
             help: "Lease renew deadline in seconds.",
         }
         LEASE_RETRY_PERIOD: Duration {
             flag: "leaseRetry", variable: "vip_retryperiod", keys: &["retryPeriod"],
             default: "1", parser: parse_seconds,
+            value_name: "SECONDS",
             help: "Time between attempts to acquire or renew the Lease, in seconds.",
         }
         LEASE_NAME: LeaseName {
             flag: "leaseName", variable: "vip_leasename",
             default: "plndr-cp-lock", parser: parse_lease_name,
+            value_name: "NAME",
             help: "Lease for the control-plane VIP, as name or namespace/name.",
         }
         LEASE_ANNOTATIONS: BTreeMap<String, String> {
             variable: "vip_leaseannotations", keys: &["leaseAnnotations"],
             kind: Object, parser: parse_annotations,
+            value_name: "JSON",
             help: "Annotations of the control-plane Lease, as a JSON object of strings.",
         }
         NAMESPACE: String {
             flag: "namespace", variable: "cp_namespace", aliases: &["n"],
             default_description: "the pod's namespace, else kube-system", parser: parse_namespace,
+            value_name: "NAMESPACE",
             help: "Namespace of the Leases.",
         }
         PRESERVE_VIP: bool {

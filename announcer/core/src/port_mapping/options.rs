@@ -9,7 +9,7 @@ define_settings! {
         ENABLE_UPNP: bool {
             flag: "enableUPNP", variable: "enable_upnp", aliases: &["enableUPNP"],
             kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
-            help: "Ask the router to forward the ports of Services with the annotation kube-vip.io/forwardUPNP.",
+            help: "Ask the NAT router to forward the ports of Services with the annotation kube-vip.io/forwardUPNP.",
         }
     ];
 }

@@ -12,22 +12,24 @@ define_settings! {
         LOCAL_PEER {
             flag: "localPeer", variable: "vip_localpeer",
             kind: Object, since: "0.2.0",
-            help: "This host as a raft peer, id:address:port; in a file also with the keys id, address and port. With peers no cluster is used.",
+            value_name: "PEER",
+            help: "This host as a raft peer, written id:address:port. A file may use the keys id, address and port instead. With raft peers, kube-vip does not use Kubernetes.",
         }
         REMOTE_PEERS {
             flag: "remotePeers", variable: "vip_peers", aliases: &["vip_remotepeers"],
             kind: Object, since: "0.2.0",
+            value_name: "PEERS",
             help: "The other raft peers, each as id:address:port, comma-separated; in a file also as a list.",
         }
         VIPS {
             keys: &["vips"],
             kind: Object, since: "0.3.0",
-            help: "List of VIPs with an owner each, in a file only, instead of vip; docs/reference/standalone.md has their keys.",
+            help: "List of VIPs that each elect their own owner; use it instead of vip. Their keys are in docs/reference/standalone.md.",
         }
         SINGLE_NODE: bool {
             flag: "singleNode", variable: "vip_singlenode", aliases: &["s"],
             kind: Bool, default: "false", since: "0.2.0", parser: parse_go_bool,
-            help: "Own the VIP without peers and without a cluster. The variable counts only beside a peer or a load balancer.",
+            help: "Own the VIP without peers and without Kubernetes. The environment variable is ignored unless a peer or a load balancer is configured.",
         }
         START_AS_LEADER: bool {
             flag: "startAsLeader", variable: "vip_startleader", aliases: &["l"],

@@ -18,18 +18,21 @@ define_settings! {
         VIP_SUBNET: PrefixLengths {
             flag: "vipSubnet", variable: "vip_subnet", aliases: &["cidr", "vip_cidr", "vipCidr"],
             default_description: "32 and 128", parser: parse_prefix_lengths,
-            help: "Prefix length of the subnet of VIPs, or one for IPv4 and one for IPv6, such as 24,64. With ARP the owner gets a route to it where its interface has none; a VIP stays a /32 or /128, also for BGP.",
+            value_name: "LENGTH",
+            help: "Prefix length of the subnet of the VIPs, or one each for IPv4 and IPv6, such as 24,64. With ARP, the owner adds a route to this subnet if its interface has none. The VIP itself stays a /32 or /128, also in BGP.",
         }
         INTERFACE: InterfaceName {
             flag: "interface", variable: "vip_interface",
             default_description: "that of the default route", parser: parse_from_str,
-            help: "Interface for VIPs.",
+            value_name: "INTERFACE",
+            help: "Network interface on which VIPs are configured and announced.",
         }
         SERVICES_INTERFACE: InterfaceName {
             flag: "serviceInterface", variable: "vip_servicesinterface",
             keys: &["servicesInterface"],
             default_description: "vip_interface", parser: parse_from_str,
-            help: "Interface for Service VIPs; auto: the one whose subnet contains the VIP, else vip_interface.",
+            value_name: "INTERFACE",
+            help: "Network interface for Service VIPs. With auto, kube-vip uses the interface whose subnet contains the VIP, and vip_interface if there is none.",
         }
         ALLOW_INTERFACE_NOT_UP: bool {
             flag: "allowInterfaceNotUp", variable: "vip_allow_interface_not_up",
@@ -40,12 +43,14 @@ define_settings! {
             variable: "vip_arpRate", keys: &["arpBroadcastRate"],
             default: "3000",
             parser: |text| parse_as(text, "a number of whole milliseconds, such as 3000"),
-            help: "Interval of gratuitous ARP and NDP announcements after the first burst, in milliseconds; at least 500. Unless it is set, it grows so that three frames are sent a second.",
+            value_name: "MILLISECONDS",
+            help: "Interval of gratuitous ARP and NDP announcements after the first burst, in milliseconds; at least 500. If unset, it grows with the number of VIPs, to keep to three frames per second.",
         }
         ARP_MAX_RATE: usize {
             flag: "arpMaxRate", variable: "vip_arp_max_rate",
             default_description: "12, and 2 for each address that moves", since: "0.4.0", parser: parse_max_rate,
-            help: "Most ARP frames in a second on an interface, and likewise NDP; at least 10. For switches with ARP inspection or storm control.",
+            value_name: "NUMBER",
+            help: "Maximum number of ARP frames per second on an interface; at least 10. The same limit applies to NDP. For switches with ARP inspection or storm control.",
         }
         LO_GLOBAL_SCOPE: bool {
             flag: "loInterfaceGlobalScope", variable: "vip_interfaceloglobal",

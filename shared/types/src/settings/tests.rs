@@ -58,7 +58,22 @@ fn letter_is_short_for_its_flag_and_may_be_repeated() {
     assert_eq!(parsed.all_values(&file).collect::<Vec<_>>(), ["a", "b", "c"]);
     assert_eq!(parsed.text(&file), Some("c"));
     assert_eq!((parsed.warnings.len(), parsed.errors), (0, vec!["-f: missing value".to_owned()]));
-    assert!(help_table(&[file]).starts_with("  -f, --filename "), "{}", help_table(&[file]));
+    assert_eq!(file.flag_with_short_form(), "-f, --filename");
+}
+
+#[test]
+fn unknown_flag_gets_a_suggestion_by_any_name_of_a_setting() {
+    for (typed, meant) in [
+        ("--prot", "--port"),
+        ("--old-port", "--port"),
+        ("--vip_arp", "--arp"),
+        ("--enable-arp", "--arp"),
+        ("--hlep", "--help"),
+        ("--notes", "the environment variable notes"),
+    ] {
+        let expected = format!("{typed}: there is no such flag (did you mean {meant}?)");
+        assert_eq!(read(&[typed], &[]).errors, [expected]);
+    }
 }
 
 #[test]

@@ -65,7 +65,7 @@ fn flag_variable_and_key_have_the_same_effect() {
             assert_eq!(by_key(setting, key, value), daemon_config, "{key} of {setting:?}");
         }
         let unset = parse_with_prerequisites(setting, |_, _| {});
-        let has_no_effect = setting.help.starts_with("No effect");
+        let has_no_effect = !setting.has_effect();
         assert!(has_no_effect || daemon_config != unset, "{setting:?} has no effect");
     }
 }
