@@ -2,5 +2,6 @@
 
 mod changes;
 mod fixture;
+mod flushed_tables;
 mod refusals;
 mod traffic;
