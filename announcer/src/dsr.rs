@@ -26,6 +26,7 @@ use announcer_core::model::hello::{BootId, Sender};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::interface_input::InterfaceInputs;
 use announcer_core::model::port_blocks::{AnswerPlans, AnswerState};
+use announcer_core::model::state::health::KubeProxyHealth;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
 use anyhow::Context as _;
@@ -77,7 +78,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         services_rx: daemon.watch_plan_part(move |plan, state| {
             let answers = if has_hellos { plan.egress.answers() } else { AnswerPlans::new() };
             let is_complete = !plan.incomplete && state.common.network.is_synced();
-            is_complete.then(|| Wanted { services: Arc::clone(&plan.dsr), answers })
+            let kube_proxy = state.common.health.kube_proxy;
+            is_complete.then(|| Wanted { services: Arc::clone(&plan.dsr), answers, kube_proxy })
         }),
         interfaces_rx: context.interfaces.subscribe(),
         rings: context.rings.clone(),
@@ -102,6 +104,7 @@ struct Settings {
 struct Wanted {
     services: Arc<DsrServices>,
     answers: AnswerPlans,
+    kube_proxy: KubeProxyHealth,
 }
 
 impl Wanted {
@@ -154,6 +157,7 @@ async fn run_when_needed(
             in_first_plan: first.interfaces(),
             admission: Admission::default(),
             answers: AnswerPlans::new(),
+            kube_proxy: KubeProxyHealth::Unknown,
             interfaces: BTreeMap::new(),
             checks: FuturesUnordered::new(),
         };
@@ -188,6 +192,7 @@ struct Driver {
     in_first_plan: BTreeSet<InterfaceName>,
     admission: Admission,
     answers: AnswerPlans,
+    kube_proxy: KubeProxyHealth,
     interfaces: BTreeMap<InterfaceName, OnInterface>,
     checks: FuturesUnordered<ProxyCheck>,
 }
@@ -213,7 +218,9 @@ impl Driver {
                         return;
                     }
                     let wanted = self.channels.services_rx.borrow_and_update().clone().unwrap_or_default();
-                    (self.admission, self.answers) = (admit(&wanted.services), wanted.answers);
+                    self.admission = admit(&wanted.services);
+                    self.answers = wanted.answers;
+                    self.kube_proxy = wanted.kube_proxy;
                     for plan in self.answers.values() {
                         self.admission.by_interface.entry(plan.interface.clone()).or_default();
                     }
@@ -256,6 +263,7 @@ impl Driver {
                 bond_failover_time: input.state.lower.bond_failover_time,
                 cluster: cluster_id(default_group, self.settings.sender.instance_name()),
                 health: input.desired.health.services,
+                kube_proxy: self.kube_proxy,
                 addresses: addresses.clone(),
                 answers: (self.answers.iter().filter(|(_, plan)| plan.interface == *name))
                     .map(|(vip, plan)| (*vip, Arc::clone(plan)))
@@ -266,6 +274,7 @@ impl Driver {
                     node: self.settings.sender.node.clone(),
                     boot: BootId(RandomState::new().hash_one(())),
                     interval: self.settings.interval,
+                    port: self.settings.port,
                     has_inherited_tables: self.inherited.remove(name),
                     is_process_new: self.in_first_plan.remove(name),
                 };

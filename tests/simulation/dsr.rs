@@ -25,6 +25,7 @@ use announcer_core::model::forwarding_advert::{
 };
 use announcer_core::model::hello::{BootId, Hello};
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::state::health::KubeProxyHealth;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -341,6 +342,7 @@ impl Run {
             own_addresses: NodeAddresses { v4: Some(ip(node)), v6: None },
             cluster: self.seed,
             health: self.nodes[node].health,
+            kube_proxy: KubeProxyHealth::Healthy,
             addresses: [(ADDRESS, address)].into(),
         }
     }
@@ -351,6 +353,7 @@ impl Run {
             node: sender(ip(index)).node,
             boot: BootId(self.rng.next()),
             interval: HELLO_INTERVAL,
+            port: 2120,
             has_inherited_tables: node.steering_table.is_some(),
             is_process_new: true,
         };

@@ -10,7 +10,7 @@
 //! that knows a connection. A node says in its DSR hellos which addresses it is ready for, and gets buckets from each node whose probes
 //! reach it. Nothing here has an influence on who owns a VIP.
 //!
-//! The same tables and messages bring the answers to connections of egress back to their nodes ([`answers`]).
+//! The same tables and messages bring the return traffic of egress back to the nodes of its pods ([`answers`]).
 
 mod answer_chains;
 pub mod answers;
@@ -27,8 +27,8 @@ pub mod table;
 
 use crate::dsr::answers::Answers;
 use crate::dsr::message::{AddressId, Body, DsrHello, Message, NodeId, SenderState};
-use crate::dsr::peers::{Change, Peers};
-use crate::dsr::plan::{InterfacePlan, ServiceAddress};
+use crate::dsr::peers::{Change, Peer, Peers};
+use crate::dsr::plan::{DsrService, InterfacePlan, ServiceAddress};
 use crate::dsr::probes::{Path, Probes};
 use crate::dsr::readiness::Readiness;
 use crate::dsr::report::{AddressReport, Problem};
@@ -38,11 +38,12 @@ use crate::model::arp_budget::ArpBudget;
 use crate::model::forwarding_advert::{JOIN_TIME, MAX_RING_NODES, RingRequest, RingState};
 use crate::model::hello::BootId;
 use crate::model::port_blocks::AnswerState;
+use crate::model::state::health::KubeProxyHealth;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use types::address::{MacAddress, Vip};
+use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::{NodeHealth, NodeName};
 use types::state_machine::{StateMachine, Time};
 use types::text::short_list;
@@ -54,12 +55,12 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 pub const HOLD_TIME: Duration = Duration::from_secs(5);
 /// Time in which a process that restarts hears and probes all nodes. The tables of the one before it stay meanwhile.
 const MIN_RESTART_TIME: Duration = Duration::from_secs(1);
-/// Limit of that time where a node with an endpoint gets no share, beside one hello interval.
+/// Longest time that such a process waits for a node with an endpoint to get its share. One hello interval is added.
 const MAX_RESTART_TIME: Duration = Duration::from_secs(5);
 /// Time for which a problem has to last before it is reported.
 const PROBLEM_DELAY: Duration = Duration::from_secs(5);
 
-/// What does not change while the process runs.
+/// Settings that do not change while the process runs.
 #[derive(Debug, Clone)]
 pub struct SteeringOptions {
     /// Name of this node.
@@ -68,6 +69,8 @@ pub struct SteeringOptions {
     pub boot: BootId,
     /// Interval of the DSR hellos of a node with connections.
     pub interval: Duration,
+    /// UDP port of the messages.
+    pub port: u16,
     /// The kernel has tables of the process before this one.
     pub has_inherited_tables: bool,
     /// The Services of the first plan were there before this process.
@@ -85,7 +88,7 @@ pub enum Input {
     NeighborReceived(IpAddr),
     /// The result of [`Output::CheckProxy`]: whether kube-proxy has a ready endpoint.
     ProxyChecked(AddressId, bool),
-    /// What has become of [`Steering::ring_request`].
+    /// The rings have a new state, as a result of [`Steering::ring_request`].
     RingChanged(RingState),
     /// The kernel has taken these [`Steering::rules`], or refused some.
     TablesInstalled(Result<Arc<SteeringRules>, String>),
@@ -153,16 +156,40 @@ pub struct Steering {
     reports: Arc<Vec<AddressReport>>,
 }
 
-/// What follows for all addresses in one update.
+/// Results of one update, for all addresses.
 #[derive(Default)]
 struct Outcome {
+    /// Paths to probe.
     paths: BTreeSet<Path>,
+    /// VIPs whose rings this node has to be in.
     served: BTreeSet<Vip>,
+    /// Addresses that this node is ready to take connections for.
     offers: BTreeSet<AddressId>,
     /// A node with an endpoint has no share, and there is room for it.
     is_pending: bool,
-    /// Each with whether this node writes the Event.
+    /// Problems, each with whether this node writes the Event.
     problems: Vec<(AddressId, Problem, bool)>,
+}
+
+/// A node that could take connections to an address now.
+struct ReadyNode {
+    health: NodeHealth,
+    /// `None` if its version does not tell.
+    kube_proxy: Option<KubeProxyHealth>,
+    rank: u64,
+    share: Share,
+}
+
+/// The nodes with endpoints of one address. Those that are still getting ready are in no list.
+#[derive(Default)]
+struct EndpointNodes<'a> {
+    ready: Vec<ReadyNode>,
+    /// They send no DSR hellos.
+    unheard: Vec<&'a NodeName>,
+    /// The probes of this node do not reach them.
+    unreachable: Vec<&'a NodeName>,
+    /// They make no offer because of their kube-proxy.
+    without_proxy: Vec<&'a NodeName>,
 }
 
 impl Steering {
@@ -170,6 +197,15 @@ impl Steering {
     #[must_use]
     pub fn new(now: Time, options: SteeringOptions, plan: InterfacePlan) -> Self {
         let readiness = Readiness::new(now, !options.is_process_new);
+        let mut tables = None;
+        let mut restarted_at = None;
+        let mut hold_until = now;
+        if options.has_inherited_tables {
+            tables = Some(Ok(Arc::default()));
+            restarted_at = Some(now);
+            // The new process does not know which node was lost a moment ago.
+            hold_until = now + HOLD_TIME;
+        }
         Self {
             id: NodeId::new(&options.node),
             budget: ArpBudget::default(),
@@ -179,8 +215,8 @@ impl Steering {
             answer_state: AnswerState::default(),
             readiness: plan.addresses.keys().map(|id| (*id, readiness.clone())).collect(),
             ring: RingState::default(),
-            tables: options.has_inherited_tables.then(|| Ok(Arc::default())),
-            restarted_at: options.has_inherited_tables.then_some(now),
+            tables,
+            restarted_at,
             hello: DsrHello {
                 boot: options.boot,
                 sequence: 0,
@@ -189,10 +225,10 @@ impl Steering {
                 health: plan.health,
                 addresses: plan.own_addresses,
                 offers: BTreeSet::new(),
+                kube_proxy: Some(plan.kube_proxy),
             },
             hello_at: now,
-            // It does not know who was lost a moment ago.
-            hold_until: if options.has_inherited_tables { now + HOLD_TIME } else { now },
+            hold_until,
             update_at: Some(now),
             problems_since: BTreeMap::new(),
             rules: None,
@@ -220,7 +256,7 @@ impl Steering {
         &self.ring_request
     }
 
-    /// Returns what has become of [`InterfacePlan::answers`].
+    /// Returns whether the return traffic of [`InterfacePlan::answers`] reaches this node.
     #[must_use]
     pub const fn answer_state(&self) -> &AnswerState {
         &self.answer_state
@@ -235,7 +271,8 @@ impl Steering {
     /// Returns the last DSR hello, for an interface that has no such Service any more.
     #[must_use]
     pub fn leave(mut self) -> Output {
-        (self.hello.state, self.hello.offers) = (SenderState::Leaving, BTreeSet::new());
+        self.hello.state = SenderState::Leaving;
+        self.hello.offers.clear();
         self.next_hello()
     }
 
@@ -259,17 +296,18 @@ impl Steering {
             }
             Body::Probe(token) => return Some(self.send(Body::ProbeReply(token), Route::To(mac))),
             Body::AnswerProbe(token, id, block) => {
-                let installed = &self.tables.as_ref()?.as_ref().ok()?.answers;
+                // A reply promises that return traffic is passed on, so only rules that the kernel has taken count.
+                let Some(Ok(rules)) = &self.tables else { return None };
+                let installed = &rules.answers;
                 let route =
                     self.answers.reply_route((message.node, mac), (id, block), installed)?;
                 return Some(self.send(Body::ProbeReply(token), route));
             }
-            Body::ProbeReply(token)
-                if self.probes.on_reply(now, token) || self.answers.on_reply(now, token) =>
-            {
-                self.update_at = Some(now)
+            Body::ProbeReply(token) => {
+                if self.probes.on_reply(now, token) || self.answers.on_reply(now, token) {
+                    self.update_at = Some(now);
+                }
             }
-            Body::ProbeReply(_) => {}
         }
         None
     }
@@ -279,6 +317,7 @@ impl Steering {
             self.update_at = Some(now);
         }
         if change >= Change::Started {
+            // The new process has to hear this node soon, and may answer probes that had no receiver.
             self.hello_at = self.hello_at.min(now + self.options.interval);
             self.probes.retry_unknown(now);
         }
@@ -289,22 +328,55 @@ impl Steering {
 
     /// Returns why this node can neither pass connections on nor take any.
     fn node_problem(&self) -> Option<Problem> {
-        let node = || self.options.node.clone();
-        match (&self.tables, &self.ring.failure) {
-            (Some(Err(error)), _) => Some(Problem::TablesRefused(node(), error.clone())),
-            (_, Some(failure)) => Some(Problem::RingFailed(node(), failure.to_string())),
-            _ => None,
+        let node = &self.options.node;
+        if let Some(Err(error)) = &self.tables {
+            return Some(Problem::TablesRefused(node.clone(), error.clone()));
         }
+        let failure = self.ring.failure.as_ref()?;
+        Some(Problem::RingFailed(node.clone(), failure.to_string()))
     }
 
-    /// Returns the nodes with endpoints of `address` that take part, the first choice first.
+    /// Returns whether a node whose kube-proxy has this `health` must take no connections of `service`.
+    fn lacks_proxy(&self, health: KubeProxyHealth, service: &DsrService) -> bool {
+        // With policy Local, the health check of the Service itself shows that a proxy has the rules.
+        if health == KubeProxyHealth::Healthy || !service.health_checks.is_empty() {
+            return false;
+        }
+        // If the check passes on no node, the cluster has another proxy, or one that listens elsewhere.
+        self.plan.kube_proxy == KubeProxyHealth::Healthy || self.peers.has_healthy_proxy()
+    }
+
+    /// Returns why this node cannot take connections to `address`, whatever probes and rings say.
+    fn obstacle(&self, address: &ServiceAddress) -> Option<Problem> {
+        if let Some(problem) = self.node_problem() {
+            return Some(problem);
+        }
+        let node = &self.options.node;
+        let family = address.vip.family();
+        // The owner needs an address of this node as the next hop.
+        if self.plan.own_addresses.of_family(family).is_none() {
+            return Some(Problem::NoAddress(node.clone(), family));
+        }
+        if self.lacks_proxy(self.plan.kube_proxy, &address.service) {
+            return Some(Problem::ProxyUnhealthy(node.to_string()));
+        }
+        None
+    }
+
+    /// Returns the nodes with endpoints of `address` that take part, the first choice first. All nodes arrive at the same order.
     fn candidates(&self, address: &ServiceAddress) -> Vec<NodeId> {
-        let ranked = address.service.endpoints.keys().map(NodeId::new).filter_map(|id| {
-            let peer = self.peers.get(id).filter(|peer| peer.is_able());
-            let health = if id == self.id { self.plan.health } else { peer?.hello.health };
-            Some((health, shares::rank(id, address.vip), id))
-        });
-        ranked.collect::<BTreeSet<_>>().into_iter().map(|(.., id)| id).collect()
+        let mut ranked = BTreeSet::new();
+        for id in address.service.endpoints.keys().map(NodeId::new) {
+            let rank = shares::rank(id, address.vip);
+            if id == self.id {
+                ranked.insert((self.plan.health, rank, id));
+            } else if let Some(peer) = self.peers.get(id)
+                && peer.is_able()
+            {
+                ranked.insert((peer.hello.health, rank, id));
+            }
+        }
+        ranked.into_iter().map(|(.., id)| id).collect()
     }
 
     /// Takes this node as far towards an offer for `address` as it can go. Returns what keeps it from that.
@@ -316,32 +388,109 @@ impl Steering {
         outcome: &mut Outcome,
         outputs: &mut Vec<Output>,
     ) -> Option<Problem> {
-        let (node, vip) = (self.options.node.clone(), address.vip);
+        let vip = address.vip;
+        // A ring has room for the first candidates only.
         let is_chosen =
             self.candidates(address).iter().take(MAX_RING_NODES.into()).any(|id| *id == self.id);
-        let lacks_address = self.plan.own_addresses.of_family(vip.family()).is_none();
-        let obstacle = self
-            .node_problem()
-            .or_else(|| lacks_address.then(|| Problem::NoAddress(node.clone(), vip.family())));
+        let obstacle = self.obstacle(address);
         let readiness = self.readiness.entry(id).or_insert_with(|| Readiness::new(now, true));
-        if !is_chosen || obstacle.is_some() {
+        if !is_chosen {
             readiness.withdraw();
-            return obstacle.filter(|_| is_chosen);
+            return None;
         }
-        outputs.extend(readiness.take_due_check(now, address).map(|at| Output::CheckProxy(id, at)));
+        if obstacle.is_some() {
+            readiness.withdraw();
+            return obstacle;
+        }
+
+        // First, kube-proxy has to have the endpoint, and the network has to carry this node's return traffic.
+        if let Some(listeners) = readiness.take_due_check(now, address) {
+            outputs.push(Output::CheckProxy(id, listeners));
+        }
         outcome.paths.insert(Path::FromVip(vip));
         let can_answer = self.probes.is_open(Path::FromVip(vip));
         let serves = readiness.has_endpoint() && can_answer == Some(true);
-        outcome.served.extend(serves.then_some(vip));
+
+        // Then the node joins the ring. It offers only after that, so that its connections are found when buckets move.
+        if serves {
+            outcome.served.insert(vip);
+        }
         if readiness.set_joined(now, serves && self.ring.has_joined(vip)) {
             outcome.offers.insert(id);
             return None;
         }
-        match can_answer {
-            Some(false) => Some(Problem::AnswersDropped(node, vip)),
-            _ if !readiness.has_endpoint() => Some(Problem::ProxyNotReady(node)),
-            _ => serves.then_some(Problem::RingFull(node)),
+
+        let node = self.options.node.clone();
+        if can_answer == Some(false) {
+            Some(Problem::AnswersDropped(node, vip))
+        } else if !readiness.has_endpoint() {
+            Some(Problem::ProxyNotReady(node))
+        } else if serves {
+            Some(Problem::RingFull(node))
+        } else {
+            // The probes have no result yet.
+            None
         }
+    }
+
+    /// Sorts the nodes with endpoints of `address` by whether they can take connections, and has the paths to them probed.
+    fn endpoint_nodes<'a>(
+        &self,
+        now: Time,
+        id: AddressId,
+        address: &'a ServiceAddress,
+        outcome: &mut Outcome,
+    ) -> EndpointNodes<'a> {
+        let family = address.vip.family();
+        let mut nodes = EndpointNodes::default();
+        for (node, weight) in &address.service.endpoints {
+            let node_id = NodeId::new(node);
+            let rank = shares::rank(node_id, address.vip);
+            if node_id == self.id {
+                if outcome.offers.contains(&id) {
+                    nodes.ready.push(ReadyNode {
+                        health: self.plan.health,
+                        kube_proxy: Some(self.plan.kube_proxy),
+                        rank,
+                        share: Share { node: node.clone(), weight: *weight, next_hop: None },
+                    });
+                }
+                continue;
+            }
+            let Some(peer) = self.peers.get(node_id) else {
+                nodes.unheard.push(node);
+                continue;
+            };
+            let kube_proxy = peer.hello.kube_proxy;
+            if !peer.offers(id) {
+                if kube_proxy.is_some_and(|health| self.lacks_proxy(health, &address.service)) {
+                    nodes.without_proxy.push(node);
+                }
+                continue;
+            }
+            let path = Path::ToNode(node_id, family);
+            outcome.paths.insert(path);
+            // No connection goes to a node before a probe has arrived there.
+            let Some(is_open) = self.probes.is_open(path) else { continue };
+            if !is_open {
+                nodes.unreachable.push(node);
+            } else if let Some(ip) = usable_next_hop(now, peer, family) {
+                let share = Share { node: node.clone(), weight: *weight, next_hop: Some(ip) };
+                nodes.ready.push(ReadyNode { health: peer.hello.health, kube_proxy, rank, share });
+            }
+        }
+        nodes
+    }
+
+    /// Returns whether this node writes the Events of `service` about problems that all nodes see.
+    fn reports_for(&self, service: &DsrService) -> bool {
+        let Some(owner) = &service.owner else { return false };
+        if *owner == self.options.node {
+            return true;
+        }
+        // An owner of a version without DSR reports nothing, so the nodes with endpoints do.
+        self.peers.get(NodeId::new(owner)).is_none()
+            && service.endpoints.contains_key(&self.options.node)
     }
 
     /// Returns how this node divides the connections to `address`, and notes the problems with other nodes.
@@ -352,115 +501,128 @@ impl Steering {
         address: &ServiceAddress,
         outcome: &mut Outcome,
     ) -> Option<Distribution> {
-        let (service, family) = (&address.service, address.vip.family());
-        let (mut ready, mut unheard, mut unreachable) = (Vec::new(), Vec::new(), Vec::new());
-        for (node, weight) in &service.endpoints {
-            let node_id = NodeId::new(node);
-            let path = Path::ToNode(node_id, family);
-            let mut add = |health: NodeHealth, next_hop| {
-                let share = Share { node: node.clone(), weight: *weight, next_hop };
-                ready.push((health, shares::rank(node_id, address.vip), share));
-            };
-            match self.peers.get(node_id) {
-                _ if node_id == self.id && outcome.offers.contains(&id) => {
-                    add(self.plan.health, None)
-                }
-                _ if node_id == self.id => {}
-                None => unheard.push(node),
-                Some(peer) if peer.offers(id) => {
-                    outcome.paths.insert(path);
-                    match (self.probes.is_open(path), peer.hello.addresses.of_family(family)) {
-                        (Some(true), ip @ Some(_)) if now >= peer.usable_at => {
-                            add(peer.hello.health, ip)
-                        }
-                        (Some(false), _) => unreachable.push(node),
-                        _ => {}
-                    }
-                }
-                Some(_) => {}
-            }
-        }
-        outcome.is_pending |= ready.len() < service.endpoints.len().min(MAX_RING_NODES.into());
+        let service = &address.service;
         let own = &self.options.node;
-        let is_owner = service.owner.as_ref() == Some(own);
-        // An owner of an earlier version reports nothing.
-        let stands_in = service.endpoints.contains_key(own)
-            && service
-                .owner
-                .as_ref()
-                .is_some_and(|owner| self.peers.get(NodeId::new(owner)).is_none());
-        let problems = [
-            (!unheard.is_empty()).then(|| Problem::NotHeard(short_list(unheard))),
-            (!unreachable.is_empty())
-                .then(|| Problem::PacketsDropped(own.clone(), short_list(unreachable))),
-            (self.candidates(address).len() > MAX_RING_NODES.into())
-                .then_some(Problem::TooManyNodes),
-        ];
-        outcome.problems.extend(
-            problems.into_iter().flatten().map(|problem| (id, problem, is_owner || stands_in)),
-        );
+        let max_nodes = usize::from(MAX_RING_NODES);
+        let nodes = self.endpoint_nodes(now, id, address, outcome);
+        if nodes.ready.len() < service.endpoints.len().min(max_nodes) {
+            outcome.is_pending = true;
+        }
+
+        let writes_event = self.reports_for(service);
+        if !nodes.unheard.is_empty() {
+            let problem = Problem::NotHeard(short_list(nodes.unheard), self.options.port);
+            outcome.problems.push((id, problem, writes_event));
+        }
+        if !nodes.unreachable.is_empty() {
+            let problem = Problem::PacketsDropped(own.clone(), short_list(nodes.unreachable));
+            outcome.problems.push((id, problem, writes_event));
+        }
+        if !nodes.without_proxy.is_empty() {
+            // Each of these nodes writes its own Event.
+            let problem = Problem::ProxyUnhealthy(short_list(nodes.without_proxy));
+            outcome.problems.push((id, problem, false));
+        }
+        if self.candidates(address).len() > max_nodes {
+            outcome.problems.push((id, Problem::TooManyNodes, writes_event));
+        }
         if let Some(problem) = self.node_problem() {
+            // Only the owner passes connections on. A node that should take some has reported this in `advance`.
+            let is_owner = service.owner.as_ref() == Some(own);
             outcome.problems.push((id, problem, is_owner));
             return None;
         }
-        ready.sort_by_key(|(health, rank, _)| (*health, *rank));
-        let best = ready.first()?.0;
-        let others = ready.split_off(ready.partition_point(|(health, ..)| *health == best));
-        if !others.is_empty() {
-            let nodes: BTreeSet<_> = others.iter().map(|(.., share)| &share.node).collect();
-            outcome.problems.push((id, Problem::LessHealthy(short_list(nodes)), false));
+
+        // Health is relative, so that a fault or a cordon of all nodes changes nothing.
+        let best = nodes.ready.iter().map(|node| node.health).min()?;
+        let (mut healthiest, others): (Vec<_>, Vec<_>) =
+            nodes.ready.into_iter().partition(|node| node.health == best);
+        // These get no Event: a cordon is intended, and a failing node is not the fault of one Service.
+        for problem in health_problems(&others) {
+            outcome.problems.push((id, problem, false));
         }
-        let mut shares: Vec<_> =
-            ready.into_iter().take(MAX_RING_NODES.into()).map(|(.., share)| share).collect();
+        healthiest.sort_by_key(|node| node.rank);
+        healthiest.truncate(max_nodes);
+        let mut shares: Vec<_> = healthiest.into_iter().map(|node| node.share).collect();
         shares.sort_by(|one, other| one.node.cmp(&other.node));
-        Some(Distribution { family, has_affinity: service.has_affinity, shares })
+        Some(Distribution {
+            family: address.vip.family(),
+            has_affinity: service.has_affinity,
+            shares,
+        })
     }
 
+    /// Works out rules, reports, the DSR hello and the request to the rings from all that is known now.
     fn update(&mut self, now: Time, outputs: &mut Vec<Output>) {
-        let (addresses, mut outcome) = (self.plan.addresses.clone(), Outcome::default());
+        let addresses = self.plan.addresses.clone();
         self.readiness.retain(|id, _| addresses.contains_key(id));
+        let mut outcome = Outcome::default();
         let mut reports = BTreeMap::new();
         for (id, address) in &addresses {
-            let problem = self.advance(now, *id, address, &mut outcome, outputs);
-            outcome.problems.extend(problem.map(|problem| (*id, problem, true)));
-            let distribution = self.distribute(now, *id, address, &mut outcome).map(Arc::new);
-            let (key, vip) = (address.key.clone(), address.vip);
-            reports.insert(*id, AddressReport { key, vip, distribution, problems: Vec::new() });
+            if let Some(problem) = self.advance(now, *id, address, &mut outcome, outputs) {
+                outcome.problems.push((*id, problem, true));
+            }
+            let report = AddressReport {
+                key: address.key.clone(),
+                vip: address.vip,
+                distribution: self.distribute(now, *id, address, &mut outcome).map(Arc::new),
+                problems: Vec::new(),
+            };
+            reports.insert(*id, report);
         }
         self.probes.set_paths(now, &outcome.paths);
+
         self.answers.update(now, &self.plan.answers, &self.options.node, &self.peers);
         self.answer_state = self.answers.state(&self.options.node, &self.peers);
         outcome.offers.extend(self.answers.owned());
+
+        // Rules made before all nodes are known would move connections, so the inherited tables stay longer while one is missing.
         let restart_time = if outcome.is_pending || !self.answer_state.unheard.is_empty() {
             MAX_RESTART_TIME + self.options.interval
         } else {
             MIN_RESTART_TIME
         };
-        self.restarted_at.take_if(|at| now >= *at + restart_time);
-        if self.restarted_at.is_none() {
-            let rules = SteeringRules::new(&self.plan, self.answers.routes(), |id| {
-                reports.get(&id)?.distribution.clone()
-            });
-            if self.rules.as_deref() != Some(&rules) {
-                self.rules = Some(Arc::new(rules));
-            }
+        if self.restarted_at.is_some_and(|at| now >= at + restart_time) {
+            self.restarted_at = None;
         }
+        if self.restarted_at.is_none() {
+            self.update_rules(&reports);
+        }
+
         self.add_lasting_problems(now, outcome.problems, &mut reports);
         self.reports = Arc::new(reports.into_values().collect());
         self.update_hello(now, outcome.offers, !outcome.served.is_empty());
         self.ring_request = Arc::new(RingRequest {
             vips: addresses.values().map(|address| address.vip).collect(),
             served: outcome.served,
-            holds_until: Some(self.hold_until).filter(|until| now < *until),
+            holds_until: if now < self.hold_until { Some(self.hold_until) } else { None },
         });
-        let deadlines = (self.readiness.values().flat_map(Readiness::deadlines))
-            .chain(self.peers.reachable().map(|(_, peer)| peer.usable_at))
-            .chain(self.problems_since.values().map(|since| *since + PROBLEM_DELAY))
-            .chain(self.restarted_at.map(|at| at + restart_time))
-            .chain([self.hold_until]);
-        self.update_at = deadlines.filter(|at| *at > now).min();
+        self.update_at = self.next_update(now, restart_time);
     }
 
+    fn update_rules(&mut self, reports: &BTreeMap<AddressId, AddressReport>) {
+        let rules = SteeringRules::new(&self.plan, self.answers.routes(), |id| {
+            reports.get(&id)?.distribution.clone()
+        });
+        // Equal rules keep their `Arc`, which makes later comparisons cheap.
+        if self.rules.as_deref() != Some(&rules) {
+            self.rules = Some(Arc::new(rules));
+        }
+    }
+
+    /// Returns the next time at which an update may have another result without any input.
+    fn next_update(&self, now: Time, restart_time: Duration) -> Option<Time> {
+        let mut deadlines = vec![self.hold_until];
+        deadlines.extend(self.readiness.values().flat_map(Readiness::deadlines));
+        deadlines.extend(self.peers.reachable().map(|(_, peer)| peer.usable_at));
+        deadlines.extend(self.problems_since.values().map(|since| *since + PROBLEM_DELAY));
+        if let Some(restarted_at) = self.restarted_at {
+            deadlines.push(restarted_at + restart_time);
+        }
+        deadlines.into_iter().filter(|at| *at > now).min()
+    }
+
+    /// Adds the `problems` that have lasted to `reports`. Shorter ones are normal while a node or a pod starts.
     fn add_lasting_problems(
         &mut self,
         now: Time,
@@ -471,35 +633,102 @@ impl Steering {
         for (id, problem, is_reported) in problems {
             let key = (id, problem.clone());
             let since = known.get(&key).copied().unwrap_or(now);
-            let is_first = self.problems_since.insert(key, since).is_none();
-            if let Some(report) =
-                reports.get_mut(&id).filter(|_| is_first && now >= since + PROBLEM_DELAY)
-            {
+            // Both `advance` and `distribute` find the problems of this node.
+            let is_duplicate = self.problems_since.insert(key, since).is_some();
+            if is_duplicate || now < since + PROBLEM_DELAY {
+                continue;
+            }
+            if let Some(report) = reports.get_mut(&id) {
                 report.problems.push((problem, is_reported));
             }
         }
     }
 
     fn update_hello(&mut self, now: Time, offers: BTreeSet<AddressId>, serves: bool) {
-        let state = match &self.tables {
-            Some(Err(_)) => SenderState::Unable,
-            _ if self.restarted_at.is_some() => SenderState::Restarting,
-            _ if serves || self.ring.has_former => SenderState::Serving,
-            _ => SenderState::Idle,
+        let state = if matches!(self.tables, Some(Err(_))) {
+            SenderState::Unable
+        } else if self.restarted_at.is_some() {
+            SenderState::Restarting
+        } else if serves || self.ring.has_former {
+            SenderState::Serving
+        } else {
+            SenderState::Idle
         };
-        // All nodes together send at most 1,000 a second.
-        let shortest =
-            Duration::from_millis(self.peers.count_watched().try_into().unwrap_or(u64::MAX));
-        let is_watched = matches!(state, SenderState::Serving | SenderState::Restarting);
-        let interval = self.options.interval.max(if is_watched { shortest } else { IDLE_INTERVAL });
-        // The last question to a silent node comes one and a half intervals after a hello was due. A bond has to work again by then.
-        let interval = interval + self.plan.bond_failover_time * 2 / 3;
-        let (health, addresses) = (self.plan.health, self.plan.own_addresses);
-        let hello = DsrHello { interval, state, health, addresses, offers, ..self.hello };
+        let hello = DsrHello {
+            interval: self.hello_interval(state),
+            state,
+            health: self.plan.health,
+            addresses: self.plan.own_addresses,
+            offers,
+            kube_proxy: Some(self.plan.kube_proxy),
+            ..self.hello
+        };
+        // A change is sent at once, because the shares on other nodes depend on it.
         if hello != self.hello {
-            (self.hello, self.hello_at) = (hello, now);
+            self.hello = hello;
+            self.hello_at = now;
         }
     }
+
+    fn hello_interval(&self, state: SenderState) -> Duration {
+        let shortest = if matches!(state, SenderState::Serving | SenderState::Restarting) {
+            // All nodes together send at most 1,000 a second.
+            Duration::from_millis(self.peers.count_watched().try_into().unwrap_or(u64::MAX))
+        } else {
+            // The loss of a node without connections need not be noticed quickly.
+            IDLE_INTERVAL
+        };
+        // The last question to a silent node comes one and a half intervals after a hello was due. A bond has to work again by then.
+        self.options.interval.max(shortest) + self.plan.bond_failover_time * 2 / 3
+    }
+
+    /// Returns when the next DSR hello is due. None is sent before there are tables: a hello invites probes, which the tables drop.
+    const fn hello_due_at(&self) -> Option<Time> {
+        if self.tables.is_some() { Some(self.hello_at) } else { None }
+    }
+}
+
+/// Returns the address to which packets for `peer` are passed.
+fn usable_next_hop(now: Time, peer: &Peer, family: Family) -> Option<IpAddr> {
+    // A node that was lost has to be in its rings again first.
+    if now < peer.usable_at {
+        return None;
+    }
+    peer.hello.addresses.of_family(family)
+}
+
+/// Returns why `nodes` are less healthy than others: one problem for each cause.
+fn health_problems(nodes: &[ReadyNode]) -> Vec<Problem> {
+    let mut excluded = Vec::new();
+    let mut without_proxy = Vec::new();
+    let mut not_ready = Vec::new();
+    let mut unexplained = Vec::new();
+    for node in nodes {
+        let name = &node.share.node;
+        if node.health == NodeHealth::EXCLUDED {
+            excluded.push(name);
+            continue;
+        }
+        match node.kube_proxy {
+            Some(KubeProxyHealth::Failing) => without_proxy.push(name),
+            Some(KubeProxyHealth::Healthy | KubeProxyHealth::Unknown) => not_ready.push(name),
+            None => unexplained.push(name),
+        }
+    }
+    let mut problems = Vec::new();
+    if !excluded.is_empty() {
+        problems.push(Problem::Excluded(short_list(excluded)));
+    }
+    if !without_proxy.is_empty() {
+        problems.push(Problem::ProxyUnhealthy(short_list(without_proxy)));
+    }
+    if !not_ready.is_empty() {
+        problems.push(Problem::NodeNotReady(short_list(not_ready)));
+    }
+    if !unexplained.is_empty() {
+        problems.push(Problem::Failing(short_list(unexplained)));
+    }
+    problems
 }
 
 impl StateMachine for Steering {
@@ -517,7 +746,9 @@ impl StateMachine for Steering {
             }
             Input::PlanChanged(plan) => self.plan = plan,
             Input::ProxyChecked(id, has_endpoint) => {
-                self.readiness.entry(id).and_modify(|known| known.on_checked(now, has_endpoint));
+                if let Some(readiness) = self.readiness.get_mut(&id) {
+                    readiness.on_checked(now, has_endpoint);
+                }
             }
             Input::RingChanged(ring) => self.ring = ring,
             Input::TablesInstalled(result) => self.tables = Some(result),
@@ -530,28 +761,28 @@ impl StateMachine for Steering {
         let mut outputs = Vec::new();
         let change = self.peers.check(now, &self.budget, &mut outputs);
         self.note_change(now, change);
-        if self.probes.count_failures(now, &self.peers)
-            | self.answers.count_failures(now, &self.peers)
-            || self.update_at.is_some_and(|at| now >= at)
-        {
+        let probes_changed = self.probes.count_failures(now, &self.peers);
+        let answers_changed = self.answers.count_failures(now, &self.peers);
+        if probes_changed || answers_changed || self.update_at.is_some_and(|at| now >= at) {
             self.update(now, &mut outputs);
         }
-        if self.tables.is_some() && now >= self.hello_at {
+        if self.hello_due_at().is_some_and(|at| now >= at) {
             self.hello_at = now + self.hello.interval;
             outputs.push(self.next_hello());
         }
-        let probes = self.probes.take_due(now, &self.peers, &self.ring_request.vips);
-        let probes = probes.into_iter().map(|(token, route)| (Body::Probe(token), route));
-        let probes = probes.chain(self.answers.take_due(now, &self.peers));
-        outputs.extend(probes.map(|(body, route)| self.send(body, route)));
+        for (token, route) in self.probes.take_due(now, &self.peers, &self.ring_request.vips) {
+            outputs.push(self.send(Body::Probe(token), route));
+        }
+        for (body, route) in self.answers.take_due(now, &self.peers) {
+            outputs.push(self.send(body, route));
+        }
         outputs
     }
 
     fn next_timeout(&self) -> Option<Time> {
-        let hello_at = self.tables.is_some().then_some(self.hello_at);
         let timeouts = [
             self.update_at,
-            hello_at,
+            self.hello_due_at(),
             self.peers.next_timeout(),
             self.probes.next_timeout(),
             self.answers.next_timeout(),
@@ -559,3 +790,6 @@ impl StateMachine for Steering {
         timeouts.into_iter().flatten().min()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -37,7 +37,10 @@ async fn pods_on_all_workers_answer_through_a_scale_up_and_within_source_ranges(
     wait::answer("the reason why n1 has no share", SOON, || async {
         let all = await_shares(bed, "n2", &service, &NODES[1..]).await?;
         let mut problems = all.iter().flat_map(|status| &status.problems);
-        ensure!(problems.any(|text| text.starts_with("no share for n1: cordoned")), "{all:?}");
+        ensure!(
+            problems.any(|text| text.starts_with("no DSR traffic for n1: cordoned")),
+            "{all:?}"
+        );
         Ok(())
     })
     .await?;

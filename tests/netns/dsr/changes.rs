@@ -97,7 +97,8 @@ async fn other_endpoints_cordons_and_turning_it_off_break_no_connection() -> Res
 
     scene.set_proxy_ready("n3", false).await?;
     segment.set_endpoints("web", &names(&NODES)).await?;
-    warns(&service, EVENT, "n3 gets no share: its kube-proxy reports no ready endpoint").await?;
+    warns(&service, EVENT, "n3 gets no DSR traffic: its kube-proxy reports no ready endpoint")
+        .await?;
     scene.await_shares(&NODES, &["n1", "n2"]).await?;
     scene.set_proxy_ready("n3", true).await?;
     segment.set_cordoned("n1", true).await?;

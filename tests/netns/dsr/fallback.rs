@@ -15,7 +15,7 @@ async fn owner_serves_alone_while_the_network_checks_source_addresses() -> Resul
     let guard = scene.segment.guard_sources(&with_addresses(&NODES)?, &VIPS).await?;
     scene.segment.start_announcers(&[])?;
     let service = scene.expose(&VIPS).await?;
-    warns(&service, EVENT, "the network drops what").await?;
+    warns(&service, EVENT, "the network drops the packets that").await?;
     let owner = scene.owner(&NODES).await?;
     scene.connect(&VIPS, &[owner]).await?;
     let doctor = run(scene.segment.subcommand(owner, "doctor", &[])?).await?.stdout;
@@ -65,7 +65,7 @@ async fn owner_of_0_2_0_serves_alone_and_keeps_the_connections_of_others() -> Re
     scene.segment.program = Some(released::folder("0.2.0").await?.join("kube-vip"));
     scene.segment.start_announcer("n3", &[])?;
     let service = scene.expose(&VIPS).await?;
-    warns(&service, EVENT, "no share for n3: no DSR hellos arrive").await?;
+    warns(&service, EVENT, "no DSR traffic for n3: no DSR hellos arrive").await?;
     scene.await_shares(&["n1", "n2"], &["n1", "n2"]).await?;
     let mut connections = scene.connect(&VIPS, &["n1", "n2"]).await?;
     for (node, is_cordoned) in [("n3", false), ("n1", true), ("n2", true)] {

@@ -4,6 +4,7 @@ use crate::dsr::plan::MAX_ADDRESSES;
 use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::hello::{BootId, GroupId};
 use crate::model::port_blocks::{Block, MAX_ANSWERED_ADDRESSES};
+use crate::model::state::health::KubeProxyHealth;
 use crate::wire::nftables::Element;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -98,6 +99,8 @@ pub struct DsrHello {
     pub addresses: NodeAddresses,
     /// The addresses that it is ready for, and those with egress that it owns.
     pub offers: BTreeSet<AddressId>,
+    /// Health of its kube-proxy; `None` from version 0.3.0.
+    pub kube_proxy: Option<KubeProxyHealth>,
 }
 
 /// The part of a node in direct server return.
@@ -190,6 +193,9 @@ impl DsrHello {
         octets.extend(self.addresses.encode());
         octets.extend(u16::try_from(offers.len()).unwrap_or_default().to_be_bytes());
         octets.extend(offers.iter().flat_map(|id| id.0.to_be_bytes()));
+        if let Some(health) = self.kube_proxy {
+            octets.push(health as u8);
+        }
         octets
     }
 
@@ -204,6 +210,7 @@ impl DsrHello {
         let (v4, v6) = (Ipv4Addr::from(take::<4>(rest)?), Ipv6Addr::from(take::<16>(rest)?));
         let count = u16::from_be_bytes(take(rest)?);
         let offers = (0..count).map(|_| take(rest).map(u32::from_be_bytes).map(AddressId));
+        let offers = offers.collect::<Option<_>>()?;
         Some(Self {
             boot,
             sequence,
@@ -211,8 +218,23 @@ impl DsrHello {
             state,
             health: NodeHealth(health),
             addresses: NodeAddresses::received(v4, v6),
-            offers: offers.collect::<Option<_>>()?,
+            offers,
+            kube_proxy: parse_kube_proxy(rest),
         })
+    }
+}
+
+/// Parses the field that may follow the offers of a DSR hello.
+fn parse_kube_proxy(rest: &[u8]) -> Option<KubeProxyHealth> {
+    // A node without a key still has the signature here, and must not take its first byte for the field.
+    if rest.len() == SIGNATURE_LENGTH {
+        return None;
+    }
+    match *rest.first()? {
+        0 => Some(KubeProxyHealth::Unknown),
+        1 => Some(KubeProxyHealth::Healthy),
+        2 => Some(KubeProxyHealth::Failing),
+        _ => None,
     }
 }
 
@@ -240,6 +262,7 @@ mod tests {
             health: NodeHealth::EXCLUDED,
             addresses: NodeAddresses { v4: Some([192, 0, 2, 11].into()), v6: None },
             offers: (0..offers).map(|number| AddressId(number + 5)).collect(),
+            kube_proxy: None,
         };
         Message { cluster: 1, node: NodeId(2), body: Body::Hello(hello) }
     }
@@ -262,6 +285,24 @@ mod tests {
         assert_eq!(Message::decode(&octets, None), Ok(message.clone()));
         assert_eq!(Message::decode(&octets, Some(&[8; 32])), Err(DecodeError::Signature));
         assert_eq!(Message::decode(&message.encode(None), Some(&key)), Err(DecodeError::Signature));
+    }
+
+    #[test]
+    fn health_of_kube_proxy_follows_the_offers_and_is_not_read_from_a_signature() {
+        let without = hello(1).encode(None);
+        let all = [KubeProxyHealth::Unknown, KubeProxyHealth::Healthy, KubeProxyHealth::Failing];
+        for (octet, health) in (0_u8..).zip(all) {
+            let mut message = hello(1);
+            let Body::Hello(body) = &mut message.body else { panic!("no hello") };
+            body.kube_proxy = Some(health);
+            assert_eq!(message.encode(None), [without.clone(), vec![octet]].concat());
+            let signed = message.encode(Some(&[7; 32]));
+            assert_eq!(Message::decode(&signed, Some(&[7; 32])), Ok(message.clone()));
+            assert_eq!(Message::decode(&signed, None), Ok(message));
+
+            let only_signature = [without.clone(), vec![octet; SIGNATURE_LENGTH]].concat();
+            assert_eq!(Message::decode(&only_signature, None), Ok(hello(1)));
+        }
     }
 
     proptest! {

@@ -4,6 +4,7 @@
 use crate::dsr::message::{AddressId, DsrHello, MAX_OFFERS, NodeId, SenderState};
 use crate::dsr::{JOIN_TIME, Output};
 use crate::model::arp_budget::{ArpBudget, Purpose};
+use crate::model::state::health::KubeProxyHealth;
 use crate::model::vip_groups::RESTART_TIME;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -94,6 +95,12 @@ impl Peers {
         offering.max_by_key(|(_, peer)| peer.heard_at).map(|(node, _)| *node)
     }
 
+    /// Returns whether kube-proxy passes its health check on any node that is not lost.
+    pub(super) fn has_healthy_proxy(&self) -> bool {
+        let healthy = Some(KubeProxyHealth::Healthy);
+        self.0.values().any(|peer| !peer.is_lost && peer.hello.kube_proxy == healthy)
+    }
+
     pub(super) fn count_watched(&self) -> usize {
         self.0.values().filter(|peer| peer.is_watched()).count()
     }
@@ -119,11 +126,14 @@ impl Peers {
         let present = known.filter(|known| !known.is_lost);
         let mut expires_at = now + RESTART_TIME.max(hello.interval * 3);
         if let Some(known) = present.filter(|_| hello.state == SenderState::Restarting) {
-            (hello.state, hello.health) = (known.hello.state, known.hello.health);
+            hello.state = known.hello.state;
+            hello.health = known.hello.health;
+            hello.kube_proxy = known.hello.kube_proxy;
             hello.offers.extend(known.hello.offers.iter().take(MAX_OFFERS));
             expires_at = known.expires_at;
         }
-        let content = |hello: &DsrHello| (hello.state, hello.health, hello.addresses);
+        let content =
+            |hello: &DsrHello| (hello.state, hello.health, hello.kube_proxy, hello.addresses);
         let change = match present {
             None if hello.state == SenderState::Serving => Change::LostOrBack,
             Some(known) if is_same_process => {

@@ -4,6 +4,7 @@ use crate::dsr::message::AddressId;
 use crate::model::forwarding_advert::NodeAddresses;
 use crate::model::interface::InterfaceName;
 use crate::model::port_blocks::AnswerPlans;
+use crate::model::state::health::KubeProxyHealth;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -69,6 +70,8 @@ pub struct InterfacePlan {
     pub cluster: u64,
     /// Health of this node.
     pub health: NodeHealth,
+    /// Health of kube-proxy on this node.
+    pub kube_proxy: KubeProxyHealth,
     /// The addresses on it.
     pub addresses: ServiceAddresses,
     /// The addresses with egress on it.
@@ -78,9 +81,9 @@ pub struct InterfacePlan {
 /// The Services within the limits, and the others.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Admission {
-    /// Addresses of the former.
+    /// Addresses of the Services within the limits.
     pub by_interface: BTreeMap<InterfaceName, ServiceAddresses>,
-    /// The latter.
+    /// The Services beyond the limits.
     pub refused: DsrServices,
 }
 

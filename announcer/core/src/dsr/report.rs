@@ -16,7 +16,7 @@ use types::kubernetes::{NodeName, ServiceKey};
 pub enum Problem {
     /// The Service is beyond a limit.
     #[error(
-        "no direct server return: it is limited to {MAX_ADDRESSES} addresses with {MAX_PORTS} ports in all, and older Services come first"
+        "no direct server return: it is limited to {MAX_ADDRESSES} addresses with {MAX_PORTS} ports in all, and older Services come first; turn DSR off for Services that do not need it"
     )]
     LimitExceeded,
     /// The kernel of this node has refused the tables.
@@ -28,41 +28,56 @@ pub enum Problem {
     #[error("no direct server return on {0}: {1}")]
     RingFailed(NodeName, String),
     /// This node cannot be a next hop.
-    #[error("{0} gets no share: its interface has no {1} address")]
+    #[error("{0} gets no DSR traffic: its interface has no {1} address; add one")]
     NoAddress(NodeName, Family),
     /// kube-proxy on this node does not confirm the endpoint.
     #[error(
-        "{0} gets no share: its kube-proxy reports no ready endpoint at the healthCheckNodePort of the Service"
+        "{0} gets no DSR traffic: its kube-proxy reports no ready endpoint at the healthCheckNodePort of the Service; check the log of kube-proxy on {0}"
     )]
     ProxyNotReady(NodeName),
     /// The probes from the VIP fail.
     #[error(
-        "{0} gets no share: the network drops its packets from {1}; let all nodes send with that source address (port security, IP source guard)"
+        "{0} gets no DSR traffic: the network drops its packets from {1}; let all nodes send with that source address (port security, IP source guard)"
     )]
     AnswersDropped(NodeName, Vip),
     /// This node waits for a place in the ring.
     #[error(
-        "{0} gets no share yet: {MAX_RING_NODES} other nodes have connections to this address, or to one with the same lowest seven bits"
+        "{0} gets no DSR traffic yet: {MAX_RING_NODES} other nodes have connections to this address, or to one with the same lowest seven bits; wait until one of them has no connections left"
     )]
     RingFull(NodeName),
     /// The probes from this node to the listed ones fail.
     #[error(
-        "no share for {1}: the network drops what {0} passes on; let nodes send packets with the source addresses of clients (port security, IP source guard)"
+        "no DSR traffic for {1}: the network drops the packets that {0} forwards; let nodes send packets with the source addresses of clients (port security, IP source guard)"
     )]
     PacketsDropped(NodeName, String),
-    /// The listed nodes send no DSR hellos.
+    /// The listed nodes send no DSR hellos to this UDP port.
     #[error(
-        "no share for {0}: no DSR hellos arrive from there; run kube-vip 0.3.0 or later with the same svc_dsr on this segment, and let the UDP port after vip_hello_port pass"
+        "no DSR traffic for {0}: no DSR hellos arrive from there; allow UDP port {1} between the nodes, and run kube-vip 0.3.0 or later with the same svc_dsr on all of them"
     )]
-    NotHeard(String),
-    /// The listed nodes are not as healthy as others. No Event says so: it is what a cordon is for.
+    NotHeard(String, u16),
+    /// The listed nodes are out of service, and others are not.
     #[error(
-        "no share for {0}: cordoned, not ready, or with the label {EXCLUDE_NODE_LABEL}; change that to let the pods there serve"
+        "no DSR traffic for {0}: cordoned, or labelled {EXCLUDE_NODE_LABEL}; uncordon the node or remove the label if its pods should serve"
     )]
-    LessHealthy(String),
+    Excluded(String),
+    /// kube-proxy on the listed nodes has not started, or has failed.
+    #[error(
+        "no DSR traffic for {0}: kube-proxy does not pass its health check at 127.0.0.1:10256; check that kube-proxy runs there, and read its log"
+    )]
+    ProxyUnhealthy(String),
+    /// Kubernetes reports a fault of the listed nodes.
+    #[error(
+        "no DSR traffic for {0}: the Node is NotReady or has no network; see its conditions with \"kubectl describe node\""
+    )]
+    NodeNotReady(String),
+    /// The listed nodes are failing, and their version does not tell why.
+    #[error(
+        "no DSR traffic for {0}: kube-vip reports the node as failing; run \"kube-vip doctor\" there"
+    )]
+    Failing(String),
     /// More nodes have endpoints than a ring has room for.
     #[error(
-        "its pods are on more than {MAX_RING_NODES} nodes, and only {MAX_RING_NODES} of them get a share"
+        "the pods of the Service are on more than {MAX_RING_NODES} nodes, and only {MAX_RING_NODES} nodes get DSR traffic; run the pods on fewer nodes, or use BGP"
     )]
     TooManyNodes,
 }

@@ -4,7 +4,7 @@
 
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::state::State;
-use crate::model::state::health::{Need, ServerHealth};
+use crate::model::state::health::{KubeProxyHealth, Need, ServerHealth};
 use std::fmt;
 use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
 
@@ -67,7 +67,7 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     if let Some(node) = state.cluster.node(&config.node) {
         health.services = node.health;
     }
-    if checks.kube_proxy_failed {
+    if checks.kube_proxy == KubeProxyHealth::Failing {
         health.services = health.services.max(NodeHealth::FAILING);
         unmet.push(Need::KubeProxy);
     }

@@ -52,12 +52,25 @@ pub enum HealthEvent {
     ReasonChanged(Need, String),
 }
 
+/// Result of the health check of kube-proxy. The numbers are those in DSR hellos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum KubeProxyHealth {
+    /// There is no result yet: kube-proxy has not started, or the node has none.
+    #[default]
+    Unknown = 0,
+    /// The check passes.
+    Healthy = 1,
+    /// kube-proxy reports an error, or has stopped answering.
+    Failing = 2,
+}
+
 /// The latest results.
 #[derive(Debug, Clone, Default)]
 pub struct HostHealth {
     pub(crate) server: ServerHealth,
     pub(crate) health_check: Option<bool>,
-    pub(crate) kube_proxy_failed: bool,
+    /// Health of kube-proxy.
+    pub kube_proxy: KubeProxyHealth,
     pub(crate) access: BTreeMap<Need, Access>,
     /// Reason of the last failure, which may be over.
     pub(crate) reasons: BTreeMap<Need, String>,
@@ -70,7 +83,10 @@ impl HostHealth {
             HealthEvent::ControlPlaneHealthChecked(is_healthy) => {
                 self.health_check = Some(is_healthy)
             }
-            HealthEvent::KubeProxyHealthChanged(is_healthy) => self.kube_proxy_failed = !is_healthy,
+            HealthEvent::KubeProxyHealthChanged(true) => self.kube_proxy = KubeProxyHealth::Healthy,
+            HealthEvent::KubeProxyHealthChanged(false) => {
+                self.kube_proxy = KubeProxyHealth::Failing
+            }
             HealthEvent::AccessChanged(need, access) => {
                 self.access.insert(need, access);
             }
