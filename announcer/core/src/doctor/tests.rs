@@ -8,7 +8,7 @@ use crate::model::state::cluster::ClusterEvent;
 use crate::planner::state::Event;
 use crate::planner::state::tests::generators::start;
 use crate::planner::tests::{config, endpoint, service};
-use types::kubernetes::{Ingress, Node, NodeHealth, NodeName};
+use types::kubernetes::{DsrRequest, Ingress, Node, NodeHealth, NodeName, Protocol, ServicePort};
 use types::state_machine::{StateMachine, Time};
 
 const VIP: &str = "192.0.2.7";
@@ -500,4 +500,24 @@ fn failed_look_has_the_remedy_of_its_status_and_an_unasked_cloud_is_not_called_f
         assert!(finding.level == Level::Fails && finding.remedy.contains(remedy), "{finding:?}");
     }
     assert!(only_finding(CloudFacts::default()).message.contains("not checked"));
+}
+
+#[test]
+fn udp_service_with_dsr_is_warned_about() {
+    for (protocol, request, is_warned) in [
+        (Protocol::Udp, DsrRequest::On, true),
+        (Protocol::Udp, DsrRequest::Off, false),
+        (Protocol::Tcp, DsrRequest::On, false),
+    ] {
+        let mut web = service("web", VIP);
+        web.ports = [ServicePort { protocol, port: 5060 }].into();
+        web.options.dsr.request = request;
+        let mut facts = healthy().after([Event::Cluster(ClusterEvent::ServiceUpdated(web))]);
+        facts.config.arp = true;
+        facts.config.hellos = true;
+        facts.config.keep_connections = true;
+        let findings = dsr::findings(&facts);
+        let names_udp = findings.iter().any(|finding| finding.message.contains("UDP ports of"));
+        assert_eq!(names_udp, is_warned, "{findings:?}");
+    }
 }
