@@ -86,7 +86,7 @@ define_settings! {
         flag: "simulate-drain",
         parser: parse_text,
         value_name: "NODE",
-        help: "Show where the VIPs of this node would move if it were drained.",
+        help: "Show where the VIPs of the given node would move if it were drained.",
     }
 }
 
