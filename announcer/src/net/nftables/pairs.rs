@@ -143,7 +143,7 @@ impl TablePairs {
 }
 
 fn is_of_pair(table: &NftablesTable, interface: &str, family: TableFamily) -> bool {
-    table.family == family && table.name.interface() == interface
+    table.family() == family && table.name().interface() == interface
 }
 
 /// Installs `table`, and has its checks count the rules of its base chains, whichever batch creates them.
