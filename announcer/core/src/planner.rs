@@ -23,6 +23,7 @@ mod service_plan;
 mod service_report;
 mod service_status;
 mod service_warnings;
+mod shared_routes;
 mod sharing;
 pub mod state;
 mod status_limiter;

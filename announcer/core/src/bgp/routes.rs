@@ -111,15 +111,17 @@ impl ServiceRoutes {
     ) {
         let Some(bgp) = &config.bgp else { return };
         let mut new: BTreeMap<Vip, PlannedRoute> = BTreeMap::new();
-        for eligible in announced.iter().filter(|eligible| eligible.is_served_here(state, config)) {
+        for eligible in announced {
             let requested = eligible.service.options.bgp_attributes.as_deref();
-            for vip in eligible.own_vips() {
+            for vip in
+                eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config))
+            {
                 let route = PlannedRoute {
                     attributes: requested
                         .map(|requested| requested.for_family(vip.family()))
                         .unwrap_or_default(),
                     namespace: Some(Arc::clone(&eligible.service.key.namespace)),
-                    draining: eligible.should_drain(state, config),
+                    draining: eligible.should_drain(vip, state, config),
                 };
                 new.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
             }

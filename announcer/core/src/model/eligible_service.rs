@@ -8,6 +8,7 @@ use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
 use crate::model::vip_groups::{EligibleNodes, OwnedGroup};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{Ingress, ObjectKey, Role, Service};
 
@@ -19,6 +20,8 @@ pub(crate) struct EligibleService<'a> {
     pub(crate) vips: Vec<Vip>,
     /// Nodes that may announce it.
     pub(crate) eligible_nodes: EligibleNodes,
+    /// Without an election, the nodes that serve all Services of a shared address. Only these have a route to it.
+    pub(crate) common_nodes: BTreeMap<Vip, Arc<EligibleNodes>>,
     pub(crate) placement: Placement,
     /// Its VIP group, if there is an election and an interface for it.
     pub(crate) group: Option<(InterfaceName, GroupId)>,
@@ -60,24 +63,32 @@ impl EligibleService<'_> {
         is_complete.then_some(owned_group)
     }
 
-    /// Returns `true` if traffic to the Service should reach this node.
-    pub(crate) fn is_served_here(&self, state: &State, config: &Config) -> bool {
-        match self.has_owner(config) {
-            false => self.eligible_nodes.may_serve(&config.node),
-            true => self.fully_announced_group(state, config).is_some() || self.is_draining(state),
-        }
+    /// Returns the nodes that may have a route to its address `vip` where no owner is elected.
+    pub(crate) fn nodes_for(&self, vip: Vip) -> &EligibleNodes {
+        self.common_nodes.get(&vip).map_or(&self.eligible_nodes, Arc::as_ref)
     }
 
-    /// Returns `true` if routes of the Service to this node should be withdrawn: a healthier node may serve it, or with
-    /// election another node owns it now.
-    pub(crate) fn should_drain(&self, state: &State, config: &Config) -> bool {
-        match self.has_owner(config) {
-            false => state
-                .ownership
-                .healthier_nodes(Role::Services)
-                .any(|healthier| self.eligible_nodes.may_serve(healthier)),
-            true => self.is_draining(state),
+    /// Returns `true` if traffic to any address of the Service should reach this node.
+    pub(crate) fn is_served_here(&self, state: &State, config: &Config) -> bool {
+        self.vips().any(|vip| self.is_routed_here(vip, state, config))
+    }
+
+    /// Returns `true` if traffic to its address `vip` should reach this node.
+    pub(crate) fn is_routed_here(&self, vip: Vip, state: &State, config: &Config) -> bool {
+        if self.has_owner(config) {
+            return self.fully_announced_group(state, config).is_some() || self.is_draining(state);
         }
+        self.nodes_for(vip).may_serve(&config.node)
+    }
+
+    /// Returns `true` if the route of `vip` to this node should be withdrawn: a healthier node may serve it, or with
+    /// election another node owns it now.
+    pub(crate) fn should_drain(&self, vip: Vip, state: &State, config: &Config) -> bool {
+        if self.has_owner(config) {
+            return self.is_draining(state);
+        }
+        let nodes = self.nodes_for(vip);
+        state.ownership.healthier_nodes(Role::Services).any(|healthier| nodes.may_serve(healthier))
     }
 
     fn is_draining(&self, state: &State) -> bool {
@@ -94,7 +105,9 @@ pub(crate) struct Placement {
     pub(crate) restricts_nodes: bool,
     /// Its addresses that another Service had first.
     pub(crate) shared: Vec<Vip>,
-    /// Those of them that belong to another namespace, and are announced for it.
+    /// Those of them that belong to another namespace.
+    pub(crate) of_other_namespaces: Vec<Vip>,
+    /// Those of these that are announced for that namespace.
     pub(crate) announced_for_others: Vec<Vip>,
     /// Its annotation that has no effect there, with the reason.
     pub(crate) ignored: Option<String>,

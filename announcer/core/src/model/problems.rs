@@ -198,6 +198,8 @@ pub enum ServiceWarning {
     NoEndpoints(TrafficPolicy),
     /// It has an address and endpoints, and no node announces it where clients reach them; with the reason.
     NotAnnounced(String),
+    /// Its shared address is also routed to nodes without its pods, with details.
+    NoCommonNode(String),
     /// The group that it requests is ignored, with the reason. It is announced without.
     LeaseNameIgnored(String),
     /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
@@ -212,7 +214,13 @@ impl ServiceWarning {
     /// Returns whether every Service may have this problem for a moment, so that it is reported only if it lasts.
     #[must_use]
     pub const fn is_delayed(&self) -> bool {
-        matches!(self, Self::NoAddress(_) | Self::NoEndpoints(_) | Self::NotAnnounced(_))
+        matches!(
+            self,
+            Self::NoAddress(_)
+                | Self::NoEndpoints(_)
+                | Self::NotAnnounced(_)
+                | Self::NoCommonNode(_)
+        )
     }
 
     /// Returns the `reason` of the Event.
@@ -229,6 +237,7 @@ impl ServiceWarning {
             Self::NoAddress(_) => "NoAddress",
             Self::NoEndpoints(_) => "NoEndpoints",
             Self::NotAnnounced(_) => "NotAnnounced",
+            Self::NoCommonNode(_) => "NoCommonNode",
             Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
             Self::NodeUnknown(_) => "NodeUnknown",
             Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
@@ -239,7 +248,7 @@ impl ServiceWarning {
 impl fmt::Display for ServiceWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OfFeature { message, .. } => f.write_str(message),
+            Self::OfFeature { message, .. } | Self::NoCommonNode(message) => f.write_str(message),
             Self::AddressTaken(detail)
             | Self::LimitExceeded(detail)
             | Self::InterfaceInvalid(detail)

@@ -34,12 +34,19 @@ impl RoutedVips {
             self.in_table.remove(vip);
             self.attached.remove(vip);
         }
-        for eligible in announced.iter().filter(|eligible| eligible.is_served_here(state, config)) {
-            if config.routing_table.is_some() && !eligible.should_drain(state, config) {
-                self.in_table.extend(eligible.own_vips());
-            }
-            if attaches_vips(config) {
-                self.attached.extend(eligible.own_vips());
+        if config.routing_table.is_none() && !attaches_vips(config) {
+            return;
+        }
+        for eligible in announced {
+            for vip in
+                eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config))
+            {
+                if config.routing_table.is_some() && !eligible.should_drain(vip, state, config) {
+                    self.in_table.insert(vip);
+                }
+                if attaches_vips(config) {
+                    self.attached.insert(vip);
+                }
             }
         }
     }

@@ -9,10 +9,11 @@
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::interface_resolver::InterfaceResolver;
-use crate::model::problems::NotAnnouncedReason;
+use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::{HostAddresses, admitted_vips};
+use crate::planner::shared_routes;
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
@@ -27,6 +28,8 @@ pub(super) struct ClassifiedServices<'a> {
     pub(super) without_endpoints: Vec<EligibleService<'a>>,
     /// All other Services.
     pub(super) not_announced: Vec<(&'a Service, NotAnnouncedReason)>,
+    /// Announced Services with a shared address of which no node serves all Services, with the warning.
+    pub(super) without_common_node: Vec<(&'a Service, ServiceWarning)>,
 }
 
 /// Sorts `services`, which are in the order of their keys. Others must not have an address or name in common with them.
@@ -72,6 +75,7 @@ pub(super) fn classify_services<'a>(
                     service,
                     vips,
                     eligible_nodes,
+                    common_nodes: BTreeMap::new(),
                     placement,
                     group: None,
                     contribution,
@@ -82,6 +86,8 @@ pub(super) fn classify_services<'a>(
             }
         }
     }
+    classified.without_common_node =
+        shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
     classified
 }
 

@@ -62,7 +62,7 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
             if eligible.own_vips().any(|own| own == vip) {
-                nodes.add(&eligible.eligible_nodes);
+                nodes.add(eligible.nodes_for(vip));
             }
         }
     }

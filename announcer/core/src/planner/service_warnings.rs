@@ -41,6 +41,9 @@ pub(super) fn warnings(
             });
             add(eligible.service, &mut in_use.into_iter());
         }
+        for (service, warning) in &classified.without_common_node {
+            add(service, &mut std::iter::once(warning.clone()));
+        }
         for eligible in &classified.without_endpoints {
             let service = eligible.service;
             add(service, &mut std::iter::once(ServiceWarning::NoEndpoints(service.traffic_policy)));

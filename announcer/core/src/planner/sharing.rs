@@ -247,6 +247,10 @@ pub(super) fn placements(
         Ok(Placement {
             restricts_nodes: units.get(unit).is_some_and(|unit| unit.host.is_none()),
             shared: shared.map(|(vip, _)| vip).collect(),
+            of_other_namespaces: sharing
+                .firsts_in_other_namespaces(requester)
+                .map(|(vip, _)| vip)
+                .collect(),
             announced_for_others: announced_for_others.map(|(vip, _)| vip).collect(),
             ignored,
             group,

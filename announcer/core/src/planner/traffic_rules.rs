@@ -19,11 +19,11 @@ pub(crate) fn traffic_rules(
             traffic_rules.flush_conntrack.extend(eligible.own_vips());
         }
         if config.keep_connections && !config.arp {
-            let is_here =
-                eligible.is_served_here(state, config) && !eligible.should_drain(state, config);
-            eligible
-                .own_vips()
-                .for_each(|vip| *traffic_rules.routed.entry(vip).or_default() |= is_here);
+            for vip in eligible.own_vips() {
+                let is_here = eligible.is_routed_here(vip, state, config)
+                    && !eligible.should_drain(vip, state, config);
+                *traffic_rules.routed.entry(vip).or_default() |= is_here;
+            }
         }
         for vip in eligible.vips().filter(|_| config.port_filter) {
             let ports = traffic_rules

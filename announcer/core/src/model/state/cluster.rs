@@ -106,6 +106,8 @@ pub struct Cluster {
     nodes_synced: bool,
     /// Other nodes whose hellos arrive.
     heard_nodes: BTreeSet<NodeName>,
+    /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
+    once_heard_nodes: BTreeSet<NodeName>,
     /// [`ClusterEvent::NodeWithoutEgressHeard`].
     pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
@@ -137,6 +139,7 @@ impl Default for Cluster {
             nodes: BTreeMap::new(),
             nodes_synced: false,
             heard_nodes: BTreeSet::new(),
+            once_heard_nodes: BTreeSet::new(),
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
@@ -238,6 +241,8 @@ impl Cluster {
             }
             ClusterEvent::NodesForbidden => self.mark_list_synced(InitialList::Nodes),
             ClusterEvent::HeardNodesChanged(nodes) => {
+                self.once_heard_nodes.retain(|name| self.nodes.contains_key(name));
+                self.once_heard_nodes.extend(nodes.iter().cloned());
                 let needs_node = |service: &Service| {
                     service.traffic_policy == TrafficPolicy::Local
                         || service.interface.is_some()
@@ -435,6 +440,11 @@ impl Cluster {
     /// Returns `true` if hellos of the other node `name` arrive.
     pub(crate) fn is_heard(&self, name: &NodeName) -> bool {
         self.heard_nodes.contains(name)
+    }
+
+    /// Returns the other nodes whose hellos have arrived at any time since this process started.
+    pub(crate) const fn once_heard_nodes(&self) -> &BTreeSet<NodeName> {
+        &self.once_heard_nodes
     }
 
     /// Returns the names of the initial lists that are not complete yet.

@@ -151,6 +151,8 @@ fn changed_vips(
     }
     for (before, after) in before.values().zip(after.values()) {
         let is_same = before.groups.keys().eq(after.groups.keys())
+            && before.settled == after.settled
+            && before.incomplete == after.incomplete
             && before.draining == after.draining
             && before.healthier_nodes == after.healthier_nodes;
         if !is_same {
