@@ -29,6 +29,7 @@ use crate::bgp::status::BgpStatus;
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::k8s::watch::watch_bgp_peers;
+use crate::kept_routes::KeptRoutes;
 use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
 use announcer_core::bgp::routes::{Routes, with_peer_defaults};
 use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
@@ -61,10 +62,8 @@ const PEER_EVENT_QUEUE: usize = 1_024;
 const STATUS_REQUEST_QUEUE: usize = 8;
 /// Timeout of a status request; each peer has one second of it.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// BGP graceful restart time: how long routers keep the routes of this node after a crash (RFC 4724).
-const GRACEFUL_RESTART_TIME: Duration = Duration::from_secs(120);
 
-/// Withdraws the routes and closes every session when it is stopped.
+/// Withdraws the routes that other nodes serve and closes every session when it is stopped.
 pub(crate) const TASK: &str = "BGP speaker";
 
 /// Starts the speaker, without peers, and the BFD thread.
@@ -99,6 +98,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
     let inputs = SpeakerInputs {
         node: node.clone(),
         listens: config.listen,
+        restart_time: context.config.graceful_restart_time,
+        kept_routes: KeptRoutes::new(context, daemon, config.aggregates.clone()),
         advertisements_rx,
         shutdown_rx: daemon.stop_signal(TASK),
         status_requests_rx,
@@ -125,6 +126,9 @@ struct SpeakerInputs {
     node: NodeName,
     /// Peers may connect, too.
     listens: bool,
+    /// `None` turns graceful restart off.
+    restart_time: Option<Duration>,
+    kept_routes: KeptRoutes,
     advertisements_rx: watch::Receiver<Arc<Advertisements>>,
     shutdown_rx: watch::Receiver<bool>,
     status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
@@ -132,8 +136,8 @@ struct SpeakerInputs {
     sessions_tx: watch::Sender<usize>,
 }
 
-/// Runs the BGP speaker until shutdown is requested. Then it marks all routes with the GRACEFUL_SHUTDOWN community,
-/// withdraws them and closes the sessions with a notification; all that takes at most three seconds.
+/// Runs the BGP speaker until shutdown is requested. Then it marks the routes that are not kept with the GRACEFUL_SHUTDOWN
+/// community, withdraws them and closes the sessions; all that takes at most three seconds.
 async fn run_speaker(
     clock: Clock,
     metrics: BgpMetrics,
@@ -148,8 +152,8 @@ async fn run_speaker(
     });
     let context = SpeakerContext {
         clock,
-        graceful_restart: Some(GRACEFUL_RESTART_TIME),
-        predecessor: if uptime_exceeds(GRACEFUL_RESTART_TIME) {
+        graceful_restart: inputs.restart_time,
+        predecessor: if inputs.restart_time.is_some_and(uptime_exceeds) {
             PreviousSpeaker::Crashed
         } else {
             PreviousSpeaker::Absent
@@ -176,9 +180,10 @@ async fn run_speaker(
         }
     }
     let text = format!("kube-vip on {} is shutting down", inputs.node);
+    let kept = Arc::new(inputs.kept_routes.prefixes());
     speaker
         .shut_down(ShutdownRequest {
-            reason: ShutdownReason::Shutdown(text),
+            reason: ShutdownReason::Restart { text, kept },
             drain: GRACEFUL_SHUTDOWN_DELAY,
         })
         .await;

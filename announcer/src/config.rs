@@ -100,6 +100,8 @@ pub struct DaemonConfig {
     pub prefix_lengths: PrefixLengths,
     /// Protocol number of routes in the routing table; `None` for that of the instance.
     pub route_protocol: Option<u8>,
+    /// How long routers keep the routes of a process that is gone (RFC 4724); `None` if routes end with the process.
+    pub graceful_restart_time: Option<Duration>,
     /// Interval between gratuitous announcements.
     pub arp_interval: ArpInterval,
     /// Most ARP or NDP frames in a second.
@@ -488,6 +490,7 @@ fn build_config(
         lo_global_scope: options.get(&LO_GLOBAL_SCOPE),
         prefix_lengths: vips::prefix_lengths(options, standalone.as_ref(), modes.arp),
         route_protocol: options.configured(&ROUTE_PROTOCOL),
+        graceful_restart_time: bgp::graceful_restart_time(options),
         arp_interval: arp_interval(options),
         arp_max_rate: options.configured(&ARP_MAX_RATE),
         health_check: control_plane::health_check(options),

@@ -26,6 +26,7 @@ pub mod health;
 pub mod heartbeat;
 pub mod instance_lock;
 pub mod k8s;
+mod kept_routes;
 pub mod kernel_features;
 pub mod leases;
 pub mod net;

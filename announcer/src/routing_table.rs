@@ -13,9 +13,10 @@ pub(crate) mod subnets;
 
 use crate::context::Context;
 use crate::daemon::Daemon;
+use crate::kept_routes::KeptRoutes;
 use crate::net::addresses::rtnetlink_io_error;
 use crate::net::rtnetlink::group_mask;
-use announcer_core::model::config::{RouteType, RoutingTable};
+use announcer_core::model::config::{Aggregates, RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceVip;
 use anyhow::Context as _;
 use futures::future::ready;
@@ -65,7 +66,7 @@ pub struct WantedRoutes {
     pub complete: bool,
 }
 
-/// Removes all routes when it is stopped, and waits until routers have been told.
+/// Removes the routes that other nodes serve when it is stopped, and waits until routers have been told.
 pub(crate) const TASK: &str = "routing table";
 
 pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
@@ -82,9 +83,10 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             complete: plan.withdraw_stale_routes,
         })
     });
+    let kept_routes = KeptRoutes::new(context, daemon, Aggregates::default());
     let stop_rx = daemon.stop_signal(TASK);
     daemon.spawn_fallible(TASK, async move {
-        run_route_sync(table, wanted_rx.clone(), stop_rx).await?;
+        run_route_sync(table, wanted_rx.clone(), stop_rx, move || kept_routes.prefixes()).await?;
         if !wanted_rx.borrow().prefixes.is_empty() {
             sleep(WITHDRAW_DELAY).await;
         }
@@ -92,7 +94,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
 }
 
-/// Keeps routes to `wanted_rx` in `table` until shutdown is requested and all our routes are removed.
+/// Keeps routes to `wanted_rx` in `table` until shutdown is requested. Then it removes our routes, except those to the
+/// prefixes that `kept` returns.
 ///
 /// # Errors
 /// The netlink socket cannot be opened, or fails.
@@ -100,8 +103,9 @@ pub async fn run_route_sync(
     table: RoutingTable,
     wanted_rx: watch::Receiver<Arc<WantedRoutes>>,
     shutdown_rx: watch::Receiver<bool>,
+    kept: impl Fn() -> BTreeSet<IpNet>,
 ) -> anyhow::Result<()> {
-    sync_routes(table, None, wanted_rx, shutdown_rx).await
+    sync_routes(table, None, wanted_rx, shutdown_rx, kept).await
 }
 
 /// The same. With a `metric` the routes are on-link ones in a table that is shared, and only those with that metric are ours.
@@ -111,6 +115,7 @@ async fn sync_routes(
     metric: Option<u32>,
     mut wanted_rx: watch::Receiver<Arc<WantedRoutes>>,
     mut shutdown_rx: watch::Receiver<bool>,
+    kept: impl Fn() -> BTreeSet<IpNet>,
 ) -> anyhow::Result<()> {
     let socket_error = "cannot open a netlink socket for the routing table";
     // Before Linux 4.20 the kernel cannot filter, and lists all routes.
@@ -124,7 +129,10 @@ async fn sync_routes(
     let mut shutting_down = false;
     loop {
         let wanted_routes = if shutting_down {
-            Arc::new(WantedRoutes { complete: true, ..WantedRoutes::default() })
+            let kept_prefixes = kept();
+            let mut prefixes = wanted_rx.borrow().prefixes.clone();
+            prefixes.retain(|(prefix, _)| kept_prefixes.contains(prefix));
+            Arc::new(WantedRoutes { prefixes, complete: true, ..WantedRoutes::default() })
         } else {
             Arc::clone(&wanted_rx.borrow_and_update())
         };

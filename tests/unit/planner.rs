@@ -73,6 +73,7 @@
 //! | `routes: {192.0.2.10/32: {med: 10}}` | routes announced by BGP, with all their attributes |
 //! | `draining: [192.0.2.10/32]` | routes to withdraw after two seconds, because other nodes serve the VIP |
 //! | `tableRoutes: {eth0: [192.0.2.10]}` | routes in the kernel table |
+//! | `soleVips: [192.0.2.10]` | during shutdown, VIPs whose routes outlast the process |
 //! | `configured: {lo: [192.0.2.40]}` | VIPs to configure on an interface without announcing them there |
 //! | `dnsNames: [web.example.com]` | DNS names of Services to look up |
 //! | `portMappings: {192.0.2.10:80/TCP: 3600s}` | what this node asks of the router: a lease, or `remove` |

@@ -25,6 +25,7 @@ mod service_status;
 mod service_warnings;
 mod shared_routes;
 mod sharing;
+mod sole_vips;
 pub mod state;
 mod status_limiter;
 mod traffic_rules;
@@ -65,6 +66,7 @@ use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+use types::address::Vip;
 use types::kubernetes::{
     Ingress, NodeHealth, NodeHealthByRole, NodeName, ResourceVersion, Role, Service, ServiceKey,
 };
@@ -280,6 +282,8 @@ pub struct Plan {
     pub draining_routes: BTreeSet<IpNet>,
     /// VIPs with a route in the kernel table, with the interface of the route. Kept during shutdown, as BGP routes are.
     pub table_routes: BTreeSet<InterfaceVip>,
+    /// During shutdown, the VIPs of Services that no other node would serve. Their routes outlast this process.
+    pub sole_vips: BTreeSet<Vip>,
     /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
     /// their port mappings are removed.
     pub routed_vips: BTreeSet<InterfaceVip>,
@@ -423,6 +427,9 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
     plan.peer_vips = vip_groups.peer_vips;
     plan.vip_groups = vip_groups.by_interface;
     features.restrict_vip_groups(&mut plan);
+    if state.shutting_down {
+        plan.sole_vips = sole_vips::find(&plan, all, config);
+    }
     plan
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn run(context: &Context, controller: &mut Controller, daemon: 
     }
 }
 
-/// Hands over all VIPs, waits until none of our addresses and routes are left in the kernel, and releases the Leases.
+/// Hands over all VIPs, removes the addresses and routes that do not stay for the next process, and releases the Leases.
 async fn release_vips(context: &Context, controller: &mut Controller, daemon: &mut Daemon) {
     // First, while this node may still announce: leased addresses go back to its own hardware address.
     if !matches!(timeout(STEP_TIMEOUT, daemon.stop(dhcp::TASK)).await, Ok(Ok(()))) {

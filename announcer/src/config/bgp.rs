@@ -6,17 +6,19 @@ use announcer_core::bgp::options::peer_list::{
     PeerFields, default_next_hops, normalize_key, parse_peers,
 };
 use announcer_core::bgp::options::{
-    ANNOTATIONS, BGP, BGP_AGGREGATE, BGP_ATTACH_VIPS, BGP_LISTEN, BGP_PEERS, HOLD_TIME,
-    KEEPALIVE_INTERVAL, LOCAL_AS, MPBGP_IPV4, MPBGP_IPV6, MPBGP_NEXT_HOP, MULTIHOP, PEER_ADDRESS,
-    PEER_AS, PEER_PASSWORD, PEER_PASSWORD_FILE, ROUTER_ID, ROUTER_INTERFACE, SOURCE_ADDRESS,
-    SOURCE_INTERFACE,
+    ANNOTATIONS, BGP, BGP_AGGREGATE, BGP_ATTACH_VIPS, BGP_LISTEN, BGP_PEERS, GRACEFUL_RESTART_TIME,
+    HOLD_TIME, KEEPALIVE_INTERVAL, LOCAL_AS, MPBGP_IPV4, MPBGP_IPV6, MPBGP_NEXT_HOP, MULTIHOP,
+    PEER_ADDRESS, PEER_AS, PEER_PASSWORD, PEER_PASSWORD_FILE, ROUTER_ID, ROUTER_INTERFACE,
+    SOURCE_ADDRESS, SOURCE_INTERFACE,
 };
 use announcer_core::model::bgp_peer::{
     MULTIHOP_DISTANCE, NextHopMode, PeerDistance, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
 use announcer_core::model::config::{Aggregates, BgpConfig, PeerSource, RouterIdSource};
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use shared::cloud_client::secrets::read_bytes;
+use std::time::Duration;
 use types::bgp::Password;
 use types::settings::ParsedSettings;
 
@@ -56,6 +58,18 @@ pub(super) fn config(
         aggregates: Aggregates(options.configured(&BGP_AGGREGATE).unwrap_or_default()),
     };
     on.then_some(bgp)
+}
+
+/// Returns how long routers keep the routes of a process that is gone; `None` if routes end with the process.
+pub(super) fn graceful_restart_time(options: &mut ParsedSettings) -> Option<Duration> {
+    let hold_time = options.get(&HOLD_TIME);
+    match options.configured(&GRACEFUL_RESTART_TIME) {
+        Some(time) if time.is_zero() => None,
+        Some(time) => Some(time),
+        None if hold_time.is_zero() => Some(RESTART_TIME),
+        // What a route leads to may have died with the process. That must not last longer than a power loss.
+        None => Some(hold_time.min(RESTART_TIME)),
+    }
 }
 
 /// Reads the file with the BGP password: its contents, or the error; `None` if no file is configured.

@@ -6,6 +6,7 @@ use crate::net::addresses::AddressMark;
 use crate::routing_table::{WantedRoutes, sync_routes};
 use announcer_core::model::config::{RouteType, RoutingTable};
 use shared::tasks::send_if_changed;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -51,5 +52,6 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
     // So high that every other route to the same subnet comes first.
     let metric = AddressMark::for_instance(&context.config.hello.sender.instance).metric();
     let stop_rx = daemon.stop_signal(TASK);
-    daemon.spawn_fallible(TASK, sync_routes(TABLE, Some(metric), wanted_rx, stop_rx));
+    daemon
+        .spawn_fallible(TASK, sync_routes(TABLE, Some(metric), wanted_rx, stop_rx, BTreeSet::new));
 }

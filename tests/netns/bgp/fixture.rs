@@ -106,7 +106,9 @@ impl RouterFixture {
             segment.connect(NODE, &format!("n{number}")).await?;
         }
         let vips: Vec<IpAddr> = VIPS.iter().filter_map(|vip| vip.parse().ok()).collect();
-        segment.expose("web", &vips, &[NODE.to_owned()]).await?;
+        // The hosts of the routers are Nodes, too, and must not count as nodes that serve it.
+        let local = json!({"spec": {"externalTrafficPolicy": "Local"}});
+        segment.expose_with("web", &vips, &[NODE.to_owned()], &local).await?;
         Ok(Self { segment })
     }
 

@@ -34,7 +34,7 @@ macro_rules! row {
     };
 }
 
-pub(crate) const ROWS: [Row; 14] = [
+pub(crate) const ROWS: [Row; 15] = [
     row!("IPv4 and IPv6 routes, session over IPv4", over_v4),
     row!("IPv4 and IPv6 routes, session over IPv6", over_v6),
     row!("unnumbered: by interface, IPv4 with an IPv6 next hop (RFC 8950)", by_interface),
@@ -50,7 +50,8 @@ pub(crate) const ROWS: [Row; 14] = [
     row!("communities of all lengths, MED, a longer path", with_attributes),
     row!("the router begins the session", begun_by_the_router),
     row!("a crash and a new start: no route is missed (RFC 4724)", crashed),
-    row!("SIGTERM: said before it is done (RFC 8326), then withdrawn", left),
+    row!("SIGTERM and a new start: the only route to a Service stays", updated),
+    row!("SIGTERM: graceful shutdown (RFC 8326), then the routes are withdrawn", left),
     row!("a password that is not the router's: no session, and the log says why", refused),
     row!(
         "BFD: gone before the hold time is over (RFC 5880)",
@@ -181,7 +182,28 @@ async fn crashed(stage: &mut RouterFixture, programs: &[Program]) -> Result<()> 
     let terms = Terms::by(By::V4);
     let routers = agreed(stage, &terms, programs, plain).await?;
     stage.segment.announcer(NODE)?.kill().await?;
-    stage.start_announcer(&terms, programs)?;
+    restart(stage, &terms, programs, &routers).await
+}
+
+async fn updated(stage: &mut RouterFixture, programs: &[Program]) -> Result<()> {
+    let terms = Terms::by(By::V4);
+    let routers = agreed(stage, &terms, programs, plain).await?;
+    stage.segment.announcer(NODE)?.signal("TERM").await?;
+    stage.segment.announcer(NODE)?.ended(SOON).await?;
+    restart(stage, &terms, programs, &routers).await
+}
+
+/// Starts the next process, and checks that `routers` have the route until all its sessions are established.
+async fn restart(
+    stage: &mut RouterFixture,
+    terms: &Terms,
+    programs: &[Program],
+    routers: &[Router],
+) -> Result<()> {
+    for router in routers {
+        one(&router.paths(VIPS[0].parse::<IpAddr>()?.into()).await?)?;
+    }
+    stage.start_announcer(terms, programs)?;
     let announcer = stage.segment.announcer(NODE)?;
     let back = async {
         for program in programs {
@@ -191,7 +213,7 @@ async fn crashed(stage: &mut RouterFixture, programs: &[Program]) -> Result<()> 
     };
     tokio::select! {
         back = back => back,
-        missed = miss(&routers) => missed,
+        missed = miss(routers) => missed,
     }
 }
 
@@ -214,7 +236,10 @@ async fn await_session(announcer: &mut Running, peer: &str) -> Result<()> {
 }
 
 async fn left(stage: &mut RouterFixture, programs: &[Program]) -> Result<()> {
-    let routers = agreed(stage, &Terms::by(By::V4), programs, plain).await?;
+    let mut terms = Terms::by(By::V4);
+    // No other node serves the Service, so its routes would stay otherwise.
+    terms.settings.push(("bgp_graceful_restart_time", "0"));
+    let routers = agreed(stage, &terms, programs, plain).await?;
     stage.segment.announcer(NODE)?.signal("TERM").await?;
     let going = |paths: &[Path]| {
         let about_to_go = one(paths)?.communities.contains(&Community::GRACEFUL_SHUTDOWN);

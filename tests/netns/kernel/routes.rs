@@ -2,6 +2,7 @@
 
 use announcer::routing_table::{self, WantedRoutes};
 use announcer_core::model::config::{RouteType, RoutingTable};
+use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tests::netns::{Inside, Segment, eventually};
@@ -9,6 +10,11 @@ use tokio::sync::watch;
 
 const TABLE: RoutingTable =
     RoutingTable { id: 198, protocol: 248, route_type: RouteType::UNICAST, clean_up: true };
+
+/// The prefixes that no other node serves.
+fn sole_prefixes() -> BTreeSet<IpNet> {
+    BTreeSet::from(["198.51.100.77/32".parse().unwrap()])
+}
 
 /// A node whose table is kept.
 struct Kept {
@@ -46,8 +52,9 @@ impl Kept {
         segment.node.ip_batch(before);
         let (wanted_tx, wanted_rx) = watch::channel(Arc::default());
         let (leave_tx, leave_rx) = watch::channel(false);
-        let keeping =
-            segment.node.start(move || routing_table::run_route_sync(table, wanted_rx, leave_rx));
+        let keeping = segment.node.start(move || {
+            routing_table::run_route_sync(table, wanted_rx, leave_rx, sole_prefixes)
+        });
         Self { segment, wanted_tx, leave_tx, keeping }
     }
 
@@ -101,6 +108,14 @@ fn wanted_routes_are_installed_and_only_own_are_removed() {
     let other_table = kept.segment.node.ip_json("route show table 199");
     assert_eq!(other_table.len(), 1, "{other_table:?}");
     assert_eq!(kept.leave(), set(&OTHERS));
+}
+
+#[test]
+fn route_that_no_other_node_serves_outlasts_the_process() {
+    let kept = Kept::start(TABLE, "");
+    kept.want(&["198.51.100.1", "198.51.100.77"], true);
+    kept.becomes(&["198.51.100.1 eth0 248", "198.51.100.77 eth0 248"]);
+    assert_eq!(kept.leave(), set(&["198.51.100.77 eth0 248"]));
 }
 
 #[test]
@@ -158,8 +173,10 @@ fn two_managers_of_one_table_and_protocol_converge() {
     let one = Kept::start(TABLE, "");
     let (other_tx, other_rx) = watch::channel(Arc::default());
     let (leave_tx, leave_rx) = watch::channel(false);
-    let other =
-        one.segment.node.start(move || routing_table::run_route_sync(TABLE, other_rx, leave_rx));
+    let other = one
+        .segment
+        .node
+        .start(move || routing_table::run_route_sync(TABLE, other_rx, leave_rx, BTreeSet::new));
     one.want(&["198.51.100.1"], true);
     one.becomes(&["198.51.100.1 eth0 248"]);
     let link = one.segment.node.index("eth0");

@@ -37,6 +37,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         routes,
         draining_routes,
         table_routes: table,
+        sole_vips,
         routed_vips,
         dns_names,
         dhcp,
@@ -91,6 +92,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "requestedInterfaces": texts(requested_interfaces),
         "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
     })));
+    view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
 

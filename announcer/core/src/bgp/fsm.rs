@@ -22,10 +22,11 @@ use crate::bgp::update::decode::AttributeError;
 use crate::bgp::update::encode::{LocalAddresses, NotAdvertisedReason};
 use crate::model::bgp_peer::PeerConfig;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use types::backoff::Backoff;
+use types::bgp::Attributes;
 use types::hash::hash64;
 use types::state_machine::{StateMachine, Time};
 
@@ -264,6 +265,14 @@ pub enum ShutdownReason {
     /// This process or node shuts down: the peer drops our routes immediately, also with graceful restart. The text
     /// appears in its log (RFC 9003).
     Shutdown(String),
+    /// This process ends, and the kernel goes on serving. A peer with graceful restart keeps some routes for the next
+    /// process. For other peers, and without any such route, it is the same as [`Self::Shutdown`].
+    Restart {
+        /// Text for the log of the peer.
+        text: String,
+        /// Prefixes that are neither drained nor withdrawn.
+        kept: Arc<BTreeSet<IpNet>>,
+    },
     /// The peer was removed from the configuration; its routes are handled in the same way.
     Deconfigured,
     /// The session is replaced by one with other settings: the peer keeps our routes, if it can.
@@ -412,10 +421,27 @@ const WITHDRAW_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 pub(crate) struct ShutdownState {
     reason: ShutdownReason,
-    /// Time at which all routes are withdrawn; until then they have the GRACEFUL_SHUTDOWN community.
+    /// Prefixes that this peer keeps after the session.
+    kept: BTreeSet<IpNet>,
+    /// Time at which all other routes are withdrawn; until then they have the GRACEFUL_SHUTDOWN community.
     withdraw_at: Time,
     /// Time at which the session is closed.
     close_at: Time,
+}
+
+impl ShutdownState {
+    /// Returns `routes` with the GRACEFUL_SHUTDOWN community on those that will be withdrawn.
+    fn draining(&self, routes: &Routes) -> Routes {
+        let mut marked = Vec::new();
+        for (prefix, attributes) in routes {
+            if self.kept.contains(prefix) {
+                marked.push((*prefix, Attributes::clone(attributes)));
+            } else {
+                marked.push((*prefix, attributes.with_graceful_shutdown()));
+            }
+        }
+        collect_routes(marked)
+    }
 }
 
 impl PeerFsm {
@@ -428,11 +454,26 @@ impl PeerFsm {
             .into_iter()
             .for_each(|connection| self.close_for_shutdown(now, connection, &request.reason));
         let withdraw_at = now + request.drain;
-        let skip_drain = request.drain.is_zero() || self.desired_routes.routes.is_empty();
+        let kept = self.kept_prefixes(&request.reason);
+        let skip_drain = request.drain.is_zero() || self.advertises_only(&kept);
         let close_at = if skip_drain { now } else { withdraw_at + WITHDRAW_DELAY };
-        self.shutdown = Some(ShutdownState { reason: request.reason, withdraw_at, close_at });
+        self.shutdown = Some(ShutdownState { reason: request.reason, kept, withdraw_at, close_at });
         self.set_routes(now, self.desired_routes.clone());
         self.advance_shutdown(now);
+    }
+
+    /// Returns the prefixes that the peer is to keep after a shutdown for `reason`.
+    fn kept_prefixes(&self, reason: &ShutdownReason) -> BTreeSet<IpNet> {
+        let ShutdownReason::Restart { kept, .. } = reason else { return BTreeSet::new() };
+        let mut sessions = self.connections.values().filter_map(PeerConnection::negotiated_session);
+        if !sessions.any(|session| session.preserves_routes) {
+            return BTreeSet::new();
+        }
+        self.desired_routes.routes.keys().copied().filter(|prefix| kept.contains(prefix)).collect()
+    }
+
+    fn advertises_only(&self, prefixes: &BTreeSet<IpNet>) -> bool {
+        self.desired_routes.routes.keys().all(|prefix| prefixes.contains(prefix))
     }
 
     /// Executes the next step of the shutdown, if it is due.
@@ -443,14 +484,16 @@ impl PeerFsm {
             all.into_iter()
                 .for_each(|connection| self.close_for_shutdown(now, connection, &shutdown.reason));
         } else if now >= shutdown.withdraw_at {
-            self.set_desired_routes(DesiredRoutes { routes: Arc::default(), complete: true });
+            let mut routes = Routes::clone(&self.desired_routes.routes);
+            routes.retain(|prefix, _| shutdown.kept.contains(prefix));
+            self.set_desired_routes(DesiredRoutes { routes: Arc::new(routes), complete: true });
         }
     }
 
     /// Returns the time of the next step.
     fn next_shutdown_step(&self) -> Option<Time> {
         let shutdown = self.shutdown.as_ref().filter(|_| !self.connections.is_empty())?;
-        let withdrawn = self.desired_routes.routes.is_empty();
+        let withdrawn = self.advertises_only(&shutdown.kept);
         Some(if withdrawn { shutdown.close_at } else { shutdown.withdraw_at })
     }
 
@@ -459,14 +502,8 @@ impl PeerFsm {
         match &self.shutdown {
             None => self.set_desired_routes(desired_routes),
             Some(shutdown) if now < shutdown.withdraw_at => {
-                let draining = desired_routes
-                    .routes
-                    .iter()
-                    .map(|(prefix, attributes)| (*prefix, attributes.with_graceful_shutdown()));
-                self.set_desired_routes(DesiredRoutes {
-                    routes: Arc::new(collect_routes(draining)),
-                    ..desired_routes
-                });
+                let routes = Arc::new(shutdown.draining(&desired_routes.routes));
+                self.set_desired_routes(DesiredRoutes { routes, ..desired_routes });
             }
             Some(_) => {}
         }
@@ -483,8 +520,13 @@ impl PeerFsm {
 
     /// Closes a connection because of the shutdown.
     fn close_for_shutdown(&mut self, now: Time, connection: ConnectionId, reason: &ShutdownReason) {
+        if self.shutdown.as_ref().is_some_and(|shutdown| !shutdown.kept.is_empty()) {
+            // A NOTIFICATION would make the peer drop the routes (RFC 4724 section 4).
+            self.request_close(connection, None);
+            return self.on_closed(now, connection, CloseReason::Restart);
+        }
         let notification = match reason {
-            ShutdownReason::Shutdown(text) => {
+            ShutdownReason::Shutdown(text) | ShutdownReason::Restart { text, .. } => {
                 Notification::with_text(ErrorCode::ADMINISTRATIVE_SHUTDOWN, text)
             }
             ShutdownReason::Deconfigured => ErrorCode::PEER_DECONFIGURED.into(),

@@ -122,6 +122,11 @@ define_settings! {
             value_name: "SECONDS",
             help: "BGP keepalive interval in seconds; at most a third of the hold time is used.",
         }
+        GRACEFUL_RESTART_TIME: Duration {
+            flag: "bgpGracefulRestartTime", variable: "bgp_graceful_restart_time",
+            default_description: "the hold time, at most 30", parser: parse_restart_time,
+            help: "Seconds for which routers keep routes while kube-vip restarts. With 0, a process that ends withdraws all routes, also in routing table mode.",
+        }
         BGP_LISTEN: bool {
             flag: "bgpListen", variable: "bgp_listen",
             kind: Bool, default: "false", parser: parse_go_bool,
@@ -182,5 +187,13 @@ fn parse_keepalive(text: &str) -> Result<Duration, String> {
     match text.parse::<u16>() {
         Ok(seconds) if seconds > 0 => Ok(Duration::from_secs(seconds.into())),
         _ => Err(format!("{text:?} is not a keepalive interval of 1 to 65535 seconds")),
+    }
+}
+
+/// Parses the restart time in seconds, which has twelve bits (RFC 4724 section 3).
+fn parse_restart_time(text: &str) -> Result<Duration, String> {
+    match text.parse::<u16>() {
+        Ok(seconds) if seconds <= 4095 => Ok(Duration::from_secs(seconds.into())),
+        _ => Err(format!("{text:?} is not a restart time of 0 to 4095 seconds")),
     }
 }

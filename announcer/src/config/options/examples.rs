@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 74] = [
+const EXAMPLE_VALUES: [(&str, &str); 75] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -72,6 +72,7 @@ const EXAMPLE_VALUES: [(&str, &str); 74] = [
     ("mpbgp_ipv6", "2001:db8::9"),
     ("bgpHoldTimer", "9"),
     ("bgpKeepAliveInterval", "3"),
+    ("bgpGracefulRestartTime", "60"),
     ("bgpAggregate", "192.0.2.0/24"),
     ("annotations", "metal.equinix.com"),
     ("metalURL", "https://other.example/v1"),

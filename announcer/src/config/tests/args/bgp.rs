@@ -151,6 +151,7 @@ fn all_bgp_errors_are_reported_at_once() {
         ("bgp_routerid", "0.0.0.0"),
         ("bgp_hold_time", "2"),
         ("bgp_keepalive_interval", "0"),
+        ("bgp_graceful_restart_time", "4096"),
         ("bgp_sourceip", "192.0.2.9"),
         ("bgp_sourceif", "eth0"),
         ("bgp_aggregate", "192.0.2.0/33"),
@@ -166,4 +167,20 @@ fn all_bgp_errors_are_reported_at_once() {
     assert!(error.contains("no peer is configured"), "{error}");
     let error = read(&["--services", "--arp=false"], &[]).unwrap_err().to_string();
     assert!(error.contains("no announcement mode is enabled"), "{error}");
+}
+
+#[test]
+fn restart_time_is_no_longer_than_hold_time_unless_configured() {
+    for (variable, expected) in [
+        (("bgp_hold_time", "9"), Some(9)),
+        (("bgp_hold_time", "90"), Some(30)),
+        (("bgp_hold_time", "0"), Some(30)),
+        (("bgp_graceful_restart_time", "120"), Some(120)),
+        (("bgp_graceful_restart_time", "0"), None),
+    ] {
+        let config =
+            read(&["--services", "--bgp", "--bgppeers=192.0.2.1:65001"], &[variable]).unwrap();
+        let seconds = config.graceful_restart_time.map(|time| time.as_secs());
+        assert_eq!(seconds, expected, "{variable:?}");
+    }
 }

@@ -5,11 +5,14 @@ use crate::bgp::fsm::{ConnectionId, PeerInput, PeerOutput, ShutdownReason, Shutd
 use crate::bgp::notification::{ErrorCode, Notification};
 use crate::bgp::open::Open;
 use crate::bgp::session_status::SessionState;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 use types::bgp::community::Community;
 use types::state_machine::StateMachine;
 
 const ONE: &str = "198.51.100.1/32";
+const TWO: &str = "198.51.100.2/32";
 
 fn shutdown_input(reason: ShutdownReason, drain: Duration) -> PeerInput {
     PeerInput::Shutdown(ShutdownRequest { reason, drain })
@@ -130,4 +133,49 @@ fn second_shutdown_request_may_shorten_first() {
     harness.advance(secs(1));
     harness.handle_input(shutdown_input(node_shutdown(), Duration::ZERO));
     assert!(harness.stopped());
+}
+
+fn restart_keeping(prefix: &str) -> ShutdownReason {
+    let kept = Arc::new(BTreeSet::from([prefix.parse().unwrap()]));
+    ShutdownReason::Restart { text: "update".to_owned(), kept }
+}
+
+/// Returns the advertised prefixes, each with whether it has the GRACEFUL_SHUTDOWN community.
+fn advertised(harness: &SessionHarness) -> Vec<(String, bool)> {
+    let mut routes = Vec::new();
+    for (prefix, sent) in harness.session.advertised_routes() {
+        routes.push((prefix.to_string(), sent.communities.contains(&Community::GRACEFUL_SHUTDOWN)));
+    }
+    routes
+}
+
+#[test]
+fn restart_drains_other_routes_and_closes_without_notification() {
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &open_with_graceful_restart(), &[ONE, TWO]);
+    harness.handle_input(shutdown_input(restart_keeping(ONE), secs(5)));
+    harness.read_all(connection);
+    assert_eq!(advertised(&harness), [(ONE.to_owned(), false), (TWO.to_owned(), true)]);
+    harness.advance(secs(5));
+    harness.read_all(connection);
+    assert_eq!(advertised(&harness), [(ONE.to_owned(), false)]);
+    harness.advance(secs(1));
+    assert_eq!(harness.closing_notification(connection), None);
+    assert!(harness.stopped());
+}
+
+#[test]
+fn restart_that_keeps_all_routes_is_immediate() {
+    let (mut harness, connection) =
+        SessionHarness::established(settings(), &open_with_graceful_restart(), &[ONE]);
+    harness.handle_input(shutdown_input(restart_keeping(ONE), secs(5)));
+    assert!(harness.stopped());
+    assert_eq!(harness.closing_notification(connection), None);
+}
+
+#[test]
+fn restart_notifies_router_that_keeps_no_route() {
+    let expected = Some(Notification::with_text(ErrorCode::ADMINISTRATIVE_SHUTDOWN, "update"));
+    assert_eq!(closing_notification(&routers_open(), restart_keeping(ONE)), expected);
+    assert_eq!(closing_notification(&open_with_graceful_restart(), restart_keeping(TWO)), expected);
 }

@@ -1,0 +1,85 @@
+//! Finds the addresses of Services that no other node would serve when this process ends. kube-proxy serves them without
+//! kube-vip, so withdrawing their routes would only make each update an outage.
+
+use crate::model::config::Config;
+use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::state::State;
+use crate::model::vip_groups::EligibleNodes;
+use crate::planner::Plan;
+use crate::planner::service_eligibility::classify_services;
+use crate::planner::shared_routes::may_run_announcer;
+use crate::planner::state::PlannerState;
+use std::collections::BTreeSet;
+use types::address::Vip;
+use types::kubernetes::{NodeHealth, NodeName, Role};
+
+/// Returns these addresses. It looks at all Services, and is meant for the last plan of a process.
+///
+/// The control-plane address is never among them: its API server is often stopped together with this process.
+pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet<Vip> {
+    let state = &all.common;
+    let mut vips = BTreeSet::new();
+    let has_routes = config.bgp.is_some() || config.routing_table.is_some();
+    if !has_routes || !config.services || plan.incomplete {
+        return vips;
+    }
+
+    // An owner hands over by hellos. Other nodes wait for the Lease, which is released after the routes are withdrawn.
+    let mut others: BTreeSet<&NodeName> = state.cluster.once_heard_nodes().iter().collect();
+    others.retain(|name| can_replace_this_node(name, plan.health.services, state, config));
+    for (interface, groups) in &plan.vip_groups {
+        for (id, group) in groups.iter() {
+            let is_owned = state.ownership.owned_group(interface, *id).is_some();
+            if is_owned && group.role == Role::Services && !is_served_by_any(&group.nodes, &others)
+            {
+                vips.extend(group.vips.iter().copied());
+            }
+        }
+    }
+
+    // Without an election, nodes of other segments have their routes already.
+    let resolver = InterfaceResolver::new(state, config);
+    for node in state.cluster.nodes() {
+        if can_replace_this_node(&node.name, plan.health.services, state, config)
+            && may_run_announcer(&node.name, &resolver, state, config)
+        {
+            others.insert(&node.name);
+        }
+    }
+    let classified = classify_services(state.cluster.services(), &resolver, all, config);
+    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner(config)) {
+        for vip in eligible.own_vips() {
+            let nodes = eligible.nodes_for(vip);
+            if nodes.may_serve(&config.node) && !is_served_by_any(nodes, &others) {
+                vips.insert(vip);
+            }
+        }
+    }
+    vips
+}
+
+fn can_replace_this_node(
+    name: &NodeName,
+    own_health: NodeHealth,
+    state: &State,
+    config: &Config,
+) -> bool {
+    if *name == config.node {
+        return false;
+    }
+    match state.cluster.node(name) {
+        // A less healthy node has withdrawn its routes in favour of this one, or is dead.
+        Some(node) => node.health <= own_health,
+        // Its Node was deleted, or Nodes may not be read.
+        None => state.cluster.is_heard(name),
+    }
+}
+
+fn is_served_by_any(eligible: &EligibleNodes, others: &BTreeSet<&NodeName>) -> bool {
+    match eligible {
+        EligibleNodes::All | EligibleNodes::Preferred(_) => !others.is_empty(),
+        EligibleNodes::Only(nodes) => {
+            nodes.keys().any(|node| others.contains(node) && eligible.may_serve(node))
+        }
+    }
+}
