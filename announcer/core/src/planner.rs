@@ -32,6 +32,7 @@ mod traffic_rules;
 pub mod unannounced;
 pub mod warning_schedule;
 
+use crate::bgp::peers::keep_running_sessions;
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
 use crate::dns::WantedNames;
@@ -86,6 +87,8 @@ pub struct Planner {
     service_plan: ServicePlan,
     /// Time of the next plan, if there are events that no plan includes yet.
     plan_due_at: Option<Time>,
+    /// BGP peers of the last plan.
+    peers: Vec<PeerConfig>,
     first_route_delay: FirstRouteDelay,
     route_drain: RouteDrain,
     stale_route_hold: StaleRouteHold,
@@ -105,6 +108,7 @@ impl Planner {
             config,
             service_plan: ServicePlan::default(),
             plan_due_at: None,
+            peers: Vec::new(),
             first_route_delay: FirstRouteDelay::default(),
             route_drain: RouteDrain::default(),
             stale_route_hold: StaleRouteHold::default(),
@@ -202,6 +206,8 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.pin_router_id(&plan);
+        keep_running_sessions(&mut plan.peers, &self.peers, &plan.routes, &self.state.common);
+        self.peers.clone_from(&plan.peers);
         self.state
             .common
             .cluster

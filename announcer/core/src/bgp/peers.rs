@@ -1,5 +1,6 @@
 //! Parameters of BGP sessions, from the configuration and the addresses of this node.
 
+use crate::bgp::routes::{Routes, family_of};
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::{
     NextHopMode, NextHops, NodePeers, PeerConfig, PeerName, PeerSpec, RouterId, UpdateSource,
@@ -62,6 +63,46 @@ pub(crate) fn plan_peers(
         return Vec::new();
     };
     specs.iter().map(|spec| local_addresses.peer_config(spec, &bgp, router_id)).collect()
+}
+
+/// Keeps the parameters of the `running` sessions where new addresses of this host make no difference to `routes`. Any change
+/// of them resets the session.
+pub(crate) fn keep_running_sessions(
+    planned: &mut [PeerConfig],
+    running: &[PeerConfig],
+    routes: &Routes,
+    state: &State,
+) {
+    for new in planned {
+        let Some(old) = running.iter().find(|old| old.name == new.name) else { continue };
+        let with_old_next_hops =
+            PeerConfig { next_hops: old.next_hops, families: old.families.clone(), ..new.clone() };
+        // It is reset for another reason.
+        if with_old_next_hops != *old {
+            continue;
+        }
+        let needs_reset = [Family::V4, Family::V6].into_iter().any(|family| {
+            !is_same_path(old.next_hops.for_family(family), new.next_hops.for_family(family), state)
+                && routes.keys().any(|prefix| family_of(prefix) == family)
+        });
+        if !needs_reset {
+            *new = with_old_next_hops;
+        }
+    }
+}
+
+/// Returns whether two next hops are equal, or both are addresses of one interface.
+fn is_same_path(old: Option<IpAddr>, new: Option<IpAddr>, state: &State) -> bool {
+    if old == new {
+        return true;
+    }
+    let addresses = state.network.other_addresses();
+    let old = addresses.iter().find(|address| Some(address.ip) == old);
+    let new = addresses.iter().find(|address| Some(address.ip) == new);
+    match (old, new) {
+        (Some(old), Some(new)) => old.interface == new.interface,
+        _ => false,
+    }
 }
 
 fn missing_peers_error(source: &PeerSource, discovered: &DiscoveredPeers) -> Option<NodeError> {
