@@ -106,6 +106,9 @@ pub struct VipGroupStatus {
     /// Purpose of the group.
     #[serde(default)]
     pub role: Role,
+    /// Its addresses are reached by routes, and are not announced on its interface.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub routed: bool,
     /// VIPs of the group.
     pub addresses: Vec<AddressStatus>,
     /// Node that owns it.
@@ -361,6 +364,7 @@ fn group_status(
         name: None,
         interface: interface.0.clone(),
         role: group.role,
+        routed: group.routed,
         addresses: group.vips.iter().map(address).collect(),
         owner: owner.map(|sender| sender.node.0.clone()),
         ours: group.ours,

@@ -38,6 +38,7 @@ fn unowned_group(name: &str) -> GroupReport {
         name: GroupName(name.to_owned()),
         vips: BTreeSet::new(),
         role: Role::Services,
+        routed: false,
         owner: None,
         ours: false,
         epoch: Epoch(0),

@@ -257,7 +257,7 @@ fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String
     };
     let note = match address {
         _ if group.owner_silent => "no hellos from owner",
-        Some(address) if group.ours && !address.here => "not configured yet",
+        Some(address) if group.ours && !group.routed && !address.here => "not configured yet",
         Some(address) if !group.ours && address.here => "still configured here",
         _ => "",
     };
@@ -414,6 +414,19 @@ mod tests {
         assert!(errors.concat().contains("no process to query"), "{errors:?}");
         let UsageError(errors) = parse_words(&["--simulate-drain="], &[]).unwrap_err();
         assert!(errors.concat().contains("name a node"), "{errors:?}");
+    }
+
+    #[test]
+    fn routed_address_is_not_reported_as_unconfigured() {
+        for (routed, expected) in [(false, "not configured yet"), (true, "")] {
+            let group = serde_json::json!({
+                "claim": "vip:192.0.2.1", "link": "eth0", "owner": "n1", "ours": true, "ownerSilent": false, "epoch": 1,
+                "addresses": [{"address": "192.0.2.1", "services": [], "here": false}], "routed": routed,
+            });
+            let group: VipGroupStatus = serde_json::from_value(group).unwrap();
+            let [.., note] = group_row(&group, group.addresses.first());
+            assert_eq!(note, expected);
+        }
     }
 
     #[test]

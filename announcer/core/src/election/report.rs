@@ -60,6 +60,8 @@ pub struct GroupReport {
     pub vips: BTreeSet<Vip>,
     /// Services or control plane.
     pub role: Role,
+    /// The addresses are reached by routes.
+    pub routed: bool,
     /// Owner; a silent one stays the owner until another member takes over.
     pub owner: Option<Sender>,
     /// This process is the owner.
@@ -140,6 +142,7 @@ impl GroupReport {
             name: group.name.clone(),
             vips: group.vips.clone(),
             role: group.role,
+            routed: group.routed,
             owner: None,
             ours: false,
             epoch: Epoch::default(),
