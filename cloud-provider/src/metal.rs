@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::CloudClient;
-use shared::kube_client::REQUEST_TIMEOUT;
+use shared::kube_client::{REQUEST_TIMEOUT, explain};
 use shared::leader_election::Leadership;
 use shared::tasks::AbortOnDrop;
 use std::time::Duration;
@@ -134,7 +134,7 @@ pub(crate) async fn cluster_uid(client: Client) -> Result<String, String> {
         Ok(Err(kube::Error::Api(status))) if status.code == 403 => {
             "the role has no get on it; apply manifests/metal/rbac.yaml".to_owned()
         }
-        Ok(Err(error)) => error.to_string(),
+        Ok(Err(error)) => shared::kube_client::explain(&error),
         Err(_) => "no response".to_owned(),
     };
     Err(format!(

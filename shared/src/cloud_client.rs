@@ -68,8 +68,7 @@ impl CloudClient {
     /// # Errors
     /// No certificate authority can be loaded.
     pub fn new(secrets: Secrets, metrics: CloudRequestMetrics) -> Result<Self, String> {
-        // It fails if the Kubernetes client has installed the same provider already.
-        drop(rustls::crypto::ring::default_provider().install_default());
+        crate::tls::install_provider();
         // The servers of unit tests are on loopback, whatever proxy the environment names.
         let builder = if cfg!(test) {
             reqwest::Client::builder().no_proxy()

@@ -9,11 +9,16 @@
 //!                 `--> HttpService --> FailoverConnector: local server, other servers, kubeconfig server
 //! ```
 
+mod client_certificate;
 pub mod connector;
 pub mod credentials;
+pub(crate) mod errors;
+mod kubeconfig;
 pub mod local_api_server;
 pub mod metrics;
 mod proxy;
+
+pub use errors::explain;
 
 use crate::kube_client::connector::ApiServers;
 use crate::kube_client::credentials::{CredentialStore, ReauthService};
@@ -65,12 +70,12 @@ pub enum ConnectError {
     #[error("cannot use the pod's service account: {0}")]
     ServiceAccount(#[from] kube::config::InClusterError),
     /// The HTTP client cannot be built from the configuration.
-    #[error("cannot use credentials from {origin}: {source}")]
+    #[error("cannot use credentials from {origin}: {reason}")]
     Client {
         /// Source of the credentials.
         origin: String,
-        /// Cause of the failure.
-        source: kube::Error,
+        /// Cause of the failure. Only a text, because the error of an exec plugin quotes its credentials.
+        reason: String,
     },
     /// Loading timed out or was cancelled.
     #[error("timed out loading Kubernetes credentials, check the exec plugin in the kubeconfig")]
@@ -114,8 +119,7 @@ fn build_connection(
     credentials: &Arc<CredentialStore>,
     requests: &ApiRequestMetrics,
 ) -> KubeConnection {
-    // rustls panics when two crates enable different providers; installing one twice is harmless.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    crate::tls::install_provider();
     let client = |service| {
         kube::Client::new(requests.layer(RetryAfterLayer.layer(service)), DEFAULT_NAMESPACE)
     };
@@ -128,27 +132,6 @@ fn build_connection(
         servers: credentials.servers(),
         local: credentials.local_port().map(local),
     }
-}
-
-/// Returns the error with its causes, such as "client error (Connect): connection refused".
-#[must_use]
-pub fn explain(error: &kube::Error) -> String {
-    format_error_chain(error)
-}
-
-/// Joins an error and its causes, leaving out causes that the message already contains.
-fn format_error_chain(error: &dyn std::error::Error) -> String {
-    let mut message = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let cause_text = cause.to_string();
-        if !message.contains(&cause_text) {
-            message.push_str(": ");
-            message.push_str(&cause_text);
-        }
-        source = cause.source();
-    }
-    message
 }
 
 /// Namespace of the pod; `None` outside of a pod.
@@ -391,11 +374,6 @@ impl FileStamps {
     fn add(&mut self, path: PathBuf) {
         let stamp = read_stamp(&path);
         self.0.push((path, stamp));
-    }
-
-    /// Adds the files in `other`.
-    fn append(&mut self, mut other: Self) {
-        self.0.append(&mut other.0);
     }
 
     /// Whether no file has changed.

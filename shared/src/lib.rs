@@ -14,6 +14,8 @@ pub mod leader_election;
 pub mod log;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod metrics_docs;
+pub mod object_metadata;
+pub mod other_writers;
 pub mod renamed_metrics;
 pub mod resolver;
 pub mod retry;
@@ -22,5 +24,6 @@ pub mod signals;
 pub mod tasks;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod testing;
+mod tls;
 pub mod watch;
 pub mod work_queue;

@@ -3,7 +3,7 @@
 use kube::api::ListParams;
 use kube::{Api, Client};
 use shared::convert::NodeObject;
-use shared::kube_client::REQUEST_TIMEOUT;
+use shared::kube_client::{REQUEST_TIMEOUT, explain};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -33,7 +33,7 @@ pub async fn read_provider_id(
                 }
             }
             Ok(Err(error)) => {
-                for error in errors.update([error.to_string()]) {
+                for error in errors.update([explain(&error)]) {
                     tracing::warn!(error, "cannot read spec.providerID of this Node, retrying");
                 }
             }

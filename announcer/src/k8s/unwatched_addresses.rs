@@ -14,7 +14,7 @@ use kube::api::ListParams;
 use kube::{Api, Client};
 use shared::convert::NodeObject;
 use shared::convert::reserved_addresses::control_plane_vips;
-use shared::kube_client::REQUEST_TIMEOUT;
+use shared::kube_client::{REQUEST_TIMEOUT, explain};
 use shared::watch::ObjectList;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl UnwatchedAddresses {
                 Ok(Some(event)) => drop(events_tx.send(event).await),
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::debug!(%error, "failed to read reserved addresses");
+                    tracing::debug!(error = explain(&*error), "failed to read reserved addresses");
                     has_worked &= matches!(error.downcast_ref(), Some(kube::Error::Api(status)) if status.code == 403);
                 }
             }

@@ -6,8 +6,8 @@
 //! that Service, and the certificate is verified all the same. A control-plane node uses them when its own API
 //! server is down.
 
-use crate::kube_client::format_error_chain;
-use crate::kube_client::proxy::{Proxy, TcpConnector};
+use crate::kube_client::errors::{SilentConnection, explain};
+use crate::kube_client::proxy::{Proxy, box_connector};
 use crate::resolver::SystemResolver;
 use crate::tasks::send_if_changed;
 use futures::FutureExt;
@@ -75,9 +75,9 @@ const RESPONSE_HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 const TCP_USER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Idle time before the first TCP keepalive, and the interval between keepalives.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Time without a byte in either direction until a connection is closed. The API server sends a bookmark on each watch
-/// once a minute; a process that hangs sends none, while its kernel still acknowledges keepalives. Longer than an unused
-/// connection is kept for another request (90 s).
+/// Time without a byte in either direction until a connection is closed. The kernel of an API server that hangs still
+/// acknowledges keepalives. Longer than the interval of bookmarks on a watch (60 s), and than an unused connection is kept
+/// for another request (90 s).
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(100);
 /// DNS name in the certificates of all API servers set up by kubeadm or k3s.
 const COMMON_SERVER_NAME: &str = "kubernetes";
@@ -124,6 +124,7 @@ pub(super) fn build_http_service(
     mut config: Config,
     server_order: ServerOrder,
 ) -> Result<HttpService, kube::Error> {
+    crate::tls::install_provider();
     let configured_url = base_url(&config.cluster_url);
     let proxy = Proxy::from_config(&config);
     let known_servers = |config: &Config, first, servers, health, time_limit| {
@@ -231,8 +232,8 @@ fn build_connector(
 > {
     let tcp = tcp_connector(time_limit);
     let tcp = match proxy {
-        Some(proxy) => proxy.wrap(tcp),
-        None => TcpConnector::new(tcp.map_err(BoxError::from)),
+        Some(proxy) => proxy.wrap(tcp, config)?,
+        None => box_connector(tcp.map_err(BoxError::from)),
     };
     config.rustls_https_connector_with_connector(tcp)
 }
@@ -365,7 +366,7 @@ where
                 Ok(connection) => {
                     return Ok(AbortableConnection::new(connection, abort_on));
                 }
-                Err(error) => failures.push(format!("{url}: {}", format_error_chain(&*error))),
+                Err(error) => failures.push(format!("{url}: {}", explain(&*error))),
             }
         }
         Err(AllServersFailed(failures).into())
@@ -463,7 +464,7 @@ impl<T: Read + Unpin> Read for AbortableConnection<T> {
         if read.is_ready() {
             self.reset_silence_timer();
         } else if self.silence.poll_unpin(context).is_ready() {
-            let reason = format!("no data from the API server for {SILENCE_TIMEOUT:?}");
+            let reason = SilentConnection(SILENCE_TIMEOUT);
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, reason)));
         }
         read
@@ -511,6 +512,9 @@ impl<T: Connection> Connection for AbortableConnection<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kube_client::errors::is_silent_connection;
+    use http_body_util::BodyExt;
+    use hyper::client::conn::http1;
     use hyper_util::rt::TokioIo;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -550,5 +554,23 @@ mod tests {
         let ((), ended) = tokio::join!(bookmarks, reading);
         assert_eq!(ended, ("bookmark".len() * 5, io::ErrorKind::TimedOut));
         assert_eq!(started.elapsed().as_secs(), 5 * 61 + SILENCE_TIMEOUT.as_secs());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silence_is_recognized_in_the_error_of_a_response_body() {
+        let (client, mut server) = tokio::io::duplex(1024);
+        let stream = AbortableConnection::new(TokioIo::new(client), pending().boxed());
+        let (mut sender, connection) = http1::handshake::<_, String>(stream).await.unwrap();
+        let answering = async {
+            server.read_u8().await.unwrap();
+            let head = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+            server.write_all(head).await.unwrap();
+        };
+        let reading = async move {
+            let response = sender.send_request(Request::new(String::new())).await.unwrap();
+            response.into_body().collect().await.unwrap_err()
+        };
+        let (_, (), error) = tokio::join!(connection, answering, reading);
+        assert!(is_silent_connection(&error), "{error:?}");
     }
 }

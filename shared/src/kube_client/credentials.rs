@@ -1,20 +1,24 @@
 //! Credentials in use: loaded on demand, reloaded when files change, replaced by the fallback while rejected.
 
+use crate::kube_client::client_certificate::{self, Validity};
 use crate::kube_client::connector::{
     ApiServers, HttpService, LocalServerHealth, ServerOrder, build_http_service,
 };
+use crate::kube_client::kubeconfig::{client_config, read_kubeconfig, read_merged};
 use crate::kube_client::{
     ClusterEnvironment, ConnectError, CredentialSource, FileStamps, KubeClientOptions,
-    ServerOverrides, select_source,
+    ServerOverrides, explain, select_source,
 };
 use futures::future::BoxFuture;
-use hyper::body::Incoming;
+use http_body_util::{Either, Full};
+use hyper::body::{Bytes, Incoming};
 use hyper::header::{HeaderName, HeaderValue, USER_AGENT};
 use hyper::{Request, Response, StatusCode, Uri};
 use kube::client::Body;
-use kube::config::{Config, Kubeconfig, KubeconfigError};
+use kube::config::Config;
+use kube::core::Status;
+use rustls::pki_types::UnixTime;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -320,6 +324,8 @@ impl StoreState {
 pub(super) struct LoadedCredentials {
     source: CredentialSource,
     file_stamps: FileStamps,
+    /// Validity of the client certificate, if there is one.
+    validity: Option<Validity>,
     /// Time of loading.
     loaded_at: Instant,
     /// Sends requests to any API server, as configured.
@@ -344,22 +350,23 @@ impl LoadedCredentials {
             CredentialSource::ServiceAccount(..) => Config::incluster_env()?,
             CredentialSource::Kubeconfig(path) | CredentialSource::AdminKubeconfig(path, _) => {
                 let kubeconfig = read_kubeconfig(path, &mut file_stamps)?;
-                client_config(kubeconfig, &source, &mut file_stamps)?
+                client_config(kubeconfig, &source, server, &mut file_stamps)?
             }
             CredentialSource::MergedKubeconfigs(paths) => {
                 let kubeconfig = read_merged(paths, &mut file_stamps)?;
-                client_config(kubeconfig, &source, &mut file_stamps)?
+                client_config(kubeconfig, &source, server, &mut file_stamps)?
             }
         };
         config.headers.push(user_agent());
-        let origin = source.to_string();
-        let client_error = |source| ConnectError::Client { origin, source };
+        let client_error = |reason| ConnectError::Client { origin: source.to_string(), reason };
+        let validity = client_certificate::check(&config).map_err(client_error)?;
         let (any_server, local_server, server_order_text) =
             build_services(config, &source, server, servers, local_server_health)
-                .map_err(client_error)?;
+                .map_err(|error| client_error(explain(&error)))?;
         Ok(Self {
             source,
             file_stamps,
+            validity,
             loaded_at: Instant::now(),
             any_server,
             local_server,
@@ -426,101 +433,8 @@ fn server_order(
     }
 }
 
-fn read_kubeconfig(path: &Path, file_stamps: &mut FileStamps) -> Result<Kubeconfig, ConnectError> {
-    // Record the metadata first: a change between this and reading causes a reload.
-    file_stamps.add(path.to_owned());
-    let mut kubeconfig =
-        Kubeconfig::read_from(path).map_err(|error| kubeconfig_error(path, error))?;
-    for plugin in
-        kubeconfig.auth_infos.iter_mut().filter_map(|user| user.auth_info.as_mut()?.exec.as_mut())
-    {
-        plugin.drop_env = Some(crate::cli::SECRET_VARIABLES.map(str::to_owned).into());
-    }
-    Ok(kubeconfig)
-}
-
-/// Merges the files as kubectl does: the first value wins, and missing files are skipped unless all are missing.
-fn read_merged(
-    paths: &[PathBuf],
-    file_stamps: &mut FileStamps,
-) -> Result<Kubeconfig, ConnectError> {
-    let mut merged: Option<Kubeconfig> = None;
-    let mut missing = None;
-    for path in paths {
-        let mut kubeconfig = match read_kubeconfig(path, file_stamps) {
-            Ok(kubeconfig) => kubeconfig,
-            Err(error) if !path.exists() => {
-                missing.get_or_insert(error);
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
-        // kubectl writes an empty name where no context is chosen.
-        kubeconfig.current_context.take_if(|name| name.is_empty());
-        merged = Some(match merged {
-            Some(first) => {
-                first.merge(kubeconfig).map_err(|error| kubeconfig_error(path, error))?
-            }
-            None => kubeconfig,
-        });
-    }
-    match (merged, missing) {
-        (None, Some(error)) => Err(error),
-        (merged, _) => Ok(merged.unwrap_or_default()),
-    }
-}
-
-/// Returns the configuration of the current context. Errors name `source`.
-fn client_config(
-    kubeconfig: Kubeconfig,
-    source: &CredentialSource,
-    file_stamps: &mut FileStamps,
-) -> Result<Config, ConnectError> {
-    referenced_files(&kubeconfig).for_each(|path| file_stamps.add(path));
-    let name = PathBuf::from(source.to_string());
-    let mut config =
-        Config::try_from(kubeconfig).map_err(|error| kubeconfig_error(&name, error))?;
-    trim_token(&mut config, file_stamps);
-    Ok(config)
-}
-
-/// Reads the token file here if it has white space around the token, as most editors write it: kube would send that,
-/// which no HTTP header may contain. All other token files are left to kube, which rereads them.
-fn trim_token(config: &mut Config, file_stamps: &mut FileStamps) {
-    let auth_info = &mut config.auth_info;
-    let Some(path) = auth_info.token_file.as_ref().filter(|_| auth_info.token.is_none()) else {
-        return;
-    };
-    let mut stamp = FileStamps::default();
-    stamp.add(PathBuf::from(path));
-    let Ok(text) = std::fs::read_to_string(path) else { return };
-    if text.trim() != text {
-        auth_info.token = Some(text.trim().to_owned().into());
-        file_stamps.append(stamp);
-    }
-}
-
-/// Certificate and key files named in the kubeconfig. kube reloads token files itself.
-fn referenced_files(kubeconfig: &Kubeconfig) -> impl Iterator<Item = PathBuf> {
-    let clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
-    let users = kubeconfig.auth_infos.iter().filter_map(|named| named.auth_info.as_ref());
-    let authorities = clusters.filter_map(|cluster| cluster.certificate_authority.as_ref());
-    let client_files =
-        users.flat_map(|user| user.client_certificate.iter().chain(&user.client_key));
-    authorities.chain(client_files).map(PathBuf::from)
-}
-
-fn kubeconfig_error(path: &Path, error: KubeconfigError) -> ConnectError {
-    let path = path.to_owned();
-    match error {
-        // The parser quotes the lines around the error, which may contain keys and tokens.
-        KubeconfigError::Parse(error) => {
-            let location = error.location().map(|at| format!(", line {}", at.line()));
-            ConnectError::InvalidYaml { path, location: location.unwrap_or_default() }
-        }
-        source => ConnectError::Kubeconfig { path, source },
-    }
-}
+/// Response of the API server, with its own body or one that says more.
+type ApiResponse = Response<Either<Full<Bytes>, Incoming>>;
 
 /// Sends each request with the current credentials. When they are rejected, the request is repeated with the
 /// fallback, if there is one; a rejected request had no effect. Credentials count as rejected on status 401,
@@ -554,9 +468,28 @@ impl ReauthService {
             .ok_or_else(|| "no API server configured on this host".into())
     }
 
-    async fn send(self, request: Request<Body>) -> Result<Response<Incoming>, BoxError> {
-        let RequestCredentials { credentials, is_retry } =
-            self.credential_store.next_credentials().await?;
+    async fn send(self, request: Request<Body>) -> Result<ApiResponse, BoxError> {
+        let chosen = self.credential_store.next_credentials().await?;
+        let credentials = Arc::clone(&chosen.credentials);
+        let response = self.send_with(chosen, request).await?;
+        if response.status() == StatusCode::UNAUTHORIZED
+            && let Some(validity) = credentials.validity
+            && let Some(problem) =
+                validity.problem(&credentials.source.to_string(), UnixTime::now())
+        {
+            let status = Status::failure(&problem, "Unauthorized").with_code(401);
+            let body = Full::from(serde_json::to_vec(&status)?);
+            return Ok(response.map(|_| Either::Left(body)));
+        }
+        Ok(response.map(Either::Right))
+    }
+
+    async fn send_with(
+        self,
+        chosen: RequestCredentials,
+        request: Request<Body>,
+    ) -> Result<Response<Incoming>, BoxError> {
+        let RequestCredentials { credentials, is_retry } = chosen;
         let retry = clone_request(&request);
         let is_write = !request.method().is_safe();
         let response = self.service_for(&credentials)?.oneshot(request).await?;
@@ -582,9 +515,9 @@ impl ReauthService {
 }
 
 impl Service<Request<Body>> for ReauthService {
-    type Response = Response<Incoming>;
+    type Response = ApiResponse;
     type Error = BoxError;
-    type Future = BoxFuture<'static, Result<Response<Incoming>, BoxError>>;
+    type Future = BoxFuture<'static, Result<ApiResponse, BoxError>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))

@@ -4,7 +4,7 @@ use crate::kube_client::connector::{HttpService, ServerOrder, build_http_service
 use crate::kube_client::credentials::{
     CredentialStore, LoadedCredentials, anonymous_local_service,
 };
-use crate::kube_client::format_error_chain;
+use crate::kube_client::explain;
 use http_body_util::{BodyExt, Limited};
 use hyper::{Request, StatusCode, Uri};
 use kube::client::Body;
@@ -40,7 +40,7 @@ pub struct ProbeError(pub(super) String);
 
 impl LocalApiServer {
     pub(super) fn new(credentials: Arc<CredentialStore>, port: u16, client: kube::Client) -> Self {
-        let anonymous = anonymous_local_service(port).map_err(|error| format_error_chain(&error));
+        let anonymous = anonymous_local_service(port).map_err(|error| explain(&error));
         Self { credentials, port, last_working: Arc::default(), anonymous, client }
     }
 
@@ -74,7 +74,7 @@ impl LocalApiServer {
     /// # Errors
     /// When connecting fails or the connection closes.
     pub async fn get(&self, path: &str) -> Result<StatusCode, ProbeError> {
-        self.probe(path).await.map_err(|error| ProbeError(format_error_chain(&*error)))
+        self.probe(path).await.map_err(|error| ProbeError(explain(&*error)))
     }
 
     async fn probe(&self, path: &str) -> Result<StatusCode, BoxError> {
@@ -196,7 +196,7 @@ impl HealthClient {
     /// Another status, or a connection that fails.
     pub async fn check(&self) -> Result<(), ProbeError> {
         let status = send_probe(self.server.clone(), &self.path).await;
-        match status.map_err(|error| ProbeError(format_error_chain(&*error)))? {
+        match status.map_err(|error| ProbeError(explain(&*error)))? {
             status if status.is_success() => Ok(()),
             status => Err(ProbeError(format!("status {status}"))),
         }

@@ -1,4 +1,5 @@
 mod admin_fallback;
+mod certificates;
 mod credential_files;
 mod local_server;
 mod server_order;
@@ -50,6 +51,10 @@ impl Drop for TempDir {
     fn drop(&mut self) {
         drop(fs::remove_dir_all(&self.0));
     }
+}
+
+fn testdata(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)
 }
 
 const AN_HOUR: Duration = Duration::from_secs(3600);

@@ -88,7 +88,8 @@ async fn invalid_kubeconfig_is_named_without_its_contents() {
         "users:\n- name: u\n  user:\n    token: [sesame\n",
         "users: sesame\n",
         "users:\n- name: u\n  user: sesame\n",
-        "users:\n- {name: u, user: {client-key-data: sesame!}}\ncurrent-context: x\n\
+        "users:\n- {name: u, user: {client-certificate-data: AAAA, client-key-data: sesame!}}\n\
+         current-context: x\n\
          clusters: [{name: c, cluster: {server: 'https://127.0.0.1:1'}}]\n\
          contexts: [{name: x, context: {cluster: c, user: u}}]\n",
     ];
@@ -174,5 +175,46 @@ async fn request_cancelled_during_credential_load_affects_no_other() {
         }
         cancelled.abort();
         assert_eq!(get_version(&client).await, Ok(()), "cancelled after {steps} steps");
+    }
+}
+
+#[tokio::test]
+async fn kubeconfig_is_read_as_by_kubectl() {
+    let dir = TempDir::new();
+    let mut server = server().await;
+    dir.write("token", "from-file");
+    let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
+    // A part of the kubeconfig, its replacement, and the token that the server gets.
+    let cases = [
+        ("server:", "certificate-authority: '', tls-server-name: '', server:", "t"),
+        ("server:", "certificate-authority-data: \"IyBu\\nb25l\\n\", server:", "t"),
+        ("token:", "client-certificate-data: '', username: '', password: '', token:", "t"),
+        ("token:", "client-key: unused.pem, token:", "t"),
+        ("token:", "tokenFile: token, token:", "from-file"),
+        ("token:", "tokenFile: missing, token:", "t"),
+        ("\"t\"", "\"t\\n\"", "t"),
+        ("http://", "", ""),
+    ];
+    for (part, replacement, token) in cases {
+        dir.write("admin.conf", &kubeconfig(&url(&server), "t").replace(part, replacement));
+        assert_eq!(get_version(&client).await, Ok(()), "{replacement}");
+        assert_eq!(tokens(&mut server), [token], "{replacement}");
+    }
+}
+
+#[tokio::test]
+async fn errors_of_tokens_and_plugins_quote_no_credentials() {
+    let dir = TempDir::new();
+    let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
+    let cases = [
+        ("token: \"open\\nsesame\"", "control character"),
+        ("exec: {command: sh, args: ['-c', 'echo sesame; exit 3']}", "failed (exit status: 3)"),
+        ("exec: {command: echo, args: [sesame]}", "did not print a valid ExecCredential"),
+    ];
+    for (user, expected) in cases {
+        let text = kubeconfig("http://127.0.0.1:1", "t").replace("token: \"t\"", user);
+        dir.write("admin.conf", &text);
+        let message = get_version(&client).await.unwrap_err();
+        assert!(message.contains(expected) && !message.contains("sesame"), "{message}");
     }
 }

@@ -149,17 +149,14 @@ async fn pending_request_moves_on_when_local_server_hangs() {
 /// TLS server with a certificate for the name `kubernetes`, signed by the CA in `ca.pem`. Responds with 200 to
 /// all requests until the test ends.
 pub(super) fn tls_server() -> SocketAddr {
-    drop(rustls::crypto::ring::default_provider().install_default());
-    let certificate = CertificateDer::from_pem_slice(include_bytes!(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/testdata/server.pem"
-    )))
-    .unwrap();
-    let key = PrivateKeyDer::from_pem_slice(include_bytes!(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/testdata/server-key.pem"
-    )))
-    .unwrap();
+    tls_server_with("server.pem", "server-key.pem")
+}
+
+/// The same with other files of `testdata`.
+pub(super) fn tls_server_with(certificate: &str, key: &str) -> SocketAddr {
+    crate::tls::install_provider();
+    let certificate = CertificateDer::from_pem_file(testdata(certificate)).unwrap();
+    let key = PrivateKeyDer::from_pem_file(testdata(key)).unwrap();
     let config = ServerConfig::builder().with_no_client_auth();
     let config = Arc::new(config.with_single_cert(vec![certificate], key).unwrap());
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
