@@ -7,6 +7,7 @@ mod stream;
 
 pub use list::ObjectList;
 
+use crate::kube_client::explain;
 use crate::retry::RequestBackoff;
 use futures::{Stream, StreamExt, pin_mut};
 use kube::core::Status;
@@ -221,9 +222,9 @@ impl WatchBackoff {
                 tracing::debug!(kind, "watch expired, listing again");
             }
             error if self.count == 0 => {
-                tracing::warn!(kind, %error, "watch failed, retrying")
+                tracing::warn!(kind, error = %explain(error), "watch failed, retrying")
             }
-            error => tracing::debug!(kind, %error, "watch still failing"),
+            error => tracing::debug!(kind, error = %explain(error), "watch still failing"),
         }
         self.count = self.count.saturating_add(1);
         delay

@@ -10,6 +10,7 @@
 //! restored to an older state, a client that only resumes its watch stays in the old world.
 
 use crate::kube_client::REQUEST_TIMEOUT;
+use crate::kube_client::errors::is_silent_connection;
 use crate::watch::ObjectList;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
@@ -86,6 +87,9 @@ impl<K: Resource + Clone + DeserializeOwned + Debug + Send + 'static> Watcher<K>
                     Ok(Some(Ok(event))) => {
                         self.handle_event(event, Phase::Watching(events, ends_at))
                     }
+                    // An API server sends no bookmark until its cache has passed the version at which the watch began.
+                    // So silence is no failure; the check tells a quiet server from one that hangs.
+                    Ok(Some(Err(error))) if is_silent_connection(&error) => (None, Phase::Check),
                     Ok(Some(Err(error))) => (Some(Err(Error::WatchFailed(error))), Phase::Check),
                     Ok(None) if Instant::now() + WATCH_TIMEOUT_SLACK >= ends_at => {
                         (None, Phase::StartWatch)

@@ -1,10 +1,15 @@
 use super::*;
+use crate::kube_client::errors::SilentConnection;
+use crate::log::capture::CapturedLog;
 use crate::testing::{MockRequest, mock_client};
 use Event::{Apply, Delete, Init, InitApply, InitDone};
 use futures::stream;
+use http_body_util::StreamBody;
+use hyper::body::{Bytes, Frame};
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
+use std::io;
 
 /// A ConfigMap with `value` as its data; an empty one is ignored by [`value`].
 fn config_map(name: &str, value: &str) -> ConfigMap {
@@ -322,5 +327,37 @@ async fn broken_watch_resumes_unless_version_went_back() {
     {
         assert_eq!(events_rx.recv().await, Some(expected));
     }
+    watching.abort();
+}
+
+/// Body of a response from an API server without objects, whose watches never send anything.
+async fn quiet_body(is_watch: bool) -> io::Result<Frame<Bytes>> {
+    if !is_watch {
+        return Ok(Frame::data(Bytes::from(list("1", json!([])).to_string())));
+    }
+    let silence = Duration::from_secs(100);
+    tokio::time::sleep(silence).await;
+    Err(io::Error::new(io::ErrorKind::TimedOut, SilentConnection(silence)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_watch_resumes_without_a_warning() {
+    let log = CapturedLog::capture();
+    let (requests_tx, mut requests_rx) = mpsc::unbounded_channel();
+    let server = tower::service_fn(move |request: hyper::Request<kube::client::Body>| {
+        let uri = request.uri().to_string();
+        let body = StreamBody::new(stream::once(quiet_body(uri.contains("watch=true"))));
+        requests_tx.send(uri).unwrap();
+        std::future::ready(Ok::<_, io::Error>(hyper::Response::new(body)))
+    });
+    let api: Api<ConfigMap> = Api::all(kube::Client::new(server, "default"));
+    let (events_tx, _events_rx) = mpsc::channel(16);
+    let watching =
+        tokio::spawn(watch_objects(api, watcher::Config::default(), value, Some, events_tx));
+    for expected in ["limit=200", "watch=true", "limit=1", "watch=true"] {
+        let uri = requests_rx.recv().await.unwrap();
+        assert!(uri.contains(expected), "{uri}");
+    }
+    assert_eq!(log.count("watch failed"), 0);
     watching.abort();
 }
