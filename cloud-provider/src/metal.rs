@@ -134,7 +134,7 @@ pub(crate) async fn cluster_uid(client: Client) -> Result<String, String> {
         Ok(Err(kube::Error::Api(status))) if status.code == 403 => {
             "the role has no get on it; apply manifests/metal/rbac.yaml".to_owned()
         }
-        Ok(Err(error)) => shared::kube_client::explain(&error),
+        Ok(Err(error)) => explain(&error),
         Err(_) => "no response".to_owned(),
     };
     Err(format!(
