@@ -70,5 +70,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         }),
     );
     let labels_rx = daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.label_changes));
-    daemon.spawn("Node labels", run_node_labeler(client.clone(), config.node.clone(), labels_rx));
+    let labeler =
+        run_node_labeler(client.clone(), context.recorder.clone(), config.node.clone(), labels_rx);
+    daemon.spawn("Node labels", labeler);
 }

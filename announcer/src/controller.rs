@@ -24,9 +24,11 @@ use announcer_core::model::vip_groups::{OwnershipByInterface, VipGroup};
 use announcer_core::planner::interface_inputs::interface_inputs;
 use announcer_core::planner::readiness::not_ready_reason;
 use announcer_core::planner::state::Event;
+use announcer_core::planner::write_causes::edited_or_moved_service;
 use announcer_core::planner::{Plan, Planner, VipHost};
 use futures::future::OptionFuture;
 use shared::clock::{Clock, sleep_until};
+use shared::other_writers::service_reporter;
 use shared::service_writer::{ServiceWriter, WriteResult};
 use shared::signals;
 use shared::tasks::send_if_changed;
@@ -78,10 +80,11 @@ impl Controller {
         let heartbeat = Heartbeat::new(clock, STALL_TIMEOUT);
         daemon.endpoints.heartbeats.push(("controller loop", heartbeat.clone()));
         // Ownership is settled by the election, and every write carries the resourceVersion that it was decided on.
-        let writer = context
-            .cluster
-            .as_ref()
-            .map(|cluster| ServiceWriter::without_leadership(cluster.client.clone(), clock));
+        let status_patches = context.cluster.as_ref().map(|cluster| {
+            let writer = ServiceWriter::without_leadership(cluster.client.clone(), clock);
+            let reporter = service_reporter(cluster.client.clone(), context.recorder.clone());
+            PatchQueue::new(writer).with_undo_reporter(reporter)
+        });
         Self {
             planner: Planner::new(config.clone())
                 .with_first_route_delay(context.config.first_route_delay()),
@@ -94,7 +97,7 @@ impl Controller {
             control_plane_tx: context.control_plane.clone(),
             not_ready_tx: context.not_ready.clone(),
             conflicts_tx: context.conflicts.clone(),
-            status_patches: writer.map(PatchQueue::new),
+            status_patches,
             ownership_reporter: OwnershipReporter::new(
                 config.node.clone(),
                 clock,
@@ -188,6 +191,12 @@ impl Controller {
 
     /// Passes `event` to the planner, whose plan is due afterwards.
     fn handle_event(&mut self, event: Event) {
+        if let Event::Cluster(event) = &event
+            && let Some(key) = edited_or_moved_service(event, &self.planner.state().common.cluster)
+            && let Some(status_patches) = &mut self.status_patches
+        {
+            status_patches.forget_writes(key);
+        }
         self.planner.handle_input(self.clock.now(), event);
     }
 
@@ -269,7 +278,7 @@ impl Controller {
             WriteResult::Conflict | WriteResult::NotFound | WriteResult::NotLeader => {
                 tracing::debug!(%service, answer = ?result, "Service status not updated");
             }
-            WriteResult::Rejected(error) => {
+            WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
                 let uid = self
                     .planner
                     .state()

@@ -80,7 +80,7 @@ pub async fn run(config: Config, host: &str) -> anyhow::Result<()> {
     // No write is in flight any more, so the next leader may start at once.
     resign_tx.send_replace(true);
     if timeout(LEASE_RELEASE_TIMEOUT, election.join()).await.is_err() {
-        tracing::warn!("timed out releasing the Lease, leaving it to expire");
+        tracing::warn!("timed out releasing the Lease; the next leader starts when it expires");
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ fn start_election(
         }
         None => {
             let (leadership_tx, leadership_rx) = watch::channel(Leadership::permanent());
-            let waiting = AbortOnDrop::spawn("wait for the original", async move {
+            let waiting = AbortOnDrop::spawn("hold leadership", async move {
                 signals::wait_for_shutdown(&mut resign_rx).await;
                 drop(leadership_tx);
             });

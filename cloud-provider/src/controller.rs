@@ -13,6 +13,7 @@ use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
 use crate::reserved_addresses::watch_reserved_addresses;
 use futures::future::OptionFuture;
+use ipam::fencing::{LATE_WRITE_TIMEOUT, UNFENCED_READ_INTERVAL};
 use ipam::plan::Plan;
 use ipam::refusal::Refusal;
 use ipam::service_write::{Edit, ServiceWrite};
@@ -20,11 +21,13 @@ use ipam::state::{Event, IpamState};
 use kube::runtime::watcher;
 use kube::{Api, Client};
 use serde_json::{Map, Value, json};
-use shared::clock::Clock;
+use shared::clock::{Clock, sleep_until};
 use shared::cloud_client::CloudClient;
 use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
 use shared::leader_election::Leadership;
+use shared::object_metadata::read_metadata;
+use shared::other_writers::service_reporter;
 use shared::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use shared::tasks::{self, AbortOnDrop};
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
@@ -42,6 +45,7 @@ use types::annotations::{
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
 use types::log_once::LogOnce;
 use types::state_machine::Time;
+use types::undone_writes::WrittenFields;
 
 /// Capacity of the event queue; the watches block while it is full. It is also the largest number of events that are
 /// applied before the term checks whether it is over.
@@ -82,6 +86,8 @@ pub async fn run_while_leader(
     let leadership = *leadership_rx.borrow();
     let this_term = leadership.term();
     let (events_tx, mut events_rx) = mpsc::channel(EVENT_QUEUE_LEN);
+    // Weak, so that the queue still closes when the watches end.
+    let unfenced_tx = events_tx.downgrade();
     let client = &context.client;
     let _reserved = AbortOnDrop::spawn(
         "reserved addresses",
@@ -112,11 +118,13 @@ pub async fn run_while_leader(
     let is_over =
         |leadership: &Leadership| !leadership.was_leader() || leadership.term() != this_term;
     loop {
+        let unfenced_read_at = term.next_unfenced_read().map(|time| context.clock.instant(time));
         // `biased`: a lost Lease ends the term at once, however many events are waiting.
         tokio::select! {
             biased;
             _ = leadership_rx.wait_for(is_over) => return false,
             () = signals::wait_for_shutdown(&mut shutdown_rx) => break,
+            () = sleep_until(unfenced_read_at) => term.start_unfenced_read(&unfenced_tx),
             outcome = term.writes.next() => term.handle_response(&outcome),
             event = events_rx.recv() => {
                 let Some(event) = event else { return false };
@@ -128,7 +136,9 @@ pub async fn run_while_leader(
     let responded = timeout(FINAL_RESPONSES_TIMEOUT, term.writes.finish()).await.unwrap_or(false);
     let all_confirmed = responded && term.ipam.is_fenced();
     if !all_confirmed {
-        tracing::warn!("unconfirmed updates at shutdown, leaving the Lease to expire");
+        tracing::warn!(
+            "an update of a Service may still be under way, so the Lease is not released; the next leader starts when it expires"
+        );
     }
     all_confirmed
 }
@@ -145,6 +155,9 @@ struct Term<'a> {
     /// Services whose writes are not in the queue yet, with the time when the change that caused the write was
     /// received.
     unqueued: BTreeMap<ServiceKey, Time>,
+    /// When to read the Services that are still not fenced.
+    unfenced_read_at: Time,
+    unfenced_reader: Option<AbortOnDrop<()>>,
 }
 
 impl<'a> Term<'a> {
@@ -162,6 +175,7 @@ impl<'a> Term<'a> {
             IpamState::after_unclean_handover(class)
         };
         let ipam = if metal.is_some() { ipam.with_cloud() } else { ipam };
+        let undo_reporter = service_reporter(context.client.clone(), context.recorder.clone());
         Self {
             context,
             metal,
@@ -170,10 +184,28 @@ impl<'a> Term<'a> {
                 .with_tenant_isolation(config.tenant_isolation),
             config_map_missing: false,
             invalid_pools: LogOnce::new(),
-            writes: PatchQueue::new(writer),
+            writes: PatchQueue::new(writer).with_undo_reporter(undo_reporter),
             service_events: EventDeduplicator::new(context.recorder.clone()),
             unqueued: BTreeMap::new(),
+            unfenced_read_at: context.clock.now() + LATE_WRITE_TIMEOUT,
+            unfenced_reader: None,
         }
+    }
+
+    fn next_unfenced_read(&self) -> Option<Time> {
+        if self.ipam.is_fenced() { None } else { Some(self.unfenced_read_at) }
+    }
+
+    /// Starts to read the Services whose fencing updates keep failing, unless that is under way.
+    fn start_unfenced_read(&mut self, events_tx: &mpsc::WeakSender<Event>) {
+        self.unfenced_read_at = self.context.clock.now() + UNFENCED_READ_INTERVAL;
+        if self.unfenced_reader.as_ref().is_some_and(|reader| !reader.is_finished()) {
+            return;
+        }
+        let Some(events_tx) = events_tx.upgrade() else { return };
+        let keys = self.ipam.unfenced_services();
+        let reader = read_unfenced(self.context.client.clone(), keys, events_tx);
+        self.unfenced_reader = Some(AbortOnDrop::spawn("unfenced Services", reader));
     }
 
     /// Applies `first` and the events queued behind it, then plans once and publishes the changes.
@@ -209,8 +241,8 @@ impl<'a> Term<'a> {
                 let config_map = self.ipam.config_map().map(tracing::field::display);
                 tracing::warn!(
                     config_map,
-                    "the ConfigMap with the address pools does not exist; KUBEVIP_CONFIG_MAP and KUBEVIP_NAMESPACE choose \
-                     another one"
+                    "the ConfigMap with the address pools does not exist: create it, or name another one with \
+                     KUBEVIP_CONFIG_MAP and KUBEVIP_NAMESPACE"
                 );
             }
             self.config_map_missing = is_missing;
@@ -219,7 +251,8 @@ impl<'a> Term<'a> {
         if pools {
             let faults = self.ipam.pool_faults().map(ToString::to_string);
             for error in self.invalid_pools.update(faults) {
-                tracing::error!(%error, "invalid address pool, other pools are not affected");
+                let config_map = self.ipam.config_map().map(tracing::field::display);
+                tracing::error!(config_map, %error, "invalid address pool: correct it in the ConfigMap; other pools go on working");
             }
         }
     }
@@ -268,7 +301,8 @@ impl<'a> Term<'a> {
                 tracing::debug!(%service, %change, "updated Service");
             }
             WriteResult::Rejected(error) if change.is_fencing_update() => {
-                tracing::warn!(%service, %error, "API server rejected the fencing update, skipping this Service");
+                let event = change.rejection_event(service, error);
+                self.service_events.record_if_changed(service, Some(event));
                 self.apply_event(Event::FencingRejected(service.clone()));
                 self.plan_and_queue_patches(self.context.clock.now());
             }
@@ -283,14 +317,14 @@ impl<'a> Term<'a> {
             WriteResult::Conflict | WriteResult::NotFound | WriteResult::NotLeader => {
                 tracing::debug!(%service, reason = ?answer, "Service not updated, it is decided again");
             }
-            WriteResult::Rejected(error) => {
+            WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
                 metrics.write_errors.inc();
                 let event = change.rejection_event(service, error);
                 self.service_events.record_if_changed(service, Some(event));
             }
             WriteResult::Failed(error) => {
                 metrics.write_errors.inc();
-                tracing::warn!(%service, %error, "failed to update Service, retrying");
+                tracing::warn!(%service, %error, "failed to update Service, retrying; if this goes on, check the API server and its admission webhooks");
             }
         }
         self.queue_patches();
@@ -328,6 +362,10 @@ impl VersionedPatch for AddressPatch {
 
     fn part(&self) -> ServicePart {
         ServicePart::Object
+    }
+
+    fn written_fields(&self) -> WrittenFields {
+        self.write.written_fields()
     }
 
     fn merge_patch(&self) -> Value {
@@ -430,7 +468,10 @@ impl AddressPatch {
             subject: Subject::Service { key: service.clone(), uid: self.write.uid.clone() },
             severity: Severity::Warning,
             reason: "UpdateRejected".to_owned(),
-            message: format!("the API server rejected the update ({self}), trying again: {error}"),
+            message: format!(
+                "the API server rejected an update of Service {service}: {error}. Correct the Service, or the webhook, \
+                 policy or role that is named here; the update is tried again"
+            ),
         }
     }
 }
@@ -465,6 +506,18 @@ impl AllocationWarning {
             severity: Severity::Warning,
             reason,
             message: message.clone(),
+        }
+    }
+}
+
+/// Reports the current version of each Service in `keys`. The watch cannot prove that no late write has arrived: it may lag.
+async fn read_unfenced(client: Client, keys: Vec<ServiceKey>, events_tx: mpsc::Sender<Event>) {
+    for key in keys {
+        let services: Api<ServiceObject> = Api::namespaced(client.clone(), &key.namespace);
+        let Some(metadata) = read_metadata(&services, &key.name).await else { continue };
+        let version = ResourceVersion(metadata.resource_version.unwrap_or_default());
+        if events_tx.send(Event::FencingExpired(key, version)).await.is_err() {
+            return;
         }
     }
 }

@@ -230,7 +230,8 @@ async fn watch_endpoint_addresses(
                 for error in logged_errors.update(found.as_ref().err().cloned()) {
                     tracing::warn!(
                         %error,
-                        "no addresses of controlPlaneEndpoint, they may be assigned to Services"
+                        "the address of controlPlaneEndpoint in the ConfigMap kube-system/kubeadm-config is unknown, so a Service \
+                         could get it: keep it out of the pools"
                     );
                 }
                 found.ok().map(endpoint_observation)
@@ -365,7 +366,8 @@ impl ReservedAddresses {
                     tracing::warn!(
                         %source,
                         missing = source.required_permission(),
-                        "no permission to read reserved addresses, they may be assigned to Services"
+                        "no permission to read addresses of nodes or the control plane, so a Service could get one of them: add \
+                         the missing permission to the role, or keep them out of the pools"
                     );
                 }
                 self.mark_listed(source)
@@ -393,7 +395,8 @@ impl ReservedAddresses {
         for source in &pending_sources {
             tracing::warn!(
                 %source,
-                "timed out reading reserved addresses, they may be assigned to Services until they are known"
+                "timed out reading addresses of nodes or the control plane, so a Service could get one of them until they \
+                 are read: keep them out of the pools"
             );
         }
         (!pending_sources.is_empty()).then_some(Event::ReservedAddressesSynced)

@@ -45,6 +45,8 @@ pub enum WriteResult {
     NotLeader,
     /// Rejected by validation, admission or RBAC, with the message.
     Rejected(String),
+    /// The API server could not call an admission webhook, with the message. The write has not taken effect.
+    WebhookFailed(String),
     /// No response, or an error that may be temporary, with the message. The write may have taken effect.
     Failed(String),
 }
@@ -126,6 +128,10 @@ impl ServiceWriter {
         }
     }
 
+    pub(crate) const fn clock(&self) -> Clock {
+        self.clock
+    }
+
     /// Returns the time until which an overloaded API server should get no writes.
     #[must_use]
     pub fn paused_until(&self) -> Option<Instant> {
@@ -137,7 +143,7 @@ impl ServiceWriter {
         let mut overload = self.overload.lock().unwrap_or_else(PoisonError::into_inner);
         // Of the requests that were under way together, the first counts.
         let is_paused = overload.paused_until.is_some_and(|until| Instant::now() < until);
-        if is_overloaded(status) && !is_paused {
+        if is_overloaded(status) && !is_webhook_denial(error) && !is_paused {
             overload.paused_until =
                 Some(Instant::now() + overload.backoff.delay_after(Some(status)));
         }
@@ -255,6 +261,12 @@ fn build_request(
 }
 
 fn result_from_error(error: kube::Error) -> WriteResult {
+    if is_webhook_denial(&error) {
+        return WriteResult::Rejected(explain(&error));
+    }
+    if is_webhook_failure(&error) {
+        return WriteResult::WebhookFailed(explain(&error));
+    }
     match error {
         kube::Error::Api(status) if status.code == 409 => WriteResult::Conflict,
         kube::Error::Api(status) if status.code == 404 => WriteResult::NotFound,
@@ -263,6 +275,20 @@ fn result_from_error(error: kube::Error) -> WriteResult {
         }
         error => WriteResult::Failed(explain(&error)),
     }
+}
+
+/// Whether an admission webhook has denied the request. A webhook chooses the status code itself, so the code says nothing
+/// about the API server or about other Services.
+fn is_webhook_denial(error: &kube::Error) -> bool {
+    let kube::Error::Api(status) = error else { return false };
+    status.message.starts_with("admission webhook ")
+        && status.message.contains("denied the request")
+}
+
+/// Whether the API server could not call an admission webhook. Only the message tells this from other internal errors.
+fn is_webhook_failure(error: &kube::Error) -> bool {
+    let kube::Error::Api(status) = error else { return false };
+    status.code == 500 && status.message.contains("failed calling webhook")
 }
 
 /// Whether the API server has rejected the request for good: 400, 403, 422.

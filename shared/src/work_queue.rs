@@ -2,6 +2,7 @@
 //!
 //! The caller sets the desired patch of each Service whenever it changes. A patch is sent until the API server
 //! accepts it or the caller removes it. The watch delivers the result, and the caller sets the next patch.
+//! Patches that another program keeps undoing are delayed ([`types::undone_writes`]).
 
 use crate::clock;
 use crate::retry::random;
@@ -16,6 +17,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use types::backoff::Backoff;
 use types::kubernetes::{ResourceVersion, ServiceKey};
+use types::undone_writes::{UndoneWrites, WrittenFields};
 
 /// Maximum number of concurrent requests: enough to hide the latency of the API server without overloading it.
 const MAX_CONCURRENT_WRITES: usize = 16;
@@ -44,7 +46,12 @@ pub trait VersionedPatch: Clone + PartialEq + Send + 'static {
     fn part(&self) -> ServicePart;
     /// JSON merge patch without the resourceVersion.
     fn merge_patch(&self) -> Value;
+    /// The fields and values by which a repeat of this patch is recognised.
+    fn written_fields(&self) -> WrittenFields;
 }
+
+/// Starts the report about a Service on which this merge patch keeps being undone.
+pub type UndoReporter = Box<dyn Fn(ServiceKey, &Value) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// Result of one write.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +71,9 @@ pub struct PatchQueue<C> {
     in_flight: FuturesUnordered<BoxFuture<'static, PatchOutcome<C>>>,
     /// Services with an unconfirmed write, which may still take effect.
     unconfirmed: BTreeSet<ServiceKey>,
+    undone: UndoneWrites<ServiceKey>,
+    undo_reporter: Option<UndoReporter>,
+    undo_reports: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
 impl<C: VersionedPatch> PatchQueue<C> {
@@ -75,7 +85,22 @@ impl<C: VersionedPatch> PatchQueue<C> {
             queue: RetryQueue::new(),
             in_flight: FuturesUnordered::new(),
             unconfirmed: BTreeSet::new(),
+            undone: UndoneWrites::default(),
+            undo_reporter: None,
+            undo_reports: FuturesUnordered::new(),
         }
+    }
+
+    /// Reports the Services on which patches keep being undone.
+    #[must_use]
+    pub fn with_undo_reporter(mut self, reporter: UndoReporter) -> Self {
+        self.undo_reporter = Some(reporter);
+        self
+    }
+
+    /// Forgets what was written to the Service `key`, so that the next patch does not count as a repeat.
+    pub fn forget_writes(&mut self, key: &ServiceKey) {
+        self.undone.forget(key);
     }
 
     /// Sets the desired patch of the Service `key`; `None` removes it.
@@ -125,6 +150,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
                     self.handle_outcome(&outcome);
                     return outcome;
                 }
+                Some(()) = self.undo_reports.next() => {}
                 () = clock::sleep_until(next_due) => {}
             }
         }
@@ -139,6 +165,13 @@ impl<C: VersionedPatch> PatchQueue<C> {
             let Some((service, patch)) = self.queue.start_next(now) else {
                 return self.queue.next_due();
             };
+            let fields = patch.written_fields();
+            if let Some(delay) = self.undone.delay(&service, &fields, self.writer.clock().now()) {
+                // It waits among the retries, where it holds up no new patch.
+                self.queue
+                    .handle_response(&service, &patch, now, |_| RetryDecision::RetryAfter(delay));
+                continue;
+            }
             let writer = Arc::clone(&self.writer);
             self.in_flight.push(Box::pin(async move {
                 let result = writer
@@ -150,7 +183,18 @@ impl<C: VersionedPatch> PatchQueue<C> {
         None
     }
 
+    fn record_write(&mut self, service: &ServiceKey, patch: &C) {
+        let now = self.writer.clock().now();
+        let is_report_due = self.undone.record(service, patch.written_fields(), now);
+        if is_report_due && let Some(reporter) = &self.undo_reporter {
+            self.undo_reports.push(reporter(service.clone(), &patch.merge_patch()));
+        }
+    }
+
     fn handle_outcome(&mut self, outcome: &PatchOutcome<C>) {
+        if outcome.result == WriteResult::Written {
+            self.record_write(&outcome.service, &outcome.patch);
+        }
         match outcome.result {
             // The Service has another resourceVersion now, so no earlier write can take effect.
             WriteResult::Written | WriteResult::Conflict | WriteResult::NotFound => {
@@ -159,7 +203,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
             WriteResult::Failed(_) => {
                 self.unconfirmed.insert(outcome.service.clone());
             }
-            WriteResult::Rejected(_) | WriteResult::NotLeader => {}
+            WriteResult::Rejected(_) | WriteResult::WebhookFailed(_) | WriteResult::NotLeader => {}
         }
         let decide = |failures: u32| match &outcome.result {
             WriteResult::Written => RetryDecision::Done,
@@ -178,7 +222,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
 fn retry_delay(result: &WriteResult, failures: u32, random: u16) -> Duration {
     match (result, failures.checked_sub(QUICK_RETRIES)) {
         (WriteResult::Rejected(_), _) => REJECTED_BACKOFF.delay(failures),
-        (WriteResult::Failed(_), Some(failures)) => {
+        (WriteResult::Failed(_) | WriteResult::WebhookFailed(_), Some(failures)) => {
             OUTAGE_BACKOFF.delay_with_full_jitter(failures, random)
         }
         _ => WRITE_BACKOFF.delay(failures),

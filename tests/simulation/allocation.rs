@@ -20,6 +20,7 @@ mod fault_mix;
 mod final_invariants;
 mod ledger;
 mod network;
+mod other_programs;
 mod server;
 mod term;
 mod user_actions;
@@ -35,6 +36,7 @@ use super::lease_store::LeaseStore;
 use super::rng::Rng;
 use fault_mix::FaultMix;
 use ledger::Ledger;
+use other_programs::OtherPrograms;
 use server::{Answer, Server};
 use std::time::Duration;
 use term::Provider;
@@ -54,6 +56,8 @@ pub struct Circumstances {
     pub compares: bool,
     /// Whether a provider asks for leadership before each write, and times the write out when that ends.
     pub checks_leadership: bool,
+    /// Whether a webhook dies and an operator undoes writes. Only these runs last long enough to delay repeated writes.
+    pub has_other_programs: bool,
 }
 
 impl Circumstances {
@@ -62,6 +66,7 @@ impl Circumstances {
         late_write_window: Duration::from_secs(60),
         compares: true,
         checks_leadership: true,
+        has_other_programs: false,
     };
 }
 
@@ -120,6 +125,8 @@ enum SimEvent {
     WriteReturns(Request, Answer),
     /// A pause of this term's writes may be over.
     Retry(usize, u64),
+    /// This term reads the Services that it could not fence.
+    ReadUnfenced(usize, u64),
     User,
 }
 
@@ -144,6 +151,7 @@ impl SimEvent {
             | Self::Deliver(Listener { who, .. })
             | Self::Reserved(who, _)
             | Self::WriteReturns(Request { who, .. }, _)
+            | Self::ReadUnfenced(who, _)
             | Self::Retry(who, _) => Some(*who),
             _ => None,
         }
@@ -161,6 +169,7 @@ struct Run {
     lease: LeaseStore,
     server: Server,
     ledger: Ledger,
+    others: OtherPrograms,
     providers: Vec<Provider>,
     outcome: Outcome,
     trace: Option<Vec<String>>,
@@ -196,6 +205,7 @@ impl Run {
             mood,
             server: Server::default(),
             ledger: Ledger::default(),
+            others: OtherPrograms::default(),
             providers: (0..count).map(Provider::new).collect(),
             outcome: Outcome::default(),
             trace,
@@ -204,7 +214,11 @@ impl Run {
 
     fn play_all(&mut self) -> Result<Outcome, Violation> {
         self.plan_trouble();
-        self.play(FAULT_PERIOD)?;
+        if self.circumstances.has_other_programs {
+            self.play_beside_other_programs()?;
+        } else {
+            self.play(FAULT_PERIOD)?;
+        }
         self.check_peace()?;
         Ok(self.outcome)
     }
@@ -254,6 +268,7 @@ impl Run {
             SimEvent::WriteArrives(request) => return self.write_arrives(request),
             SimEvent::WriteReturns(request, answer) => self.write_returns(&request, answer),
             SimEvent::Retry(who, term) => self.retry(who, term),
+            SimEvent::ReadUnfenced(who, term) => self.read_unfenced(who, term),
             SimEvent::User => self.user_acts(),
         }
         Ok(())

@@ -129,6 +129,23 @@ fn allocation_never_duplicates_or_loses_an_address() -> Result<()> {
 }
 
 #[test]
+fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
+    let circumstances = Circumstances { has_other_programs: true, ..Circumstances::USUAL };
+    if let Some(seed) = number("SEED")? {
+        let (trace, outcome) = allocation::tell(seed, circumstances);
+        println!("{}", trace.join("\n"));
+        outcome?;
+        return Ok(());
+    }
+    // These runs are four times as long as the usual ones.
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 10;
+    for seed in 0..runs {
+        allocation::run(seed, circumstances)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn checker_notices_duplicate_allocation() {
     let careless = [
         Circumstances { compares: false, ..Circumstances::USUAL },

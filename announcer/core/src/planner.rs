@@ -31,6 +31,7 @@ mod status_limiter;
 mod traffic_rules;
 pub mod unannounced;
 pub mod warning_schedule;
+pub mod write_causes;
 
 use crate::bgp::peers::keep_running_sessions;
 use crate::bgp::routes::Routes;

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use types::annotations::VIP_HOST;
 use types::kubernetes::{Ingress, ResourceVersion};
+use types::undone_writes::WrittenFields;
 
 /// A patch of a Service status.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,6 +26,25 @@ impl VersionedPatch for StatusPatch {
 
     fn part(&self) -> ServicePart {
         ServicePart::Status
+    }
+
+    fn written_fields(&self) -> WrittenFields {
+        let mut fields = WrittenFields::default();
+        if let Some(ingress) = &self.0.ingress {
+            fields.insert("ingress", format!("{ingress:?}"));
+        }
+        // The conditions of other programs are only copied, and may change with each of their writes.
+        if let Some(conditions) = &self.0.conditions {
+            fields.insert("conditions", (&conditions.shared, &conditions.dns_group));
+        }
+        // With the epoch, a node that gets an address back does not repeat its earlier write.
+        if let Some(host) = &self.0.vip_host {
+            fields.insert(VIP_HOST, (&host.node, host.epoch.0));
+        }
+        for (name, value) in &self.0.annotations {
+            fields.insert(name, value);
+        }
+        fields
     }
 
     fn merge_patch(&self) -> Value {
@@ -114,5 +134,13 @@ mod tests {
         assert_eq!(patch.merge_patch(), expected);
         let expected = json!({"metadata": {"annotations": {"kube-vip.io/vipHost": "n1"}}});
         assert_eq!(StatusPatch(write(None, 1)).merge_patch(), expected);
+    }
+
+    #[test]
+    fn write_after_a_failover_is_no_repeat() {
+        let fields = |epoch| StatusPatch(write(None, epoch)).written_fields();
+        assert_ne!(fields(1), fields(3));
+        let undone = StatusUpdate { version: ResourceVersion("8".to_owned()), ..write(None, 1) };
+        assert_eq!(StatusPatch(undone).written_fields(), fields(1));
     }
 }

@@ -5,10 +5,20 @@
 //! decided for. So a term starts with a fencing update of every Service that a late write could give another address,
 //! and assigns nothing until the watch has shown all of them. Services that have their addresses already need no
 //! fencing update.
+//!
+//! A fencing update may keep failing, for example while an admission webhook is down. That does not prove that a late write
+//! fails, too, so the other Services wait for it, but only for [`LATE_WRITE_TIMEOUT`].
 
 use crate::service_write::ServiceWrite;
 use crate::state::{IpamState, annotated_vips};
-use types::kubernetes::{Service, ServiceKey};
+use std::time::Duration;
+use types::kubernetes::{ResourceVersion, Service, ServiceKey};
+
+/// Time from the start of a term until the API server has ended all requests that it had from former leaders: the default of
+/// its `--request-timeout`.
+pub const LATE_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time between two attempts to read the Services that are still not fenced after that.
+pub const UNFENCED_READ_INTERVAL: Duration = Duration::from_secs(15);
 
 impl IpamState {
     /// Plans the fencing updates of this term. Called when all Services have been listed.
@@ -31,6 +41,20 @@ impl IpamState {
         self.services_synced && self.pending_fences.is_empty()
     }
 
+    /// Returns the Services whose fencing update the others wait for.
+    #[must_use]
+    pub fn unfenced_services(&self) -> Vec<ServiceKey> {
+        self.pending_fences.iter().cloned().collect()
+    }
+
+    /// Stops waiting for the fencing update of a Service that still had `version` after [`LATE_WRITE_TIMEOUT`].
+    pub(crate) fn expire_fencing(&mut self, key: &ServiceKey, version: &ResourceVersion) {
+        // Another version may be that of a late write, whose addresses the watch has yet to show.
+        if self.records.get(key).is_some_and(|record| record.service.version == *version) {
+            self.skip_fencing(key);
+        }
+    }
+
     /// Plans a fencing update of the Service.
     pub(crate) fn plan_fencing_update(&mut self, key: &ServiceKey) {
         let Some(record) = self.records.get(key) else { return };
@@ -49,8 +73,8 @@ impl IpamState {
         was_pending
     }
 
-    /// Skips the fencing update of a Service after the API server has rejected it. The rule that forbids it stops
-    /// writes of other leaders as well, and other Services must not wait for it.
+    /// Skips the fencing update of a Service that no late write can reach, so that other Services do not wait for it. A rule
+    /// of the API server that rejects this update stops the writes of other leaders as well.
     pub(crate) fn skip_fencing(&mut self, key: &ServiceKey) {
         if self.end_fencing(key) {
             self.to_reconcile.insert(key.clone());

@@ -10,6 +10,7 @@ use crate::sorted_vec_set::SortedVecSet;
 use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip, format_address_list};
+use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
 use types::pools::{Pool, Pools};
 
@@ -453,7 +454,7 @@ fn outside_pool_message(
     let pool = pools.and_then(|pools| pools.for_namespace(&key.namespace)?.as_ref().ok());
     let pool = pool.map_or_else(|| "in any pool".to_owned(), |pool| format!("in {}", pool.key));
     format!(
-        "keeps {addresses}, no longer {pool}: remove its annotation and spec.loadBalancerIP to get another address"
+        "the Service keeps {addresses}, no longer {pool}: remove the annotation {LOADBALANCER_IPS} and spec.loadBalancerIP to get another address"
     )
 }
 

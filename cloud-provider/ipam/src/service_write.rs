@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use types::address::{AddressRequest, Family};
 use types::annotations::{CLEANUP_FINALIZER, IMPLEMENTATION};
 use types::kubernetes::{FamilyPolicy, ResourceVersion, Service};
+use types::undone_writes::WrittenFields;
 
 /// A change of one field.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub enum Edit<T> {
     /// Leave the field unchanged.
     #[default]
@@ -124,6 +125,33 @@ impl ServiceWrite {
             fence: Edit::remove_if(service.has_fence),
             ..Self::remove_finalizer(service)
         }
+    }
+
+    /// Returns the fields and values by which a repeat of this write is recognised.
+    #[must_use]
+    pub fn written_fields(&self) -> WrittenFields {
+        let mut fields = WrittenFields::default();
+        // A Service that was created again under the same name has undone nothing.
+        fields.insert("uid", &self.uid);
+        let edits = [
+            ("annotation", &self.annotation),
+            ("loadBalancerIP", &self.load_balancer_ip),
+            ("interface", &self.interface),
+            ("label", &self.label),
+        ];
+        for (name, edit) in edits {
+            if !edit.is_keep() {
+                fields.insert(name, edit);
+            }
+        }
+        if let Some(finalizers) = &self.finalizers {
+            fields.insert("finalizer", finalizers.iter().any(|name| name == CLEANUP_FINALIZER));
+        }
+        // The value of a fence is new each time, and would hide every repeat.
+        if !self.fence.is_keep() {
+            fields.insert("fence", true);
+        }
+        fields
     }
 
     /// Returns whether there are any changes.

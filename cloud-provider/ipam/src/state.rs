@@ -11,7 +11,9 @@ use crate::wait_queues::WaitQueues;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::{AddressRequest, Vip};
-use types::kubernetes::{ObjectKey, Service, ServiceKey, ServicePort, ServiceType};
+use types::kubernetes::{
+    ObjectKey, ResourceVersion, Service, ServiceKey, ServicePort, ServiceType,
+};
 use types::pools::{ParsePoolsError, Pools};
 
 /// The latest known state of the cluster, and all decisions that the watch has not confirmed yet.
@@ -114,6 +116,7 @@ impl IpamState {
                 }
             }
             Event::FencingRejected(key) => self.skip_fencing(&key),
+            Event::FencingExpired(key, version) => self.expire_fencing(&key, &version),
             Event::ReservedAddressesChanged(reserver, addresses) => {
                 self.apply_reserved(reserver, addresses)
             }
@@ -409,6 +412,8 @@ pub enum Event {
     ReservedAddressesChanged(Reserver, BTreeSet<Vip>),
     /// The API server rejected the fencing update of this Service, for example by an admission policy.
     FencingRejected(ServiceKey),
+    /// A Service that is not fenced had this version when it was read after [`crate::fencing::LATE_WRITE_TIMEOUT`].
+    FencingExpired(ServiceKey, ResourceVersion),
     /// All reserved addresses that can be read have been listed. Nothing is planned before.
     ReservedAddressesSynced,
 }

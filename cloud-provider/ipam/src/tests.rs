@@ -5,6 +5,7 @@ mod check;
 mod cloud;
 mod cluster;
 mod edits;
+mod fencing;
 mod lifecycle;
 mod messages;
 mod naive;

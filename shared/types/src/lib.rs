@@ -24,3 +24,4 @@ pub mod state_machine;
 pub mod status_conditions;
 pub mod tenants;
 pub mod text;
+pub mod undone_writes;

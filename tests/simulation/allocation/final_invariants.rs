@@ -2,7 +2,7 @@
 
 use super::expected::{collide, has_its_own, is_held, is_marked, is_served, named, shown};
 use super::user_actions::blank;
-use super::{FAULT_PERIOD, Run, Violation};
+use super::{Run, Violation};
 use ipam::plan::Plan;
 use ipam::refusal::RefusalReason;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,15 +12,15 @@ use types::kubernetes::{Service, ServiceKey};
 
 /// After that somebody leads and everything is done: a Lease that was just taken by one who is gone runs out, what is
 /// under way comes back, lists are read, writes are sent.
-const QUIET_PERIOD: Duration = Duration::from_secs(35);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_secs(35);
 /// After a change in peace everything is done again.
-const SETTLED: Duration = Duration::from_secs(5);
+pub(super) const SETTLED: Duration = Duration::from_secs(5);
 
 impl Run {
     pub(super) fn check_peace(&mut self) -> Result<(), Violation> {
-        self.play(FAULT_PERIOD + QUIET_PERIOD)?;
+        self.play(self.now + QUIET_PERIOD)?;
         self.announce_all();
-        self.play(FAULT_PERIOD + QUIET_PERIOD + SETTLED)?;
+        self.play(self.now + SETTLED)?;
         self.check_rest()?;
         self.check_leaks()
     }

@@ -47,6 +47,7 @@ pub(super) enum Answer {
     Outdated,
     Gone,
     NotLeading,
+    WebhookFailed,
     Failed,
 }
 

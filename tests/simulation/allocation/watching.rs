@@ -4,6 +4,7 @@ use super::server::Server;
 use super::term::{Provider, Term, serving};
 use super::watch::{self, Kind, Page};
 use super::{Listener, Run, SimEvent};
+use ipam::fencing::{LATE_WRITE_TIMEOUT, UNFENCED_READ_INTERVAL};
 use ipam::state::Event;
 use std::time::Duration;
 
@@ -16,6 +17,24 @@ impl Run {
         }
         let delay = self.delay() + self.delay();
         self.plan(delay, SimEvent::Reserved(who, term));
+        self.plan(LATE_WRITE_TIMEOUT, SimEvent::ReadUnfenced(who, term));
+    }
+
+    /// Reads the Services that the term could not fence, until none is left.
+    pub(super) fn read_unfenced(&mut self, who: usize, number: u64) {
+        let Some(term) = serving(&mut self.providers, who, number) else { return };
+        if term.world.is_fenced() {
+            return;
+        }
+        let mut events = Vec::new();
+        for key in term.world.unfenced_services() {
+            if let Some(stored) = self.server.services().get(&key) {
+                events.push(Event::FencingExpired(key, stored.version.clone()));
+            }
+        }
+        term.hear(self.now, events);
+        self.write(who);
+        self.plan(UNFENCED_READ_INTERVAL, SimEvent::ReadUnfenced(who, number));
     }
 
     /// A list is what the API server has in its own store.

@@ -5,6 +5,8 @@ use ipam::service_write::ServiceWrite;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::kubernetes::ServiceKey;
+use types::state_machine::Time;
+use types::undone_writes::UndoneWrites;
 
 /// As in `shared::work_queue`.
 const AT_A_TIME: usize = 16;
@@ -22,6 +24,7 @@ pub(super) struct Writes {
     places: u64,
     /// Services with a write of which nothing is known: it may arrive yet.
     unsure: BTreeSet<ServiceKey>,
+    undone: UndoneWrites<ServiceKey>,
 }
 
 #[derive(Debug)]
@@ -93,7 +96,7 @@ impl Writes {
     }
 
     /// What is to be sent at `now`.
-    pub(super) fn start(&mut self, now: Duration) -> Vec<Sending> {
+    pub(super) fn start(&mut self, now: Duration, delays_repeats: bool) -> Vec<Sending> {
         let mut sending = Vec::new();
         while self.under_way.len() < AT_A_TIME {
             let Some(next) = self.due.first_entry().filter(|next| next.key().0 <= now) else {
@@ -105,6 +108,15 @@ impl Writes {
                 Stage::Due(_, failures) => failures,
                 Stage::UnderWay | Stage::Done => continue,
             };
+            if delays_repeats
+                && let Some(delay) =
+                    self.undone.delay(&key, &entry.write.written_fields(), Time::at(now))
+            {
+                let place = (now + delay, serial);
+                entry.stage = Stage::Due(place, failures);
+                self.due.insert(place, key);
+                continue;
+            }
             entry.stage = Stage::UnderWay;
             let (write, position) = (entry.write.clone(), entry.position);
             self.under_way.insert(key.clone(), UnderWay { write: write.clone(), failures, serial });
@@ -130,8 +142,11 @@ impl Writes {
         match answer {
             Answer::Written | Answer::Outdated | Answer::Gone => self.unsure.remove(key),
             Answer::Failed => self.unsure.insert(key.clone()),
-            Answer::NotLeading => false,
+            Answer::NotLeading | Answer::WebhookFailed => false,
         };
+        if answer == Answer::Written {
+            self.undone.record(key, write.written_fields(), Time::at(now));
+        }
         let Some(entry) = self.wanted.get_mut(key) else { return true };
         let (pause, failures) = match answer {
             _ if entry.write != write => (Duration::ZERO, 0),
@@ -140,7 +155,7 @@ impl Writes {
                 return true;
             }
             Answer::Outdated | Answer::Gone => (OUTDATED_PAUSE, failures.saturating_add(1)),
-            Answer::NotLeading | Answer::Failed => {
+            Answer::NotLeading | Answer::WebhookFailed | Answer::Failed => {
                 let pause = FIRST_PAUSE.saturating_mul(1 << failures.min(8)).min(LONGEST_PAUSE);
                 (pause, failures.saturating_add(1))
             }

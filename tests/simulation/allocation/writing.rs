@@ -25,7 +25,9 @@ impl Run {
         let Some(provider) = self.providers.get_mut(who) else { return };
         let Some(term) = &mut provider.term else { return };
         let number = term.number;
-        let sending = if term.leaving { Vec::new() } else { term.writes.start(now) };
+        let delays_repeats = self.circumstances.has_other_programs;
+        let sending =
+            if term.leaving { Vec::new() } else { term.writes.start(now, delays_repeats) };
         let until = provider.candidate.leading_until().unwrap_or_default();
         for sending in sending {
             let request = Request { who, term: number, sending };
@@ -86,9 +88,13 @@ impl Run {
     fn carry_out(&mut self, request: &Request) -> Result<Answer, Violation> {
         let Sending { key, write, position, .. } = &request.sending;
         let before = self.server.services().get(key).cloned();
-        let answer = self.server.write(key, write, !self.circumstances.compares);
         let term = self.providers.get(request.who).and_then(|provider| provider.term.as_ref());
         let late = term.is_none_or(|term| term.number != request.term);
+        // The worst case: a late write had passed the webhook before that died.
+        if !late && self.others.has_dead_webhook(key) {
+            return Ok(Answer::WebhookFailed);
+        }
+        let answer = self.server.write(key, write, !self.circumstances.compares);
         self.note(|| {
             let from = if late { "p, in a term that is over," } else { "p" };
             format!("write of {from}{} to {key}: {answer:?} {}", request.who, said(write))
@@ -104,6 +110,7 @@ impl Run {
             self.ledger
                 .provider_wrote(&self.server, &before, *position)
                 .map_err(|sentence| self.violation(sentence))?;
+            self.operator_undoes_write(key);
             self.tell_watches();
         }
         Ok(answer)

@@ -13,6 +13,9 @@ use types::state_machine::Time;
 
 /// Time for the cloud provider, which is enough to elect another leader.
 const ADDRESS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for an address that this process knows. Where an operator keeps removing it, the cloud provider writes only once a
+/// minute.
+const KNOWN_ADDRESS_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The Services that wait, as they are in the API server, with the end of that time.
 #[derive(Debug, Default)]
@@ -35,6 +38,18 @@ fn looks_replaced(service: &Service) -> bool {
         })
 }
 
+/// Returns whether `service` lacks addresses that it had as `known`, and requests no others.
+fn has_lost_addresses(known: &Service, service: &Service) -> bool {
+    if service.loadbalancer_ips.is_some() {
+        return false;
+    }
+    if service.load_balancer_ip.is_none() {
+        return known.loadbalancer_ips.is_some() || known.load_balancer_ip.is_some();
+    }
+    // The spec has only the first address of the annotation.
+    known.loadbalancer_ips.is_some() && service.load_balancer_ip == known.load_balancer_ip
+}
+
 impl ReplacedServices {
     /// Gives the Service of `event` the address that it has in `cluster`, if it was replaced.
     pub(super) fn restore_address(
@@ -53,12 +68,12 @@ impl ReplacedServices {
             self.unknown.insert(service.key.clone());
         }
         let Some(known) = known else { return };
-        let has_address = |service: &Service| {
-            service.loadbalancer_ips.is_some() || service.load_balancer_ip.is_some()
-        };
         let has_lost_label = known.is_managed && !service.is_managed;
-        if (has_lost_label || deadline.is_some()) && has_address(known) && !has_address(service) {
-            let deadline = deadline.unwrap_or(now + ADDRESS_TIMEOUT);
+        // An operator may leave the label alone. The cloud provider writes an address from a pool into the spec, too.
+        let may_be_from_pool = known.is_managed && known.load_balancer_ip.is_some();
+        let awaits_provider = has_lost_label || may_be_from_pool || deadline.is_some();
+        if awaits_provider && has_lost_addresses(known, service) {
+            let deadline = deadline.unwrap_or(now + KNOWN_ADDRESS_TIMEOUT);
             self.waiting.insert(service.key.clone(), (service.clone(), deadline));
             service.loadbalancer_ips.clone_from(&known.loadbalancer_ips);
             service.load_balancer_ip.clone_from(&known.load_balancer_ip);

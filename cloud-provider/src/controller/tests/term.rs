@@ -234,3 +234,18 @@ async fn event_batch_is_limited_to_queue_capacity() {
     term.handle_events(first, &mut events_rx);
     assert_eq!(events_rx.len(), EVENT_QUEUE_LEN);
 }
+
+#[tokio::test(start_paused = true)]
+async fn dead_webhook_is_named_in_an_event() {
+    let mut fixture = TermFixture::start(vec![service("web", 7)], pool("10.0.0.1"));
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "code": 500,
+        "reason": "InternalError",
+        "message": "Internal error occurred: failed calling webhook \"policy.example.com\"",
+    });
+    fixture.request().await.respond(500, &status);
+    let event = fixture.request().await;
+    let (reason, message) = reason_and_message(&event.body);
+    assert_eq!(reason, "UpdateRejected");
+    assert!(message.contains("policy.example.com"), "{message}");
+}

@@ -1,5 +1,8 @@
 use crate::clock::Clock;
+use crate::events::{EventMetrics, EventRecorder};
 use crate::leader_election::Leadership;
+use crate::other_writers::service_reporter;
+use crate::tasks::AbortOnDrop;
 use crate::testing::{MockApiServer, MockRequest, mock_client};
 use crate::work_queue::*;
 use serde_json::json;
@@ -26,6 +29,12 @@ impl VersionedPatch for Paint {
 
     fn merge_patch(&self) -> Value {
         json!({"metadata": {"annotations": {"colour": self.colour}}})
+    }
+
+    fn written_fields(&self) -> WrittenFields {
+        let mut fields = WrittenFields::default();
+        fields.insert("colour", self.colour);
+        fields
     }
 }
 
@@ -335,4 +344,92 @@ fn unreachable_server_is_retried_rarely() {
     assert!((15..25).contains(&quick.as_secs()), "{quick:?}");
     let later: Vec<_> = delays[13..].iter().map(|delay| delay.as_secs_f64().round()).collect();
     assert_eq!(later, [4.0, 8.0, 16.0, 30.0, 30.0, 30.0, 30.0]);
+}
+
+/// Writes the same colour to the Service `web` so many times, each time to a new version.
+async fn repaint(queue: &mut PatchQueue<Paint>, server: &mut MockApiServer, times: u32) {
+    for version in 0..times {
+        queue.set(key("web"), Some(paint(&version.to_string(), "red")));
+        next_outcome(queue, server, MockRequest::accept).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn undone_patch_waits_a_minute_and_holds_up_no_other() {
+    let (mut queue, mut server) = leader_queue();
+    repaint(&mut queue, &mut server, 12).await;
+    let start = Instant::now();
+    queue.set(key("web"), Some(paint("20", "red")));
+    queue.set(key("other"), Some(paint("21", "red")));
+    for (name, seconds) in [("other", 0), ("web", 60)] {
+        let outcome = next_outcome(&mut queue, &mut server, MockRequest::accept).await;
+        assert_eq!((outcome.service, start.elapsed().as_secs()), (key(name), seconds));
+        assert_eq!(queue.unsent(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn undone_patch_gets_an_event_with_the_other_field_managers() {
+    let (client, mut reports) = mock_client();
+    let (recorder, event_writer) =
+        EventRecorder::new(client.clone(), "test", "n1", EventMetrics::default());
+    let _event_writer = AbortOnDrop::spawn("test", event_writer);
+    let (queue, mut server) = leader_queue();
+    let mut queue = queue.with_undo_reporter(service_reporter(client, recorder));
+    repaint(&mut queue, &mut server, 7).await;
+    let _queue = AbortOnDrop::spawn("test", async move { queue.next().await });
+    let managers = json!([
+        {"manager": "operator", "time": "2025-01-02T00:00:00Z"},
+        {"manager": "helm", "time": "2025-01-01T00:00:00Z"},
+        {"manager": "kube-vip", "time": "2025-01-03T00:00:00Z"},
+    ]);
+    let list = json!({
+        "apiVersion": "meta.k8s.io/v1", "kind": "PartialObjectMetadataList", "metadata": {},
+        "items": [{"metadata": {"name": "web", "uid": "u1", "managedFields": managers}}],
+    });
+    reports.next_request().await.respond(200, &list);
+    let event = reports.next_request().await;
+    assert_eq!(event.body["reason"], "UpdateUndone");
+    assert_eq!(event.body["involvedObject"]["uid"], "u1");
+    let message = event.body["message"].as_str().unwrap();
+    assert!(message.contains("latest first: operator, helm."), "{message}");
+    assert!(message.ends_with("annotation colour"), "{message}");
+}
+
+fn respond_with_message(request: MockRequest, code: u16, message: &str) {
+    let status = json!({
+        "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure", "code": code,
+        "reason": "Refused", "message": message,
+    });
+    request.respond(code, &status);
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_webhook_leaves_no_write_unconfirmed() {
+    let dead_webhook = "Internal error occurred: failed calling webhook \"policy.example.com\"";
+    for (message, is_confirmed) in [(dead_webhook, true), ("etcdserver: request timed out", false)]
+    {
+        let (mut queue, mut server) = leader_queue();
+        queue.replace_all(single_patch(paint("7", "red")));
+        next_outcome(&mut queue, &mut server, |request| {
+            respond_with_message(request, 500, message)
+        })
+        .await;
+        assert_eq!(queue.finish().await, is_confirmed, "{message}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn webhook_denial_with_any_code_pauses_no_other_write() {
+    let message = "admission webhook \"policy.example.com\" denied the request: no";
+    for code in [409, 429, 500] {
+        let (mut queue, mut server) = leader_queue();
+        queue.replace_all(single_patch(paint("7", "red")));
+        let outcome = next_outcome(&mut queue, &mut server, |request| {
+            respond_with_message(request, code, message)
+        })
+        .await;
+        assert!(matches!(outcome.result, WriteResult::Rejected(_)), "{outcome:?}");
+        assert_eq!(queue.writer.paused_until(), None);
+    }
 }

@@ -1,6 +1,6 @@
 why: >-
   `kubectl replace` removes the annotations and the label that the cloud provider has written. Without a cloud provider the address goes
-  after a minute.
+  after 90 seconds.
 steps:
   - given:
       - {link: {name: eth1}}
@@ -15,7 +15,7 @@ steps:
       - kind: Service
         metadata: {namespace: shop, name: web}
         spec: {type: LoadBalancer, ports: [{port: 80}]}
-    seconds: 59
+    seconds: 89
     plan:
       vips: {eth0: {default: []}, eth1: {default@eth1: [192.0.2.10]}}
   - given: []
