@@ -87,6 +87,9 @@ const fn event_severity_and_reason(event: &SessionEvent) -> (Severity, &'static 
 
 /// Returns whether this node has closed the session on purpose.
 const fn is_expected_close(close_reason: &CloseReason) -> bool {
+    if matches!(close_reason, CloseReason::Restart) {
+        return true;
+    }
     let CloseReason::NotificationSent(sent) = close_reason else { return false };
     matches!(
         sent.error_code,
@@ -140,6 +143,9 @@ impl fmt::Display for CloseReasonText<'_> {
             }
             CloseReason::ConnectionLost(error) => f.write_str(error)?,
             CloseReason::ConnectTimeout => f.write_str("connection timed out")?,
+            CloseReason::Restart => f.write_str(
+                "kube-vip is stopping; the peer keeps routes that no other node serves",
+            )?,
             CloseReason::PeerReconnected => f.write_str("the peer opened a new connection")?,
         }
         match close_reason_hint(config, close_reason) {

@@ -274,6 +274,7 @@ fn error_label(close_reason: &CloseReason) -> &'static str {
         CloseReason::ConnectionLost(_) => "no connection",
         CloseReason::ConnectTimeout => "no answer",
         CloseReason::PeerReconnected => "connected anew",
+        CloseReason::Restart => "restart",
     }
 }
 

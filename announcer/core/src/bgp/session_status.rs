@@ -83,6 +83,8 @@ pub enum CloseReason {
     ConnectTimeout,
     /// The peer has connected again, so it has lost the old connection (RFC 4724 section 4.2).
     PeerReconnected,
+    /// This process ends, and has sent no NOTIFICATION so that the peer keeps some routes.
+    Restart,
 }
 
 /// Number of messages by type.
