@@ -7,6 +7,7 @@ use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::groups::{default_group_key, requested_lease};
 use crate::planner::state::PlannerState;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
@@ -36,7 +37,8 @@ impl<'a> Requester<'a> {
         nodes: Option<EligibleNodes>,
         all: &'a PlannerState,
     ) -> Self {
-        let (features, has_egress) = (&all.features, all.common.cluster.places_for_egress(service));
+        let features = &all.features;
+        let has_egress = all.common.cluster.places_for_egress(service);
         let leased_interfaces = features.leased_interfaces(&service.key, &vips);
         Self {
             service,
@@ -47,9 +49,7 @@ impl<'a> Requester<'a> {
             has_egress,
         }
     }
-}
 
-impl<'a> Requester<'a> {
     const fn key(&self) -> &'a ServiceKey {
         &self.service.key
     }
@@ -72,10 +72,20 @@ impl<'a> Requester<'a> {
 
     /// Returns whether its status has `vip` with all its ports.
     fn has_ports_on(&self, vip: Vip) -> bool {
-        self.service.ingress.iter().find(|entry| entry.ip == vip.ip()).is_some_and(|entry| {
-            let reported: BTreeSet<_> = entry.ports.iter().collect();
-            self.service.ports.iter().all(|port| reported.contains(port))
-        })
+        let Some(entry) = self.service.ingress.iter().find(|entry| entry.ip == vip.ip()) else {
+            return false;
+        };
+        let reported: BTreeSet<_> = entry.ports.iter().collect();
+        self.service.ports.iter().all(|port| reported.contains(port))
+    }
+
+    /// Returns its rank for the ports of `vip`; the lowest gets them. A Service that works keeps them, whatever its age.
+    fn port_rank(&self, vip: Vip) -> impl Ord + use<'a> {
+        let has_ports = self.has_ports_on(vip);
+        let has_address = self.service.has_in_status(vip);
+        // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
+        let may_be_outdated = has_ports && self.nodes.is_none();
+        (!has_ports, !has_address, may_be_outdated, self.rank(vip))
     }
 }
 
@@ -93,16 +103,20 @@ fn first_user<'a, 'b>(vip: Vip, users: &[&'b Requester<'a>]) -> Option<&'b Reque
 
 /// Returns the addresses that several Services request, with these Services.
 fn shared_addresses<'a, 'b>(requesters: &'b [Requester<'a>]) -> Vec<(Vip, Vec<&'b Requester<'a>>)> {
-    let mut all: Vec<_> = requesters
-        .iter()
-        .flat_map(|requester| requester.vips.iter().map(move |vip| (*vip, requester)))
-        .collect();
-    all.sort_by_key(|(vip, _)| *vip);
-    let shared = all.chunk_by(|one, other| one.0 == other.0).filter_map(|same| match same {
-        [(vip, _), _, ..] => Some((*vip, same.iter().map(|(_, requester)| *requester).collect())),
-        _ => None,
-    });
-    shared.collect()
+    // A sorted list instead of a map of lists: most addresses have one Service, and need no allocation.
+    let mut requests: Vec<(Vip, &'b Requester<'a>)> = Vec::new();
+    for requester in requesters {
+        requests.extend(requester.vips.iter().map(|vip| (*vip, requester)));
+    }
+    requests.sort_by_key(|(vip, _)| *vip);
+    let mut shared = Vec::new();
+    for same_vip in requests.chunk_by(|(one, _), (other, _)| one == other) {
+        if let [(vip, _), _, ..] = same_vip {
+            let users = same_vip.iter().map(|(_, requester)| *requester).collect();
+            shared.push((*vip, users));
+        }
+    }
+    shared
 }
 
 /// Returns the Services that cannot have an address beside another one, with details. Who has it on that port keeps it. If
@@ -113,13 +127,9 @@ pub(super) fn conflicts<'a>(
 ) -> BTreeMap<&'a ServiceKey, String> {
     let mut shared = shared_addresses(requesters);
     for (vip, rivals) in &mut shared {
-        rivals.sort_by_cached_key(|rival| {
-            // Up to 0.2.0, a Service without endpoints kept its status while another one was served on its port.
-            let is_reported = rival.service.has_in_status(*vip);
-            let has_ports = rival.has_ports_on(*vip);
-            (!has_ports, !is_reported, has_ports && rival.nodes.is_none(), rival.rank(*vip))
-        });
-        if let Some(first) = first_user(*vip, rivals).filter(|_| is_isolated) {
+        rivals.sort_by_cached_key(|rival| rival.port_rank(*vip));
+        // The namespace that had the address first keeps it, even if its ports have changed.
+        if is_isolated && let Some(first) = first_user(*vip, rivals) {
             rivals.sort_by_key(|rival| !rival.is_in_namespace_of(first));
         }
     }
@@ -132,10 +142,10 @@ pub(super) fn conflicts<'a>(
                 if refused.contains_key(rival.key()) {
                     continue;
                 }
-                match users.conflict(*vip, rival, is_isolated) {
-                    Some(detail) => drop(refused.insert(rival.key(), detail)),
-                    None if only_in_use && !rival.service.has_in_status(*vip) => {}
-                    None => users.add(rival),
+                if let Some(detail) = users.conflict(*vip, rival, is_isolated) {
+                    refused.insert(rival.key(), detail);
+                } else if !only_in_use || rival.service.has_in_status(*vip) {
+                    users.add(rival);
                 }
             }
         }
@@ -157,18 +167,21 @@ impl<'a> AddressUsers<'a> {
     }
 
     fn conflict(&self, vip: Vip, rival: &Requester<'_>, is_isolated: bool) -> Option<String> {
-        if is_isolated && self.first?.namespace != rival.key().namespace {
+        let first = self.first?;
+        if is_isolated && first.namespace != rival.key().namespace {
             return Some(format!(
                 "{vip} is already used in another namespace, use another address"
             ));
         }
-        rival.service.ports.iter().find_map(|port| {
-            let other = self.by_port.get(port)?;
-            Some(format!(
-                "{vip}, {} port {} is already used by Service {other}, use another address or port",
-                port.protocol, port.port
-            ))
-        })
+        for port in rival.service.ports.iter() {
+            if let Some(other) = self.by_port.get(port) {
+                return Some(format!(
+                    "{vip}, {} port {} is already used by Service {other}, use another address or port",
+                    port.protocol, port.port
+                ));
+            }
+        }
+        None
     }
 }
 
@@ -180,11 +193,72 @@ struct First<'a, 'b> {
 }
 
 /// Services of one namespace that are connected by its addresses, and so move together.
-#[derive(Default)]
 struct Unit<'a, 'b> {
     members: Vec<&'b Requester<'a>>,
+    /// The member whose annotations count.
+    leader: &'b Requester<'a>,
     /// A Service of another namespace whose address a member uses.
     host: Option<&'a ServiceKey>,
+}
+
+/// Units by the lowest key of their members.
+type Units<'a, 'b> = BTreeMap<&'a ServiceKey, Unit<'a, 'b>>;
+
+impl<'a, 'b> Unit<'a, 'b> {
+    fn has_egress(&self) -> bool {
+        self.members.iter().any(|member| member.has_egress)
+    }
+
+    /// Returns whether one node is elected to announce it.
+    fn is_elected(&self, config: &Config) -> bool {
+        if config.ownership_mode != OwnershipMode::AllNodes {
+            return true;
+        }
+        // Egress needs one owner even with ECMP: the owner forwards return traffic by port.
+        config.hellos && self.has_egress()
+    }
+
+    /// Returns whether it has a group of its own.
+    fn moves_alone(&self, config: &Config) -> bool {
+        let is_local =
+            self.members.iter().any(|member| member.service.traffic_policy == TrafficPolicy::Local);
+        // Its pods decide the node, so it cannot be in a group with others.
+        if is_local || self.has_egress() {
+            return true;
+        }
+        let service = self.leader.service;
+        // A Lease name is a request to move with others, and goes before an election for each Service.
+        if named_group(service, config).is_some() {
+            return false;
+        }
+        config.ownership_mode == OwnershipMode::PerService || service.options.dedicated_owner
+    }
+
+    /// Returns its rank for the group of the DNS name `name`; the lowest gets it. A new Service must not rename, and so move,
+    /// the group of one that is announced.
+    fn dns_group_rank(&self, name: &str) -> impl Ord + use<'a, 'b> {
+        let has_group = self
+            .members
+            .iter()
+            .any(|member| member.service.dns_group().is_some_and(|group| group == name));
+        let has_address = self.members.iter().any(|member| !member.service.ingress.is_empty());
+        (!has_group, !has_address, self.leader.service.created, self.leader.key())
+    }
+
+    /// Returns the interface that it asks for.
+    fn requested_interface(&self) -> Option<&'a str> {
+        let annotated = self.leader.service.interface.as_deref();
+        let mut leased = self.members.iter().flat_map(|member| &member.leased_interfaces);
+        let Some((_, of_lease)) = leased.find(|(vip, _)| self.leader.vips.contains(vip)) else {
+            return annotated;
+        };
+        // A leased address belongs on the network of its server, whichever Service has asked there.
+        if of_lease.is_some() {
+            return *of_lease;
+        }
+        // "auto" finds that network by its subnet. Any other name could lead away from it.
+        annotated.filter(|name| name.trim() == "auto")
+    }
 }
 
 /// Who had which address first, and which Services move together.
@@ -201,62 +275,13 @@ pub(super) fn placements(
     config: &Config,
 ) -> Vec<Result<Placement, String>> {
     let mut sharing = Sharing::new(requesters);
-    let mut units: BTreeMap<&ServiceKey, Unit<'_, '_>> = BTreeMap::new();
-    for requester in requesters {
-        let unit = units.entry(sharing.unit_of.find(&requester.key())).or_default();
-        unit.members.push(requester);
-        unit.host = unit.host.or_else(|| {
-            sharing
-                .firsts_in_other_namespaces(requester)
-                .next()
-                .map(|(_, first)| first.requester.key())
-        });
-    }
+    let units = sharing.units(requesters);
     let mut groups = sharing.group_keys_by_unit(&units, resolver, config);
-    for _ in 0..MAX_CHAIN_LEN {
-        for (key, host) in units.iter().filter_map(|(key, unit)| Some((*key, unit.host?))) {
-            let of_host = groups.get(sharing.unit_of.find(&host)).cloned();
-            groups.extend(of_host.map(|group| (key, group)));
-        }
-    }
-    let placement = |requester: &Requester<'_>| {
-        let unit = sharing.unit_of.root(requester.key());
-        let group = groups.get(unit).cloned().unwrap_or_else(|| default_group_key(config));
-        let is_elsewhere = |host: &First<'_, '_>| {
-            groups.get(sharing.unit_of.root(host.requester.key())) != Some(&group)
-        };
-        if let Some((vip, host)) =
-            sharing.firsts_in_other_namespaces(requester).find(|(_, host)| is_elsewhere(host))
-        {
-            return Err(format!(
-                "cannot share {vip} with Service {}, because this Service's other addresses are in \
-                 another VIP group: use another address",
-                host.requester.key()
-            ));
-        }
-        let mut shared = sharing.vips_others_had_first(requester).peekable();
-        let ignored = shared.peek().and_then(|(vip, first)| {
-            let annotation = ignored_annotation(requester, &group, resolver, config)?;
-            Some(format!(
-                "{annotation}: Service {} had {vip} first, and decides where it is announced",
-                first.requester.key()
-            ))
-        });
-        let announced_for_others =
-            sharing.firsts_in_other_namespaces(requester).filter(|(_, host)| host.is_announced);
-        Ok(Placement {
-            restricts_nodes: units.get(unit).is_some_and(|unit| unit.host.is_none()),
-            shared: shared.map(|(vip, _)| vip).collect(),
-            of_other_namespaces: sharing
-                .firsts_in_other_namespaces(requester)
-                .map(|(vip, _)| vip)
-                .collect(),
-            announced_for_others: announced_for_others.map(|(vip, _)| vip).collect(),
-            ignored,
-            group,
-        })
-    };
-    requesters.iter().map(placement).collect()
+    sharing.follow_hosts(&units, &mut groups);
+    requesters
+        .iter()
+        .map(|requester| sharing.placement(requester, &units, &groups, resolver, config))
+        .collect()
 }
 
 impl<'a, 'b> Sharing<'a, 'b> {
@@ -292,93 +317,181 @@ impl<'a, 'b> Sharing<'a, 'b> {
             .filter(|(_, first)| first.requester.key().namespace != requester.key().namespace)
     }
 
+    /// Sorts `requesters` into units.
+    fn units(&mut self, requesters: &'b [Requester<'a>]) -> Units<'a, 'b> {
+        let mut units: Units<'a, 'b> = BTreeMap::new();
+        for requester in requesters {
+            let key = self.unit_of.find(&requester.key());
+            let unit = units.entry(key).or_insert(Unit {
+                members: Vec::new(),
+                leader: requester,
+                host: None,
+            });
+            unit.members.push(requester);
+            if self.leader_rank(requester) < self.leader_rank(unit.leader) {
+                unit.leader = requester;
+            }
+            if unit.host.is_none()
+                && let Some((_, first)) = self.firsts_in_other_namespaces(requester).next()
+            {
+                unit.host = Some(first.requester.key());
+            }
+        }
+        units
+    }
+
+    /// Returns the rank of `member` in its unit; the lowest leads. One that has joined an address must not move it, even if it
+    /// is older.
+    fn leader_rank(&self, member: &Requester<'a>) -> impl Ord + use<'a, 'b> {
+        let has_joined = self.vips_others_had_first(member).next().is_some();
+        (has_joined, member.service.created, member.key())
+    }
+
     /// Returns the group that each unit asks for.
     fn group_keys_by_unit(
         &self,
-        units: &BTreeMap<&'a ServiceKey, Unit<'a, 'b>>,
+        units: &Units<'a, 'b>,
         resolver: &InterfaceResolver<'_>,
         config: &Config,
     ) -> BTreeMap<&'a ServiceKey, GroupKey> {
-        let led = units.iter().filter_map(|(key, unit)| {
-            let rank = |member: &&&Requester<'a>| {
-                (
-                    self.vips_others_had_first(member).next().is_some(),
-                    member.service.created,
-                    member.key(),
-                )
+        let dns_holders = dns_group_holders(units, config);
+        let mut groups = BTreeMap::new();
+        for (key, unit) in units {
+            // All nodes announce it. The owner of the default group only writes its status.
+            if !unit.is_elected(config) {
+                groups.insert(*key, default_group_key(config));
+                continue;
+            }
+            let interface =
+                resolver.requested_interface(unit.requested_interface(), &unit.leader.vips);
+            let identity = if unit.moves_alone(config) {
+                self.own_identity(unit, &dns_holders)
+            } else {
+                named_group(unit.leader.service, config)
             };
-            Some((*key, unit, *unit.members.iter().min_by_key(rank)?))
-        });
-        // The pods of a Local Service decide the node, so it cannot be in a group with others.
-        let is_local = |unit: &Unit<'_, '_>| {
-            unit.members.iter().any(|member| member.service.traffic_policy == TrafficPolicy::Local)
-        };
-        let has_egress = |unit: &Unit<'_, '_>| unit.members.iter().any(|member| member.has_egress);
-        let moves_alone = |unit: &Unit<'_, '_>, leader: &Requester<'_>| {
-            let asks = config.ownership_mode == OwnershipMode::PerService
-                || leader.service.options.dedicated_owner;
-            is_local(unit)
-                || has_egress(unit)
-                || asks && named_group(leader.service, config).is_none()
-        };
-        // Namespaces may get different addresses of one name. Only one of them has the group of that name.
-        let mut by_name = BTreeMap::new();
-        for (_, unit, leader) in
-            led.clone().filter(|(_, unit, leader)| unit.host.is_none() && moves_alone(unit, leader))
-        {
-            let Some(name) = leader.dns_name else { continue };
-            let services = || unit.members.iter().map(|member| member.service);
-            let has_group = services().any(|service| service.dns_group() == Some(name));
-            let rank = (
-                !has_group,
-                services().all(|service| service.ingress.is_empty()),
-                leader.service.created,
-                leader.key(),
-            );
-            by_name.entry(name).and_modify(|known| *known = rank.min(*known)).or_insert(rank);
+            let (_, default_identity) = default_group_key(config);
+            groups.insert(*key, (interface, identity.unwrap_or(default_identity)));
         }
-        let group = |unit: &Unit<'a, 'b>, leader: &Requester<'a>| {
-            let is_own = |vip: &&Vip| {
-                self.firsts.get(vip).is_none_or(|first| first.requester.is_in_namespace_of(leader))
-            };
-            let lowest = unit.members.iter().flat_map(|member| &member.vips).filter(is_own).min();
-            let name = leader.dns_name.filter(|name| {
-                by_name
-                    .get(name)
-                    .is_some_and(|(.., first)| first.namespace == leader.key().namespace)
-            });
-            let identity = match moves_alone(unit, leader) {
-                true => name
-                    .cloned()
-                    .map(GroupIdentity::DnsName)
-                    .or(lowest.copied().map(GroupIdentity::Address)),
-                false => named_group(leader.service, config),
-            };
-            let (_, default) = default_group_key(config);
-            // A leased address belongs on the network of its server, whichever Service has asked there.
-            let own = leader.service.interface.as_deref();
-            let mut leased = unit.members.iter().flat_map(|member| &member.leased_interfaces);
-            let leased = leased.find(|(vip, _)| leader.vips.contains(vip));
-            let by_subnet = own.filter(|name| name.trim() == "auto");
-            let interface = leased.map_or(own, |(_, name)| name.or(by_subnet));
-            (resolver.requested_interface(interface, &leader.vips), identity.unwrap_or(default))
-        };
-        let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
-        led.map(|(key, unit, leader)| {
-            // Its answers have to arrive at a node that knows where they belong.
-            let is_elected = is_elected || config.hellos && has_egress(unit);
-            (key, if is_elected { group(unit, leader) } else { default_group_key(config) })
-        })
-        .collect()
+        groups
     }
+
+    /// Returns what the group of a unit that moves alone is named after; `None` if it has only addresses of other namespaces.
+    fn own_identity(
+        &self,
+        unit: &Unit<'a, 'b>,
+        dns_holders: &BTreeMap<&str, &Unit<'a, 'b>>,
+    ) -> Option<GroupIdentity> {
+        // Nodes may see different addresses of a name for a moment, and still must agree on the group.
+        if let Some(name) = unit.leader.dns_name
+            && let Some(holder) = dns_holders.get(name.as_str())
+            && holder.leader.is_in_namespace_of(unit.leader)
+        {
+            return Some(GroupIdentity::DnsName(name.clone()));
+        }
+        // An address of another namespace may be the name of a group of that namespace.
+        let vips = unit.members.iter().flat_map(|member| member.vips.iter().copied());
+        let lowest = vips.filter(|vip| self.belongs_to_namespace_of(*vip, unit.leader)).min()?;
+        Some(GroupIdentity::Address(lowest))
+    }
+
+    fn belongs_to_namespace_of(&self, vip: Vip, user: &Requester<'a>) -> bool {
+        self.firsts.get(&vip).is_none_or(|first| first.requester.is_in_namespace_of(user))
+    }
+
+    /// Moves each unit that uses an address of another namespace into the group of that address, which has only one owner.
+    fn follow_hosts(&self, units: &Units<'a, 'b>, groups: &mut BTreeMap<&'a ServiceKey, GroupKey>) {
+        // A host may have a host itself, and they may form a cycle.
+        for _ in 0..MAX_CHAIN_LEN {
+            for (key, unit) in units {
+                let Some(host) = unit.host else { continue };
+                if let Some(group) = groups.get(self.unit_of.root(host)).cloned() {
+                    groups.insert(*key, group);
+                }
+            }
+        }
+    }
+
+    /// Returns the placement of `requester`, or why it has none.
+    fn placement(
+        &self,
+        requester: &Requester<'a>,
+        units: &Units<'a, 'b>,
+        groups: &BTreeMap<&'a ServiceKey, GroupKey>,
+        resolver: &InterfaceResolver<'_>,
+        config: &Config,
+    ) -> Result<Placement, String> {
+        let unit_key = self.unit_of.root(requester.key());
+        let group = groups.get(unit_key).cloned().unwrap_or_else(|| default_group_key(config));
+
+        let mut of_other_namespaces = Vec::new();
+        let mut announced_for_others = Vec::new();
+        for (vip, first) in self.firsts_in_other_namespaces(requester) {
+            let host = first.requester.key();
+            // A Service is in one group, and must not join two groups of other namespaces into one.
+            if groups.get(self.unit_of.root(host)) != Some(&group) {
+                return Err(format!(
+                    "cannot share {vip} with Service {host}: this Service's other addresses are in another VIP group; use \
+                     another address"
+                ));
+            }
+            of_other_namespaces.push(vip);
+            if first.is_announced {
+                announced_for_others.push(vip);
+            }
+        }
+
+        let mut ignored = None;
+        if let Some((vip, first)) = self.vips_others_had_first(requester).next()
+            && let Some(annotation) = ignored_annotation(requester, &group, resolver, config)
+        {
+            ignored = Some(format!(
+                "{annotation}: Service {} had {vip} first, and decides where it is announced",
+                first.requester.key()
+            ));
+        }
+        Ok(Placement {
+            group,
+            // Its pods must not move the address of another namespace.
+            restricts_nodes: units.get(unit_key).is_some_and(|unit| unit.host.is_none()),
+            shared: self.vips_others_had_first(requester).map(|(vip, _)| vip).collect(),
+            of_other_namespaces,
+            announced_for_others,
+            ignored,
+        })
+    }
+}
+
+/// Returns for each DNS name the unit whose namespace has the group of that name. Namespaces may get different addresses of one
+/// name, and must not move each other's.
+fn dns_group_holders<'a, 'b, 'u>(
+    units: &'u Units<'a, 'b>,
+    config: &Config,
+) -> BTreeMap<&'a str, &'u Unit<'a, 'b>> {
+    let mut holders: BTreeMap<&str, &Unit<'a, 'b>> = BTreeMap::new();
+    for unit in units.values() {
+        let Some(name) = unit.leader.dns_name else { continue };
+        // Its group is named after something else.
+        if unit.host.is_some() || !unit.moves_alone(config) {
+            continue;
+        }
+        let holder = holders.entry(name.as_str()).or_insert(unit);
+        if unit.dns_group_rank(name) < holder.dns_group_rank(name) {
+            *holder = unit;
+        }
+    }
+    holders
 }
 
 /// Returns the group that the annotation of `service` names, if that can be used.
 fn named_group(service: &Service, config: &Config) -> Option<GroupIdentity> {
-    let lease = requested_lease(service).ok()??;
-    let is_control_plane =
-        config.control_plane.as_ref().is_some_and(|control_plane| control_plane.lease == lease);
-    (!is_control_plane).then_some(GroupIdentity::Lease(lease))
+    let Ok(Some(lease)) = requested_lease(service) else { return None };
+    // A Service must not compete for the Lease of the control plane.
+    if let Some(control_plane) = &config.control_plane
+        && control_plane.lease == lease
+    {
+        return None;
+    }
+    Some(GroupIdentity::Lease(lease))
 }
 
 /// Returns the annotation by which `requester` asks for another place than `group`.
@@ -394,10 +507,14 @@ fn ignored_annotation(
     if matches!(requested, InterfaceChoice::Named(_)) && requested != *interface {
         return Some(SERVICE_INTERFACE);
     }
-    let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
-    named_group(requester.service, config)
-        .filter(|named| is_elected && named != identity)
-        .map(|_| LEASE_NAME)
+    // Without an election a Lease name has no effect on any Service.
+    if config.ownership_mode == OwnershipMode::AllNodes {
+        return None;
+    }
+    if named_group(requester.service, config)? != *identity {
+        return Some(LEASE_NAME);
+    }
+    None
 }
 
 /// Disjoint sets (union-find); each is represented by its lowest element.
@@ -412,16 +529,26 @@ impl<K: Ord + Clone> UnionFind<K> {
 
     /// Merges the sets of both elements.
     fn union(&mut self, one: &K, other: &K) {
-        let (one, other) = (self.find(one), self.find(other));
-        if one != other {
-            let (low, high) = if one < other { (one, other) } else { (other, one) };
-            self.0.insert(high, low);
+        let one = self.find(one);
+        let other = self.find(other);
+        match one.cmp(&other) {
+            Ordering::Less => {
+                self.0.insert(other, one);
+            }
+            Ordering::Greater => {
+                self.0.insert(one, other);
+            }
+            Ordering::Equal => {}
         }
     }
 
     /// Like [`Self::find`]; quick for an element that was found since the last union.
     fn root(&self, key: K) -> K {
-        std::iter::successors(Some(&key), |child| self.0.get(child)).last().unwrap_or(&key).clone()
+        let mut root = key;
+        while let Some(lower) = self.0.get(&root) {
+            root = lower.clone();
+        }
+        root
     }
 
     /// Returns the lowest element of the set that contains `key`.
@@ -429,8 +556,10 @@ impl<K: Ord + Clone> UnionFind<K> {
         let mut visited = Vec::new();
         let mut root = key.clone();
         while let Some(lower) = self.0.get(&root) {
-            visited.push(std::mem::replace(&mut root, lower.clone()));
+            visited.push(root);
+            root = lower.clone();
         }
+        // The next search for any of them takes one step.
         for key in visited {
             self.0.insert(key, root.clone());
         }
