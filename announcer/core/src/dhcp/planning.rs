@@ -29,9 +29,39 @@ pub(crate) struct Groups<'a> {
     pub(crate) default: Group,
     pub(crate) control_plane: Group,
     /// Those for leases without an address, by the name of the interface that they request.
-    pub(crate) by_interface: BTreeMap<&'a str, Group>,
-    /// Returns the group of a Service that is in one.
-    pub(crate) of_service: &'a dyn Fn(&ServiceKey) -> Option<Group>,
+    pub(crate) by_interface: BTreeMap<&'a str, HolderGroup>,
+    /// Returns the group of a Service.
+    pub(crate) of_service: &'a dyn Fn(&ServiceKey) -> HolderGroup,
+}
+
+impl Groups<'_> {
+    /// Returns the group for a lease of `services` that asks for `interface`.
+    fn of_lease<'s>(
+        &self,
+        services: impl Iterator<Item = &'s ServiceKey>,
+        interface: Option<&str>,
+    ) -> Group {
+        let of_interface = interface.and_then(|name| self.by_interface.get(name).cloned());
+        for holder in services.map(self.of_service).chain(of_interface) {
+            match holder {
+                HolderGroup::Unspecified => {}
+                HolderGroup::InterfaceMissing => return None,
+                HolderGroup::Group(name, id) => return Some((name, id)),
+            }
+        }
+        self.default.clone()
+    }
+}
+
+/// The VIP group whose owner holds the leases of a Service or of an interface.
+#[derive(Debug, Clone)]
+pub(crate) enum HolderGroup {
+    /// It has none. If nothing else names one, the default group holds the lease.
+    Unspecified,
+    /// It has one, on an interface that this node lacks.
+    InterfaceMissing,
+    /// This group.
+    Group(InterfaceName, GroupId),
 }
 
 /// Returns whether any lease is asked for.
@@ -62,14 +92,12 @@ pub(crate) fn plan<'a>(
     };
     let control_plane_vips = || state.configured_control_plane.iter().flatten().copied();
     for lease in dhcp.leases().filter(|_| state.is_synced()) {
-        let group = lease.services.iter().find_map(groups.of_service);
         let requested = lease.spec.requested_interface();
-        let on_interface = || groups.by_interface.get(requested?);
-        let group = group.as_ref().or_else(on_interface).unwrap_or(&groups.default).as_ref();
+        let group = groups.of_lease(lease.services.iter(), requested);
         let interface = resolver.interface_without_address(requested);
         planned.leases.insert(
             lease.spec.mac,
-            wanted_lease(dhcp, lease.spec.clone(), interface, group, state),
+            wanted_lease(dhcp, lease.spec.clone(), interface, group.as_ref(), state),
         );
     }
     if let (Some(spec), Some(group)) = (dhcp.control_plane(), &groups.control_plane) {

@@ -296,7 +296,7 @@ impl Features {
         let requested = dhcp::planning::requested_interfaces(&self.dhcp).into_iter();
         let by_interface = requested
             .filter(|_| state.is_synced())
-            .filter_map(|name| Some((name, groups.add_for_dhcp(name, &resolver, state, config)?)));
+            .map(|name| (name, groups.add_for_dhcp(name, &resolver, state, config)));
         let groups = Groups {
             by_interface: by_interface.collect(),
             default: default_group(&resolver, state, config),

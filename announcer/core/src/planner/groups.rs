@@ -1,6 +1,7 @@
 //! Assigns Services to the VIP groups that this node is a candidate for.
 
 use crate::cluster_id::group_name_suffix;
+use crate::dhcp::planning::HolderGroup;
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::hello::{GroupId, GroupName};
@@ -64,36 +65,39 @@ impl PlannedGroups {
     ) -> Option<InterfaceName> {
         let mut recorded = Self::default();
         let name = recorded.record_interface(interface);
-        self.node_errors.extend(recorded.node_errors.into_iter().map(|error| {
+        for error in recorded.node_errors {
             if error.is_blocking() {
-                NodeError::RequestedInterfaceUnusable(Box::new(error))
+                self.node_errors.insert(NodeError::RequestedInterfaceUnusable(Box::new(error)));
             } else {
-                error
+                self.node_errors.insert(error);
             }
-        }));
+        }
         name
     }
 
     /// Adds the group whose owner holds the DHCP leases without an address on the interface `name`: the owner of the default group
-    /// may lack it. Returns `None` if that one holds them, and `None` inside if this node lacks the interface.
+    /// may lack it.
     pub(super) fn add_for_dhcp(
         &mut self,
         name: &str,
         resolver: &InterfaceResolver<'_>,
         state: &State,
         config: &Config,
-    ) -> Option<Option<(InterfaceName, GroupId)>> {
+    ) -> HolderGroup {
         let choice = resolver.requested_interface(Some(name), &[]);
         if choice == InterfaceChoice::Default || config.ownership_mode == OwnershipMode::AllNodes {
-            return None;
+            return HolderGroup::Unspecified;
         }
+        let Ok(interface) = resolver.interface(&choice) else {
+            return HolderGroup::InterfaceMissing;
+        };
         // Not the name of a group of Services: a node of 0.2.0 could own that, and would not hold the leases.
         let ObjectKey { namespace, name } = &config.services_lease;
         let identity =
             GroupIdentity::Lease(ObjectKey::new(Arc::clone(namespace), format!("{name}/dhcp")));
         let group = empty_group(group_name(&choice, &identity, state), config);
-        let interface = resolver.interface(&choice).ok().map(|interface| interface.name.clone());
-        Some(interface.map(|interface| (interface.clone(), self.add(interface, group))))
+        let id = self.add(interface.name.clone(), group);
+        HolderGroup::Group(interface.name.clone(), id)
     }
 
     /// Adds a group.
@@ -126,15 +130,17 @@ pub(super) fn interface_errors_by_service<'a>(
     resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> BTreeMap<&'a ServiceKey, NodeError> {
-    let error = |eligible: &EligibleService<'a>| {
-        Some((&eligible.service.key, resolver.interface(&eligible.placement.group.0).err()?))
-    };
-    classified
-        .announced
-        .iter()
-        .filter(|eligible| eligible.has_owner(config))
-        .filter_map(error)
-        .collect()
+    let mut errors = BTreeMap::new();
+    for eligible in &classified.announced {
+        let (choice, _) = &eligible.placement.group;
+        // Without an owner it has no group that would need the interface.
+        if eligible.has_owner(config)
+            && let Err(error) = resolver.interface(choice)
+        {
+            errors.insert(&eligible.service.key, error);
+        }
+    }
+    errors
 }
 
 /// VIP groups of Services. They are kept between plans, so that a changed Service does not cost a look at all others.
@@ -181,6 +187,7 @@ impl ServiceGroups {
         config: &Config,
     ) {
         let default_group = Arc::new(PlacedGroup::new(default_group_key(config), state));
+        // It exists without Services, too: its owner writes the statuses that no other owner writes.
         if self.by_choice.is_empty() {
             self.group_mut(&default_group, config);
         }
@@ -192,6 +199,7 @@ impl ServiceGroups {
             let group = placed_groups.entry(key).or_insert_with_key(new).clone();
             let interface = resolver.interface(&group.choice).ok();
             eligible.group = interface.map(|interface| (interface.name.clone(), group.id));
+            // A Service that follows another namespace has no say in the owner.
             let is_restricted =
                 eligible.placement.restricts_nodes && eligible.eligible_nodes != EligibleNodes::All;
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
@@ -211,6 +219,7 @@ impl ServiceGroups {
         let mut changed_groups: BTreeSet<Arc<PlacedGroup>> = BTreeSet::new();
         for key in services {
             let Some(known) = self.members.get(key) else { continue };
+            // An unchanged group stays shared with the last plan, and is not copied.
             if members.get(key) == Some(known) {
                 continue;
             }
@@ -225,6 +234,7 @@ impl ServiceGroups {
         }
         for (key, member) in members {
             let is_known = self.members.contains_key(&key);
+            // Its endpoints may have moved, even if its membership is the same.
             if member.is_restricted {
                 self.restricted.insert((member.group.id, key.clone()));
                 changed_groups.insert(Arc::clone(&member.group));
@@ -268,6 +278,7 @@ impl ServiceGroups {
         let groups = self.by_choice.get(&group.choice);
         let Some(known) = groups.and_then(|groups| groups.get(&group.id)) else { return };
         if !known.services.is_empty() || group == default_group {
+            // Changing a group copies it.
             if known.nodes != nodes {
                 self.group_mut(group, config).nodes = nodes;
             }
@@ -281,19 +292,17 @@ impl ServiceGroups {
         }
     }
 
-    /// Returns the group of a Service that is in one, with `None` inside if this node has no interface for it.
+    /// Returns the group of a Service, whose owner also holds its DHCP lease.
     pub(super) fn group_of(
         &self,
         service: &ServiceKey,
         resolver: &InterfaceResolver<'_>,
-    ) -> Option<Option<(InterfaceName, GroupId)>> {
-        let group = &self.members.get(service)?.group;
-        Some(
-            resolver
-                .interface(&group.choice)
-                .ok()
-                .map(|interface| (interface.name.clone(), group.id)),
-        )
+    ) -> HolderGroup {
+        let Some(member) = self.members.get(service) else { return HolderGroup::Unspecified };
+        match resolver.interface(&member.group.choice) {
+            Ok(interface) => HolderGroup::Group(interface.name.clone(), member.group.id),
+            Err(_) => HolderGroup::InterfaceMissing,
+        }
     }
 
     /// Returns all groups that have a usable interface.
@@ -309,7 +318,10 @@ impl ServiceGroups {
             };
             let Some(interface) = interface else { continue };
             match planned.by_interface.entry(interface) {
-                Entry::Vacant(vacant) => drop(vacant.insert(Arc::clone(groups))),
+                Entry::Vacant(vacant) => {
+                    vacant.insert(Arc::clone(groups));
+                }
+                // Several choices can lead to one interface, such as its name and its subnet.
                 Entry::Occupied(mut known) => {
                     let more = groups.iter().map(|(id, group)| (*id, Arc::clone(group)));
                     Arc::make_mut(known.get_mut()).extend(more);
@@ -344,42 +356,53 @@ fn group_name(choice: &InterfaceChoice, identity: &GroupIdentity, state: &State)
 
 /// Returns the nodes that may own all members; if there is none, those that may own at least one.
 fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
-    let mut common: Option<BTreeMap<NodeName, NodeHealth>> = None;
-    let mut any: BTreeMap<NodeName, NodeHealth> = BTreeMap::new();
+    let mut required = Vec::new();
     let mut preferred = BTreeSet::new();
     for member_nodes in all {
-        let member_nodes = match member_nodes {
-            EligibleNodes::All => continue,
-            EligibleNodes::Only(nodes) => nodes,
-            EligibleNodes::Preferred(nodes) => {
-                preferred.extend(nodes);
-                continue;
-            }
-        };
-        for (node, health) in &member_nodes {
-            any.entry(node.clone())
-                .and_modify(|best| *best = (*best).min(*health))
-                .or_insert(*health);
+        match member_nodes {
+            EligibleNodes::All => {}
+            EligibleNodes::Only(nodes) => required.push(nodes),
+            EligibleNodes::Preferred(nodes) => preferred.extend(nodes),
         }
-        common = Some(match common {
-            None => member_nodes,
-            Some(mut common) => {
-                common.retain(|node, health| {
-                    member_nodes.get(node).is_some_and(|other| {
-                        *health = (*health).max(*other);
-                        true
-                    })
-                });
-                common
+    }
+    // A preference counts only if no member needs a pod on the owner.
+    if required.is_empty() {
+        if preferred.is_empty() {
+            return EligibleNodes::All;
+        }
+        return EligibleNodes::Preferred(preferred);
+    }
+    let common = nodes_in_all(&required);
+    if common.is_empty() {
+        // An owner that serves some members is better than none. The others get a warning.
+        return EligibleNodes::Only(nodes_in_any(&required));
+    }
+    EligibleNodes::Only(common)
+}
+
+/// Returns the nodes that all `members` have, each with its worst health: it has to serve them all.
+fn nodes_in_all(members: &[BTreeMap<NodeName, NodeHealth>]) -> BTreeMap<NodeName, NodeHealth> {
+    let Some((first, others)) = members.split_first() else { return BTreeMap::new() };
+    let mut common = first.clone();
+    for nodes in others {
+        common.retain(|node, _| nodes.contains_key(node));
+        for (node, health) in nodes {
+            if let Some(worst) = common.get_mut(node) {
+                *worst = (*worst).max(*health);
             }
-        });
+        }
     }
-    match common {
-        None if preferred.is_empty() => EligibleNodes::All,
-        None => EligibleNodes::Preferred(preferred),
-        Some(common) if common.is_empty() => EligibleNodes::Only(any),
-        Some(common) => EligibleNodes::Only(common),
+    common
+}
+
+/// Returns the nodes that any of `members` has, each with its best health.
+fn nodes_in_any(members: &[BTreeMap<NodeName, NodeHealth>]) -> BTreeMap<NodeName, NodeHealth> {
+    let mut any: BTreeMap<NodeName, NodeHealth> = BTreeMap::new();
+    for (node, health) in members.iter().flatten() {
+        let best = any.entry(node.clone()).or_insert(*health);
+        *best = (*best).min(*health);
     }
+    any
 }
 
 /// Default name of the Lease of the control-plane address (`vip_leasename`).
