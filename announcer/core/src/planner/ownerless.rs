@@ -8,7 +8,7 @@ use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
-use types::kubernetes::NodeName;
+use types::kubernetes::{NodeHealth, NodeName};
 
 /// Nodes that a message names.
 const MAX_LISTED_NODES: usize = 3;
@@ -21,24 +21,23 @@ pub(super) fn reasons_by_group<'a>(
     state: &State,
     config: &Config,
 ) -> BTreeMap<&'a GroupKey, String> {
-    let decides = |eligible: &&EligibleService<'_>| {
-        let is_owned = eligible
-            .group
-            .as_ref()
-            .is_some_and(|(name, id)| state.ownership.owned_group(name, *id).is_some());
-        eligible.has_owner(config)
-            && !is_owned
-            && eligible.placement.restricts_nodes
-            && matches!(eligible.eligible_nodes, EligibleNodes::Only(_))
-    };
-    let reasons = announced.iter().filter(decides).filter_map(|eligible| {
-        let reason = reason(eligible, owns_default_group, resolver, state, config)?;
-        Some((
-            &eligible.placement.group,
-            format!("it moves with Service {}: {reason}", eligible.service.key),
-        ))
-    });
-    reasons.collect()
+    let mut reasons = BTreeMap::new();
+    for eligible in announced {
+        if !eligible.has_owner(config) || required_nodes(eligible).is_none() {
+            continue;
+        }
+        // This node is the owner, so there is one.
+        if let Some((interface, id)) = &eligible.group
+            && state.ownership.owned_group(interface, *id).is_some()
+        {
+            continue;
+        }
+        if let Some(reason) = reason(eligible, owns_default_group, resolver, state, config) {
+            let text = format!("it moves with Service {}: {reason}", eligible.service.key);
+            reasons.insert(&eligible.placement.group, text);
+        }
+    }
+    reasons
 }
 
 /// Returns why a Service that this node does not own seems to have no owner, and what to do. One node says so: the owner of
@@ -50,67 +49,109 @@ pub(super) fn reason(
     state: &State,
     config: &Config,
 ) -> Option<String> {
-    let is_elected = eligible.has_owner(config);
-    let records_owner = is_elected && config.update_status;
-    let recorded = eligible.service.options.vip_host.as_ref();
-    let has_no_process = |name: &NodeName| {
-        if *name == config.node || state.cluster.is_heard(name) {
-            return false;
-        }
-        if !config.hellos {
-            return is_elected;
-        }
-        // Hellos do not leave their segment, and with routes they need not even cross that.
-        let is_on_link = state
-            .cluster
-            .node(name)
-            .is_some_and(|node| node.addresses.iter().any(|ip| resolver.is_on_link(*ip)));
-        records_owner && recorded != Some(&name.0) || is_on_link && (config.arp || !records_owner)
-    };
-    if let EligibleNodes::Only(nodes) = &eligible.eligible_nodes
-        && owns_default_group
-        && eligible.placement.restricts_nodes
-        && nodes.keys().all(has_no_process)
+    if owns_default_group
+        && let Some(nodes) = required_nodes(eligible)
+        && nodes.keys().all(|node| has_no_process(node, eligible, resolver, state, config))
     {
-        let names: Vec<&str> =
-            nodes.keys().take(MAX_LISTED_NODES).map(|node| node.0.as_str()).collect();
-        let (state, remedy) = match config.hellos {
-            true => ("no hellos of kube-vip arrive from", "run kube-vip there"),
-            false => (
-                "only the holder of the Lease announces, and the holder is not among",
-                "turn hellos on",
-            ),
+        return Some(pods_without_process_message(nodes, config));
+    }
+
+    let recorded = eligible.service.options.vip_host.clone().map(NodeName);
+    // An owner would have written its name to the Service.
+    let is_unrecorded = owns_default_group
+        && recorded
+            .as_ref()
+            .is_none_or(|node| has_no_process(node, eligible, resolver, state, config));
+    let (choice, identity) = &eligible.placement.group;
+
+    if let InterfaceChoice::Named(interface) = choice {
+        let has_no_owner = if records_owner(eligible, config) {
+            // If the Service still names this node, no other has taken it over.
+            is_unrecorded || recorded.as_ref() == Some(&config.node)
+        } else {
+            // Without a record, this node knows only that it lacks the interface itself.
+            owns_default_group && eligible.group.is_none()
         };
+        if !has_no_owner {
+            return None;
+        }
         return Some(format!(
-            "{state} the nodes of its pods ({}), which externalTrafficPolicy Local needs: {remedy}, move the pods, or \
-             use the policy Cluster",
-            names.join(", ")
+            "no node is known to have the Ethernet interface {interface} up: create it on the nodes, or correct the \
+             annotation {SERVICE_INTERFACE}"
         ));
     }
-    let recorded = recorded.map(|name| NodeName(name.clone()));
-    let is_unrecorded = owns_default_group && recorded.as_ref().is_none_or(has_no_process);
-    match &eligible.placement.group {
-        (InterfaceChoice::Named(interface), _) => {
-            let is_lost = is_unrecorded || recorded.as_ref() == Some(&config.node);
-            let has_no_owner = if records_owner {
-                is_lost
-            } else {
-                owns_default_group && eligible.group.is_none()
-            };
-            has_no_owner.then(|| {
-                format!(
-                    "no node is known to have the Ethernet interface {interface} up: create it on the nodes, or correct \
-                     the annotation {SERVICE_INTERFACE}"
-                )
-            })
-        }
-        (_, GroupIdentity::Lease(lease))
-            if records_owner && is_unrecorded && *lease != config.services_lease =>
-        {
-            Some(format!(
-                "no node takes the address while another program holds the Lease {lease}: use another {LEASE_NAME}"
-            ))
-        }
+
+    // Any node could own this group, so only the holder of its Lease can be in the way.
+    if let GroupIdentity::Lease(lease) = identity
+        && *lease != config.services_lease
+        && records_owner(eligible, config)
+        && is_unrecorded
+    {
+        return Some(format!(
+            "no node takes it while another program holds the Lease {lease}: use another {LEASE_NAME}"
+        ));
+    }
+    None
+}
+
+/// Returns the nodes of the pods of a Service, if only those may announce it.
+fn required_nodes<'a>(
+    eligible: &'a EligibleService<'_>,
+) -> Option<&'a BTreeMap<NodeName, NodeHealth>> {
+    match &eligible.eligible_nodes {
+        EligibleNodes::Only(nodes) if eligible.placement.restricts_nodes => Some(nodes),
         _ => None,
+    }
+}
+
+/// Returns whether the owner of a Service writes its name to it.
+fn records_owner(eligible: &EligibleService<'_>, config: &Config) -> bool {
+    eligible.has_owner(config) && config.update_status
+}
+
+/// Returns whether the node `name` seems to have no process that announces the Service.
+fn has_no_process(
+    name: &NodeName,
+    eligible: &EligibleService<'_>,
+    resolver: &InterfaceResolver<'_>,
+    state: &State,
+    config: &Config,
+) -> bool {
+    if *name == config.node || state.cluster.is_heard(name) {
+        return false;
+    }
+    // Without hellos, an election leaves all Services to the holder of the Lease.
+    if !config.hellos {
+        return eligible.has_owner(config);
+    }
+    if records_owner(eligible, config) {
+        // It would have written its name, also from another segment.
+        if eligible.service.options.vip_host.as_ref() != Some(&name.0) {
+            return true;
+        }
+        // With routes, hellos need not even cross the segment, so the record is believed.
+        if !config.arp {
+            return false;
+        }
+    }
+    // Hellos do not leave their segment, so silence counts only there.
+    let Some(node) = state.cluster.node(name) else { return false };
+    node.addresses.iter().any(|ip| resolver.is_on_link(*ip))
+}
+
+fn pods_without_process_message(nodes: &BTreeMap<NodeName, NodeHealth>, config: &Config) -> String {
+    let names: Vec<&str> =
+        nodes.keys().take(MAX_LISTED_NODES).map(|node| node.0.as_str()).collect();
+    let names = names.join(", ");
+    if config.hellos {
+        format!(
+            "no hellos of kube-vip arrive from the nodes of its pods ({names}), which externalTrafficPolicy Local needs: run \
+             kube-vip there, move the pods, or use the policy Cluster"
+        )
+    } else {
+        format!(
+            "only the holder of the Lease announces, and that is not among the nodes of its pods ({names}), which \
+             externalTrafficPolicy Local needs: turn hellos on, move the pods, or use the policy Cluster"
+        )
     }
 }
