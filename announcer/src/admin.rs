@@ -97,7 +97,7 @@ fn http_handlers(
         let collector = Arc::clone(&for_metrics);
         Box::pin(async move { collector.update_address_metrics().await })
     });
-    let status: StatusHandler = Arc::new(move || {
+    let status: StatusHandler = Arc::new(move |_client| {
         let collector = Arc::clone(&collector);
         Box::pin(async move { collector.cached_status_json().await })
     });
@@ -285,7 +285,7 @@ fn dump_on_signal(
         while signals.recv().await.is_some() {
             for command in commands::queries() {
                 let Some(handler) = handlers.get(command.path().as_str()) else { continue };
-                let answer = handler().await;
+                let answer = handler(None).await;
                 let text = answer.and_then(|answer| {
                     command.format(&answer, OutputFormat::Text).map_err(|error| error.to_string())
                 });

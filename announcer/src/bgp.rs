@@ -297,7 +297,7 @@ fn uptime_exceeds(time: Duration) -> bool {
 fn status_page(
     status_requests_tx: Option<mpsc::Sender<oneshot::Sender<BgpStatus>>>,
 ) -> StatusHandler {
-    Arc::new(move || {
+    Arc::new(move |_client| {
         let status_requests_tx = status_requests_tx.clone();
         Box::pin(async move {
             let status = match status_requests_tx {

@@ -36,7 +36,10 @@ const INDEX_HTML: &str = "<!doctype html><title>kube-vip</title><h1>kube-vip</h1
 pub type HealthHandler = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// Returns status as JSON, or why it is unavailable. Implementations must limit the time this takes.
-pub type StatusHandler = Arc<dyn Fn() -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
+///
+/// Its argument is the address of the client, unless that is on this host.
+pub type StatusHandler =
+    Arc<dyn Fn(Option<IpAddr>) -> BoxFuture<'static, Result<String, String>> + Send + Sync>;
 
 /// Brings metrics up to date that are collected only when they are asked for. Implementations must limit the time this takes.
 pub type MetricsUpdate = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
@@ -108,12 +111,14 @@ async fn serve_on(listener: TcpListener, registry: Option<Arc<Registry>>, handle
         }
         let shows_all = is_bound || local.is_loopback() || (handlers.is_own_address)(local);
         let ip = peer.ip().to_canonical();
-        let task =
-            serve_connection(stream, registry.clone().filter(|_| shows_all), handlers.clone());
-        connections.push((
-            Client { ip, is_local: ip == local || ip.is_loopback() },
-            AbortOnDrop::spawn("HTTP connection", task),
-        ));
+        let client = Client { ip, is_local: ip == local || ip.is_loopback() };
+        let task = serve_connection(
+            stream,
+            client,
+            registry.clone().filter(|_| shows_all),
+            handlers.clone(),
+        );
+        connections.push((client, AbortOnDrop::spawn("HTTP connection", task)));
         // A request that has arrived is answered before a flood of connections can close this one.
         tokio::task::yield_now().await;
     }
@@ -137,11 +142,18 @@ fn index_to_close(clients: &[Client]) -> usize {
     ranked.map_or(0, |(index, _)| index)
 }
 
-async fn serve_connection(stream: TcpStream, registry: Option<Arc<Registry>>, handlers: Handlers) {
+async fn serve_connection(
+    stream: TcpStream,
+    client: Client,
+    registry: Option<Arc<Registry>>,
+    handlers: Handlers,
+) {
     let service = service_fn(move |request: Request<Incoming>| {
         let (registry, handlers) = (registry.clone(), handlers.clone());
         async move {
-            Ok::<_, Infallible>(respond(request.uri().path(), registry.as_deref(), &handlers).await)
+            Ok::<_, Infallible>(
+                respond(request.uri().path(), client, registry.as_deref(), &handlers).await,
+            )
         }
     });
     let mut builder = hyper::server::conn::http1::Builder::new();
@@ -183,16 +195,18 @@ async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 /// with one.
 async fn respond(
     path: &str,
+    client: Client,
     registry: Option<&Registry>,
     handlers: &Handlers,
 ) -> Response<Full<Bytes>> {
+    let remote = if client.is_local { None } else { Some(client.ip) };
     match (path, registry, handlers.status_handlers.get(path)) {
         ("/", Some(_), _) => {
             build_response(StatusCode::OK, "text/html; charset=utf-8", INDEX_HTML.to_owned())
         }
         ("/livez" | "/healthz", ..) => health_response((handlers.live)()),
         ("/readyz", ..) => health_response((handlers.ready)()),
-        (_, Some(_), Some(handler)) => match handler().await {
+        (_, Some(_), Some(handler)) => match handler(remote).await {
             Ok(json) => build_response(StatusCode::OK, "application/json", json),
             Err(reason) => {
                 build_response(StatusCode::SERVICE_UNAVAILABLE, "text/plain", format!("{reason}\n"))

@@ -16,8 +16,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Receive buffer, larger than any response. Only an error message, which quotes the request, can be longer; cutting it
 /// off does no harm.
 const RECEIVE_BUFFER_LEN: usize = 32 << 10;
-/// Datagrams that are read before a response has to be complete: errors of single requests, parts of a dump.
-const MAX_DATAGRAMS: usize = 4_096;
+/// Datagrams that are read before a response has to be complete: errors of single requests, parts of a dump. One holds about 100
+/// conntrack entries, of which a large node has millions.
+const MAX_DATAGRAMS: usize = 65_536;
 /// The default limit of most kernels (`net.core.wmem_max`).
 const SEND_BUFFER: usize = 208 << 10;
 

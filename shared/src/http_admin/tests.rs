@@ -28,7 +28,7 @@ fn error_response(answer: Result<String, HttpGetError>) -> (StatusCode, String) 
 
 #[tokio::test]
 async fn status_is_computed_on_request() {
-    let status: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
+    let status: StatusHandler = Arc::new(|_| Box::pin(async { Ok("{}".to_owned()) }));
     let (address, _server) =
         serve_all(Handlers { status_handlers: [("/status", status)].into(), ..healthy() }).await;
     assert_eq!(http_get(address, "/status").await.unwrap(), "{}");
@@ -53,7 +53,7 @@ async fn metrics_are_updated_before_they_are_sent() {
 
 #[tokio::test]
 async fn status_error_is_returned_as_text() {
-    let status: StatusHandler = Arc::new(|| Box::pin(async { Err("asleep".to_owned()) }));
+    let status: StatusHandler = Arc::new(|_| Box::pin(async { Err("asleep".to_owned()) }));
     let (address, _server) =
         serve_all(Handlers { status_handlers: [("/status", status)].into(), ..healthy() }).await;
     let (status, why) = error_response(http_get(address, "/status").await);
@@ -68,7 +68,7 @@ async fn status_page_is_absent_without_handler() {
 
 #[tokio::test]
 async fn probe_server_serves_only_probes() {
-    let status: StatusHandler = Arc::new(|| Box::pin(async { Ok("{}".to_owned()) }));
+    let status: StatusHandler = Arc::new(|_| Box::pin(async { Ok("{}".to_owned()) }));
     let (address, _server) = serve_on_free_port(
         None,
         Handlers { status_handlers: [("/status", status)].into(), ..healthy() },
