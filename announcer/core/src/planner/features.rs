@@ -350,7 +350,7 @@ impl ServiceParts {
         config: &Config,
     ) {
         let ConnectedServices { services, vips } = connected;
-        let ClassifiedServices { announced, without_endpoints, not_announced } = classified;
+        let ClassifiedServices { announced, without_endpoints, not_announced, .. } = classified;
         dsr::planning::replace_services(&mut self.dsr, services, announced, rules, state, config);
         let mappings = port_mapping::planning::plan_mappings(announced, state, config);
         port_mapping::planning::open_client_ports(rules, mappings.keys().map(|key| key.vip));

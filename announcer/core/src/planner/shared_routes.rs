@@ -65,7 +65,7 @@ fn local_services_by_vip<'a>(
             shared.insert(vip);
         }
     }
-    let mut by_vip = BTreeMap::new();
+    let mut by_vip: BTreeMap<Vip, LocalServices<'a>> = BTreeMap::new();
     for eligible in announced {
         let EligibleNodes::Only(nodes) = &eligible.eligible_nodes else { continue };
         // Pods that all terminate must not take routes from Services that work.
