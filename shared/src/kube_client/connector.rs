@@ -36,6 +36,8 @@ use tower::{BoxError, Layer, Service, ServiceExt};
 #[derive(Debug, Clone, Default)]
 pub struct ApiServers {
     addresses_tx: watch::Sender<Vec<SocketAddr>>,
+    /// Port of the server on this host, which this clone tries while no server is known.
+    local_port: Option<u16>,
 }
 
 impl ApiServers {
@@ -53,9 +55,20 @@ impl ApiServers {
         self.addresses_tx.subscribe()
     }
 
+    /// Falls back to the server on this host while no server is known. Without kube-proxy the address of the Service
+    /// `kubernetes` leads nowhere, and its endpoints could never be read.
+    pub(super) fn with_local_fallback(self, local_port: Option<u16>) -> Self {
+        Self { local_port, ..self }
+    }
+
     /// All addresses to try: `first`, then the others.
     fn with_first(&self, first: SocketAddr) -> Vec<SocketAddr> {
         let addresses = self.addresses_tx.borrow();
+        if addresses.is_empty()
+            && let Some(port) = self.local_port
+        {
+            return vec![first, local_address(port)];
+        }
         std::iter::once(first)
             .chain(addresses.iter().copied().filter(|address| *address != first))
             .collect()
@@ -520,6 +533,15 @@ mod tests {
 
     fn address(text: &str) -> SocketAddr {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn local_server_is_tried_while_no_server_is_known() {
+        let servers = ApiServers::default().with_local_fallback(Some(6443));
+        let service = address("10.96.0.1:443");
+        assert_eq!(servers.with_first(service), [service, address("127.0.0.1:6443")]);
+        servers.set(vec![address("198.18.0.11:6443")]);
+        assert_eq!(servers.with_first(service), [service, address("198.18.0.11:6443")]);
     }
 
     #[test]

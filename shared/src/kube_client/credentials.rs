@@ -425,7 +425,10 @@ fn server_order(
         (_, true, _) => ServerOrder::Configured,
         // If the Service host is a name, it is resolved by DNS.
         (CredentialSource::ServiceAccount(host, port), ..) => match (host.parse(), port.parse()) {
-            (Ok(ip), Ok(port)) => ServerOrder::ClusterService(SocketAddr::new(ip, port), servers),
+            (Ok(ip), Ok(port)) => ServerOrder::ClusterService(
+                SocketAddr::new(ip, port),
+                servers.with_local_fallback(server.local_port),
+            ),
             _ => ServerOrder::Configured,
         },
         (_, _, Some(port)) => ServerOrder::LocalFirst(port, servers, local_server_health.clone()),
