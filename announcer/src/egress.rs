@@ -5,8 +5,9 @@
 //! ```
 //!
 //! The thread starts with the first Service that asks for it, and the objects are read only while there is one. Tables stay when the
-//! process ends, so that a restart changes nothing.
+//! process ends, and the next one renews them until it has read the cluster, so that a restart changes nothing.
 
+mod connections;
 pub mod metrics;
 mod objects;
 pub(crate) mod status;
@@ -14,13 +15,18 @@ mod tables;
 
 use crate::context::Context;
 use crate::daemon::Daemon;
+use crate::egress::connections::Connections;
 use crate::egress::metrics::EgressMetrics;
 use crate::egress::objects::{ObjectReader, Objects};
 use crate::egress::tables::EgressTables;
 use announcer_core::egress::plan::EgressPlan;
+use announcer_core::egress::pods::{LocalPod, listed_uids};
+use announcer_core::egress::reconcile::Reconciler;
 use announcer_core::egress::report::{EgressStatus, NodeReport};
-use announcer_core::egress::{Facts, Translator};
+use announcer_core::egress::{Facts, Outcome, Translator};
 use announcer_core::model::config::Config;
+use announcer_core::model::host_network::HostNetwork;
+use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::port_blocks::AnswerState;
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
@@ -28,7 +34,10 @@ use anyhow::Context as _;
 use futures::FutureExt;
 use shared::clock::{Clock, sleep_until};
 use shared::tasks::{send_if_changed, spawn_thread};
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::watch;
 
 /// The latest plan; `None` until the Services are known, and during a shutdown.
@@ -55,8 +64,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (shown_tx, shown_rx) = watch::channel(Shown::default());
     let covered_rx = shown_rx.clone();
     daemon.add_status_part(move |status| status.egress.clone_from(&shown_rx.borrow().statuses));
-    let page = move || {
-        let json = serde_json::to_string(&covered_rx.borrow().covered_pods);
+    let page = move |client: Option<IpAddr>| {
+        let json = serde_json::to_string(&listed_uids(&covered_rx.borrow().covered_pods, client));
         std::future::ready(json.map_err(|error| error.to_string())).boxed()
     };
     daemon.endpoints.pages.insert("/egress", Arc::new(page));
@@ -66,6 +75,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         plan_rx,
         objects_rx,
         answers_rx: context.answers.subscribe(),
+        network_rx: context.network.subscribe(),
         report_tx,
         shown_tx,
         metrics,
@@ -82,8 +92,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 #[derive(Debug, Default, PartialEq)]
 struct Shown {
     statuses: Vec<EgressStatus>,
-    /// UIDs of the pods whose rules the kernel has.
-    covered_pods: Vec<String>,
+    /// The pods whose rules the kernel has.
+    covered_pods: Vec<LocalPod>,
 }
 
 /// Gives the translator its facts, and the kernel its rules.
@@ -93,33 +103,38 @@ struct Driver {
     plan_rx: PlanReceiver,
     objects_rx: watch::Receiver<Option<Objects>>,
     answers_rx: watch::Receiver<AnswerState>,
+    /// Read at each step, of which there is one a second. It changes with every VIP, so it wakes nobody.
+    network_rx: watch::Receiver<Arc<HostNetwork>>,
     report_tx: watch::Sender<NodeReport>,
     shown_tx: watch::Sender<Shown>,
     metrics: EgressMetrics,
 }
 
 impl Driver {
-    /// Starts the thread if a Service asks for it, or there are tables to remove. Ends only if it has failed.
+    /// Starts the thread if a Service asks for it, or there are inherited tables. Ends only if it has failed.
     async fn run_when_needed(mut self, tables: EgressTables) -> anyhow::Result<()> {
-        let is_needed =
-            |plan: &Arc<EgressPlan>| tables.has_inherited() || !plan.services.is_empty();
-        self.plan_rx.wait_for(|plan| plan.as_ref().is_some_and(is_needed)).await?;
+        // Inherited tables cannot wait for a plan: the API server may be away for longer than they last.
+        if !tables.has_inherited() {
+            let is_needed = |plan: &Arc<EgressPlan>| !plan.services.is_empty();
+            self.plan_rx.wait_for(|plan| plan.as_ref().is_some_and(is_needed)).await?;
+        }
         spawn_thread("egress", || self.run(tables))?.await.context("its thread has panicked")
     }
 
     async fn run(mut self, mut tables: EgressTables) {
-        let (mut facts, mut translator) = (Facts::default(), None);
+        let reconciler = Reconciler::new(self.config.node.clone(), tables.inherited_pods());
+        let mut connections = Connections::new(reconciler);
+        let mut facts = Facts::default();
+        let mut translator = None;
         loop {
-            let mut timeout = None;
-            if self.read_inputs(&mut facts) {
-                let translator = translator.get_or_insert_with(|| {
-                    let (node, config) = (self.config.node.clone(), self.config.egress.clone());
-                    Translator::new(self.clock.now(), node, config, tables.has_inherited())
-                });
-                self.step(translator, &mut tables, &mut facts);
+            let timeout = if self.read_inputs(&mut facts) {
+                let translator = translator.get_or_insert_with(|| self.new_translator(&tables));
+                let for_kernel = self.step(translator, &mut tables, &mut connections, &mut facts);
                 let next = translator.next_timeout().map(|time| self.clock.instant(time));
-                timeout = next.into_iter().chain(tables.next_timeout().map(Into::into)).min();
-            }
+                next.into_iter().chain(for_kernel.map(tokio::time::Instant::from_std)).min()
+            } else {
+                tables.renew_inherited().map(tokio::time::Instant::from_std)
+            };
             tokio::select! {
                 changed = self.plan_rx.changed() => if changed.is_err() { return },
                 Ok(()) = self.objects_rx.changed() => {}
@@ -127,6 +142,11 @@ impl Driver {
                 () = sleep_until(timeout) => {}
             }
         }
+    }
+
+    fn new_translator(&self, tables: &EgressTables) -> Translator {
+        let node = self.config.node.clone();
+        Translator::new(self.clock.now(), node, self.config.egress.clone(), tables.has_inherited())
     }
 
     /// Returns false if some are missing.
@@ -138,17 +158,40 @@ impl Driver {
         else {
             return false;
         };
-        (facts.plan, facts.pods, facts.networks) = (plan, objects.pods, objects.networks);
+        facts.host = Arc::clone(&self.network_rx.borrow());
+        facts.strict_rp_filter = interfaces_with_strict_rp_filter(&plan);
+        facts.plan = plan;
+        facts.pods = objects.pods;
+        facts.networks = objects.networks;
         true
     }
 
-    fn step(&self, translator: &mut Translator, tables: &mut EgressTables, facts: &mut Facts) {
-        let mut outcome = translator.update(self.clock.now(), facts);
-        if let Some(rules) = &outcome.rules {
-            facts.install_error = tables.sync(rules);
-            tables.count(facts.plan.addresses.keys().copied(), &mut facts.usage);
-            outcome.reports = translator.update(self.clock.now(), facts).reports;
+    /// Brings the kernel and the reports up to date. Returns when the kernel needs the next step.
+    fn step(
+        &self,
+        translator: &mut Translator,
+        tables: &mut EgressTables,
+        connections: &mut Connections,
+        facts: &mut Facts,
+    ) -> Option<Instant> {
+        let outcome = translator.update(self.clock.now(), facts);
+        let Some(rules) = &outcome.rules else {
+            self.publish(&outcome, facts);
+            return tables.renew_inherited();
+        };
+        // The tables come first, or the next packet of a deleted entry would get the old source again.
+        facts.install_error = tables.sync(rules);
+        connections.reconcile(rules, facts, || tables.check(rules));
+        let counted = translator.update(self.clock.now(), facts);
+        self.publish(&counted, facts);
+        // The count, or the time that it took, may have changed the rules.
+        if counted.rules != outcome.rules {
+            return Some(Instant::now());
         }
+        tables.next_timeout().into_iter().chain(connections.next_timeout()).min()
+    }
+
+    fn publish(&self, outcome: &Outcome, facts: &Facts) {
         let is_installed = outcome.rules.is_some() && facts.install_error.is_none();
         let covered = outcome.reports.iter().filter(|_| is_installed);
         let mut shown = Shown {
@@ -162,4 +205,17 @@ impl Driver {
         }
         send_if_changed(&self.report_tx, NodeReport::new(&outcome.reports, &facts.usage));
     }
+}
+
+fn interfaces_with_strict_rp_filter(plan: &EgressPlan) -> BTreeSet<InterfaceName> {
+    let mut interfaces: BTreeSet<_> =
+        plan.addresses.values().map(|address| address.answers.interface.clone()).collect();
+    // The kernel uses the higher of the two values.
+    interfaces.retain(|interface| rp_filter("all").max(rp_filter(&interface.0)) == Some(1));
+    interfaces
+}
+
+fn rp_filter(interface: &str) -> Option<u8> {
+    let path = format!("/proc/sys/net/ipv4/conf/{interface}/rp_filter");
+    std::fs::read_to_string(path).ok()?.trim().parse().ok()
 }

@@ -15,20 +15,25 @@ pub mod options;
 pub mod plan;
 pub mod planning;
 pub mod pods;
+pub mod reconcile;
 pub mod record;
 pub mod report;
 pub mod rules;
 pub mod table;
 
 use crate::egress::connections::UsageByVip;
-use crate::egress::networks::{FoundNetworks, InternalNetworks};
-use crate::egress::plan::{EgressPlan, EgressService, Ports};
+use crate::egress::networks::{FoundNetworks, InternalNetworks, NetworkKind, secondary_subnets};
+use crate::egress::plan::{EgressAddress, EgressPlan, EgressService, Ports};
 use crate::egress::pods::{LocalPod, LocalPods, Selection};
+use crate::egress::record::SpareBlock;
 use crate::egress::report::{Problem, ServiceReport};
 use crate::egress::rules::{EgressRules, Translation};
 use crate::model::config::EgressConfig;
-use crate::model::port_blocks::{AnswerState, Block};
-use std::collections::BTreeMap;
+use crate::model::host_network::HostNetwork;
+use crate::model::interface::InterfaceName;
+use crate::model::port_blocks::{AnswerPlan, AnswerState, Block};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, Vip};
@@ -42,6 +47,8 @@ const GRACE_TIME: Duration = Duration::from_secs(5);
 const MAX_RESTART_TIME: Duration = Duration::from_secs(10);
 /// Time for which a problem has to last before it is reported.
 const PROBLEM_DELAY: Duration = Duration::from_secs(5);
+/// The same for an init container that waits: the kubelet reports its end late, and Pods may be listed only at intervals.
+const WAITING_POD_DELAY: Duration = Duration::from_secs(30);
 /// Part of the ports from which on the kernel may find no free one: it tries about 240.
 const EXHAUSTED: f64 = 0.95;
 
@@ -54,12 +61,18 @@ pub struct Facts {
     pub pods: Option<Arc<LocalPods>>,
     /// The networks of the cluster.
     pub networks: FoundNetworks,
-    /// Whether answers arrive.
+    /// The interfaces and addresses of this node.
+    pub host: Arc<HostNetwork>,
+    /// The interfaces of the plan that have `rp_filter=1`.
+    pub strict_rp_filter: BTreeSet<InterfaceName>,
+    /// Whether return traffic arrives.
     pub answers: AnswerState,
     /// The last count of connections.
     pub usage: UsageByVip,
     /// Why the kernel has refused the last rules.
     pub install_error: Option<String>,
+    /// Why the last pass over the conntrack table has failed.
+    pub conntrack_error: Option<String>,
 }
 
 /// Decides what this node translates.
@@ -69,10 +82,18 @@ pub struct Translator {
     config: EgressConfig,
     /// End of the time in which inherited tables may stay.
     restart_until: Option<Time>,
-    /// The ports in use, and for unconfirmed ones until when.
-    ports: BTreeMap<Vip, (Ports, Option<Time>)>,
+    ports: BTreeMap<Vip, PortsInUse>,
     problems_since: BTreeMap<(ServiceKey, Problem), Time>,
     updated_at: Time,
+}
+
+/// The source ports that new connections from one VIP get.
+#[derive(Debug, Clone)]
+struct PortsInUse {
+    ports: Ports,
+    spare: SpareBlock,
+    /// `None` while they are confirmed.
+    expires_at: Option<Time>,
 }
 
 /// Result of [`Translator::update`].
@@ -93,9 +114,15 @@ impl Translator {
         config: EgressConfig,
         has_inherited_tables: bool,
     ) -> Self {
-        let restart_until = has_inherited_tables.then(|| now + MAX_RESTART_TIME);
-        let (ports, problems_since) = Default::default();
-        Self { node, config, restart_until, ports, problems_since, updated_at: now }
+        let restart_until = if has_inherited_tables { Some(now + MAX_RESTART_TIME) } else { None };
+        Self {
+            node,
+            config,
+            restart_until,
+            ports: BTreeMap::new(),
+            problems_since: BTreeMap::new(),
+            updated_at: now,
+        }
     }
 
     /// Has to be called whenever `facts` have changed, and at [`Self::next_timeout`].
@@ -104,44 +131,61 @@ impl Translator {
         self.update_ports(now, facts);
         let no_pods = LocalPods::new();
         let mut selection = Selection::new(facts.pods.as_deref().unwrap_or(&no_pods));
+        // A pod of two Services goes to the older one.
         let mut by_age: Vec<_> = facts.plan.services.iter().collect();
         by_age.sort_by_key(|(_, service)| service.created);
-        let (mut rules, mut reports) = (EgressRules::guarding(&facts.plan), Vec::new());
+        let mut rules = EgressRules::guarding(&facts.plan);
+        let mut reports = Vec::new();
         for (key, service) in by_age {
             let (pods, mut problems) = selection.select(key, &service.local, &self.node);
-            if facts.pods.is_none() {
-                problems =
-                    Vec::from_iter((!service.local.is_empty()).then_some(Problem::PodsForbidden));
+            if facts.pods.is_none() && !service.local.is_empty() {
+                // That no pod was found is only the effect.
+                problems = vec![Problem::PodsForbidden];
             }
             let mut report = ServiceReport::new(key.clone(), &pods, problems);
             for family in [Family::V4, Family::V6] {
+                let ips = pod_ips(&pods, family);
                 rules.translations.extend(self.translation(
                     service,
                     family,
-                    &pods,
+                    ips,
                     facts,
                     &mut report,
                 ));
             }
             for vip in &service.vips {
-                self.add_address(*vip, facts, &mut report);
+                let ips = pod_ips(&pods, vip.family());
+                rules.vip_by_pod.extend(ips.into_iter().map(|ip| (ip, *vip)));
+                self.report_address(*vip, service, facts, &mut report);
+            }
+            if facts.install_error.is_none()
+                && let Some(pod) = report.covered_pods().iter().find(|pod| pod.is_waiting)
+            {
+                let problem = Problem::PageUnreachable(pod.name.clone(), self.node.clone());
+                report.problems.push(problem);
             }
             reports.push(report);
         }
-        let is_pending =
-            |problem: &Problem| matches!(problem, Problem::NoAnswers(..) | Problem::PodsForbidden);
-        let is_pending = reports.iter().flat_map(|report| &report.problems).any(is_pending);
-        self.restart_until.take_if(|until| !is_pending || now >= *until);
+        // Inherited tables serve pods that this process cannot serve yet.
+        let mut problems = reports.iter().flat_map(|report| &report.problems);
+        let is_pending = problems.any(Problem::may_pass_after_start);
+        if !is_pending || self.restart_until.is_some_and(|until| now >= until) {
+            self.restart_until = None;
+        }
         self.keep_lasting_problems(now, &mut reports);
-        Outcome { rules: self.restart_until.is_none().then_some(rules), reports }
+        if self.restart_until.is_some() {
+            return Outcome { rules: None, reports };
+        }
+        Outcome { rules: Some(rules), reports }
     }
 
     /// Returns when the outcome changes by itself.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Time> {
-        let problems = self.problems_since.values().map(|since| *since + PROBLEM_DELAY);
-        let all = self.ports.values().filter_map(|(_, until)| *until).chain(self.restart_until);
-        all.chain(problems).filter(|at| *at > self.updated_at).min()
+        let problems =
+            self.problems_since.iter().map(|((_, problem), since)| *since + delay(problem));
+        let ports = self.ports.values().filter_map(|in_use| in_use.expires_at);
+        ports.chain(problems).chain(self.restart_until).filter(|at| *at > self.updated_at).min()
     }
 
     fn update_ports(&mut self, now: Time, facts: &Facts) {
@@ -150,98 +194,272 @@ impl Translator {
             if !address.pods.contains_key(&self.node) {
                 continue;
             }
-            let is_confirmed = |ports: &Ports| match ports {
-                _ if address.answers.is_owner => true,
-                Ports::All => false,
-                Ports::Range(range) => {
-                    facts.answers.confirmed.get(vip) == Some(&Block::of(*range.start()))
+            let former = before.remove(vip);
+            if let Some(ports) = confirmed_ports(*vip, address, &facts.answers) {
+                let spare = former.map(|former| former.spare).unwrap_or_default();
+                let spare = spare.avoiding(&tcp_blocks(*vip, &ports, facts));
+                self.ports.insert(*vip, PortsInUse { ports, spare, expires_at: None });
+            } else if let Some(mut former) = former {
+                // A new owner needs a moment to confirm them.
+                let expires_at = *former.expires_at.get_or_insert(now + GRACE_TIME);
+                if now < expires_at {
+                    self.ports.insert(*vip, former);
                 }
-            };
-            let confirmed = address.own_ports.clone().filter(is_confirmed);
-            let former = before.remove(vip).and_then(|(ports, until)| {
-                let until = until.unwrap_or(now + GRACE_TIME);
-                (now < until).then_some((ports, Some(until)))
-            });
-            self.ports
-                .extend(confirmed.map(|ports| (ports, None)).or(former).map(|one| (*vip, one)));
+            }
         }
     }
 
-    /// Returns what becomes of the connections of `pods` in `family`, unless nothing.
+    /// Returns the rule for the pod addresses `ips`, or `None` if their connections are left alone.
     fn translation(
         &self,
         service: &EgressService,
         family: Family,
-        pods: &[&LocalPod],
+        ips: Vec<IpAddr>,
         facts: &Facts,
         report: &mut ServiceReport,
     ) -> Option<Translation> {
         let request = &service.request;
-        let vip = service.vips.iter().copied().find(|vip| vip.family() == family);
-        let ips = pods.iter().flat_map(|pod| &pod.ips).filter(|ip| Family::of(**ip) == family);
-        let ips: Vec<_> = ips.copied().collect();
-        let is_left_alone = request.is_ipv6_only && family == Family::V4;
-        if ips.is_empty() || is_left_alone || vip.is_none() && !request.is_strict {
+        if ips.is_empty() || (request.is_ipv6_only && family == Family::V4) {
             return None;
         }
-        let internal = InternalNetworks::new(family, &ips, &facts.networks, &self.config);
-        let excludes_internal = !request.includes_internal || self.config.always_excludes_internal;
-        let unknown = internal.unknown.iter().filter(|_| excludes_internal);
-        report.problems.extend(unknown.map(|kind| Problem::NetworkUnknown(*kind, family)));
-        let ports = vip.and_then(|vip| Some((vip, self.ports.get(&vip)?.0.clone())));
-        if let Some(vip) = vip.filter(|_| ports.is_none()) {
-            let names = short_list(pods.iter().map(|pod| &pod.name));
-            report.problems.push(Problem::NoAnswers(vip, self.node.clone(), names));
+        let vip = service.vips.iter().copied().find(|vip| vip.family() == family);
+        // Strict egress needs a rule even without an address or ports: the one that drops.
+        if vip.is_none() && !request.is_strict {
+            return None;
         }
-        let is_usable = internal.is_usable() || !excludes_internal;
-        report.is_covered &= vip.is_none() || is_usable && ports.is_some();
-        (is_usable && (ports.is_some() || request.is_strict)).then(|| {
-            let internal = excludes_internal.then_some(&internal);
-            Translation::new(family, ips, ports, service, internal, &facts.plan.cluster)
-        })
+        let mut internal = None;
+        if !request.includes_internal || self.config.always_excludes_internal {
+            internal = Some(self.internal_networks(family, &ips, facts, report));
+        }
+        let is_usable = internal.as_ref().is_none_or(InternalNetworks::is_usable);
+        let in_use = vip.and_then(|vip| self.ports.get(&vip));
+        if let Some(vip) = vip {
+            if in_use.is_none() {
+                let problem = self.why_no_ports(vip, &report.pods, facts);
+                report.problems.push(problem);
+            }
+            if in_use.is_none() || !is_usable {
+                report.is_covered = false;
+            }
+        }
+        if !is_usable || (in_use.is_none() && !request.is_strict) {
+            return None;
+        }
+        let source = vip.zip(in_use.map(|in_use| in_use.ports.clone()));
+        let mut translation =
+            Translation::new(family, ips, source, service, internal.as_ref(), &facts.plan.cluster);
+        if let Some(in_use) = in_use {
+            translation.spare = in_use.spare;
+        }
+        exclude_secondary_subnets(&mut translation, service, facts);
+        Some(translation)
+    }
+
+    /// Returns the networks of the cluster, and reports those that are in doubt.
+    fn internal_networks(
+        &self,
+        family: Family,
+        ips: &[IpAddr],
+        facts: &Facts,
+        report: &mut ServiceReport,
+    ) -> InternalNetworks {
+        let internal = InternalNetworks::new(family, ips, &facts.networks, &self.config);
+        for kind in &internal.unknown {
+            report.problems.push(Problem::NetworkUnknown(*kind, family));
+        }
+        // A pod may be in the network of another Node by chance.
+        if !internal.unknown.contains(&NetworkKind::Pods)
+            && let Some(ip) =
+                ips.iter().find(|ip| facts.networks.is_ignored_for(**ip, &self.config))
+        {
+            report.problems.push(Problem::PodOutsideNodeCidr(*ip, self.node.clone()));
+        }
+        internal
+    }
+
+    /// Returns the first thing that this node lacks to use `vip`: a link, a block, or the confirmation of that.
+    fn why_no_ports(&self, vip: Vip, pods: &[LocalPod], facts: &Facts) -> Problem {
+        let node = self.node.clone();
+        let Some(address) = facts.plan.addresses.get(&vip) else {
+            return Problem::PortsNotRecorded(vip, node);
+        };
+        let answers = &address.answers;
+        if facts.host.interface(&answers.interface).is_some_and(|interface| !interface.carrier) {
+            Problem::LinkDown(vip, node, answers.interface.clone())
+        } else if answers.holders.contains_key(&node) {
+            Problem::NoAnswers(vip, node, short_list(pods.iter().map(|pod| &pod.name)))
+        } else if has_free_block(answers) {
+            Problem::PortsNotRecorded(vip, node)
+        } else {
+            Problem::NoFreePorts(vip, node, short_list(answers.holders.keys()))
+        }
     }
 
     /// Adds what is known of `vip` to the `report` of one of its Services.
-    fn add_address(&self, vip: Vip, facts: &Facts, report: &mut ServiceReport) {
+    fn report_address(
+        &self,
+        vip: Vip,
+        service: &EgressService,
+        facts: &Facts,
+        report: &mut ServiceReport,
+    ) {
         let Some(address) = facts.plan.addresses.get(&vip) else { return };
-        let ports = self.ports.get(&vip).map(|(ports, _)| ports.clone());
-        let usage = facts.usage.get(&vip).filter(|_| ports.is_some());
-        let fullest = usage.and_then(|usage| usage.fullest);
-        if let Some((server, _)) = fullest.filter(|(_, part)| *part >= EXHAUSTED) {
-            report.problems.push(Problem::Exhausted(vip, self.node.clone(), server));
+        let ports = self.ports.get(&vip).map(|in_use| in_use.ports.clone());
+        let mut used_part = 0.0;
+        if ports.is_some()
+            && let Some((server, part)) = facts.usage.get(&vip).and_then(|usage| usage.fullest)
+        {
+            used_part = part;
+            if part >= EXHAUSTED {
+                report.problems.push(Problem::Exhausted(vip, self.node.clone(), server));
+            }
         }
-        if let Some(error) = facts.install_error.as_ref().filter(|_| !report.pods.is_empty()) {
-            report.problems.push(Problem::TablesRefused(self.node.clone(), error.clone()));
+        if !report.pods.is_empty() {
+            report.problems.extend(self.local_problems(vip, address, service, facts));
         }
-        let answers = &address.answers;
-        let is_unserved = |node: &NodeName| {
-            *node != self.node
-                && (!answers.holders.contains_key(node) || facts.answers.unheard.contains(node))
-        };
-        let unserved = address.pods.iter().filter(|(node, _)| is_unserved(node));
-        let pods =
-            unserved.flat_map(|(node, ips)| ips.iter().map(move |ip| format!("{ip} on {node}")));
-        let pods = short_list(pods);
-        if answers.is_owner && facts.answers.refused.contains(&vip) {
-            report.problems.push(Problem::LimitExceeded);
-        } else if answers.is_owner && !pods.is_empty() {
-            report.problems.push(Problem::NodesUnserved(vip, pods));
+        if address.answers.is_owner {
+            report.problems.extend(self.problem_of_other_nodes(vip, address, facts));
         }
-        report.add_address(vip, ports, fullest.map_or(0.0, |(_, part)| part), &answers.holders);
+        report.add_address(vip, ports, used_part, &address.answers.holders);
     }
 
+    /// Returns what goes wrong in the kernel of this node for the pods of `service`.
+    fn local_problems(
+        &self,
+        vip: Vip,
+        address: &EgressAddress,
+        service: &EgressService,
+        facts: &Facts,
+    ) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        if let Some(error) = &facts.install_error {
+            problems.push(Problem::TablesRefused(self.node.clone(), error.clone()));
+        } else if let Some(error) = &facts.conntrack_error {
+            problems.push(Problem::ConntrackFailed(self.node.clone(), error.clone()));
+        }
+        if let Some(server) = facts.usage.get(&vip).and_then(|usage| usage.behind_service) {
+            problems.push(Problem::ServerBehindService(vip, server));
+        }
+        // Networks that the Service names may have routes of their own.
+        let interface = &address.answers.interface;
+        if service.request.allowed_networks.is_empty() && fails_rp_filter(vip, interface, facts) {
+            problems.push(Problem::ReversePathFilter(vip, self.node.clone(), interface.clone()));
+        }
+        problems
+    }
+
+    /// Returns what the owner reports for nodes that may be unable to do so themselves.
+    fn problem_of_other_nodes(
+        &self,
+        vip: Vip,
+        address: &EgressAddress,
+        facts: &Facts,
+    ) -> Option<Problem> {
+        if facts.answers.refused.contains(&vip) {
+            return Some(Problem::LimitExceeded);
+        }
+        let mut unserved = Vec::new();
+        for (node, ips) in &address.pods {
+            // A node that is heard and has no ports names the cause itself.
+            if facts.answers.unheard.contains(node) && *node != self.node {
+                unserved.extend(ips.iter().map(|ip| format!("{ip} on {node}")));
+            }
+        }
+        if unserved.is_empty() {
+            return None;
+        }
+        Some(Problem::NodesUnserved(vip, short_list(unserved)))
+    }
+
+    /// Removes duplicates from `reports`, and problems that are so new that they may be part of a takeover.
     fn keep_lasting_problems(&mut self, now: Time, reports: &mut [ServiceReport]) {
         let known = std::mem::take(&mut self.problems_since);
         for report in reports {
-            report.problems.retain(|problem| {
+            for problem in std::mem::take(&mut report.problems) {
                 let key = (report.key.clone(), problem.clone());
                 let since = known.get(&key).copied().unwrap_or(now);
-                let is_due =
-                    now >= since + PROBLEM_DELAY || matches!(problem, Problem::Exhausted(..));
-                self.problems_since.insert(key, since).is_none() && is_due
-            });
+                let is_duplicate = self.problems_since.insert(key, since).is_some();
+                if !is_duplicate && now >= since + delay(&problem) {
+                    report.problems.push(problem);
+                }
+            }
         }
     }
+}
+
+/// Returns how long `problem` has to last before it is reported.
+const fn delay(problem: &Problem) -> Duration {
+    match problem {
+        // Ports may be free again by the next count, but connections have failed.
+        Problem::Exhausted(..) => Duration::ZERO,
+        Problem::PageUnreachable(..) => WAITING_POD_DELAY,
+        _ => PROBLEM_DELAY,
+    }
+}
+
+fn pod_ips(pods: &[&LocalPod], family: Family) -> Vec<IpAddr> {
+    let ips = pods.iter().flat_map(|pod| &pod.ips).copied();
+    ips.filter(|ip| Family::of(*ip) == family).collect()
+}
+
+/// Returns the planned ports of this node, if return traffic to them is known to arrive.
+fn confirmed_ports(vip: Vip, address: &EgressAddress, answers: &AnswerState) -> Option<Ports> {
+    let ports = address.own_ports.clone()?;
+    // The owner gets return traffic directly.
+    if address.answers.is_owner {
+        return Some(ports);
+    }
+    let Ports::Range(range) = &ports else { return None };
+    if answers.confirmed.get(&vip) != Some(&Block::of(*range.start())) {
+        return None;
+    }
+    Some(ports)
+}
+
+/// Returns the blocks that had TCP connections at the last count, and the block of `ports`, which may have got some since.
+fn tcp_blocks(vip: Vip, ports: &Ports, facts: &Facts) -> BTreeSet<Block> {
+    let mut blocks =
+        facts.usage.get(&vip).map(|usage| usage.tcp_blocks.clone()).unwrap_or_default();
+    if let Ports::Range(range) = ports {
+        blocks.insert(Block::of(*range.start()));
+    }
+    blocks
+}
+
+fn has_free_block(answers: &AnswerPlan) -> bool {
+    record::free_block(&answers.holders, &answers.service_ports).is_some()
+}
+
+/// Takes the subnets from which no return traffic can be expected out of `translation`.
+fn exclude_secondary_subnets(
+    translation: &mut Translation,
+    service: &EgressService,
+    facts: &Facts,
+) {
+    let Some(address) = service.vips.iter().find_map(|vip| facts.plan.addresses.get(vip)) else {
+        return;
+    };
+    for subnet in secondary_subnets(&facts.host, &address.answers.interface, translation.family) {
+        let has_vip = service.vips.iter().any(|vip| subnet.contains(&vip.ip()));
+        // The bridge of the pods is inside the cluster, for which there is an annotation.
+        let has_pod = translation.pods.iter().any(|pod| subnet.contains(pod));
+        // Whoever names such a network knows that it has a route back.
+        let is_named = service.request.allowed_networks.iter().any(|named| subnet.contains(named));
+        if !has_vip && !has_pod && !is_named {
+            translation.exclude(subnet);
+        }
+    }
+}
+
+/// Returns whether the kernel drops return traffic from servers behind the default route. It checks the path after it has undone the
+/// SNAT, so a routing rule for the VIP does not help.
+fn fails_rp_filter(vip: Vip, interface: &InterfaceName, facts: &Facts) -> bool {
+    if vip.family() != Family::V4 || !facts.strict_rp_filter.contains(interface) {
+        return false;
+    }
+    // A VIP outside the subnets of its interface is routed, and its traffic may arrive anywhere.
+    let arrives_there = facts.host.subnets(interface).any(|subnet| subnet.contains(&vip.ip()));
+    arrives_there && facts.host.uplink().is_some_and(|uplink| uplink != interface)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use kube::api::ListParams;
 use kube::runtime::watcher;
 use kube::{Api, Client, Resource};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use shared::convert::object_key;
 use shared::kube_client::REQUEST_TIMEOUT;
 use shared::retry::RequestBackoff;
@@ -51,6 +51,27 @@ struct Fields {
     addresses: Vec<Address>,
     #[serde(alias = "podCIDRs")]
     cidrs: Vec<String>,
+    #[serde(alias = "initContainerStatuses")]
+    init_containers: Vec<InitContainer>,
+}
+
+/// An init container, or its status.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct InitContainer {
+    name: String,
+    command: Vec<String>,
+    args: Vec<String>,
+    state: BTreeMap<String, IgnoredAny>,
+}
+
+impl InitContainer {
+    /// Returns whether it looks like that of the guide.
+    fn asks_for_egress(&self) -> bool {
+        let mut words =
+            self.command.iter().chain(&self.args).flat_map(|text| text.split([' ', '"', '\'']));
+        words.any(|word| word.starts_with("http://") && word.ends_with("/egress"))
+    }
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -64,12 +85,23 @@ fn parse_addresses(list: &[Address]) -> Vec<IpAddr> {
     list.iter().flat_map(|address| address.ip.parse()).collect()
 }
 
+fn waits_for_egress(spec: &Fields, status: &Fields) -> bool {
+    let Some(asking) = spec.init_containers.iter().find(|container| container.asks_for_egress())
+    else {
+        return false;
+    };
+    let mut statuses = status.init_containers.iter();
+    status.phase == "Pending"
+        && statuses.any(|one| one.name == asking.name && one.state.contains_key("running"))
+}
+
 fn convert_pod(pod: PartialObject<Pod, Fields>) -> Option<LocalPod> {
     // A pod that has ended keeps its addresses in its status, while others get them.
     let has_ended = matches!(pod.status.phase.as_str(), "Succeeded" | "Failed");
+    let is_waiting = waits_for_egress(&pod.spec, &pod.status);
     let (name, uid) = (pod.metadata.name?, pod.metadata.uid?);
     let ips = parse_addresses(&pod.status.pod_ips);
-    (!pod.spec.host_network && !has_ended).then_some(LocalPod { name, uid, ips })
+    (!pod.spec.host_network && !has_ended).then_some(LocalPod { name, uid, ips, is_waiting })
 }
 
 fn convert_networks<K>(object: PartialObject<K, Fields>) -> Option<(Vec<IpNet>, Vec<IpAddr>)> {
@@ -155,7 +187,7 @@ impl ObjectReader {
                 }
                 send_if_changed(
                     objects_tx,
-                    join(&pods_rx.borrow(), &nodes_rx.borrow(), &services_rx.borrow()),
+                    join(&self.node, &pods_rx.borrow(), &nodes_rx.borrow(), &services_rx.borrow()),
                 );
             }
         };
@@ -171,6 +203,7 @@ impl ObjectReader {
 type ListedNetworks = Listed<(Vec<IpNet>, Vec<IpAddr>)>;
 
 fn join(
+    node: &NodeName,
     pods: &Listed<LocalPod>,
     nodes: &ListedNetworks,
     services: &ListedNetworks,
@@ -183,9 +216,19 @@ fn join(
         Listed::Unavailable => None,
         Listed::Known(all) => Some(Arc::new(all.clone())),
     };
+    let mut own_pods = Vec::new();
+    if let Listed::Known(all) = nodes
+        && let Some((_, (cidrs, _))) = all.iter().find(|(key, _)| *key.name == *node.0)
+    {
+        own_pods.extend_from_slice(cidrs);
+    }
     let addresses = nodes.values().flat_map(|(_, addresses)| addresses).copied().collect();
-    let networks =
-        FoundNetworks { pods: networks(nodes), services: networks(services), nodes: addresses };
+    let networks = FoundNetworks {
+        pods: networks(nodes),
+        own_pods,
+        services: networks(services),
+        nodes: addresses,
+    };
     Some(Objects { pods, networks })
 }
 
@@ -298,5 +341,28 @@ fn apply_update<T: PartialEq>(
         }
         WatchUpdate::Deleted(key) => all.remove(&key).is_some(),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn pod_waits_while_the_init_container_of_the_guide_runs() {
+        let guide = r#"until wget -qO- "http://$HOST_IP:2112/egress" | grep -qF "$POD_UID"; do sleep 1; done"#;
+        for (script, state, waits) in [
+            (guide, "running", true),
+            (guide, "terminated", false),
+            ("/bin/egress", "running", false),
+        ] {
+            let spec =
+                json!({"initContainers": [{"name": "wait", "command": ["sh", "-c", script]}]});
+            let status = json!({"phase": "Pending", "initContainerStatuses": [{"name": "wait", "state": {state: {}}}]});
+            let spec: Fields = from_value(spec).unwrap();
+            let status: Fields = from_value(status).unwrap();
+            assert_eq!(waits_for_egress(&spec, &status), waits, "{script} {state}");
+        }
     }
 }

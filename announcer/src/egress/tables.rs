@@ -1,24 +1,22 @@
-//! Keeps the egress tables in the kernel, and counts and ends their connections.
+//! Keeps the egress tables in the kernel.
 
-use crate::net::conntrack::{delete_matching_entries, for_each_entry};
-use crate::net::netfilter::NetfilterSocket;
 use crate::net::nftables::pairs::TablePairs;
-use crate::net::nftables::remove_table;
-use announcer_core::egress::connections::{Counter, Outdated, UsageByVip};
+use crate::net::nftables::{NftablesTable, remove_table};
 use announcer_core::egress::rules::EgressRules;
-use announcer_core::egress::table::{TABLE_SUFFIX, install_batches};
+use announcer_core::egress::table::{
+    GUARDED_SET, TABLE_SUFFIX, install_batches, pod_set, renew_batches,
+};
 use announcer_core::model::hello::Sender;
 use announcer_core::wire::nftables::TableKind;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
-use types::address::{Family, Vip};
+use types::address::Family;
 
 const FAMILIES: [Family; 2] = [Family::V4, Family::V6];
 /// Interval at which tables are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which connections are counted; a dump of 100,000 takes about a tenth of a second.
-const COUNT_INTERVAL: Duration = Duration::from_secs(5);
-const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which the lifetime is renewed, and tables that were refused are tried again.
 const RENEW_INTERVAL: Duration = Duration::from_secs(30);
 /// Lifetime of the tables: they have to outlast a restart that begins just before a renewal.
@@ -30,11 +28,8 @@ pub(super) struct EgressTables {
     /// `None` before the first ones.
     rules: Option<EgressRules>,
     error: Option<String>,
-    socket: Option<NetfilterSocket>,
-    counts_closed: bool,
     renew_at: Instant,
     check_at: Instant,
-    count_at: Instant,
 }
 
 impl EgressTables {
@@ -50,16 +45,7 @@ impl EgressTables {
             remove_original_tables(sender.instance_name());
         }
         let now = Instant::now();
-        Self {
-            pairs,
-            rules: None,
-            error: None,
-            socket: None,
-            counts_closed: kernel_version().is_some_and(|version| version < (6, 5)),
-            renew_at: now,
-            check_at: now,
-            count_at: now,
-        }
+        Self { pairs, rules: None, error: None, renew_at: now, check_at: now }
     }
 
     pub(super) fn has_inherited(&self) -> bool {
@@ -68,6 +54,36 @@ impl EgressTables {
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         (self.pairs.has_tables(TABLE_SUFFIX) || self.error.is_some()).then_some(self.check_at)
+    }
+
+    /// Returns the pods in the tables of the previous process.
+    pub(super) fn inherited_pods(&self) -> BTreeSet<IpAddr> {
+        let sets = self.pairs.outdated().iter().flat_map(read_pod_sets);
+        sets.flat_map(|(_, pods)| pods).collect()
+    }
+
+    /// Keeps the tables of the previous process from expiring while this one has no rules. Returns when to call it again.
+    pub(super) fn renew_inherited(&mut self) -> Option<Instant> {
+        if !self.has_inherited() {
+            return None;
+        }
+        let now = Instant::now();
+        if now >= self.renew_at {
+            self.renew_at = now + RENEW_INTERVAL;
+            for table in self.pairs.outdated() {
+                if let Err(error) = renew(table) {
+                    tracing::warn!(table = %table.name(), %error, "cannot renew the egress table of the previous process, retrying");
+                }
+            }
+        }
+        Some(self.renew_at)
+    }
+
+    /// Calls [`Self::sync`] with the same `rules` as before, if a check is due. It costs next to nothing otherwise.
+    pub(super) fn check(&mut self, rules: &EgressRules) {
+        if Instant::now() >= self.check_at {
+            self.sync(rules);
+        }
     }
 
     /// Has the kernel follow `rules`. Returns why it does not.
@@ -97,16 +113,8 @@ impl EgressTables {
             }
             None => {}
         }
-        let before = self.rules.replace(rules.clone()).unwrap_or_default();
-        // The earlier table would translate the next packet of a connection that has just been ended.
+        self.rules = Some(rules.clone());
         self.remove_outdated();
-        let outdated = Outdated::new(&before, rules);
-        if !outdated.pods().is_empty()
-            && let Err(error) =
-                delete_matching_entries(&outdated.pods(), |entry| outdated.contains(entry))
-        {
-            tracing::warn!(%error, "failed to delete conntrack entries of pods, their connections keep their source address");
-        }
         self.error.clone()
     }
 
@@ -131,36 +139,35 @@ impl EgressTables {
             self.pairs.remove_outdated(TABLE_SUFFIX, family.into());
         }
     }
-
-    /// Brings `usage` of `vips` up to date, if that is due.
-    pub(super) fn count(&mut self, vips: impl Iterator<Item = Vip>, usage: &mut UsageByVip) {
-        let Some(rules) = &self.rules else { return };
-        let (mut counter, now) = (Counter::new(vips, rules, self.counts_closed), Instant::now());
-        if now < self.count_at && !counter.is_outdated(usage) {
-            return;
-        }
-        self.count_at = now + COUNT_INTERVAL;
-        for family in FAMILIES {
-            let is_installed = self.pairs.current(TABLE_SUFFIX, family.into()).is_some();
-            if !is_installed || rules.translations.is_empty() {
-                continue;
-            }
-            self.socket = self.socket.take().or_else(|| NetfilterSocket::open().ok());
-            let add = |entry| counter.add(&entry);
-            let dump = |socket| for_each_entry(socket, family, now + COUNT_TIMEOUT, add);
-            if let Some(Err(error)) = self.socket.as_ref().map(dump) {
-                tracing::debug!(%error, "failed to count the connections of egress");
-                self.socket = None;
-            }
-        }
-        *usage = counter.finish();
-    }
 }
 
-fn kernel_version() -> Option<(u32, u32)> {
-    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").ok()?;
-    let mut numbers = release.split(|c: char| !c.is_ascii_digit()).map(|part| part.parse().ok());
-    Some((numbers.next()??, numbers.next()??))
+/// Returns the sets of pods in `table`, by name.
+fn read_pod_sets(table: &NftablesTable) -> BTreeMap<String, Vec<IpAddr>> {
+    let mut sets = BTreeMap::new();
+    for name in (0..u32::MAX).map(pod_set) {
+        // The set after the last one is an error. An empty one has expired, and all others with it.
+        let pods = table.read_set_addresses(&name).unwrap_or_default();
+        if pods.is_empty() {
+            break;
+        }
+        sets.insert(name, pods);
+    }
+    sets
+}
+
+/// Gives all elements of `table` that expire their whole lifetime again.
+fn renew(table: &NftablesTable) -> io::Result<()> {
+    let mut sets = read_pod_sets(table);
+    // It exists only with the port filter.
+    if let Ok(vips) = table.read_set_addresses(GUARDED_SET) {
+        sets.insert(GUARDED_SET.to_owned(), vips);
+    }
+    for (set, addresses) in sets {
+        for batch in renew_batches(table.name(), &set, &addresses, TABLE_LIFETIME) {
+            table.change(&batch)?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes the tables that the original kube-vip has with this `instance_name`.

@@ -16,7 +16,7 @@ use types::address::Family;
 /// Time limit for one family; a dump of 100,000 entries takes about a tenth of a second.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Deletions in one datagram: all of them may fail, and the errors have to fit into the socket buffer.
-const DELETE_BATCH_SIZE: usize = 100;
+pub(crate) const DELETE_BATCH_SIZE: usize = 100;
 
 /// Deletes the entries of addresses that are about to be installed: later packets do not belong to those connections.
 pub(crate) fn flush_conntrack(addresses: &BTreeSet<IpAddr>) {
@@ -53,7 +53,7 @@ pub(crate) fn flush_udp_flows(destinations: &BTreeSet<SocketAddr>) -> io::Result
 }
 
 /// Deletes the stale entries in the families of `addresses`.
-pub(crate) fn delete_matching_entries(
+fn delete_matching_entries(
     addresses: &BTreeSet<IpAddr>,
     is_stale: impl Fn(&ConntrackEntry) -> bool,
 ) -> io::Result<usize> {
@@ -110,7 +110,7 @@ pub(crate) fn for_each_entry(
 }
 
 /// Deletes `entries`, and returns how many of them existed.
-fn delete_entries(
+pub(crate) fn delete_entries(
     socket: &NetfilterSocket,
     entries: &[ConntrackEntry],
 ) -> Result<usize, NetfilterError> {

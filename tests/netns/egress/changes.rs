@@ -7,6 +7,7 @@ use serde_json::json;
 use tests::cluster::{SOON, merge};
 use tests::e2e_hosts::{NODES, ipv4, with_addresses};
 use tests::egress::ensure_kept;
+use tests::l2_cluster::api_uplink::Way;
 use tests::released;
 
 #[tokio::test]
@@ -152,6 +153,36 @@ async fn node_that_is_alone_keeps_its_connections_when_a_node_without_pods_takes
     scene.select("mail", &pods).await?;
     scene.await_covered(&pods).await?;
     ensure_kept(&mut flows, "a second node has come").await
+}
+
+#[tokio::test]
+async fn wrong_udp_entry_is_deleted_without_a_change_and_inherited_tables_are_renewed() -> Result<()>
+{
+    let mut scene = Scene::make().await?;
+    scene.segment.start_announcers(&[])?;
+    let pods = scene.add_pods(&["n1", "n1"]).await?;
+    let (covered, _) = pods.split_at(1);
+    let _service = scene.expose("mail", &VIPS, &[], covered).await?;
+    scene.await_covered(covered).await?;
+    let ask = "busybox wget -Y off -qO- http://198.18.0.11:2112/egress";
+    succeeds(&scene.segment, "p1", &format!("{ask} | grep '[0-9a-f]'")).await?;
+    assert_eq!(shell(&scene.segment, "p2", ask).await?.trim(), "[]");
+
+    let from_node = "conntrack -I -p udp -t 600 -s 10.244.11.1 -d 198.19.1.2 --sport 5060 --dport 5060 \
+        -r 198.19.1.2 -q 198.18.0.11 --reply-port-src 5060 --reply-port-dst 5060";
+    shell(&scene.segment, "n1", from_node).await?;
+    succeeds(&scene.segment, "n1", "! conntrack -L -p udp --dport 5060 | grep dport").await?;
+
+    scene.segment.announcer("n1")?.signal("KILL").await?;
+    scene.segment.announcer("n1")?.ended(SOON).await?;
+    scene.segment.api_way("n1", Way::Refused).await?;
+    // An element with another lifetime shows the renewal without a wait for the expiry.
+    let mark = "nft list tables ip | grep egress | while read -r _ _ table; do
+        nft add element ip $table pods_0 '{ 10.244.11.99 timeout 1h }' && echo marked; done | grep marked";
+    shell(&scene.segment, "n1", mark).await?;
+    scene.segment.start_announcer("n1", &[])?;
+    let renewed = "nft list ruleset ip | grep '10.244.11.99 timeout 1m30s'";
+    succeeds(&scene.segment, "n1", renewed).await.map(drop)
 }
 
 /// 0.2.0 knows no egress, and so may have the Service in another group.

@@ -1,9 +1,11 @@
-//! The conntrack entries of egress: how many ports they take, and which of them have to end when the rules change.
+//! Counts the ports that the conntrack entries of egress take.
 
-use crate::egress::plan::Ports;
-use crate::egress::rules::{EgressRules, Translation, is_among};
+use crate::egress::plan::{EgressPlan, Ports};
+use crate::egress::record;
+use crate::egress::rules::{EgressRules, Translation};
 use crate::model::port_blocks::Block;
 use crate::wire::conntrack::ConntrackEntry;
+use crate::wire::nftables::uapi::IPPROTO_TCP;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use types::address::Vip;
@@ -11,10 +13,14 @@ use types::address::Vip;
 /// The connections of this node from one VIP.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Usage {
-    /// The blocks that open ones are in; `None` while new ones may get any port.
+    /// The blocks that this node keeps for open ones; `None` while new ones may get any port.
     pub blocks: Option<BTreeSet<Block>>,
+    /// The blocks with open TCP connections.
+    pub tcp_blocks: BTreeSet<Block>,
     /// The server for which most of the ports are taken, and their part. Each server and protocol has all ports.
     pub fullest: Option<(SocketAddr, f64)>,
+    /// A server outside the cluster that pods reach through a Service, and so without the VIP.
+    pub behind_service: Option<IpAddr>,
 }
 
 /// The same for each VIP.
@@ -22,116 +28,118 @@ pub type UsageByVip = BTreeMap<Vip, Usage>;
 
 /// Counts the entries of one dump.
 #[derive(Debug)]
-pub struct Counter {
-    ports: BTreeMap<IpAddr, (Vip, Option<Ports>)>,
-    counts_closed: bool,
-    blocks: BTreeMap<Vip, BTreeSet<Block>>,
-    by_server: BTreeMap<(Vip, u8, SocketAddr), u32>,
+pub(super) struct Counter<'a> {
+    plan: &'a EgressPlan,
+    by_pod: BTreeMap<IpAddr, &'a Translation>,
+    by_vip: BTreeMap<IpAddr, Count<'a>>,
 }
 
-impl Counter {
-    /// Counts for `vips`, with `rules` in the kernel. Before Linux 6.5 a closed connection keeps its port, and so `counts_closed`.
-    pub fn new(vips: impl Iterator<Item = Vip>, rules: &EgressRules, counts_closed: bool) -> Self {
-        let sources =
-            rules.translations.iter().filter_map(|translation| translation.source.clone());
-        let all = vips.map(|vip| (vip, None)).chain(sources.map(|(vip, ports)| (vip, Some(ports))));
-        let ports = all.map(|(vip, ports)| (vip.ip(), (vip, ports))).collect();
-        Self { ports, counts_closed, blocks: BTreeMap::new(), by_server: BTreeMap::new() }
-    }
-
-    /// Returns whether `usage` says nothing of a VIP, or was counted when it had all ports and it has not any more, or the reverse.
-    #[must_use]
-    pub fn is_outdated(&self, usage: &UsageByVip) -> bool {
-        let has_range = |(vip, ports): &(Vip, Option<Ports>)| (*vip, *ports != Some(Ports::All));
-        let counted = usage.iter().map(|(vip, usage)| (*vip, usage.blocks.is_some()));
-        self.ports.values().map(has_range).ne(counted)
-    }
-
-    /// Counts one entry.
-    pub fn add(&mut self, entry: &ConntrackEntry) {
-        let ([pod, _, server, source], [_, _, server_port, port]) = (entry.addresses, entry.ports);
-        let Some((vip, ports)) = self.ports.get(&source).filter(|_| pod != source) else { return };
-        if !entry.is_closed_tcp && port != 0 {
-            self.blocks.entry(*vip).or_default().insert(Block::of(port));
-        }
-        let is_in_range = !matches!(ports, Some(Ports::Range(range)) if !range.contains(&port));
-        if is_in_range && (self.counts_closed || !entry.is_closed_tcp) {
-            let server = SocketAddr::new(server, server_port);
-            let count = self.by_server.entry((*vip, entry.protocol, server)).or_default();
-            *count = count.saturating_add(1);
-        }
-    }
-
-    /// Returns the result.
-    #[must_use]
-    pub fn finish(mut self) -> UsageByVip {
-        let usage = |(vip, ports): (Vip, Option<Ports>)| {
-            let servers = self.by_server.iter().filter(|((of, ..), _)| *of == vip);
-            let fullest = servers.max_by_key(|(_, count)| **count).zip(ports.as_ref());
-            let fullest = fullest.map(|(((.., server), count), ports)| {
-                (*server, f64::from(*count) / f64::from(ports.count()))
-            });
-            let blocks = self.blocks.remove(&vip).unwrap_or_default();
-            (vip, Usage { blocks: (ports != Some(Ports::All)).then_some(blocks), fullest })
-        };
-        self.ports.into_values().map(usage).collect()
-    }
-}
-
-/// The entries that have to end after a change of the rules. The kernel would go on translating them as before.
+/// The count for one VIP.
 #[derive(Debug)]
-pub struct Outdated<'a> {
-    /// Pods that have lost an address, with that.
-    lost: BTreeMap<IpAddr, IpAddr>,
-    /// Pods whose connections without the address end.
-    flushed: BTreeMap<IpAddr, &'a Translation>,
+struct Count<'a> {
+    vip: Vip,
+    /// Any translation to it: all have the same ports.
+    translation: Option<&'a Translation>,
+    is_on_several_nodes: bool,
+    blocks: BTreeSet<Block>,
+    by_server: BTreeMap<(u8, SocketAddr), u32>,
+    usage: Usage,
 }
 
-impl<'a> Outdated<'a> {
-    /// Compares the rules.
-    #[must_use]
-    pub fn new(before: &EgressRules, after: &'a EgressRules) -> Self {
-        let (before, after) = (before.by_pod(), after.by_pod());
-        let source_now = |pod| after.get(pod).and_then(|translation| translation.source_ip());
-        let had =
-            before.iter().filter_map(|(pod, translation)| Some((pod, translation.source_ip()?)));
-        let lost =
-            had.filter(|(pod, ip)| source_now(*pod) != Some(*ip)).map(|(pod, ip)| (*pod, ip));
-        let is_new = |(pod, now): &(&IpAddr, &&Translation)| {
-            let is_same = |then: &&Translation| {
-                (&then.flushed_ports, &then.destinations, &then.destination_ports, then.source_ip())
-                    == (
-                        &now.flushed_ports,
-                        &now.destinations,
-                        &now.destination_ports,
-                        now.source_ip(),
-                    )
+impl<'a> Counter<'a> {
+    /// Counts for the addresses of `plan`, with `rules` in the kernel.
+    pub(super) fn new(plan: &'a EgressPlan, rules: &'a EgressRules) -> Self {
+        let mut by_vip = BTreeMap::new();
+        for (vip, address) in &plan.addresses {
+            let mut translations = rules.translations.iter();
+            let count = Count {
+                vip: *vip,
+                translation: translations.find(|one| one.source_ip() == Some(vip.ip())),
+                is_on_several_nodes: address.pods.len() > 1,
+                blocks: BTreeSet::new(),
+                by_server: BTreeMap::new(),
+                usage: Usage::default(),
             };
-            now.flushed_ports.is_some() && !before.get(pod).is_some_and(is_same)
-        };
-        let flushed = after.iter().filter(is_new).map(|(pod, translation)| (*pod, *translation));
-        Self { lost: lost.collect(), flushed: flushed.collect() }
+            by_vip.insert(vip.ip(), count);
+        }
+        Self { plan, by_pod: rules.by_pod(), by_vip }
     }
 
-    /// Returns the pods that may have such entries.
-    #[must_use]
-    pub fn pods(&self) -> BTreeSet<IpAddr> {
-        self.lost.keys().chain(self.flushed.keys()).copied().collect()
+    pub(super) fn add(&mut self, entry: &ConntrackEntry) {
+        let [pod, _, server, source] = entry.addresses;
+        if pod == source {
+            return;
+        }
+        if let Some(count) = self.by_vip.get_mut(&source) {
+            count.add(entry);
+        } else if let Some(vip) = self.vip_bypassed_by(entry)
+            && let Some(count) = self.by_vip.get_mut(&vip)
+        {
+            // The highest one, so that the Event does not change with the order of the dump.
+            count.usage.behind_service = count.usage.behind_service.max(Some(server));
+        }
     }
 
-    /// Returns whether `entry` is one of them.
-    #[must_use]
-    pub fn contains(&self, entry: &ConntrackEntry) -> bool {
-        let ([pod, requested, server, source], [pod_port, _, server_port, _]) =
-            (entry.addresses, entry.ports);
-        let is_flushed = |translation: &&Translation| {
-            let is_to_service = translation.excludes_services && requested != server;
-            let from = entry.service_port(pod_port);
-            translation.source_ip() != Some(source)
-                && !is_to_service
-                && translation.applies_to(server, entry.service_port(server_port))
-                && translation.flushed_ports.as_ref().is_some_and(|ports| is_among(from, ports))
+    /// Returns the VIP that `entry` would have if it did not reach its server through a Service.
+    fn vip_bypassed_by(&self, entry: &ConntrackEntry) -> Option<IpAddr> {
+        let [pod, requested, server, _] = entry.addresses;
+        let [_, _, server_port, _] = entry.ports;
+        if requested == server || self.plan.cluster.api_servers.contains(&server) {
+            return None;
+        }
+        let translation = self.by_pod.get(&pod)?;
+        let is_outside = translation.applies_to(server, entry.service_port(server_port));
+        if translation.excludes_services && is_outside { translation.source_ip() } else { None }
+    }
+
+    pub(super) fn finish(self) -> UsageByVip {
+        self.by_vip.into_values().map(|count| (count.vip, count.finish())).collect()
+    }
+}
+
+impl Count<'_> {
+    fn add(&mut self, entry: &ConntrackEntry) {
+        let [_, _, server, _] = entry.addresses;
+        let [_, _, server_port, port] = entry.ports;
+        if !entry.is_closed_tcp && port != 0 {
+            self.blocks.insert(Block::of(port));
+            if entry.protocol == IPPROTO_TCP {
+                self.usage.tcp_blocks.insert(Block::of(port));
+            }
+        }
+        if let Some(Ports::Range(range)) = self.translation.and_then(Translation::ports)
+            && !range.contains(&port)
+        {
+            return;
+        }
+        // Closed connections count, too: even where our kernel reuses the port, the server may have it in TIME_WAIT.
+        let server = SocketAddr::new(server, server_port);
+        let count = self.by_server.entry((entry.protocol, server)).or_default();
+        *count = count.saturating_add(1);
+    }
+
+    fn fullest(&self) -> Option<(SocketAddr, f64)> {
+        let translation = self.translation?;
+        let ((protocol, server), count) = self.by_server.iter().max_by_key(|(_, count)| **count)?;
+        let available = match translation.ports()? {
+            Ports::All if *protocol == IPPROTO_TCP => {
+                Ports::Range(translation.spare.tcp_ports()).count()
+            }
+            ports => ports.count(),
         };
-        self.lost.get(&pod) == Some(&source) || self.flushed.get(&pod).is_some_and(is_flushed)
+        Some((*server, (f64::from(*count) / f64::from(available)).min(1.0)))
+    }
+
+    fn finish(mut self) -> Usage {
+        self.usage.fullest = self.fullest();
+        match self.translation.and_then(Translation::ports) {
+            Some(Ports::All) => return self.usage,
+            Some(Ports::Range(range)) if self.is_on_several_nodes => {
+                let own = Block::of(*range.start());
+                record::leave_one_free(&mut self.blocks, own, &self.usage.tcp_blocks);
+            }
+            _ => {}
+        }
+        Usage { blocks: Some(self.blocks), ..self.usage }
     }
 }

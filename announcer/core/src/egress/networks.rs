@@ -2,6 +2,8 @@
 //! kube-vip.
 
 use crate::model::config::EgressConfig;
+use crate::model::host_network::HostNetwork;
+use crate::model::interface::InterfaceName;
 use ipnet::{IpNet, Ipv4Net};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
@@ -12,10 +14,51 @@ use types::address::Family;
 pub struct FoundNetworks {
     /// `spec.podCIDRs` of all Nodes.
     pub pods: Vec<IpNet>,
+    /// `spec.podCIDRs` of this Node.
+    pub own_pods: Vec<IpNet>,
     /// `spec.cidrs` of all ServiceCIDR objects.
     pub services: Vec<IpNet>,
     /// The addresses of all Nodes.
     pub nodes: Vec<IpAddr>,
+}
+
+impl FoundNetworks {
+    /// Returns whether a local `pod` shows that the CNI plugin ignores the networks of the Nodes, while egress relies on them.
+    pub(super) fn is_ignored_for(&self, pod: IpAddr, config: &EgressConfig) -> bool {
+        let has_family = |network: &IpNet| network.addr().is_ipv4() == pod.is_ipv4();
+        !config.pod_networks.iter().any(has_family)
+            && self.own_pods.iter().any(has_family)
+            && !self.own_pods.iter().any(|network| network.contains(&pod))
+    }
+}
+
+/// Returns the subnets on other interfaces of this host, such as a storage network. Hosts there need not have a route to a VIP on
+/// `vip_interface`.
+pub(super) fn secondary_subnets(
+    host: &HostNetwork,
+    vip_interface: &InterfaceName,
+    family: Family,
+) -> Vec<IpNet> {
+    let mut primary = Vec::new();
+    let mut secondary = Vec::new();
+    for address in host.other_addresses() {
+        if !address.has_subnet() || Family::of(address.ip) != family {
+            continue;
+        }
+        let Ok(subnet) = IpNet::new(address.ip, address.prefix_len) else { continue };
+        let interface = &address.interface;
+        // A subnet with a default gateway reaches the VIP through that.
+        let has_router =
+            host.default_interface() == Some(interface) || !host.gateways(interface).is_empty();
+        if interface == vip_interface || has_router {
+            primary.push(subnet);
+        } else {
+            secondary.push(subnet);
+        }
+    }
+    // Two interfaces may be on one segment.
+    secondary.retain(|subnet| !primary.iter().any(|other| subnet.contains(other)));
+    secondary
 }
 
 /// Kind of a network.

@@ -72,8 +72,8 @@ pub struct EgressAddress {
     pub own_ports: Option<Ports>,
     /// The blocks to record.
     pub next_holders: Holders,
-    /// Those of this node differ from the record.
-    pub has_news: bool,
+    /// The blocks of this node differ from the record.
+    pub own_blocks_changed: bool,
     /// The ports that the port filter allows, if that is on.
     pub open_ports: Option<Arc<BTreeSet<ServicePort>>>,
 }
@@ -81,7 +81,7 @@ pub struct EgressAddress {
 /// Source ports that a node may use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ports {
-    /// Any, and protocols without ports.
+    /// Any, and protocols without ports. TCP leaves out the block that is kept for a second node.
     All,
     /// These, of TCP, UDP and ICMP echo.
     Range(RangeInclusive<u16>),

@@ -8,7 +8,7 @@ use crate::model::config::Config;
 use crate::model::eligible_service::{
     AnnotationChanges, Contribution, EligibleService, GroupIdentity,
 };
-use crate::model::port_blocks::{AnswerPlan, Holders};
+use crate::model::port_blocks::{AnswerPlan, Block, Holders};
 use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::traffic_rules::{OpenPorts, TrafficRules};
@@ -41,12 +41,12 @@ impl EgressState {
 
     /// Takes over a Service that was added or changed, or with `None` deleted.
     pub(crate) fn update_service(&mut self, key: &ServiceKey, service: Option<&Service>) {
-        match service.filter(|service| service.wants_egress()) {
-            Some(service) => {
-                let text = written(service, EGRESS_PORTS);
-                self.records.extend(text.map(|text| (key.clone(), record::parse(text))));
-            }
-            None => drop(self.records.remove(key)),
+        let Some(service) = service.filter(|service| service.wants_egress()) else {
+            self.records.remove(key);
+            return;
+        };
+        if let Some(text) = written(service, EGRESS_PORTS) {
+            self.records.insert(key.clone(), record::parse(text));
         }
     }
 }
@@ -62,36 +62,38 @@ fn endpoints<'a>(service: &Service, state: &'a State) -> impl Iterator<Item = En
 /// Returns why the pods of a Service cannot use its addresses.
 fn refusal(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Option<String> {
     let options = eligible.service.options.egress.as_ref()?;
+    if let Some(error) = &options.error {
+        return Some(error.clone());
+    }
+    let request = options.request.as_ref()?;
     let has_own_group = !matches!(eligible.placement.group.1, GroupIdentity::Lease(_));
-    let reason = match &options.request {
-        _ if options.error.is_some() => return options.error.clone(),
-        None => return None,
-        Some(_) if !eligible.placement.restricts_nodes => {
-            "it shares an address that another namespace had first; use one of its own"
-        }
-        Some(_) if state.cluster.has_node_without_egress && !has_own_group => {
-            "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
-        }
-        Some(_) if !eligible.has_owner(config) => {
-            "it needs an owner; set vip_leaderelection=true, or turn hellos on"
-        }
-        Some(request) if request.is_ipv6_only && eligible.vips().all(|vip| vip.ip().is_ipv4()) => {
-            "it has kube-vip.io/egress-ipv6, and no IPv6 address"
-        }
-        Some(_) => return None,
+    let reason = if !eligible.placement.restricts_nodes {
+        "it shares an address that another namespace had first; use one of its own"
+    } else if state.cluster.has_node_without_egress && !has_own_group {
+        "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
+    } else if !eligible.has_owner(config) {
+        "it needs an owner; set vip_leaderelection=true, or turn hellos on"
+    } else if request.is_ipv6_only && eligible.vips().all(|vip| vip.ip().is_ipv4()) {
+        "it has kube-vip.io/egress-ipv6, and no IPv6 address"
+    } else {
+        return None;
     };
     Some(reason.to_owned())
 }
 
 /// Returns the addresses that the pods of a Service connect from.
 fn source_vips(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Vec<Vip> {
-    let usable = eligible.group.is_some() && refusal(eligible, state, config).is_none();
-    let Some(request) = eligible.service.egress_request().filter(|_| usable) else {
+    let Some(request) = eligible.service.egress_request() else { return Vec::new() };
+    if eligible.group.is_none() || refusal(eligible, state, config).is_some() {
         return Vec::new();
-    };
+    }
     let first = |family| eligible.vips().find(|vip| vip.family() == family);
-    let v4 = first(Family::V4).filter(|_| !request.is_ipv6_only);
-    v4.into_iter().chain(first(Family::V6)).collect()
+    let mut vips = Vec::new();
+    if !request.is_ipv6_only {
+        vips.extend(first(Family::V4));
+    }
+    vips.extend(first(Family::V6));
+    vips
 }
 
 /// Services with common addresses, as they are planned now.
@@ -116,10 +118,13 @@ pub(crate) fn replace_services(
     state: &State,
     config: &Config,
 ) {
-    let (mut services, mut users) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    let mut services = BTreeMap::new();
+    let mut users = BTreeMap::<_, Vec<_>>::new();
     for eligible in changed.announced {
         let vips = source_vips(eligible, state, config);
-        vips.iter().for_each(|vip| users.entry(*vip).or_default().push(eligible));
+        for vip in &vips {
+            users.entry(*vip).or_default().push(eligible);
+        }
         services.extend(plan_service(eligible.service, vips, state, config));
     }
     for (service, _) in changed.not_announced.iter().filter(|(_, reason)| lacks_address(reason)) {
@@ -131,9 +136,9 @@ pub(crate) fn replace_services(
         let Some(mut address) = plan_address(vip, &users, changed, own, state, config) else {
             continue;
         };
-        let filtered = rules.open_ports.get_mut(&vip);
-        if let Some(OpenPorts::Only(ports)) =
-            filtered.map(|ports| std::mem::replace(ports, OpenPorts::All))
+        // The egress table takes over the filter: it knows which packets are return traffic.
+        if let Some(filter) = rules.open_ports.get_mut(&vip)
+            && let OpenPorts::Only(ports) = std::mem::replace(filter, OpenPorts::All)
         {
             address.open_ports = Some(Arc::new(&*ports | &address.answers.service_ports));
         }
@@ -142,10 +147,15 @@ pub(crate) fn replace_services(
     let known_services = changed.keys.iter().filter_map(|key| planned.services.get_key_value(key));
     let known_addresses =
         changed.vips.iter().filter_map(|vip| planned.addresses.get_key_value(vip));
+    // The plan is shared, so a change copies it.
     if known_services.ne(&services) || known_addresses.ne(&addresses) {
         let planned = Arc::make_mut(planned);
-        changed.keys.iter().for_each(|key| drop(planned.services.remove(key)));
-        changed.vips.iter().for_each(|vip| drop(planned.addresses.remove(vip)));
+        for key in changed.keys {
+            planned.services.remove(key);
+        }
+        for vip in changed.vips {
+            planned.addresses.remove(vip);
+        }
         planned.services.extend(services);
         planned.addresses.extend(addresses);
     }
@@ -163,8 +173,11 @@ fn plan_service(
     state: &State,
     config: &Config,
 ) -> Option<(ServiceKey, Arc<EgressService>)> {
-    let request =
-        service.egress_request().filter(|request| request.is_strict || !vips.is_empty())?;
+    let request = service.egress_request()?;
+    // Without an address there is nothing to do, except to drop for strict egress.
+    if vips.is_empty() && !request.is_strict {
+        return None;
+    }
     let local = endpoints(service, state).filter(|endpoint| endpoint.node == Some(&config.node.0));
     let planned = EgressService {
         created: service.created,
@@ -185,57 +198,129 @@ fn plan_address(
     state: &State,
     config: &Config,
 ) -> Option<EgressAddress> {
-    let (oldest, node) = (users.first()?, &config.node);
+    let oldest = users.first()?;
+    let node = &config.node;
     let (interface, group) = oldest.group.clone()?;
     let owned = state.ownership.owned_group(&interface, group);
     let is_owner = owned.is_some_and(|owned| !config.arp || owned.vips.contains(&vip));
-    let mut pods: BTreeMap<NodeName, BTreeSet<IpAddr>> = BTreeMap::new();
-    for endpoint in users.iter().flat_map(|user| endpoints(user.service, state)) {
-        // A pod is in a slice for each family, and these change one after the other.
-        let Some(name) = endpoint.node else { continue };
-        let of_family = Some(endpoint.ip).filter(|ip| Family::of(*ip) == vip.family());
-        pods.entry(NodeName(name.clone())).or_default().extend(of_family);
+    let pods = pods_by_node(vip.family(), users, state);
+    let mut answers = AnswerPlan {
+        interface,
+        created: oldest.service.created,
+        is_owner,
+        holders: Holders::new(),
+        service_ports: Arc::new(service_ports(vip, changed)),
+    };
+    // An owner that has all pods forwards no return traffic, so it needs no blocks.
+    if is_owner && pods.keys().all(|other| other == node) {
+        return Some(EgressAddress {
+            answers: Arc::new(answers),
+            pods,
+            own_ports: Some(Ports::All),
+            next_holders: Holders::new(),
+            own_blocks_changed: false,
+            open_ports: None,
+        });
     }
-    let sharers = changed.announced.iter().chain(changed.without_endpoints);
-    let sharers = sharers.filter(|sharer| sharer.vips.contains(&vip));
-    let mut service_ports = (changed.client_ports)();
-    service_ports.extend(sharers.flat_map(|sharer| &sharer.service.ports));
-    let is_alone = is_owner && pods.keys().all(|other| other == node);
     let recorded = users.iter().find_map(|user| own.records.get(&user.service.key)?.get(&vip));
-    let mut holders = recorded.filter(|_| !is_alone).cloned().unwrap_or_default();
-    holders.retain(|holder, _| pods.contains_key(holder));
+    answers.holders = recorded.cloned().unwrap_or_default();
+    // A node gives up its blocks with its last pod.
+    answers.holders.retain(|holder, _| pods.contains_key(holder));
+    // If blocks are short, they go to nodes that can use them.
     let mut nodes: Vec<_> = pods.keys().collect();
     nodes.sort_by_key(|other| !state.cluster.is_heard(other));
-    let used = own.report.used.get(&vip);
-    let next_holders = match nodes.as_slice() {
-        _ if is_alone => Holders::new(),
-        // It may have connections on any port, and records them itself.
-        [only] if holders.is_empty() => {
-            holders = record::all_blocks(only, &service_ports);
-            let used = used.filter(|used| *only == node && !used.is_empty());
-            record::with_own_blocks(Holders::new(), node, used, &service_ports)
+    let next_holders = next_holders(&answers, &nodes, node, own.report.used.get(&vip));
+    if let Some(only) = only_node_without_record(&answers, &nodes) {
+        // It may have been the owner, with connections on any port.
+        answers.holders = record::all_blocks(only, &answers.service_ports);
+    }
+    let own_blocks_changed = next_holders.contains_key(node)
+        && recorded.and_then(|all| all.get(node)) != next_holders.get(node);
+    let own_ports = own_range(&answers, node);
+    Some(EgressAddress {
+        answers: Arc::new(answers),
+        pods,
+        own_ports,
+        next_holders,
+        own_blocks_changed,
+        open_ports: None,
+    })
+}
+
+/// Returns the nodes with pods of `users`, and the addresses that these have in `family`.
+fn pods_by_node(
+    family: Family,
+    users: &[&EligibleService<'_>],
+    state: &State,
+) -> BTreeMap<NodeName, BTreeSet<IpAddr>> {
+    let mut pods: BTreeMap<NodeName, BTreeSet<IpAddr>> = BTreeMap::new();
+    for endpoint in users.iter().flat_map(|user| endpoints(user.service, state)) {
+        let Some(name) = endpoint.node else { continue };
+        // A node counts with either family: a pod is in a slice for each, and these change one after the other.
+        let ips = pods.entry(NodeName(name.clone())).or_default();
+        if Family::of(endpoint.ip) == family {
+            ips.insert(endpoint.ip);
         }
-        _ if is_owner => record::assign(holders.clone(), &nodes, node, used, &service_ports),
-        _ => {
-            let used = used.filter(|_| holders.contains_key(node));
-            record::with_own_blocks(holders.clone(), node, used, &service_ports)
+    }
+    pods
+}
+
+/// Returns the ports of `vip` whose packets are not return traffic of egress.
+fn service_ports(vip: Vip, changed: &Changed<'_, '_>) -> BTreeSet<ServicePort> {
+    let mut ports = (changed.client_ports)();
+    for sharer in changed.announced.iter().chain(changed.without_endpoints) {
+        if sharer.vips.contains(&vip) {
+            ports.extend(&sharer.service.ports);
         }
+    }
+    ports
+}
+
+fn only_node_without_record<'a>(
+    recorded: &AnswerPlan,
+    nodes: &[&'a NodeName],
+) -> Option<&'a NodeName> {
+    match nodes {
+        [only] if recorded.holders.is_empty() => Some(*only),
+        _ => None,
+    }
+}
+
+/// Returns the record that this `node` wants, for pods on `nodes`. It has connections in the `used` blocks.
+fn next_holders(
+    recorded: &AnswerPlan,
+    nodes: &[&NodeName],
+    node: &NodeName,
+    used: Option<&BTreeSet<Block>>,
+) -> Holders {
+    let holders = recorded.holders.clone();
+    let ports = &recorded.service_ports;
+    if let Some(only) = only_node_without_record(recorded, nodes) {
+        // Only that node knows where its connections are, so it writes the first record.
+        if only == node && used.is_some_and(|used| !used.is_empty()) {
+            return record::with_own_blocks(holders, node, used, ports);
+        }
+        return holders;
+    }
+    if recorded.is_owner {
+        return record::assign(holders, nodes, node, used, ports);
+    }
+    // Only the owner adds nodes. Each of them keeps its own entry up to date.
+    if holders.contains_key(node) {
+        return record::with_own_blocks(holders, node, used, ports);
+    }
+    holders
+}
+
+/// Returns the ports for the new connections of this `node`, which shares the address with others.
+fn own_range(answers: &AnswerPlan, node: &NodeName) -> Option<Ports> {
+    let block = match answers.holders.get(node) {
+        Some(blocks) => *blocks.first()?,
+        // The owner need not wait for the record: nobody else gets a block before its own is recorded.
+        None if answers.is_owner => record::free_block(&answers.holders, &answers.service_ports)?,
+        None => return None,
     };
-    let has_news = recorded.and_then(|all| all.get(node)) != next_holders.get(node)
-        && next_holders.contains_key(node);
-    let own_block = holders.get(node).and_then(|blocks| blocks.first().copied()).or_else(|| {
-        // Nobody else gets a block before this one is recorded.
-        record::free_block(&holders, &service_ports).filter(|_| is_owner)
-    });
-    let own_ports = match is_alone {
-        true => Some(Ports::All),
-        false => own_block
-            .and_then(|block| record::usable_ports(block, &service_ports))
-            .map(Ports::Range),
-    };
-    let (created, service_ports) = (oldest.service.created, Arc::new(service_ports));
-    let answers = Arc::new(AnswerPlan { interface, created, is_owner, holders, service_ports });
-    Some(EgressAddress { answers, pods, own_ports, next_holders, has_news, open_ports: None })
+    record::usable_ports(block, &answers.service_ports).map(Ports::Range)
 }
 
 /// Returns `planned` with what does not follow from Services.
@@ -264,26 +349,27 @@ pub(crate) fn contribution(
     if service.options.egress.is_none() {
         return Contribution::default();
     }
-    let nowhere = endpoints(service, state).filter(|endpoint| endpoint.node.is_none());
-    let nowhere = Some(short_list(nowhere.map(|endpoint| endpoint.ip)));
-    let nowhere = nowhere.filter(|list| !list.is_empty() && service.wants_egress());
-    let messages = [
-        refusal(eligible, state, config).map(|reason| format!("no egress: {reason}")),
-        nowhere.map(|list| format!("no egress for {list}: add nodeName to the EndpointSlice")),
-    ];
     let warning = |message| ServiceWarning::OfFeature { reason: EVENT_REASON, message };
+    let mut warnings = Vec::new();
+    if let Some(reason) = refusal(eligible, state, config) {
+        warnings.push(warning(format!("no egress: {reason}")));
+    }
+    let without_node = endpoints(service, state).filter(|endpoint| endpoint.node.is_none());
+    let list = short_list(without_node.map(|endpoint| endpoint.ip));
+    if !list.is_empty() && service.wants_egress() {
+        warnings.push(warning(format!("no egress for {list}: add nodeName to the EndpointSlice")));
+    }
     let names_lease =
         service.options.lease_name.is_some() && service.traffic_policy == TrafficPolicy::Cluster;
-    let ignored = (names_lease && state.cluster.places_for_egress(service)).then(|| {
-        ServiceWarning::LeaseNameIgnored(
-            "not possible with egress, which needs an owner of its own, remove one of the two"
-                .to_owned(),
-        )
-    });
+    if names_lease && state.cluster.places_for_egress(service) {
+        let reason =
+            "not possible with egress, which needs an owner of its own, remove one of the two";
+        warnings.push(ServiceWarning::LeaseNameIgnored(reason.to_owned()));
+    }
     let problems = own.report.problems.get(&service.key).into_iter().flatten();
     Contribution {
         annotations: owner_annotations(service, planned, state, config),
-        request_warnings: messages.into_iter().flatten().map(warning).chain(ignored).collect(),
+        request_warnings: warnings,
         local_warnings: problems.map(|problem| problem.warning()).collect(),
         ..Contribution::default()
     }
@@ -294,17 +380,25 @@ pub(crate) fn holder_contributions<'a>(
     planned: &'a EgressPlan,
     state: &'a State,
 ) -> impl Iterator<Item = (&'a Service, Contribution)> {
-    let has_news = |key: &&ServiceKey| {
-        planned.addresses_of(key).any(|(_, address)| address.has_news && !address.answers.is_owner)
-    };
-    let services =
-        planned.services.keys().filter(has_news).filter_map(|key| state.cluster.service(key));
-    services.filter_map(|service| {
-        let record = next_record(service, planned)
-            .filter(|text| written(service, EGRESS_PORTS) != Some(text))?;
-        let annotations = [(EGRESS_PORTS, Some(record))].into();
-        Some((service, Contribution { annotations, ..Contribution::default() }))
-    })
+    planned.services.keys().filter_map(move |key| holder_contribution(key, planned, state))
+}
+
+fn holder_contribution<'a>(
+    key: &ServiceKey,
+    planned: &EgressPlan,
+    state: &'a State,
+) -> Option<(&'a Service, Contribution)> {
+    let mut addresses = planned.addresses_of(key);
+    if !addresses.any(|(_, address)| address.own_blocks_changed && !address.answers.is_owner) {
+        return None;
+    }
+    let service = state.cluster.service(key)?;
+    let record = next_record(service, planned)?;
+    if written(service, EGRESS_PORTS) == Some(&record) {
+        return None;
+    }
+    let annotations = [(EGRESS_PORTS, Some(record))].into();
+    Some((service, Contribution { annotations, ..Contribution::default() }))
 }
 
 fn next_record(service: &Service, planned: &EgressPlan) -> Option<String> {
@@ -314,7 +408,7 @@ fn next_record(service: &Service, planned: &EgressPlan) -> Option<String> {
     // An empty record is written, because a missing one says nothing.
     let is_needed =
         !record.values().all(Holders::is_empty) || written(service, EGRESS_PORTS).is_some();
-    is_needed.then(|| record::format(&record))
+    if is_needed { Some(record::format(&record)) } else { None }
 }
 
 fn owner_annotations(
@@ -327,29 +421,44 @@ fn owner_annotations(
     if !addresses.iter().any(|(_, address)| address.answers.is_owner) {
         return AnnotationChanges::new();
     }
-    let active = |family: Family, name| {
-        let has_family = addresses.iter().any(|(vip, _)| vip.family() == family);
-        let local = endpoints(service, state).filter(|endpoint| {
-            has_family && endpoint.node == Some(&config.node.0) && Family::of(endpoint.ip) == family
-        });
-        let named = written(service, name).and_then(|text| text.parse().ok());
-        let first = local.min_by_key(|endpoint| (Some(endpoint.ip) != named, !endpoint.is_ready));
-        (name, first.map(|endpoint| endpoint.ip.to_string()))
-    };
-    let wanted = [
-        (EGRESS_PORTS, next_record(service, planned)),
-        active(Family::V4, ACTIVE_ENDPOINT),
-        active(Family::V6, ACTIVE_ENDPOINT_IPV6),
-    ];
+    let mut wanted = vec![(EGRESS_PORTS, next_record(service, planned))];
+    for (family, name) in [(Family::V4, ACTIVE_ENDPOINT), (Family::V6, ACTIVE_ENDPOINT_IPV6)] {
+        if addresses.iter().any(|(vip, _)| vip.family() == family) {
+            wanted.push((name, active_endpoint(service, family, name, state, config)));
+        } else {
+            wanted.push((name, None));
+        }
+    }
     wanted.into_iter().filter(|(name, value)| written(service, name) != value.as_ref()).collect()
+}
+
+/// Returns the address of a local pod for the annotation `name`.
+fn active_endpoint(
+    service: &Service,
+    family: Family,
+    name: &str,
+    state: &State,
+    config: &Config,
+) -> Option<String> {
+    let local = endpoints(service, state).filter(|endpoint| endpoint.node == Some(&config.node.0));
+    let of_family = local.filter(|endpoint| Family::of(endpoint.ip) == family);
+    // The pod that is named stays, which saves a write. Otherwise a ready one comes first.
+    let named: Option<IpAddr> = written(service, name).and_then(|text| text.parse().ok());
+    let first =
+        of_family.min_by_key(|endpoint| (Some(endpoint.ip) != named, !endpoint.is_ready))?;
+    Some(first.ip.to_string())
 }
 
 /// Returns the removal of the annotations of egress that say nothing true of `service` any more.
 pub(crate) fn outdated_annotations(service: &Service, has_pods: bool) -> AnnotationChanges {
-    let is_outdated = |name: &&str| {
-        let is_kept =
-            has_pods || *name == EGRESS_PORTS && service.kind == ServiceType::LoadBalancer;
-        written(service, name).is_some() && !(service.wants_egress() && is_kept)
-    };
-    WRITTEN.into_iter().filter(is_outdated).map(|name| (name, None)).collect()
+    let mut changes = AnnotationChanges::new();
+    for name in WRITTEN {
+        // The record outlasts the pods, because nodes take a missing one for unchanged.
+        let is_record = name == EGRESS_PORTS && service.kind == ServiceType::LoadBalancer;
+        let is_kept = service.wants_egress() && (has_pods || is_record);
+        if !is_kept && written(service, name).is_some() {
+            changes.insert(name, None);
+        }
+    }
+    changes
 }

@@ -15,10 +15,21 @@ pub struct LocalPod {
     pub uid: String,
     /// Its addresses.
     pub ips: Vec<IpAddr>,
+    /// An init container that asks `/egress` is running.
+    pub is_waiting: bool,
 }
 
 /// All of them.
 pub type LocalPods = BTreeMap<ObjectKey, LocalPod>;
+
+/// Returns the UIDs of the `covered` pods that `/egress` lists for a client; `None` is one on this host, which sees all.
+///
+/// After a reboot a pod has a new address before its status says so. Only the address that it asks from shows whether it has a rule.
+#[must_use]
+pub fn listed_uids(covered: &[LocalPod], client: Option<IpAddr>) -> Vec<&str> {
+    let listed = covered.iter().filter(|pod| client.is_none_or(|ip| pod.ips.contains(&ip)));
+    listed.map(|pod| pod.uid.as_str()).collect()
+}
 
 /// Gives each pod to the first Service that asks for it.
 pub(super) struct Selection<'a> {

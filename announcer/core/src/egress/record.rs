@@ -24,6 +24,43 @@ pub const MAX_NODES: usize = PREFERRED.len();
 /// Fewest ports without one of a Service for which a block is given out.
 const MIN_PORTS: usize = 256;
 
+/// The block that a node with all ports keeps free of TCP connections, so that a second node has room. Both are at an end of the port
+/// range, because a NAT rule has only one range.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum SpareBlock {
+    /// Above the ports that Linux chooses by default.
+    #[default]
+    High,
+    /// For a node that has connections in the high one, from the time when it was the second node.
+    Low,
+}
+
+impl SpareBlock {
+    pub(super) const fn block(self) -> Block {
+        match self {
+            Self::High => Block::of(61_440),
+            Self::Low => Block::of(4_096),
+        }
+    }
+
+    /// Returns the unprivileged ports that TCP may use.
+    pub(super) const fn tcp_ports(self) -> RangeInclusive<u16> {
+        match self {
+            Self::High => 1_024..=61_439,
+            Self::Low => 8_192..=65_535,
+        }
+    }
+
+    /// Returns the other one if only that is not among the `used` blocks.
+    pub(super) fn avoiding(self, used: &BTreeSet<Block>) -> Self {
+        let other = match self {
+            Self::High => Self::Low,
+            Self::Low => Self::High,
+        };
+        if used.contains(&self.block()) && !used.contains(&other.block()) { other } else { self }
+    }
+}
+
 /// The holders of each address of a Service.
 pub type Record = BTreeMap<Vip, Holders>;
 
@@ -79,8 +116,22 @@ pub(super) fn free_block(
 ) -> Option<Block> {
     let is_free = |block: &Block| !holders.values().flatten().any(|held| held == block);
     let size = |block: &Block| usable_ports(*block, service_ports).map_or(0, Iterator::count);
-    let free = PREFERRED.into_iter().map(Block::of).filter(is_free);
+    // The first node may have connections in all blocks but the spare one.
+    let is_kept = |block: &Block| holders.is_empty() && *block == SpareBlock::High.block();
+    let free =
+        PREFERRED.into_iter().map(Block::of).filter(|block| is_free(block) && !is_kept(block));
     free.filter(|block| size(block) >= MIN_PORTS).min_by_key(|block| Reverse(size(block)))
+}
+
+/// Takes a block without TCP connections out of `used`, if these and the node's `own` block leave none for another node. Its UDP flows
+/// then get other ports.
+pub(super) fn leave_one_free(used: &mut BTreeSet<Block>, own: Block, with_tcp: &BTreeSet<Block>) {
+    let mut others = PREFERRED.into_iter().map(Block::of).filter(|block| *block != own);
+    if others.clone().all(|block| used.contains(&block))
+        && let Some(block) = others.find(|block| !with_tcp.contains(block))
+    {
+        used.remove(&block);
+    }
 }
 
 /// Returns what a node has that was alone, and has not recorded anything.

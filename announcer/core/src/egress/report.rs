@@ -5,6 +5,7 @@ use crate::egress::networks::NetworkKind;
 use crate::egress::plan::Ports;
 use crate::egress::pods::LocalPod;
 use crate::egress::record::MAX_NODES;
+use crate::model::interface::InterfaceName;
 use crate::model::port_blocks::{Block, Holders, MAX_ANSWERED_ADDRESSES};
 use crate::model::problems::ServiceWarning;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ pub(super) const EVENT_REASON: &str = "EgressUnavailable";
 pub enum Problem {
     /// RBAC denies the list.
     #[error(
-        "no egress: kube-vip cannot tell whose the addresses of pods are; add list and watch for pods to its role"
+        "no egress: kube-vip has no permission to list Pods; add list and watch for pods to its role"
     )]
     PodsForbidden,
     /// These addresses in its EndpointSlices are of no pod that it may have.
@@ -39,9 +40,47 @@ pub enum Problem {
         "no egress from {0} for {2} on {1}: answers do not reach that node; let all nodes send with the source addresses of the Service and of servers (port security, IP source guard), or run the pods on one node"
     )]
     NoAnswers(Vip, NodeName, String),
-    /// The nodes of these pods are not heard, or have no ports.
+    /// The interface of the address has no carrier on this node.
+    #[error("no egress from {0} on {1}: the link of {2} is down; check its cable and switch port")]
+    LinkDown(Vip, NodeName, InterfaceName),
+    /// These other nodes hold all blocks.
     #[error(
-        "no egress from {0} for the pods {1}; run kube-vip 0.3.0 or later on their nodes, on the segment of the owner, and use at most {MAX_NODES} nodes"
+        "no egress from {0} on {1}: all {MAX_NODES} port ranges are held by {2}; run the pods on fewer nodes, or restart the oldest pod to free the ranges of its connections"
+    )]
+    NoFreePorts(Vip, NodeName, String),
+    /// A block is free, and the record has none for this node.
+    #[error(
+        "no egress from {0} on {1}: the owner of the address has not given that node a port range; check that the address has an owner, and that kube-vip there can update the Service"
+    )]
+    PortsNotRecorded(Vip, NodeName),
+    /// Return traffic arrives on an interface that does not lead back to the servers.
+    #[error(
+        "return traffic to {0} from servers behind the default route is dropped on {1}: it arrives on {2}, which has rp_filter=1 and not that route; run sysctl -w net.ipv4.conf.{2}.rp_filter=2 on all nodes"
+    )]
+    ReversePathFilter(Vip, NodeName, InterfaceName),
+    /// Pods reach this server through a Service.
+    #[error(
+        "the server {1} sees a node's address instead of {0}: pods reach it through a Service, and such connections have no SNAT; make that Service headless, or add {1} to kube-vip.io/egress-denied-networks if this is intended"
+    )]
+    ServerBehindService(Vip, IpAddr),
+    /// The conntrack table of this node cannot be read or changed.
+    #[error(
+        "earlier connections on {0} may keep a wrong source address: cannot clean up the conntrack table ({1}); load the kernel module nf_conntrack_netlink, or after a timeout give kube-vip more CPU"
+    )]
+    ConntrackFailed(NodeName, String),
+    /// The init container of this pod goes on waiting although the pod has a rule.
+    #[error(
+        "the pod {0} has egress, but its init container gets no answer from /egress on {1}; let pods reach the metrics port of their node (TCP 2112 by default) in its firewall and in network policies"
+    )]
+    PageUnreachable(String, NodeName),
+    /// This pod address is outside the networks of its Node.
+    #[error(
+        "the pod address {0} is outside the podCIDRs of its Node {1}, so connections to other pods may get SNAT and fail; set egress_podcidr to the pod CIDRs of the CNI plugin"
+    )]
+    PodOutsideNodeCidr(IpAddr, NodeName),
+    /// The nodes of these pods are not heard.
+    #[error(
+        "the owner of {0} gets no hellos from some nodes, so there is no egress for the pods {1}; run kube-vip 0.3.0 or later on their nodes, and connect these to the segment of the owner"
     )]
     NodesUnserved(Vip, String),
     /// The address is beyond a limit.
@@ -59,23 +98,38 @@ pub enum Problem {
     NetworkUnknown(NetworkKind, Family),
     /// This node has hardly any port left for this server.
     #[error(
-        "the ports of {0} on {1} are used up for {2}, so new connections to that server fail; reuse connections, or run the pods on more nodes"
+        "the ports of {0} on {1} are used up for {2}, counting those in TIME_WAIT, so new connections to that server stall or fail; reuse connections, or run the pods on more nodes"
     )]
     Exhausted(Vip, NodeName, SocketAddr),
 }
 
 fn effect_of_unknown(kind: NetworkKind, family: Family) -> String {
     match (kind.default_network(family), kind) {
-        (Some(network), _) => format!("so egress takes it to be {network}"),
+        (Some(network), NetworkKind::Pods) => {
+            format!("so egress takes it to be {network}, and connections to pods outside it fail")
+        }
+        (Some(network), NetworkKind::Services) => format!("so egress takes it to be {network}"),
         (None, NetworkKind::Pods) => "so there is no egress with IPv6".to_owned(),
         (None, NetworkKind::Services) => "so egress relies on kube-proxy to mark them".to_owned(),
     }
 }
 
 impl Problem {
+    /// Returns whether a process that has just started may have it only because it does not know enough yet.
+    pub(super) const fn may_pass_after_start(&self) -> bool {
+        matches!(
+            self,
+            Self::PodsForbidden
+                | Self::NoAnswers(..)
+                | Self::LinkDown(..)
+                | Self::NoFreePorts(..)
+                | Self::PortsNotRecorded(..)
+        )
+    }
+
     pub(super) fn warning(&self) -> ServiceWarning {
         let reason = match self {
-            Self::NetworkUnknown(..) => "EgressNetworkUnknown",
+            Self::NetworkUnknown(..) | Self::PodOutsideNodeCidr(..) => "EgressNetworkUnknown",
             Self::Exhausted(..) => "EgressPortsExhausted",
             _ => EVENT_REASON,
         };
@@ -110,8 +164,8 @@ impl NodeReport {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceReport {
     pub(super) key: ServiceKey,
-    /// Name and UID of its pods on this node.
-    pub(super) pods: Vec<(String, String)>,
+    /// Its pods on this node.
+    pub(super) pods: Vec<LocalPod>,
     /// The rules give them all addresses of the Service.
     pub(super) is_covered: bool,
     addresses: Vec<EgressAddressStatus>,
@@ -121,7 +175,7 @@ pub struct ServiceReport {
 
 impl ServiceReport {
     pub(super) fn new(key: ServiceKey, pods: &[&LocalPod], problems: Vec<Problem>) -> Self {
-        let pods = pods.iter().map(|pod| (pod.name.clone(), pod.uid.clone())).collect();
+        let pods = pods.iter().copied().cloned().collect();
         Self { key, pods, is_covered: true, addresses: Vec::new(), problems }
     }
 
@@ -145,10 +199,11 @@ impl ServiceReport {
         });
     }
 
-    /// Returns the UIDs of the pods whose connections get the addresses of the Service.
-    pub fn covered_pods(&self) -> impl Iterator<Item = &String> {
+    /// Returns the pods whose connections get the addresses of the Service.
+    #[must_use]
+    pub fn covered_pods(&self) -> &[LocalPod] {
         let is_covered = self.is_covered && !self.addresses.is_empty();
-        self.pods.iter().filter(move |_| is_covered).map(|(_, uid)| uid)
+        if is_covered { self.pods.as_slice() } else { &[] }
     }
 
     /// Returns the entry of the status.
@@ -156,7 +211,7 @@ impl ServiceReport {
     pub fn status(&self) -> EgressStatus {
         EgressStatus {
             service: self.key.to_string(),
-            pods: self.pods.iter().map(|(name, _)| name.clone()).collect(),
+            pods: self.pods.iter().map(|pod| pod.name.clone()).collect(),
             addresses: self.addresses.clone(),
             problems: self.problems.iter().map(Problem::to_string).collect(),
         }

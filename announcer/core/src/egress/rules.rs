@@ -2,6 +2,9 @@
 
 use crate::egress::networks::InternalNetworks;
 use crate::egress::plan::{ControlPlaneAddresses, EgressPlan, EgressService, Ports};
+use crate::egress::record::SpareBlock;
+use crate::wire::nftables::rule::icmp;
+use crate::wire::nftables::uapi::{IPPROTO_TCP, IPPROTO_UDP};
 use ipnet::IpNet;
 use rangemap::RangeInclusiveSet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +23,8 @@ const LOCAL_NETWORKS: [&str; 5] =
 pub struct EgressRules {
     /// No pod is in two of them.
     pub translations: Vec<Translation>,
+    /// The VIP of each pod address, also while this node has no ports of it.
+    pub vip_by_pod: BTreeMap<IpAddr, Vip>,
     /// VIPs that take new connections only on these ports.
     pub guarded: BTreeMap<Vip, Arc<BTreeSet<ServicePort>>>,
 }
@@ -30,7 +35,7 @@ impl EgressRules {
         let addresses = plan.addresses.iter();
         let guarded =
             addresses.filter_map(|(vip, address)| Some((*vip, address.open_ports.clone()?)));
-        Self { translations: Vec::new(), guarded: guarded.collect() }
+        Self { guarded: guarded.collect(), ..Self::default() }
     }
 
     /// Returns whether there is anything to do for `family`.
@@ -53,6 +58,8 @@ pub struct Translation {
     pub(super) pods: Vec<IpAddr>,
     /// `None` if no connection can have the address now.
     pub(super) source: Option<(Vip, Ports)>,
+    /// The block that TCP leaves out of [`Ports::All`].
+    pub(super) spare: SpareBlock,
     /// The destination addresses that it applies to, as numbers.
     pub(super) destinations: RangeInclusiveSet<u128>,
     /// It applies only to these, if there are any.
@@ -61,7 +68,7 @@ pub struct Translation {
     pub(super) excludes_services: bool,
     /// Those that cannot have the address are dropped.
     pub(super) is_strict: bool,
-    /// Earlier connections are ended: those from these ports, or all if there are none.
+    /// With `flush-conntrack`, connections without the address are ended: those from these ports, or all if there are none.
     pub(super) flushed_ports: Option<Vec<ServicePort>>,
 }
 
@@ -93,14 +100,12 @@ impl Translation {
         excluded
             .filter_map(|network| ranges(&network))
             .for_each(|range| destinations.remove(range));
-        let flushed_ports = match request.is_strict {
-            true => Some(Vec::new()),
-            false => service.flushes.then(|| request.source_ports.clone()),
-        };
+        let flushed_ports = if service.flushes { Some(request.source_ports.clone()) } else { None };
         Self {
             family,
             pods,
             source,
+            spare: SpareBlock::default(),
             destinations,
             destination_ports: request.destination_ports.clone(),
             excludes_services: internal.is_some(),
@@ -112,6 +117,29 @@ impl Translation {
     /// Returns whether it applies to a connection to `destination`.
     pub(super) fn applies_to(&self, destination: IpAddr, port: Option<ServicePort>) -> bool {
         self.destinations.contains(&number(destination)) && is_among(port, &self.destination_ports)
+    }
+
+    /// Leaves connections to `network` alone, which has to be of its family.
+    pub(super) fn exclude(&mut self, network: IpNet) {
+        self.destinations.remove(number(network.network())..=number(network.broadcast()));
+    }
+
+    /// Returns the protocols that can have a range of ports.
+    pub(super) const fn protocols_with_ports(&self) -> [u8; 3] {
+        [IPPROTO_TCP, IPPROTO_UDP, icmp(self.family)]
+    }
+
+    /// Returns whether new connections of `protocol` get the address.
+    pub(super) fn translates(&self, protocol: u8) -> bool {
+        match self.ports() {
+            None => false,
+            Some(Ports::All) => true,
+            Some(Ports::Range(_)) => self.protocols_with_ports().contains(&protocol),
+        }
+    }
+
+    pub(super) fn ports(&self) -> Option<&Ports> {
+        self.source.as_ref().map(|(_, ports)| ports)
     }
 
     pub(super) fn source_ip(&self) -> Option<IpAddr> {

@@ -27,17 +27,20 @@
 
 use crate::egress::plan::Ports;
 use crate::egress::rules::{EgressRules, Translation};
-use crate::wire::nftables::rule::{IIF, META_L4PROTO, Rule, TH_DPORT, daddr, icmp, saddr};
+use crate::wire::nftables::rule::{IIF, META_L4PROTO, Rule, TH_DPORT, daddr, icmp, saddr, th};
 use crate::wire::nftables::uapi::{
-    IPPROTO_TCP, IPPROTO_UDP, IPS_DST_NAT, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT,
-    NF_INET_POST_ROUTING, NF_INET_PRE_ROUTING,
+    IPPROTO_TCP, IPS_DST_NAT, NF_CT_STATE_INVALID_BIT, NF_CT_STATE_NEW_BIT, NF_INET_POST_ROUTING,
+    NF_INET_PRE_ROUTING,
 };
 use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, TableName};
+use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Family;
 
 /// Stands for the interface in the names of the tables, which have none.
 pub const TABLE_SUFFIX: &str = "pods";
+/// Name of the set of VIPs with a port filter.
+pub const GUARDED_SET: &str = "guarded";
 
 const NAT_CHAIN: &str = "postrouting";
 const FILTER_CHAIN: &str = "prerouting";
@@ -46,8 +49,35 @@ const NAT_PRIORITY: i32 = 99;
 /// After the ring has passed on what it does not know, and before kube-proxy translates.
 const FILTER_PRIORITY: i32 = -140;
 const LOOPBACK_INDEX: u32 = 1;
+const LAST_PRIVILEGED_PORT: u16 = 1_023;
 /// Limit of the elements or ranges in one transaction, which must fit into the socket buffer.
 const MAX_PER_BATCH: usize = 2_000;
+
+/// Returns the name of a set of pods. The indexes of a table begin at 0, and have no gaps.
+#[must_use]
+pub fn pod_set(index: u32) -> String {
+    format!("pods_{index}")
+}
+
+/// Gives `addresses`, all of which are in `set`, a new `lifetime`.
+#[must_use]
+pub fn renew_batches(
+    name: &TableName,
+    set: &str,
+    addresses: &[IpAddr],
+    lifetime: Duration,
+) -> Vec<Batch> {
+    let Some(family) = addresses.first().copied().map(Family::of) else { return Vec::new() };
+    let set = Set::expiring(set, 1, KeyType::address(family));
+    let elements: Vec<_> = addresses.iter().copied().map(Element::from_address).collect();
+    let mut batches = Vec::new();
+    for chunk in elements.chunks(MAX_PER_BATCH / 2) {
+        // Before Linux 6.12, an element that exists keeps its lifetime.
+        let batch = Batch::new(family, name.table()).delete_elements(&set, chunk);
+        batches.push(batch.add_elements(&set, chunk, Some(lifetime)));
+    }
+    batches
+}
 
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and has none after `lifetime`.
 #[must_use]
@@ -64,7 +94,7 @@ pub fn install_batches(
         if index == 0 {
             first = first.add_base_chain(NAT_CHAIN, "nat", NF_INET_POST_ROUTING, NAT_PRIORITY);
         }
-        let (set, chain) = (format!("pods_{index}"), format!("select_{index}"));
+        let (set, chain) = (pod_set(index), format!("select_{index}"));
         let set = Set::expiring(&set, index + 2, KeyType::address(family));
         let rule = Rule::new().in_set(saddr(family), &set).goto(&chain);
         first = first.add_set(&set, None).add_chain(&chain).add_rules(NAT_CHAIN, [rule]);
@@ -75,7 +105,7 @@ pub fn install_batches(
     let guarded = rules.guarded.iter().filter(|(vip, _)| vip.family() == family);
     let vips: Vec<_> = guarded.clone().map(|(vip, _)| Element::from_address(vip.ip())).collect();
     if !vips.is_empty() {
-        let set = Set::expiring("guarded", 1, KeyType::address(family));
+        let set = Set::expiring(GUARDED_SET, 1, KeyType::address(family));
         let is_new = Rule::new().in_set(daddr(family), &set);
         let is_new = is_new.ct_state(NF_CT_STATE_INVALID_BIT | NF_CT_STATE_NEW_BIT);
         first = (first.add_set(&set, None).add_chain(GUARD_CHAIN))
@@ -105,8 +135,19 @@ fn translation_batches(
     let selected = by_port.chain(translation.destination_ports.is_empty().then(Rule::new));
     let translations = match &translation.source {
         None => Vec::new(),
-        Some((vip, Ports::All)) => vec![Rule::new().snat_to(vip.ip(), None)],
-        Some((vip, Ports::Range(ports))) => [IPPROTO_TCP, IPPROTO_UDP, icmp(family)]
+        Some((vip, Ports::All)) => {
+            // The kernel keeps a source port that is free and in the range. It replaces a privileged one only by another such.
+            let source_port = th(0, 2);
+            let tcp = Rule::new()
+                .l4proto(IPPROTO_TCP)
+                .gt(source_port, LAST_PRIVILEGED_PORT.to_be_bytes());
+            vec![
+                tcp.snat_to(vip.ip(), Some(&translation.spare.tcp_ports())),
+                Rule::new().snat_to(vip.ip(), None),
+            ]
+        }
+        Some((vip, Ports::Range(ports))) => translation
+            .protocols_with_ports()
             .map(|protocol| Rule::new().l4proto(protocol).snat_to(vip.ip(), Some(ports)))
             .to_vec(),
     };

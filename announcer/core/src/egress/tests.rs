@@ -1,11 +1,17 @@
+mod connections;
+
 use crate::egress::networks::{FoundNetworks, NetworkKind};
 use crate::egress::plan::{ControlPlaneAddresses, EgressAddress, EgressPlan, EgressService, Ports};
-use crate::egress::pods::LocalPod;
+use crate::egress::pods::{LocalPod, listed_uids};
+use crate::egress::record::SpareBlock;
 use crate::egress::report::Problem;
-use crate::egress::rules::Translation;
-use crate::egress::{Facts, GRACE_TIME, MAX_RESTART_TIME, PROBLEM_DELAY, Translator};
+use crate::egress::rules::{EgressRules, Translation};
+use crate::egress::{
+    Facts, GRACE_TIME, MAX_RESTART_TIME, PROBLEM_DELAY, Translator, WAITING_POD_DELAY,
+};
 use crate::model::config::EgressConfig;
-use crate::model::interface::InterfaceName;
+use crate::model::host_network::NetworkEvent;
+use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
 use crate::model::port_blocks::{AnswerPlan, Block};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -45,7 +51,7 @@ fn facts(request: EgressRequest) -> Facts {
         pods: [(node(), service.local.clone())].into(),
         own_ports: Some(Ports::Range(BLOCK.ports())),
         next_holders: Default::default(),
-        has_news: false,
+        own_blocks_changed: false,
         open_ports: None,
     };
     let plan = EgressPlan {
@@ -59,17 +65,63 @@ fn facts(request: EgressRequest) -> Facts {
     let mut facts = Facts {
         plan: Arc::new(plan),
         pods: Some(Arc::new(
-            [(key, LocalPod { name: "mail".into(), uid: "u".into(), ips })].into(),
+            [(key, LocalPod { name: "mail".into(), uid: "u".into(), ips, is_waiting: false })]
+                .into(),
         )),
         networks: FoundNetworks {
             pods: parse_networks("10.244.1.0/24,10.244.2.0/24,fd44::/64").unwrap(),
+            own_pods: parse_networks("10.244.1.0/24,fd44::/64").unwrap(),
             services: parse_networks("10.43.0.0/16,fd43::/112").unwrap(),
             nodes: vec![ip("192.0.2.2")],
         },
         ..Facts::default()
     };
     facts.answers.confirmed.insert(vip(), BLOCK);
+    add_subnet(&mut facts, "eth0", "192.0.2.2");
     facts
+}
+
+fn interface(name: &str) -> InterfaceName {
+    InterfaceName(name.to_owned())
+}
+
+fn add_subnet(facts: &mut Facts, name: &str, address: &str) {
+    Arc::make_mut(&mut facts.host).apply(NetworkEvent::AddressUpdated(HostAddress {
+        interface: interface(name),
+        ip: ip(address),
+        prefix_len: 24,
+        owner: AddressOwner::OtherProgram,
+        is_temporary: false,
+    }));
+}
+
+fn set_default_route(facts: &mut Facts, name: &str) {
+    let event = NetworkEvent::DefaultInterfaceChanged(Some(interface(name)));
+    Arc::make_mut(&mut facts.host).apply(event);
+}
+
+fn address(facts: &mut Facts) -> &mut EgressAddress {
+    Arc::make_mut(Arc::make_mut(&mut facts.plan).addresses.get_mut(&vip()).unwrap())
+}
+
+/// Makes the node the owner, with all ports.
+fn make_alone(facts: &mut Facts) {
+    let address = address(facts);
+    address.own_ports = Some(Ports::All);
+    let answers = Arc::make_mut(&mut address.answers);
+    answers.is_owner = true;
+    answers.holders.clear();
+}
+
+fn rules(facts: &Facts) -> EgressRules {
+    let mut translator = Translator::new(Time::START, node(), EgressConfig::default(), false);
+    translator.update(Time::START, facts).rules.unwrap()
+}
+
+fn lasting_problems(facts: &Facts) -> Vec<Problem> {
+    let mut translator = Translator::new(Time::START, node(), EgressConfig::default(), false);
+    translator.update(Time::START, facts);
+    translator.update(Time::START + WAITING_POD_DELAY, facts).reports.remove(0).problems
 }
 
 fn translations(facts: &Facts, config: EgressConfig) -> Vec<Translation> {
@@ -141,7 +193,7 @@ fn ports_stay_in_use_for_a_while_without_confirmation() {
     assert_eq!(translator.next_timeout(), Some(start + GRACE_TIME));
     let outcome = translator.update(start + GRACE_TIME, &facts);
     assert_eq!(outcome.rules.unwrap().translations, []);
-    assert_eq!(outcome.reports[0].covered_pods().count(), 0);
+    assert_eq!(outcome.reports[0].covered_pods().len(), 0);
 }
 
 #[test]
@@ -152,4 +204,91 @@ fn inherited_tables_stay_until_the_ports_are_confirmed_or_time_is_up() {
     assert_eq!(translator.update(start, &unconfirmed).rules, None);
     assert!(translator.clone().update(start, &confirmed).rules.is_some());
     assert!(translator.update(start + MAX_RESTART_TIME, &unconfirmed).rules.is_some());
+}
+
+#[test]
+fn subnet_of_another_interface_has_snat_only_with_a_router_or_by_name() {
+    for (allowed, default_route, has_snat) in [
+        ("", "eth0", false),
+        ("0.0.0.0/0", "eth0", false),
+        ("198.51.100.1", "eth0", true),
+        ("", "eth1", true),
+    ] {
+        let allowed_networks = parse_networks(allowed).unwrap();
+        let mut facts = facts(EgressRequest { allowed_networks, ..Default::default() });
+        add_subnet(&mut facts, "eth1", "198.51.100.11");
+        set_default_route(&mut facts, default_route);
+        let translated = translated(&facts, EgressConfig::default());
+        assert_eq!(translated.contains(&"198.51.100.1"), has_snat, "{allowed} {default_route}");
+    }
+}
+
+#[test]
+fn node_that_had_the_spare_block_keeps_the_other_one_free_when_it_is_alone() {
+    let mut facts = facts(EgressRequest::default());
+    let high = SpareBlock::High.block();
+    address(&mut facts).own_ports = Some(Ports::Range(high.ports()));
+    facts.answers.confirmed.insert(vip(), high);
+    let mut translator = Translator::new(Time::START, node(), EgressConfig::default(), false);
+    translator.update(Time::START, &facts);
+    make_alone(&mut facts);
+    let alone = translator.update(Time::START, &facts).rules.unwrap();
+    assert_eq!(alone.translations[0].spare, SpareBlock::Low);
+    // A new process knows it only from the count.
+    assert_eq!(rules(&facts).translations[0].spare, SpareBlock::High);
+    facts.usage.entry(vip()).or_default().tcp_blocks.insert(high);
+    assert_eq!(rules(&facts), alone);
+}
+
+#[test]
+fn pod_is_listed_only_for_an_address_in_its_status() {
+    let pods = facts(EgressRequest::default()).pods.unwrap();
+    let covered: Vec<_> = pods.values().cloned().collect();
+    assert_eq!(listed_uids(&covered, None), ["u"]);
+    assert_eq!(listed_uids(&covered, Some(ip("10.244.1.2"))), ["u"]);
+    assert!(listed_uids(&covered, Some(ip("10.244.1.50"))).is_empty());
+}
+
+#[test]
+fn node_without_ports_names_one_cause() {
+    let mut facts = facts(EgressRequest::default());
+    facts.answers.confirmed.clear();
+    assert_eq!(lasting_problems(&facts), [Problem::NoAnswers(vip(), node(), "mail".to_owned())]);
+    Arc::make_mut(&mut address(&mut facts).answers).holders.clear();
+    assert_eq!(lasting_problems(&facts), [Problem::PortsNotRecorded(vip(), node())]);
+    let answers = Arc::make_mut(&mut address(&mut facts).answers);
+    answers.holders.insert(NodeName("n2".to_owned()), Block::all().collect());
+    assert_eq!(lasting_problems(&facts), [Problem::NoFreePorts(vip(), node(), "n2".to_owned())]);
+    let down = Interface { name: interface("eth0"), index: 2, mac: None, carrier: false };
+    Arc::make_mut(&mut facts.host).apply(NetworkEvent::InterfaceUpdated(down));
+    assert_eq!(lasting_problems(&facts), [Problem::LinkDown(vip(), node(), interface("eth0"))]);
+}
+
+#[test]
+fn strict_rp_filter_is_reported_if_the_default_route_is_elsewhere() {
+    let mut facts = facts(EgressRequest::default());
+    facts.strict_rp_filter.insert(interface("eth0"));
+    set_default_route(&mut facts, "eth0");
+    assert!(lasting_problems(&facts).is_empty());
+    set_default_route(&mut facts, "eth1");
+    assert_eq!(
+        lasting_problems(&facts),
+        [Problem::ReversePathFilter(vip(), node(), interface("eth0"))]
+    );
+}
+
+#[test]
+fn pod_in_the_network_of_another_node_is_reported() {
+    let mut facts = facts(EgressRequest::default());
+    facts.networks.own_pods = parse_networks("10.244.2.0/24").unwrap();
+    assert_eq!(lasting_problems(&facts), [Problem::PodOutsideNodeCidr(ip("10.244.1.2"), node())]);
+}
+
+#[test]
+fn init_container_that_waits_although_its_pod_is_covered_is_reported() {
+    let mut facts = facts(EgressRequest::default());
+    for pod in Arc::make_mut(facts.pods.as_mut().unwrap()).values_mut() {
+        pod.is_waiting = true;
+    }
+    assert_eq!(lasting_problems(&facts), [Problem::PageUnreachable("mail".to_owned(), node())]);
 }

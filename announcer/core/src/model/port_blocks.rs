@@ -69,7 +69,7 @@ pub struct AnswerPlan {
 /// The VIPs with egress.
 pub type AnswerPlans = BTreeMap<Vip, Arc<AnswerPlan>>;
 
-/// What has become of them.
+/// Whether the return traffic of egress reaches this node, for each VIP.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AnswerState {
     /// The blocks of this node whose answers the owner passes on, over a network that carries both directions.

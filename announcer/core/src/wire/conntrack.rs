@@ -66,6 +66,20 @@ pub struct ConntrackEntry {
 }
 
 impl ConntrackEntry {
+    /// Creates an entry that no kernel has.
+    #[cfg(test)]
+    pub(crate) fn sample(protocol: u8, endpoints: [std::net::SocketAddr; 4]) -> Self {
+        Self {
+            addresses: endpoints.map(|endpoint| endpoint.ip()),
+            is_open_tcp: protocol == protocol_number(Protocol::Tcp),
+            is_closed_tcp: false,
+            protocol,
+            ports: endpoints.map(|endpoint| endpoint.port()),
+            family: 0,
+            id_attributes: Attributes::default(),
+        }
+    }
+
     /// Returns `port` with the protocol of this entry, if a Service could have that.
     #[must_use]
     pub fn service_port(&self, port: u16) -> Option<ServicePort> {
