@@ -88,7 +88,7 @@ pub(super) fn reason(
         && is_unrecorded
     {
         return Some(format!(
-            "no node takes it while another program holds the Lease {lease}: use another {LEASE_NAME}"
+            "no node takes the address while another program holds the Lease {lease}: use another {LEASE_NAME}"
         ));
     }
     None
@@ -150,7 +150,7 @@ fn pods_without_process_message(nodes: &BTreeMap<NodeName, NodeHealth>, config: 
         )
     } else {
         format!(
-            "only the holder of the Lease announces, and that is not among the nodes of its pods ({names}), which \
+            "only the holder of the Lease announces, and the holder is not among the nodes of its pods ({names}), which \
              externalTrafficPolicy Local needs: turn hellos on, move the pods, or use the policy Cluster"
         )
     }

@@ -430,7 +430,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
             // A Service is in one group, and must not join two groups of other namespaces into one.
             if groups.get(self.unit_of.root(host)) != Some(&group) {
                 return Err(format!(
-                    "cannot share {vip} with Service {host}: this Service's other addresses are in another VIP group; use \
+                    "cannot share {vip} with Service {host}, because this Service's other addresses are in another VIP group: use \
                      another address"
                 ));
             }
