@@ -125,6 +125,7 @@ define_settings! {
         GRACEFUL_RESTART_TIME: Duration {
             flag: "bgpGracefulRestartTime", variable: "bgp_graceful_restart_time",
             default_description: "the hold time, at most 30", parser: parse_restart_time,
+            value_name: "SECONDS",
             help: "Seconds for which routers keep routes while kube-vip restarts. With 0, a process that ends withdraws all routes, also in routing table mode.",
         }
         BGP_LISTEN: bool {
