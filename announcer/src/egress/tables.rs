@@ -3,9 +3,7 @@
 use crate::net::nftables::pairs::TablePairs;
 use crate::net::nftables::{NftablesTable, remove_table};
 use announcer_core::egress::rules::EgressRules;
-use announcer_core::egress::table::{
-    GUARDED_SET, TABLE_SUFFIX, install_batches, pod_set, renew_batches,
-};
+use announcer_core::egress::table::{GUARDED_SET, TABLE_SUFFIX, install_batches, pod_set};
 use announcer_core::model::hello::Sender;
 use announcer_core::wire::nftables::TableKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -157,16 +155,13 @@ fn read_pod_sets(table: &NftablesTable) -> BTreeMap<String, Vec<IpAddr>> {
 
 /// Gives all elements of `table` that expire their whole lifetime again.
 fn renew(table: &NftablesTable) -> io::Result<()> {
-    let mut sets = read_pod_sets(table);
-    // It exists only with the port filter.
-    if let Ok(vips) = table.read_set_addresses(GUARDED_SET) {
-        sets.insert(GUARDED_SET.to_owned(), vips);
-    }
-    for (set, addresses) in sets {
-        for batch in renew_batches(table.name(), &set, &addresses, TABLE_LIFETIME) {
-            table.change(&batch)?;
+    for set in (0..u32::MAX).map(pod_set) {
+        let exists = table.renew_set_addresses(&set, TABLE_LIFETIME)?;
+        if !exists {
+            break;
         }
     }
+    table.renew_set_addresses(GUARDED_SET, TABLE_LIFETIME)?;
     Ok(())
 }
 

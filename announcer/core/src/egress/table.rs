@@ -33,7 +33,6 @@ use crate::wire::nftables::uapi::{
     NF_INET_PRE_ROUTING,
 };
 use crate::wire::nftables::{Batch, Element, ElementLifetime, KeyType, Set, TableName};
-use std::net::IpAddr;
 use std::time::Duration;
 use types::address::Family;
 
@@ -57,26 +56,6 @@ const MAX_PER_BATCH: usize = 2_000;
 #[must_use]
 pub fn pod_set(index: u32) -> String {
     format!("pods_{index}")
-}
-
-/// Gives `addresses`, all of which are in `set`, a new `lifetime`.
-#[must_use]
-pub fn renew_batches(
-    name: &TableName,
-    set: &str,
-    addresses: &[IpAddr],
-    lifetime: Duration,
-) -> Vec<Batch> {
-    let Some(family) = addresses.first().copied().map(Family::of) else { return Vec::new() };
-    let set = Set::expiring(set, 1, KeyType::address(family));
-    let elements: Vec<_> = addresses.iter().copied().map(Element::from_address).collect();
-    let mut batches = Vec::new();
-    for chunk in elements.chunks(MAX_PER_BATCH / 2) {
-        // Before Linux 6.12, an element that exists keeps its lifetime.
-        let batch = Batch::new(family, name.table()).delete_elements(&set, chunk);
-        batches.push(batch.add_elements(&set, chunk, Some(lifetime)));
-    }
-    batches
 }
 
 /// Installs the part of `rules` that is for `family`. The table takes effect with the last batch, and has none after `lifetime`.
