@@ -177,7 +177,11 @@ impl Pass<'_> {
 
     /// Returns the translation that would apply to `entry` if it were new.
     fn translation_of(&self, entry: &ConntrackEntry) -> Option<&Translation> {
-        let [pod, requested, server, _] = endpoints(entry);
+        let [pod, requested, server, source] = endpoints(entry);
+        // Open vSwitch tracks each connection once more in a zone of its own, before the SNAT. That entry never gets the VIP.
+        if entry.has_zone && source.ip() == pod.ip() {
+            return None;
+        }
         let translation = *self.by_pod.get(&pod.ip())?;
         let is_to_service = translation.excludes_services && requested != server;
         // Packets to this host do not pass the hook of the table.
@@ -201,6 +205,10 @@ impl Pass<'_> {
         }
         if self.vips.contains(&source) {
             return true;
+        }
+        // A pod that still has egress is judged by its rule. The guess below would take a node's /32 from DHCP for a VIP at each restart.
+        if self.reconciler.rules.vip_by_pod.contains_key(&pod) {
+            return false;
         }
         // The Service may have gone during the restart. The SNAT of another program looks the same, so TCP is left alone.
         let mut node_addresses = self.facts.host.other_addresses().iter();

@@ -60,6 +60,8 @@ pub struct ConntrackEntry {
     pub protocol: u8,
     /// The ports of `addresses`, or 0. The identifier of an ICMP echo stands for the port of who asks.
     pub ports: [u16; 4],
+    /// It is in another conntrack zone than the default one.
+    pub has_zone: bool,
     family: u8,
     /// Attributes that identify the entry in a delete request.
     id_attributes: Attributes,
@@ -75,6 +77,7 @@ impl ConntrackEntry {
             is_closed_tcp: false,
             protocol,
             ports: endpoints.map(|endpoint| endpoint.port()),
+            has_zone: false,
             family: 0,
             id_attributes: Attributes::default(),
         }
@@ -191,6 +194,7 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
     let family = *body.first()?;
     let (mut original, mut reply) = (None, None);
     let mut tcp_state = None;
+    let mut has_zone = false;
     let mut id_attributes = Attributes::default();
     for attribute in AttributeIter::new(body.get(NFGENMSG_LENGTH..)?) {
         let (kind, value) = attribute.ok()?;
@@ -205,7 +209,12 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
                 tcp_state = state.and_then(<[u8]>::first);
             }
             // The ID prevents deleting a newer entry with the same addresses.
-            CTA_ID | CTA_ZONE => id_attributes = id_attributes.bytes(kind, value),
+            CTA_ID => id_attributes = id_attributes.bytes(kind, value),
+            // The kernel leaves it out for the default zone.
+            CTA_ZONE => {
+                has_zone = true;
+                id_attributes = id_attributes.bytes(kind, value);
+            }
             _ => {}
         }
     }
@@ -224,6 +233,7 @@ fn parse_entry(body: &[u8]) -> Option<ConntrackEntry> {
             parse_port(reply, &[CTA_PROTO_SRC_PORT]),
             parse_port(reply, &[CTA_PROTO_DST_PORT, CTA_PROTO_ICMP_ID, CTA_PROTO_ICMPV6_ID]),
         ],
+        has_zone,
         family,
         id_attributes,
     })

@@ -11,7 +11,7 @@ use crate::wire::conntrack::ConntrackEntry;
 use crate::wire::nftables::uapi::{IPPROTO_TCP as TCP, IPPROTO_UDP as UDP};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::egress::EgressRequest;
+use types::egress::{EgressRequest, parse_networks};
 use types::kubernetes::NodeName;
 
 const SERVER: &str = "203.0.113.1:5060";
@@ -89,6 +89,28 @@ fn udp_loses_the_address_of_a_service_that_was_deleted_during_a_restart() {
     let facts = Facts { plan: Arc::default(), ..facts(EgressRequest::default()) };
     let reconciler = Reconciler::new(node(), [ip("10.244.1.2")].into());
     assert_eq!(deleted(&reconciler, &facts), [flow(UDP, FROM_VIP)]);
+}
+
+#[test]
+fn restart_keeps_other_snat_to_an_excluded_destination() {
+    let denied_networks = parse_networks("203.0.113.0/24").unwrap();
+    let facts = facts(EgressRequest { denied_networks, ..Default::default() });
+    let mut reconciler = Reconciler::new(node(), [ip("10.244.1.2")].into());
+    reconciler.set_rules(&rules(&facts));
+    let entries = [flow(UDP, "198.51.100.7:40000"), flow(UDP, FROM_VIP)];
+    assert_eq!(pass(&reconciler, &facts, &entries).outdated, [flow(UDP, FROM_VIP)]);
+}
+
+#[test]
+fn entry_without_snat_is_deleted_only_in_the_default_zone() {
+    let facts = facts(EgressRequest { is_strict: true, ..Default::default() });
+    for protocol in [TCP, UDP] {
+        let untranslated = flow(protocol, "10.244.1.2:5060");
+        let mut in_zone = untranslated.clone();
+        in_zone.has_zone = true;
+        let entries = [in_zone, untranslated.clone()];
+        assert_eq!(pass(&reconciler(&facts), &facts, &entries).outdated, [untranslated]);
+    }
 }
 
 #[test]

@@ -47,6 +47,17 @@ fn delete_request_has_recorded_tuple_and_id() {
 }
 
 #[test]
+#[cfg(target_endian = "little")]
+fn zone_is_decoded() {
+    assert!(!entry().has_zone);
+    let zone = Attributes::default().bytes(CTA_ZONE, &65_520_u16.to_be_bytes());
+    // The recorded entry, without its netlink header.
+    let mut body = recorded_dump()[16..240].to_vec();
+    body.extend_from_slice(zone.as_bytes());
+    assert!(parse_entry(&body).unwrap().has_zone);
+}
+
+#[test]
 fn only_last_delete_request_asks_for_ack() {
     let octets = delete_requests(&[entry(), entry(), entry()], u32::MAX);
     let one = octets.len() / 3;
