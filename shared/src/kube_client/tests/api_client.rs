@@ -1,6 +1,7 @@
 mod admin_fallback;
 mod certificates;
 mod credential_files;
+mod handshake;
 mod local_server;
 mod server_order;
 
