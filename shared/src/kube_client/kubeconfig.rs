@@ -107,14 +107,18 @@ pub(super) fn client_config(
     let has_proxy = current_cluster(&kubeconfig).is_some_and(|cluster| cluster.proxy_url.is_some());
     let mut config =
         Config::try_from(kubeconfig).map_err(|error| kubeconfig_error(&name, error))?;
+    // The API server on this host is asked with the scheme of this URL, and with the same credentials as `address`.
+    if config.cluster_url.scheme().is_none()
+        && let Some(address) = &server.address
+    {
+        config.cluster_url = address.0.clone();
+    }
     // HOST:PORT means plain HTTP, over which the credentials could be read by others.
     if config.cluster_url.scheme().is_none() {
         let url = format!("http://{}", config.cluster_url).parse::<hyper::Uri>();
         config.cluster_url =
             url.map_err(|error| kubeconfig_error(&name, KubeconfigError::ParseClusterUrl(error)))?;
-        if server.address.is_none() {
-            config.auth_info = AuthInfo::default();
-        }
+        config.auth_info = AuthInfo::default();
     }
     // kube takes HTTPS_PROXY for every server.
     if !has_proxy {
@@ -181,5 +185,26 @@ fn kubeconfig_error(path: &Path, error: KubeconfigError) -> ConnectError {
             ConnectError::InvalidYaml { path, location: location.unwrap_or_default() }
         }
         source => ConnectError::Kubeconfig { path, source },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kube_client::ServerAddress;
+    use crate::testing::kubeconfig;
+
+    #[test]
+    fn server_without_a_scheme_never_gets_a_token_over_plain_http() {
+        let source = CredentialSource::Kubeconfig(PathBuf::from("admin.conf"));
+        let address = ServerAddress(hyper::Uri::from_static("https://127.0.0.1:6443"));
+        for (address, scheme, has_token) in [(None, "http", false), (Some(address), "https", true)]
+        {
+            let file = Kubeconfig::from_yaml(&kubeconfig("127.0.0.1:8080", "t")).unwrap();
+            let server = ServerOverrides { local_port: Some(6443), address };
+            let config = client_config(file, &source, &server, &mut FileStamps::default()).unwrap();
+            assert_eq!(config.cluster_url.scheme_str(), Some(scheme));
+            assert_eq!(config.auth_info.token.is_some(), has_token);
+        }
     }
 }
