@@ -41,6 +41,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use types::address::{MacAddress, Vip};
 use types::kubernetes::Role;
+use types::kubernetes::ServiceKey;
 use types::log_once::LogOnce;
 use types::state_machine::StateMachine;
 
@@ -264,8 +265,13 @@ impl Controller {
         self.ownership_reporter.report(event, self.planner.state(), find_group);
     }
 
+    fn service_uid(&self, key: &ServiceKey) -> String {
+        let service = self.planner.state().common.cluster.service(key);
+        service.map(|service| service.uid.clone()).unwrap_or_default()
+    }
+
     fn record_status_result(&mut self, outcome: PatchOutcome<StatusPatch>) {
-        let PatchOutcome { service, patch, result } = outcome;
+        let PatchOutcome { service, patch, result, has_failed_before } = outcome;
         match result {
             WriteResult::Written => {
                 self.metrics.statuses.inc();
@@ -279,14 +285,17 @@ impl Controller {
                 tracing::debug!(%service, answer = ?result, "Service status not updated");
             }
             WriteResult::Rejected(error) | WriteResult::WebhookFailed(error) => {
-                let uid = self
-                    .planner
-                    .state()
-                    .common
-                    .cluster
-                    .service(&service)
-                    .map(|known| known.uid.clone());
-                self.warning_reporter.report_rejection(service, uid.unwrap_or_default(), &error);
+                let uid = self.service_uid(&service);
+                self.warning_reporter.report_rejection(service, uid, &error);
+            }
+            WriteResult::TimedOut => {
+                self.ownership_reporter
+                    .log_status_update_failure(&service, "request timed out".to_owned());
+                // A single timeout is usual when an API server stops.
+                if has_failed_before {
+                    let uid = self.service_uid(&service);
+                    self.warning_reporter.report_timeout(service, uid);
+                }
             }
             WriteResult::Failed(error) => {
                 self.ownership_reporter.log_status_update_failure(&service, error.to_string());

@@ -32,7 +32,7 @@ use shared::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use shared::tasks::{self, AbortOnDrop};
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
-use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch};
+use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch, timeout_event};
 use shared::{convert, signals};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -294,7 +294,7 @@ impl<'a> Term<'a> {
     }
 
     fn handle_response(&mut self, outcome: &PatchOutcome<AddressPatch>) {
-        let PatchOutcome { service, patch: change, result: answer } = outcome;
+        let PatchOutcome { service, patch: change, result: answer, has_failed_before } = outcome;
         let metrics = &self.context.metrics;
         match answer {
             WriteResult::Written if change.is_fencing_update() => {
@@ -321,6 +321,15 @@ impl<'a> Term<'a> {
                 metrics.write_errors.inc();
                 let event = change.rejection_event(service, error);
                 self.service_events.record_if_changed(service, Some(event));
+            }
+            WriteResult::TimedOut => {
+                metrics.write_errors.inc();
+                tracing::warn!(%service, error = "request timed out", "failed to update Service, retrying");
+                // A single timeout is usual when an API server stops.
+                if *has_failed_before {
+                    let event = timeout_event(service, change.write.uid.clone());
+                    self.service_events.record_if_changed(service, Some(event));
+                }
             }
             WriteResult::Failed(error) => {
                 metrics.write_errors.inc();

@@ -47,7 +47,9 @@ pub enum WriteResult {
     Rejected(String),
     /// The API server could not call an admission webhook, with the message. The write has not taken effect.
     WebhookFailed(String),
-    /// No response, or an error that may be temporary, with the message. The write may have taken effect.
+    /// No response within the time limit. The write may have taken effect.
+    TimedOut,
+    /// A broken connection, or an error that may be temporary, with the message. The write may have taken effect.
     Failed(String),
 }
 
@@ -124,7 +126,7 @@ impl ServiceWriter {
                 self.pause_if_overloaded(&error);
                 result_from_error(error)
             }
-            Err(_) => WriteResult::Failed("request timed out".to_owned()),
+            Err(_) => WriteResult::TimedOut,
         }
     }
 

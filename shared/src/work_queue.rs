@@ -5,6 +5,7 @@
 //! Patches that another program keeps undoing are delayed ([`types::undone_writes`]).
 
 use crate::clock;
+use crate::events::{EventRequest, Severity, Subject};
 use crate::retry::random;
 use crate::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use futures::StreamExt;
@@ -62,6 +63,23 @@ pub struct PatchOutcome<C> {
     pub patch: C,
     /// Response of the API server.
     pub result: WriteResult,
+    /// Whether an earlier write of this Service was still unconfirmed when this one was sent.
+    pub has_failed_before: bool,
+}
+
+/// Returns the Event for a Service whose writes keep timing out. The API server would name a webhook that hangs, but by
+/// default waits for it as long as this program waits for the API server.
+#[must_use]
+pub fn timeout_event(service: &ServiceKey, uid: String) -> EventRequest {
+    EventRequest {
+        subject: Subject::Service { key: service.clone(), uid },
+        severity: Severity::Warning,
+        reason: "UpdateTimedOut".to_owned(),
+        message: format!(
+            "the API server does not answer updates of Service {service} in time. Check the admission webhooks for \
+             Services; the log of the API server names one that hangs. The update is tried again"
+        ),
+    }
 }
 
 /// Desired patches and their progress. All operations take O(log n).
@@ -173,11 +191,12 @@ impl<C: VersionedPatch> PatchQueue<C> {
                 continue;
             }
             let writer = Arc::clone(&self.writer);
+            let has_failed_before = self.unconfirmed.contains(&service);
             self.in_flight.push(Box::pin(async move {
                 let result = writer
                     .patch(&service, patch.version(), patch.part(), patch.merge_patch())
                     .await;
-                PatchOutcome { service, patch, result }
+                PatchOutcome { service, patch, result, has_failed_before }
             }));
         }
         None
@@ -200,7 +219,7 @@ impl<C: VersionedPatch> PatchQueue<C> {
             WriteResult::Written | WriteResult::Conflict | WriteResult::NotFound => {
                 self.unconfirmed.remove(&outcome.service);
             }
-            WriteResult::Failed(_) => {
+            WriteResult::TimedOut | WriteResult::Failed(_) => {
                 self.unconfirmed.insert(outcome.service.clone());
             }
             WriteResult::Rejected(_) | WriteResult::WebhookFailed(_) | WriteResult::NotLeader => {}
@@ -222,9 +241,10 @@ impl<C: VersionedPatch> PatchQueue<C> {
 fn retry_delay(result: &WriteResult, failures: u32, random: u16) -> Duration {
     match (result, failures.checked_sub(QUICK_RETRIES)) {
         (WriteResult::Rejected(_), _) => REJECTED_BACKOFF.delay(failures),
-        (WriteResult::Failed(_) | WriteResult::WebhookFailed(_), Some(failures)) => {
-            OUTAGE_BACKOFF.delay_with_full_jitter(failures, random)
-        }
+        (
+            WriteResult::TimedOut | WriteResult::Failed(_) | WriteResult::WebhookFailed(_),
+            Some(failures),
+        ) => OUTAGE_BACKOFF.delay_with_full_jitter(failures, random),
         _ => WRITE_BACKOFF.delay(failures),
     }
 }

@@ -3,6 +3,7 @@
 use announcer_core::model::problems::Warnings;
 use announcer_core::planner::warning_schedule::{DueWarning, WarningSchedule};
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
+use shared::work_queue::timeout_event;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ pub(super) struct WarningReporter {
     recorder: EventRecorder,
     schedule: WarningSchedule,
     paused_until: Time,
-    /// Status updates that the API server rejects, as long as they are wanted.
+    /// Status updates that the API server rejects or does not answer, as long as they are wanted.
     rejections: BTreeMap<ServiceKey, EventRequest>,
     reported_rejections: EventDeduplicator,
 }
@@ -56,6 +57,16 @@ impl WarningReporter {
             reason: "StatusRejected".to_owned(),
             message: format!("the API server rejected the new status, trying again: {error}"),
         };
+        self.report_once(service, event);
+    }
+
+    /// Reports that status updates of `service` keep timing out.
+    pub(super) fn report_timeout(&mut self, service: ServiceKey, uid: String) {
+        let event = timeout_event(&service, uid);
+        self.report_once(service, event);
+    }
+
+    fn report_once(&mut self, service: ServiceKey, event: EventRequest) {
         self.reported_rejections.record_if_changed(&service, Some(event.clone()));
         self.rejections.insert(service, event);
     }

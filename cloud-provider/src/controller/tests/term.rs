@@ -249,3 +249,14 @@ async fn dead_webhook_is_named_in_an_event() {
     assert_eq!(reason, "UpdateRejected");
     assert!(message.contains("policy.example.com"), "{message}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn hanging_webhook_gives_an_event_after_the_second_timeout() {
+    let mut fixture = TermFixture::start(vec![service("web", 7)], pool("10.0.0.1"));
+    let unanswered = [fixture.request().await, fixture.request().await];
+    assert!(unanswered.iter().all(|request| request.method == "PATCH"));
+    let event = fixture.request().await;
+    let (reason, message) = reason_and_message(&event.body);
+    assert_eq!(reason, "UpdateTimedOut");
+    assert!(message.contains("shop/web") && message.contains("webhook"), "{message}");
+}

@@ -129,7 +129,8 @@ async fn broken_connection_and_silent_server_are_failures() {
     let mut unanswered = None;
     let timed_out =
         next_outcome(&mut queue, &mut server, |request| unanswered = Some(request)).await;
-    assert_eq!(timed_out.result, WriteResult::Failed("request timed out".to_owned()));
+    assert_eq!(timed_out.result, WriteResult::TimedOut);
+    assert!(!broken.has_failed_before && timed_out.has_failed_before);
     drop(unanswered);
     let outcome = next_outcome(&mut queue, &mut server, MockRequest::accept).await;
     assert_eq!(outcome.result, WriteResult::Written);
