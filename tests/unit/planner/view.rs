@@ -287,8 +287,8 @@ fn problem(error: &NodeError) -> String {
         NodeError::VipOfOtherInterface { vip, belongs_to, .. } => {
             format!("{vip} belongs to {belongs_to}")
         }
-        NodeError::NoElectionInterface => "no interface for the election".to_owned(),
-        NodeError::NoRouterId => "no router ID".to_owned(),
+        NodeError::NoElectionInterface(_) => "no interface for the election".to_owned(),
+        NodeError::NoRouterId(interface) => format!("no router ID on {interface}"),
         NodeError::WaitingForPeers(..) => "no valid BGP peers in annotations".to_owned(),
         NodeError::WaitingForMetalPeers(_) => "no BGP peers from Equinix Metal".to_owned(),
         NodeError::CloudAssignmentFailed(vip, _) => format!("{vip} is not assigned by the cloud"),

@@ -58,9 +58,12 @@ pub(crate) fn plan_peers(
             (BgpConfig { local_as, source, router_id, ..bgp.clone() }, &of_node.peers)
         }
     };
-    let Some(router_id) = local_addresses.router_id(&bgp.router_id, config) else {
-        node_errors.insert(NodeError::NoRouterId);
-        return Vec::new();
+    let router_id = match local_addresses.router_id(&bgp.router_id, config) {
+        Ok(router_id) => router_id,
+        Err(error) => {
+            node_errors.insert(error);
+            return Vec::new();
+        }
     };
     specs.iter().map(|spec| local_addresses.peer_config(spec, &bgp, router_id)).collect()
 }
@@ -138,18 +141,21 @@ impl<'a> LocalAddresses<'a> {
         Self { state, addresses: [subnet_addresses, host_addresses].concat() }
     }
 
-    /// Returns the router ID; `None` if the configured interface has no IPv4 address.
-    fn router_id(&self, source: &RouterIdSource, config: &Config) -> Option<RouterId> {
+    /// Returns the router ID, or an error if the configured interface has no IPv4 address.
+    fn router_id(&self, source: &RouterIdSource, config: &Config) -> Result<RouterId, NodeError> {
         match source {
-            RouterIdSource::Configured(id) => Some(*id),
-            RouterIdSource::Interface(interface) => self.ipv4_on(interface).map(RouterId),
+            RouterIdSource::Configured(id) => Ok(*id),
+            RouterIdSource::Interface(interface) => match self.ipv4_on(interface) {
+                Some(address) => Ok(RouterId(address)),
+                None => Err(NodeError::NoRouterId(interface.to_string())),
+            },
             RouterIdSource::Auto => {
                 let address = self
                     .state
                     .network
                     .default_interface()
                     .and_then(|interface| self.ipv4_on(interface));
-                Some(RouterId(address.unwrap_or_else(|| router_id_from_name(&config.node))))
+                Ok(RouterId(address.unwrap_or_else(|| router_id_from_name(&config.node))))
             }
         }
     }

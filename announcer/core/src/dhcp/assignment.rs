@@ -128,9 +128,8 @@ pub(super) fn assign_leases(
                 if is_isolated
                     && lease.services.iter().any(|other| other.namespace != key.namespace) =>
             {
-                Err(format!(
-                    "a Service of another namespace has the same {MACVLAN_NAME} or {HOSTNAME}, use another"
-                ))
+                let has_same_macvlan = by_macvlan.contains_key(&spec.macvlan);
+                Err(tenant_conflict(spec, has_same_macvlan, same_name.is_some()))
             }
             Some(lease) => {
                 // A lease without an interface name takes this one. Else a later Service with that name would draw this one away.
@@ -234,25 +233,95 @@ impl Assignment {
         spec: &ClientSpec,
         control_plane: Option<&ClientSpec>,
     ) -> Result<(), String> {
-        let host =
-            |spec: &ClientSpec| spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase);
         if let Some(other) = self.leases.get(&spec.mac).and_then(|lease| lease.services.first()) {
             Err(format!(
                 "Service {other} has the hardware address {}; remove {HWADDR}, or give both the same {MACVLAN_NAME} to share the lease",
                 spec.mac
             ))
-        } else if control_plane.is_some_and(|other| {
-            other.mac == spec.mac || other.macvlan == spec.macvlan || host(other) == host(spec)
-        }) {
-            Err(format!(
-                "the control plane has the same {HWADDR}, {MACVLAN_NAME} or {HOSTNAME}, use another"
-            ))
+        } else if let Some(conflict) = control_plane_conflict(spec, control_plane) {
+            Err(conflict)
         } else if self.leases.len() >= MAX_LEASES {
             Err(format!(
                 "Services have {MAX_LEASES} leases already, which is the limit; use an address pool"
             ))
         } else {
             Ok(())
+        }
+    }
+}
+
+fn conflict_message(holder: &str, what: &str, value: &str, annotation: &str) -> String {
+    format!(
+        "{holder} already has the {what} {value}; choose another with the annotation {annotation}"
+    )
+}
+
+/// Says what `spec` has in common with the lease of another tenant.
+fn tenant_conflict(spec: &ClientSpec, has_same_macvlan: bool, has_same_name: bool) -> String {
+    let holder = "a Service of another namespace";
+    if has_same_macvlan {
+        return conflict_message(holder, "interface name", &spec.macvlan, MACVLAN_NAME);
+    }
+    if has_same_name && let Some(name) = &spec.hostname {
+        return conflict_message(holder, "host name", name, HOSTNAME);
+    }
+    conflict_message(holder, "MAC address", &spec.mac.to_string(), HWADDR)
+}
+
+/// Says what `spec` has in common with the lease of the control plane; `None` if nothing.
+fn control_plane_conflict(spec: &ClientSpec, control_plane: Option<&ClientSpec>) -> Option<String> {
+    let other = control_plane?;
+    let holder = "the control plane";
+    if other.mac == spec.mac {
+        return Some(conflict_message(holder, "MAC address", &spec.mac.to_string(), HWADDR));
+    }
+    if other.macvlan == spec.macvlan {
+        return Some(conflict_message(holder, "interface name", &spec.macvlan, MACVLAN_NAME));
+    }
+    let name = short_hostname(spec)?;
+    if short_hostname(other)? == name {
+        return Some(conflict_message(holder, "host name", &name, HOSTNAME));
+    }
+    None
+}
+
+fn short_hostname(spec: &ClientSpec) -> Option<String> {
+    spec.hostname.as_ref()?.split('.').next().map(str::to_lowercase)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client(uid: &str, macvlan: &str, hostname: &str) -> ClientSpec {
+        let hostname = Some(hostname.to_owned());
+        ClientSpec { hostname, ..ClientSpec::new(uid, macvlan.to_owned(), BTreeSet::new()) }
+    }
+
+    fn request(spec: ClientSpec) -> Request {
+        Request { spec: Some(Ok(Arc::new(spec))), ..Request::default() }
+    }
+
+    #[test]
+    fn refusal_names_the_value_that_is_taken() {
+        let control_plane = client("1", "vip-api", "api.example.com");
+        let same_mac = format!("control plane already has the MAC address {};", control_plane.mac);
+        let cases = [
+            (client("1", "vip-web", "web"), same_mac.as_str()),
+            (client("3", "vip-api", "web"), "plane already has the interface name vip-api;"),
+            (client("3", "vip-web", "API"), "plane already has the host name api;"),
+            (client("3", "vip-dns", "web"), "namespace already has the interface name vip-dns;"),
+            (client("3", "vip-web", "dns"), "namespace already has the host name dns;"),
+        ];
+        for (spec, expected) in cases {
+            let web = ServiceKey::new("shop", "web");
+            let requests = BTreeMap::from([
+                (ServiceKey::new("lab", "dns"), request(client("2", "vip-dns", "dns"))),
+                (web.clone(), request(spec)),
+            ]);
+            let assignment = assign_leases(&requests, Some(&control_plane), true);
+            let message = assignment.by_service[&web].as_ref().unwrap_err();
+            assert!(message.contains(expected), "{message}");
         }
     }
 }

@@ -100,8 +100,8 @@ fn node_error_finding(error: &NodeError) -> Finding {
             "set \"address\" to an address that no host has".to_owned()
         }
         NodeError::VipOfOtherInterface { belongs_to, .. } => format!("announce it on {belongs_to}"),
-        NodeError::NoElectionInterface => "set vip_servicesinterface".to_owned(),
-        NodeError::NoRouterId => "correct bgp_routerinterface, or set bgp_routerid".to_owned(),
+        NodeError::NoElectionInterface(_) => "set vip_servicesinterface".to_owned(),
+        NodeError::NoRouterId(_) => "correct bgp_routerinterface, or set bgp_routerid".to_owned(),
         NodeError::WaitingForPeers(prefix, _) => {
             format!("correct the annotations {prefix}/... of this Node")
         }

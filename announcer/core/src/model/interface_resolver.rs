@@ -147,7 +147,8 @@ impl<'a> InterfaceResolver<'a> {
         let name = self.config.services_interface.as_ref();
         let interfaces = name.into_iter().chain(self.state.network.uplink());
         let mut interfaces = interfaces.filter_map(|name| self.state.network.interface(name));
-        interfaces.find(|interface| interface.mac.is_some()).ok_or(NodeError::NoElectionInterface)
+        let ethernet = interfaces.find(|interface| interface.mac.is_some());
+        ethernet.ok_or_else(|| NodeError::NoElectionInterface(name.map(ToString::to_string)))
     }
 
     /// Returns the interface for the control-plane address: `named`, or that of the default route.

@@ -331,10 +331,11 @@ pub enum NodeError {
         /// The interface that has its subnet.
         belongs_to: String,
     },
-    /// No interface is usable for the election, which also decides who writes the status of Services.
-    NoElectionInterface,
-    /// The interface for the router ID has no IPv4 address.
-    NoRouterId,
+    /// No interface is usable for the election, which also decides who writes the status of Services; with the
+    /// interface for Services, if one is configured.
+    NoElectionInterface(Option<String>),
+    /// This interface, which is to give the router ID, has no IPv4 address.
+    NoRouterId(String),
     /// The annotations of this Node with this prefix have no valid BGP peers, with the reason.
     WaitingForPeers(String, String),
     /// The API of Equinix Metal has not returned BGP peers yet, with the reason.
@@ -354,7 +355,7 @@ impl NodeError {
             | Self::InterfaceDown(_)
             | Self::NoControlPlaneAddress(_)
             | Self::ControlPlaneAddressIsLocal(_)
-            | Self::NoRouterId
+            | Self::NoRouterId(_)
             | Self::WaitingForPeers(..)
             | Self::WaitingForMetalPeers(_) => true,
             Self::RequestedInterfaceMissing(_)
@@ -364,7 +365,7 @@ impl NodeError {
             | Self::NodeUnknown(_)
             | Self::CloudAssignmentFailed(..)
             | Self::VipOfOtherInterface { .. }
-            | Self::NoElectionInterface => false,
+            | Self::NoElectionInterface(_) => false,
         }
     }
 }
@@ -424,12 +425,18 @@ impl fmt::Display for NodeError {
                 "{vip} is announced on {announced_on} and belongs to the network of {belongs_to}, whose hosts do not learn of \
                  a new owner: give it an entry in \"vips\" with \"interface: {belongs_to}\""
             ),
-            Self::NoElectionInterface => f.write_str(
-                "no interface for leader election: no default route found and vip_servicesinterface is not an Ethernet \
-                 interface, set vip_servicesinterface",
+            Self::NoElectionInterface(Some(name)) => write!(
+                f,
+                "no interface for leader election: this node has no Ethernet interface {name}, and none with a default \
+                 route; set vip_servicesinterface to an Ethernet interface"
             ),
-            Self::NoRouterId => f.write_str(
-                "BGP sessions not started: bgp_routerinterface has no IPv4 address, correct it or set bgp_routerid",
+            Self::NoElectionInterface(None) => f.write_str(
+                "no interface for leader election: no Ethernet interface has a default route; set vip_servicesinterface",
+            ),
+            Self::NoRouterId(name) => write!(
+                f,
+                "BGP sessions not started: interface {name} has no IPv4 address for the router ID; correct \
+                 bgp_routerinterface, or set bgp_routerid"
             ),
             Self::WaitingForPeers(prefix, error) => {
                 write!(f, "waiting for BGP peers in annotations {prefix}/... of this Node: {error}")
@@ -441,6 +448,22 @@ impl fmt::Display for NodeError {
             Self::InterfaceDown(name) => {
                 write!(f, "cannot announce on {name}: interface is down or has no carrier")
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_the_configured_interface() {
+        let errors = [
+            NodeError::NoRouterId("tun7".to_owned()),
+            NodeError::NoElectionInterface(Some("tun7".to_owned())),
+        ];
+        for error in errors {
+            assert!(error.to_string().contains("interface tun7"), "{error}");
         }
     }
 }

@@ -7,7 +7,7 @@ steps:
       - {link: {name: eth1}}
     plan:
       peers: {}
-      problems: [no router ID]
+      problems: [no router ID on eth1]
   - given:
       - {address: {link: eth1, address: 203.0.113.1/24}}
     plan:
