@@ -40,8 +40,7 @@ use std::time::Duration;
 use tokio::sync::{broadcast, watch};
 use tokio::time::{MissedTickBehavior, interval};
 use types::address::{MacAddress, Vip};
-use types::kubernetes::Role;
-use types::kubernetes::ServiceKey;
+use types::kubernetes::{Role, ServiceKey};
 use types::log_once::LogOnce;
 use types::state_machine::StateMachine;
 
