@@ -46,6 +46,9 @@ async fn moves_with(election: &str) -> Result<()> {
         ("bgp_peers", peers.as_str()),
     ];
     segment.start_announcers(&settings)?;
+    // An owner that has not heard the other node yet would leave its route to the router.
+    told(&router, VIPS[0], node).await?;
+    segment.settled().await?;
     let first = told(&router, VIPS[0], node).await?;
     segment.announcer(first)?.signal("TERM").await?;
     segment.announcer(first)?.ended(SOON).await?;

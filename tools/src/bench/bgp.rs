@@ -74,14 +74,17 @@ fn announce(segment: &mut BareSegment, node: &str, routers: &[&str], more: &str)
     });
     let peers = peers.collect::<Result<Vec<_>>>()?.join(",");
     let own = OURS.to_string();
-    let settings = [
+    segment.start_announcer(node, &bgp_settings(&own, &peers))
+}
+
+fn bgp_settings<'a>(own_as: &'a str, peers: &'a str) -> Vec<(&'static str, &'a str)> {
+    vec![
         ("vip_arp", "false"),
         ("vip_leaderelection", "false"),
         ("bgp_enable", "true"),
-        ("bgp_as", own.as_str()),
-        ("bgp_peers", peers.as_str()),
-    ];
-    segment.start_announcer(node, &settings)
+        ("bgp_as", own_as),
+        ("bgp_peers", peers),
+    ]
 }
 
 /// Waits until `router` has a way to `vip`, or has none, and says when that was: it is asked over and over.
@@ -134,9 +137,14 @@ async fn stopped() -> Result<Table> {
     let router = router(&segment, "n3", None).await?;
     let vip = IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1));
     segment.expose("web", &[vip], &[NODE.to_owned()]).await?;
+    let own = OURS.to_string();
+    let peer = format!("198.18.0.{}:{THEIRS}", number_of_host("n3")?);
+    let mut settings = bgp_settings(&own, &peer);
+    // No other node serves the Service, so its route would stay otherwise.
+    settings.push(("bgp_graceful_restart_time", "0"));
     let mut times = Vec::new();
     for _ in 0..STOPS {
-        announce(&mut segment, NODE, &["n3"], "")?;
+        segment.start_announcer(NODE, &settings)?;
         moment(&router, vip, true).await.with_context(|| segment.last_lines())?;
         let _fault = segment.begin_fault().await?;
         let start = Instant::now();
