@@ -8,6 +8,10 @@
 //!
 //! Our routes are all in the table that have our protocol number (`rtm_protocol`), whichever process added them. No
 //! others are touched, and correct routes are left as they are, so that daemons see only real changes.
+//!
+//! IPv6 routes have a lifetime and are renewed, so they go when no process follows this one. IPv4 has nothing like it:
+//! routes outside the main table outlive their source address, and those that go with the last address of their
+//! interface go without a message to daemons.
 
 pub(crate) mod subnets;
 
@@ -18,6 +22,7 @@ use crate::net::addresses::rtnetlink_io_error;
 use crate::net::rtnetlink::group_mask;
 use announcer_core::model::config::{Aggregates, RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceVip;
+use announcer_core::model::vip_groups::RESTART_TIME;
 use anyhow::Context as _;
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -46,8 +51,8 @@ use types::log_once::LogOnce;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often the table is compared even without a change.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(60);
-/// Lifetime of IPv6 routes to subnets, in seconds; that of VIPs. IPv4 has none: its routes go with their source address.
-const SUBNET_LIFETIME_SECONDS: u32 = 60;
+/// How often an IPv6 route is renewed within its lifetime.
+const RENEWALS_PER_LIFETIME: u32 = 3;
 /// How often routes to subnets are renewed.
 const SUBNET_RENEW_INTERVAL: Duration = Duration::from_secs(20);
 /// Timeout of a comparison, so that a lost response does not stop the loop.
@@ -85,8 +90,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     });
     let kept_routes = KeptRoutes::new(context, daemon, Aggregates::default());
     let stop_rx = daemon.stop_signal(TASK);
+    // With a shorter lifetime, a busy node could lose routes while this process runs.
+    let lifetime = context.config.graceful_restart_time.unwrap_or_default().max(RESTART_TIME);
     daemon.spawn_fallible(TASK, async move {
-        run_route_sync(table, wanted_rx.clone(), stop_rx, move || kept_routes.prefixes()).await?;
+        let kept = move || kept_routes.prefixes();
+        run_route_sync(table, lifetime, wanted_rx.clone(), stop_rx, kept).await?;
         if !wanted_rx.borrow().prefixes.is_empty() {
             sleep(WITHDRAW_DELAY).await;
         }
@@ -95,17 +103,18 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
 }
 
 /// Keeps routes to `wanted_rx` in `table` until shutdown is requested. Then it removes our routes, except those to the
-/// prefixes that `kept` returns.
+/// prefixes that `kept` returns. IPv6 routes expire `lifetime` after their last renewal.
 ///
 /// # Errors
 /// The netlink socket cannot be opened, or fails.
 pub async fn run_route_sync(
     table: RoutingTable,
+    lifetime: Duration,
     wanted_rx: watch::Receiver<Arc<WantedRoutes>>,
     shutdown_rx: watch::Receiver<bool>,
     kept: impl Fn() -> BTreeSet<IpNet>,
 ) -> anyhow::Result<()> {
-    sync_routes(table, None, wanted_rx, shutdown_rx, kept).await
+    sync_routes(table, None, lifetime, wanted_rx, shutdown_rx, kept).await
 }
 
 /// The same. With a `metric` the routes are on-link ones in a table that is shared, and only those with that metric are ours.
@@ -113,6 +122,7 @@ pub async fn run_route_sync(
 async fn sync_routes(
     table: RoutingTable,
     metric: Option<u32>,
+    lifetime: Duration,
     mut wanted_rx: watch::Receiver<Arc<WantedRoutes>>,
     mut shutdown_rx: watch::Receiver<bool>,
     kept: impl Fn() -> BTreeSet<IpNet>,
@@ -124,11 +134,13 @@ async fn sync_routes(
         .context(socket_error)?;
     let _netlink = AbortOnDrop::spawn("netlink", connection);
     let mut route_events = RouteEvents::subscribe(table.protocol).context(socket_error)?;
-    let mut route_sync = RouteSync::new(table, metric, handle);
+    let mut route_sync = RouteSync::new(table, metric, lifetime, handle);
     let interval = if metric.is_some() { SUBNET_RENEW_INTERVAL } else { RESYNC_INTERVAL };
     let mut shutting_down = false;
     loop {
         let wanted_routes = if shutting_down {
+            // The next process gets a whole lifetime to start.
+            route_sync.renew_at = None;
             let kept_prefixes = kept();
             let mut prefixes = wanted_rx.borrow().prefixes.clone();
             prefixes.retain(|(prefix, _)| kept_prefixes.contains(prefix));
@@ -146,10 +158,14 @@ async fn sync_routes(
         }
         // A shared table may be large, and most nodes never have a route in it.
         let is_idle = metric.is_some() && is_synced && wanted_routes.prefixes.is_empty();
+        let pause = match route_sync.renew_at {
+            Some(at) => interval.min(at.saturating_duration_since(Instant::now())),
+            None => interval,
+        };
         tokio::select! {
             changed = wanted_rx.changed(), if !shutting_down => shutting_down = changed.is_err(),
             changed = route_events.next(), if !is_idle => changed.context("the netlink socket for routes has failed")?,
-            () = sleep(if is_synced { interval } else { RETRY_DELAY }), if !is_idle => {}
+            () = sleep(if is_synced { pause } else { RETRY_DELAY }), if !is_idle => {}
             () = signals::wait_for_shutdown(&mut shutdown_rx), if !shutting_down => shutting_down = true,
         }
     }
@@ -226,10 +242,21 @@ struct KernelRoute {
     interface_index: Option<u32>,
 }
 
+impl KernelRoute {
+    /// Returns whether it gets a lifetime. The kernel does not apply one to all types of routes.
+    fn expires(&self) -> bool {
+        self.prefix.addr().is_ipv6() && self.kind == RouteType::UNICAST
+    }
+}
+
 /// Synchronises one routing table.
 pub(crate) struct RouteSync {
     table: RoutingTable,
     metric: Option<u32>,
+    /// Lifetime of the routes that expire.
+    lifetime: Duration,
+    /// Time of their next renewal; with `None`, the next comparison renews those that it finds.
+    renew_at: Option<Instant>,
     handle: Handle,
     /// All routes that were wanted since the start of this process.
     ever_wanted: BTreeSet<KernelRoute>,
@@ -239,10 +266,17 @@ pub(crate) struct RouteSync {
 }
 
 impl RouteSync {
-    const fn new(table: RoutingTable, metric: Option<u32>, handle: Handle) -> Self {
+    const fn new(
+        table: RoutingTable,
+        metric: Option<u32>,
+        lifetime: Duration,
+        handle: Handle,
+    ) -> Self {
         Self {
             table,
             metric,
+            lifetime,
+            renew_at: None,
             handle,
             ever_wanted: BTreeSet::new(),
             readd_detector: ReaddDetector::new(),
@@ -273,7 +307,10 @@ impl RouteSync {
                     self.readd_detector.record_removed(unwanted.into_keys(), Instant::now());
                 }
                 current_errors.extend(remaining);
-                current_errors.extend(self.add(adds).await);
+                current_errors.extend(self.add(adds, is_renewed).await);
+                if !is_renewed {
+                    current_errors.extend(self.renew(&present, &wanted, wanted_routes).await);
+                }
             }
             Err(error) => drop(current_errors.insert(format!("cannot list routes: {error}"))),
         }
@@ -283,9 +320,36 @@ impl RouteSync {
         }
         is_correct
     }
-}
 
-impl RouteSync {
+    /// Renews the lifetimes of routes, if that is due. Returns an error text for each that was not renewed.
+    async fn renew(
+        &mut self,
+        present: &BTreeMap<KernelRoute, RouteMessage>,
+        wanted: &BTreeSet<KernelRoute>,
+        wanted_routes: &WantedRoutes,
+    ) -> Vec<String> {
+        let now = Instant::now();
+        if self.renew_at.is_some_and(|at| now < at) {
+            return Vec::new();
+        }
+        let mut renewals = Vec::new();
+        for route in present.keys().filter(|route| route.expires()) {
+            // The routes of a previous process must last until the API server has said which are needed.
+            if wanted.contains(route) || !wanted_routes.complete {
+                renewals.push(self.new_route_message(route, wanted_routes));
+            }
+        }
+        if renewals.is_empty() && !wanted.iter().any(KernelRoute::expires) {
+            self.renew_at = None;
+            return Vec::new();
+        }
+        let errors = self.add(renewals, true).await;
+        if errors.is_empty() {
+            self.renew_at = Some(now + self.lifetime / RENEWALS_PER_LIFETIME);
+        }
+        errors
+    }
+
     /// Returns those of the routes in the table that have to be removed.
     fn routes_to_remove(
         &mut self,
@@ -402,21 +466,24 @@ impl RouteSync {
         }
         // A route to a subnet must not outlive its VIP, however this process ends.
         let source = interface_index.and_then(|index| wanted_routes.sources.get(&(*prefix, index)));
-        message.attributes.extend(source.map(|source| match source {
-            IpAddr::V4(ip) => RouteAttribute::PrefSource(RouteAddress::Inet(*ip)),
-            IpAddr::V6(_) => RouteAttribute::Expires(SUBNET_LIFETIME_SECONDS),
-        }));
+        if let Some(IpAddr::V4(ip)) = source {
+            message.attributes.push(RouteAttribute::PrefSource(RouteAddress::Inet(*ip)));
+        }
+        if route.expires() {
+            let seconds = u32::try_from(self.lifetime.as_secs()).unwrap_or(u32::MAX);
+            message.attributes.push(RouteAttribute::Expires(seconds));
+        }
         message.attributes.push(RouteAttribute::Table(self.table.id));
         message.attributes.extend(interface_index.map(RouteAttribute::Oif));
         message
     }
 
-    /// Adds routes. Returns an error text for each that was not added.
-    async fn add(&self, routes: Vec<RouteMessage>) -> Vec<String> {
+    /// Adds routes, with `replace` in place of existing ones. Returns an error text for each that was not added.
+    async fn add(&self, routes: Vec<RouteMessage>, replace: bool) -> Vec<String> {
         send_pipelined(routes.into_iter().map(|message| async move {
             let to = self.decode_route(&message)?.prefix;
             let request = self.handle.route().add(message);
-            let request = if self.metric.is_some() { request.replace() } else { request };
+            let request = if replace { request.replace() } else { request };
             let error = request.execute().await.err().map(rtnetlink_io_error)?;
             Some(format!("cannot add the route to {to}: {error}{}", route_error_hint(&error)))
         }))

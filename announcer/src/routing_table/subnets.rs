@@ -8,11 +8,15 @@ use announcer_core::model::config::{RouteType, RoutingTable};
 use shared::tasks::send_if_changed;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The main table, and a protocol number that the routing table mode has for no instance.
 const TABLE: RoutingTable =
     RoutingTable { id: 254, protocol: 250, route_type: RouteType::UNICAST, clean_up: true };
+
+/// Lifetime of IPv6 routes; that of VIPs. IPv4 has none: its routes go with their source address.
+const LIFETIME: Duration = Duration::from_secs(60);
 
 /// Removes the routes when it is stopped.
 pub(crate) const TASK: &str = "subnet routes";
@@ -52,6 +56,8 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
     // So high that every other route to the same subnet comes first.
     let metric = AddressMark::for_instance(&context.config.hello.sender.instance).metric();
     let stop_rx = daemon.stop_signal(TASK);
-    daemon
-        .spawn_fallible(TASK, sync_routes(TABLE, Some(metric), wanted_rx, stop_rx, BTreeSet::new));
+    daemon.spawn_fallible(
+        TASK,
+        sync_routes(TABLE, Some(metric), LIFETIME, wanted_rx, stop_rx, BTreeSet::new),
+    );
 }

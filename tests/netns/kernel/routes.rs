@@ -5,15 +5,19 @@ use announcer_core::model::config::{RouteType, RoutingTable};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 use tests::netns::{Inside, Segment, eventually};
 use tokio::sync::watch;
 
 const TABLE: RoutingTable =
     RoutingTable { id: 198, protocol: 248, route_type: RouteType::UNICAST, clean_up: true };
 
+/// Longer than any test.
+const LIFETIME: Duration = Duration::from_secs(900);
+
 /// The prefixes that no other node serves.
 fn sole_prefixes() -> BTreeSet<IpNet> {
-    BTreeSet::from(["198.51.100.77/32".parse().unwrap()])
+    BTreeSet::from(["198.51.100.77/32".parse().unwrap(), "2001:db8::77/128".parse().unwrap()])
 }
 
 /// A node whose table is kept.
@@ -40,6 +44,13 @@ fn shown(segment: &Segment) -> BTreeSet<String> {
     families.into_iter().flatten().collect()
 }
 
+/// The seconds until the only IPv6 route in the table expires.
+fn seconds_left(segment: &Segment) -> Option<i64> {
+    let all = segment.node.ip_json("-6 route show table all");
+    let route = all.iter().find(|route| route["table"] == "198")?;
+    route["expires"].as_i64()
+}
+
 fn set(routes: &[&str]) -> BTreeSet<String> {
     routes.iter().map(|route| (*route).to_owned()).collect()
 }
@@ -47,13 +58,17 @@ fn set(routes: &[&str]) -> BTreeSet<String> {
 impl Kept {
     /// `before`: what is done to the node's kernel first.
     fn start(table: RoutingTable, before: &str) -> Self {
+        Self::with_lifetime(table, before, LIFETIME)
+    }
+
+    fn with_lifetime(table: RoutingTable, before: &str, lifetime: Duration) -> Self {
         let segment = Segment::make();
         segment.node.ip("addr add 192.0.2.1/24 dev eth0");
         segment.node.ip_batch(before);
         let (wanted_tx, wanted_rx) = watch::channel(Arc::default());
         let (leave_tx, leave_rx) = watch::channel(false);
         let keeping = segment.node.start(move || {
-            routing_table::run_route_sync(table, wanted_rx, leave_rx, sole_prefixes)
+            routing_table::run_route_sync(table, lifetime, wanted_rx, leave_rx, sole_prefixes)
         });
         Self { segment, wanted_tx, leave_tx, keeping }
     }
@@ -119,6 +134,34 @@ fn route_that_no_other_node_serves_outlasts_the_process() {
 }
 
 #[test]
+fn ipv6_route_is_renewed_and_expires_without_a_process() {
+    let kept = Kept::with_lifetime(TABLE, "", Duration::from_secs(2));
+    kept.segment.node.sysctl("net/ipv6/route/gc_interval", "1");
+    kept.want(&["2001:db8::77"], true);
+    eventually("a route with a lifetime", || seconds_left(&kept.segment));
+    // Only a renewal gives it a lifetime again.
+    kept.segment.node.ip("route replace 2001:db8::77/128 dev eth0 table 198 proto 248");
+    eventually("a renewal", || seconds_left(&kept.segment));
+    kept.leave_tx.send_replace(true);
+    kept.keeping.finish().unwrap();
+    eventually("the route expires", || shown(&kept.segment).is_empty().then_some(()));
+}
+
+#[test]
+fn ipv6_route_is_renewed_at_start_and_at_shutdown() {
+    let aged = "route replace 2001:db8::77/128 dev eth0 table 198 proto 248 expires 100";
+    let kept = Kept::start(TABLE, aged);
+    eventually("a renewal before the Services are known", || {
+        seconds_left(&kept.segment).filter(|seconds| *seconds > 100)
+    });
+    kept.want(&["2001:db8::77"], true);
+    kept.segment.node.ip(aged);
+    kept.leave_tx.send_replace(true);
+    kept.keeping.finish().unwrap();
+    assert!(seconds_left(&kept.segment).unwrap() > 100);
+}
+
+#[test]
 fn stale_routes_stay_when_configured() {
     let table = RoutingTable { clean_up: false, ..TABLE };
     let kept = Kept::start(table, BEFORE);
@@ -173,10 +216,9 @@ fn two_managers_of_one_table_and_protocol_converge() {
     let one = Kept::start(TABLE, "");
     let (other_tx, other_rx) = watch::channel(Arc::default());
     let (leave_tx, leave_rx) = watch::channel(false);
-    let other = one
-        .segment
-        .node
-        .start(move || routing_table::run_route_sync(TABLE, other_rx, leave_rx, BTreeSet::new));
+    let other = one.segment.node.start(move || {
+        routing_table::run_route_sync(TABLE, LIFETIME, other_rx, leave_rx, BTreeSet::new)
+    });
     one.want(&["198.51.100.1"], true);
     one.becomes(&["198.51.100.1 eth0 248"]);
     let link = one.segment.node.index("eth0");
