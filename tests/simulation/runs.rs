@@ -382,12 +382,12 @@ fn checker_notices_gaps_and_overlaps() {
 }
 
 #[test]
-fn layer_2_guide_states_the_checked_bounds() {
+fn layer_2_reference_states_the_checked_bounds() {
     let table = segment::bounds_table();
-    let guide = include_str!("../../docs/guides/layer2.md");
+    let page = include_str!("../../docs/reference/layer2.md");
     assert!(
-        guide.contains(&format!("\n\n{table}\n")),
-        "docs/guides/layer2.md must have this table:\n{table}"
+        page.contains(&format!("\n\n{table}\n")),
+        "docs/reference/layer2.md must have this table:\n{table}"
     );
 }
 

@@ -43,7 +43,7 @@ pub(crate) const ROWS: [Row; 15] = [
     row!("TTL security (GTSM, RFC 5082)", secured),
     row!("AS numbers of four octets (RFC 6793)", four_octets),
     row!(
-        "the router insists on being our provider (RFC 9234)",
+        "strict BGP roles, with the router as provider (RFC 9234)",
         insistent,
         Some((Program::Gobgp, "knows no roles"))
     ),

@@ -1,4 +1,4 @@
-//! The bounds of the checker as the table of the layer-2 guide.
+//! The bounds of the checker as the table of the layer 2 reference.
 
 use super::api::Claim;
 use super::scenario::ms;
