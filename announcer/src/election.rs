@@ -201,6 +201,8 @@ const MAX_SLEEP: Duration = Duration::from_secs(1);
 const MIN_SLEEP: Duration = Duration::from_millis(1);
 /// Number of owners from which on frames are read in batches. Waking up costs more than a hello does.
 const MIN_OWNERS_FOR_BATCHES: usize = 8;
+/// Longest pause between two batches. A wake-up with cold caches costs more than the hellos that it reads.
+const MAX_BATCH_PAUSE: Duration = Duration::from_millis(25);
 /// A timer that expires later than this counts as late.
 const LATE_AFTER: Duration = Duration::from_millis(10);
 
@@ -277,14 +279,16 @@ impl HelloThread {
         }
     }
 
-    /// Pauses on a segment with many owners, for a fifth of an interval at most. Frames have the time of their arrival, and are read
+    /// Pauses on a segment with many owners, for half an interval at most. Frames have the time of their arrival, and are read
     /// before any timeout, so only answers are delayed.
     fn let_frames_queue_up(&self) {
         let owners: usize = self.interfaces.values().map(InterfaceElection::owner_count).sum();
         if owners >= MIN_OWNERS_FOR_BATCHES {
             let until_timeout = self.next_timeout().since(self.config.clock.now() + MIN_SLEEP);
             // A timer of the runtime would not do: the runtime wakes for each frame while it waits.
-            std::thread::sleep(until_timeout.min(self.config.hello.interval / 5).min(LATE_AFTER));
+            std::thread::sleep(
+                until_timeout.min(self.config.hello.interval / 2).min(MAX_BATCH_PAUSE),
+            );
         }
     }
 
