@@ -158,14 +158,31 @@ async fn rejection_of_all_credentials_is_returned() {
 }
 
 #[tokio::test]
-async fn unauthorized_credentials_are_reloaded() {
+async fn changed_token_file_is_read_before_a_rejection() {
     let (dir, mut server) = (TempDir::new(), server().await);
     dir.write("token", "old");
     let text = kubeconfig(&url(&server), "").replace("token: \"\"", "tokenFile: token");
     dir.write("admin.conf", &text);
     let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
     assert_eq!(get_version(&client).await, Ok(()));
-    dir.write("token", "new");
+    dir.write("token", "renewed");
+    assert_eq!(get_version(&client).await, Ok(()));
+    assert_eq!(tokens(&mut server), ["old", "renewed"]);
+}
+
+/// The token is from a plugin, so no file of the kubeconfig changes.
+#[tokio::test]
+async fn unauthorized_credentials_are_reloaded() {
+    let (dir, mut server) = (TempDir::new(), server().await);
+    dir.write("output", r#"{"status": {"token": "old"}}"#);
+    let plugin = format!(
+        "exec: {{apiVersion: client.authentication.k8s.io/v1, command: cat, args: ['{}']}}",
+        dir.path("output").display()
+    );
+    dir.write("admin.conf", &kubeconfig(&url(&server), "").replace("token: \"\"", &plugin));
+    let client = connection_with(dir.kubeadm(), ALWAYS_REFRESH).client;
+    assert_eq!(get_version(&client).await, Ok(()));
+    dir.write("output", r#"{"status": {"token": "new"}}"#);
     server.set_behaviour(reject_token("old", 401));
     get_version(&client).await.unwrap_err();
     assert_eq!(get_version(&client).await, Ok(()));
