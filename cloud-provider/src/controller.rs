@@ -32,7 +32,7 @@ use shared::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use shared::tasks::{self, AbortOnDrop};
 use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
-use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch, timeout_event};
+use shared::work_queue::{PatchOutcome, PatchQueue, VersionedPatch};
 use shared::{convert, signals};
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -327,7 +327,7 @@ impl<'a> Term<'a> {
                 tracing::warn!(%service, error = "request timed out", "failed to update Service, retrying");
                 // A single timeout is usual when an API server stops.
                 if *has_failed_before {
-                    let event = timeout_event(service, change.write.uid.clone());
+                    let event = shared::events::timeout_event(service, change.write.uid.clone());
                     self.service_events.record_if_changed(service, Some(event));
                 }
             }

@@ -88,6 +88,21 @@ pub struct EventRequest {
     pub message: String,
 }
 
+/// Returns the Event for a Service whose writes keep timing out. The API server would name a webhook that hangs, but by
+/// default waits for it as long as this program waits for the API server.
+#[must_use]
+pub fn timeout_event(service: &ServiceKey, uid: String) -> EventRequest {
+    EventRequest {
+        subject: Subject::Service { key: service.clone(), uid },
+        severity: Severity::Warning,
+        reason: "UpdateTimedOut".to_owned(),
+        message: format!(
+            "the API server does not answer updates of Service {service} in time. Check the admission webhooks for \
+             Services; the log of the API server names one that hangs. The update is tried again"
+        ),
+    }
+}
+
 /// Metrics of dropped Events.
 #[derive(Debug, Clone, Default)]
 pub struct EventMetrics {

@@ -5,7 +5,6 @@
 //! Patches that another program keeps undoing are delayed ([`types::undone_writes`]).
 
 use crate::clock;
-use crate::events::{EventRequest, Severity, Subject};
 use crate::retry::random;
 use crate::service_writer::{ServicePart, ServiceWriter, WriteResult};
 use futures::StreamExt;
@@ -65,21 +64,6 @@ pub struct PatchOutcome<C> {
     pub result: WriteResult,
     /// Whether an earlier write of this Service was still unconfirmed when this one was sent.
     pub has_failed_before: bool,
-}
-
-/// Returns the Event for a Service whose writes keep timing out. The API server would name a webhook that hangs, but by
-/// default waits for it as long as this program waits for the API server.
-#[must_use]
-pub fn timeout_event(service: &ServiceKey, uid: String) -> EventRequest {
-    EventRequest {
-        subject: Subject::Service { key: service.clone(), uid },
-        severity: Severity::Warning,
-        reason: "UpdateTimedOut".to_owned(),
-        message: format!(
-            "the API server does not answer updates of Service {service} in time. Check the admission webhooks for \
-             Services; the log of the API server names one that hangs. The update is tried again"
-        ),
-    }
 }
 
 /// Desired patches and their progress. All operations take O(log n).

@@ -2,8 +2,8 @@
 
 use announcer_core::model::problems::Warnings;
 use announcer_core::planner::warning_schedule::{DueWarning, WarningSchedule};
+use shared::events::timeout_event;
 use shared::events::{EventDeduplicator, EventRecorder, EventRequest, Severity, Subject};
-use shared::work_queue::timeout_event;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
