@@ -17,6 +17,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use types::address::Family;
+use types::allocation::AllocationOptions;
 use types::annotations::{
     CLEANUP_FINALIZER, DSR, EXCLUDE_NODE_LABEL, FENCE, FLUSH_CONNTRACK, FORCE_PER_SERVICE_ELECTION,
     HAS_IP_LABEL, IGNORE, IGNORE_SERVICE_SECURITY, IMPLEMENTATION, IMPLEMENTATION_LABEL,
@@ -31,6 +32,7 @@ use types::kubernetes::{
     Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions,
     ServicePort, ServiceType, TrafficPolicy, UnsupportedFeature,
 };
+use types::labels::Labels;
 use types::metal::Location;
 use types::port_mapping::PortMappingOptions;
 use types::settings::parse_go_bool;
@@ -70,7 +72,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
     let has_vip = entries.iter().any(|entry| entry.ip_mode.as_deref() == Some("VIP"));
     let (proxies, own): (Vec<_>, Vec<_>) =
         entries.iter().partition(|entry| has_vip && entry.ip_mode.as_deref() == Some("Proxy"));
-    let options = service_options(&annotations, &spec, applied);
+    let options = service_options(&annotations, &labels, &spec, applied);
     Service {
         key: ObjectKey::new(
             metadata.namespace.unwrap_or_default(),
@@ -126,6 +128,7 @@ pub fn convert_service(mut object: ServiceObject) -> Service {
 
 fn service_options(
     annotations: &BTreeMap<String, String>,
+    labels: &BTreeMap<String, String>,
     spec: &core::ServiceSpec,
     applied: AppliedFields,
 ) -> ServiceOptions {
@@ -150,6 +153,8 @@ fn service_options(
         location: location.map(Box::new),
         applied,
         egress: EgressOptions::parse(annotations).map(Box::new),
+        allocation: AllocationOptions::read(annotations, spec.selector.as_ref()).map(Box::new),
+        labels: selectable_labels(labels, spec),
         dsr: DsrOptions {
             request: match annotations.get(DSR).map(|text| parse_go_bool(text.trim())) {
                 None => DsrRequest::Unset,
@@ -161,6 +166,17 @@ fn service_options(
             health_check_port: spec.health_check_node_port.and_then(|port| port.try_into().ok()),
         },
     }
+}
+
+/// Returns the labels that the selectors of pools see.
+fn selectable_labels(labels: &BTreeMap<String, String>, spec: &core::ServiceSpec) -> Labels {
+    // Most Services of a cluster need no pool, and their labels would only take memory.
+    if spec.type_.as_deref() != Some("LoadBalancer") {
+        return Labels::default();
+    }
+    let pairs = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    // Our own label comes with the address, and must not change which pools admit the Service.
+    Labels::new(pairs.filter(|pair| *pair != (IMPLEMENTATION_LABEL, IMPLEMENTATION)))
 }
 
 fn unsupported_features(annotations: &BTreeMap<String, String>) -> Box<[UnsupportedFeature]> {

@@ -2,6 +2,14 @@
 
 /// Addresses of a Service, comma-separated. Takes precedence over `spec.loadBalancerIP` and the status.
 pub const LOADBALANCER_IPS: &str = "kube-vip.io/loadbalancerIPs";
+/// The named pool that the addresses of the Service have to come from.
+pub const POOL: &str = "kube-vip.io/pool";
+/// Services with the same value get one address if their ports differ.
+pub const SHARING_KEY: &str = "kube-vip.io/sharing-key";
+/// The pool that the addresses of the Service are from, written by the cloud provider.
+pub const ALLOCATED_FROM: &str = "kube-vip.io/allocated-from-pool";
+/// The request that the addresses were chosen for, written by the cloud provider so that it recognises an edit.
+pub const ALLOCATED_FOR: &str = "kube-vip.io/allocated-for";
 /// Interface on which the addresses of the Service are announced.
 pub const SERVICE_INTERFACE: &str = "kube-vip.io/serviceInterface";
 /// `true`: the announcer ignores the Service.
@@ -85,7 +93,15 @@ pub const BGP_NEXT_HOP: &str = "bgp.kube-vip.io/next-hop";
 pub const METAL_METRO: &str = "metal.equinix.com/eip-metro";
 /// Facility of Equinix Metal in which the address of the Service is reserved, unless [`METAL_METRO`] is set.
 pub const METAL_FACILITY: &str = "metal.equinix.com/eip-facility";
-/// Address pool of MetalLB. Only the value [`METALLB_DISABLED_POOL`] has a meaning here.
+/// MetalLB's names for [`LOADBALANCER_IPS`], in order of precedence.
+pub const METALLB_LOADBALANCER_IPS: [&str; 2] =
+    ["metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs"];
+/// MetalLB's names for [`POOL`], in order of precedence.
+pub const METALLB_ADDRESS_POOL: [&str; 2] = ["metallb.io/address-pool", METALLB_POOL];
+/// MetalLB's names for [`SHARING_KEY`], in order of precedence.
+pub const METALLB_ALLOW_SHARED_IP: [&str; 2] =
+    ["metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip"];
+/// The older of [`METALLB_ADDRESS_POOL`], which controllers of clouds set to [`METALLB_DISABLED_POOL`].
 pub const METALLB_POOL: &str = "metallb.universe.tf/address-pool";
 /// Marks the Service that the controller of a cloud makes for its control-plane address. Both programs leave it alone.
 pub const METALLB_DISABLED_POOL: &str = "disabled-metallb-do-not-use-any-address-pool";

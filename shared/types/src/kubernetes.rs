@@ -4,9 +4,11 @@ use crate::address::{
     AddressRequest, AddressSource, Family, InvalidVipError, Vip, parse_address_list,
     parse_address_sources,
 };
+use crate::allocation::AllocationOptions;
 use crate::bgp::service_annotations::ServiceBgpAttributes;
 use crate::dhcp::DhcpAnnotations;
 use crate::egress::{EgressOptions, EgressRequest};
+use crate::labels::Labels;
 use crate::metal::Location;
 use crate::port_mapping::PortMappingOptions;
 use crate::status_conditions::StatusConditions;
@@ -68,7 +70,7 @@ pub enum UnsupportedFeature {
     Vlan,
 }
 
-/// Options of a Service, from annotations.
+/// Options of a Service, from annotations and labels.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an annotation by itself")]
 pub struct ServiceOptions {
@@ -120,6 +122,12 @@ pub struct ServiceOptions {
     /// Annotations about egress; boxed because few Services have any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<Box<EgressOptions>>,
+    /// Annotations about pools and sharing; boxed because many Services have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allocation: Option<Box<AllocationOptions>>,
+    /// Labels of a load balancer, for the selectors of pools; without the one that the cloud provider adds.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
 }
 
 /// The annotation and the fields of a Service that only direct server return reads.

@@ -1,6 +1,7 @@
 //! Types shared by both programs. Pure: no clock, socket, file, environment or async.
 
 pub mod address;
+pub mod allocation;
 pub mod annotations;
 pub mod backoff;
 pub mod bgp;
@@ -10,6 +11,7 @@ pub mod egress;
 pub mod hash;
 pub mod help;
 pub mod kubernetes;
+pub mod labels;
 pub mod leader_election;
 pub mod limits;
 pub mod log_once;

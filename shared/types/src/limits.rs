@@ -1,4 +1,4 @@
-//! Limits of one Service. They are applied when it arrives, so that no Service costs more memory or time than this.
+//! Limits of one Service and of named pools. They are applied on arrival, so that no object costs more memory or time than this.
 
 use crate::annotations::{
     EGRESS_ALLOWED_NETWORKS, EGRESS_DENIED_NETWORKS, EGRESS_PORTS, LOADBALANCER_IPS, PORT_MAPPINGS,
@@ -22,6 +22,17 @@ const MAX_PORT_MAPPINGS_LEN: usize = 40_000;
 const MAX_ANNOTATION_LEN: usize = 1_024;
 /// Limit of those that list networks or nodes for egress.
 const MAX_EGRESS_LIST_LEN: usize = 8_192;
+/// Bytes of an annotation of MetalLB. A longer one cannot be met, but does not get the Service refused.
+pub const MAX_METALLB_ANNOTATION_LEN: usize = 256;
+/// Bytes of all labels, written as `name=value,name=value`. With more, the Service matches no selector.
+pub const MAX_LABELS_LEN: usize = 8_192;
+
+/// Named pools in the ConfigMap.
+pub const MAX_NAMED_POOLS: usize = 1_000;
+/// Bytes of the value of a named pool.
+pub const MAX_POOL_LEN: usize = 65_536;
+/// Levels of nesting in that value.
+pub const MAX_POOL_DEPTH: usize = 8;
 
 /// Returns the limit of the annotation `name` in bytes; `None` if it belongs to another program.
 #[must_use]

@@ -4,21 +4,35 @@
 //! | --- | --- |
 //! | `cidr-<namespace>`, `range-<namespace>` | the Services of that namespace |
 //! | `cidr-global`, `range-global` | all Services whose namespace has neither key |
+//! | `pool-<name>` | the Services that its [`PoolRules`] admit |
 //!
-//! The first existing key, in this order, is the pool of a Service. If that pool is full or invalid, no other one is
-//! used. Both kinds of keys accept CIDRs, ranges and single addresses.
+//! Of the `cidr-` and `range-` keys, only the first existing one in this order counts for a namespace. All kinds of keys
+//! accept CIDRs, ranges and single addresses. An address of a named pool is in no other pool.
+
+mod named;
 
 use crate::address::{Family, Vip};
+use crate::limits::{MAX_NAMED_POOLS, check_limit};
+use crate::pools::named::{Fields, possible_entries};
 use crate::settings::parse_go_bool;
+use crate::text::printable;
 use ipnet::IpNet;
-use rangemap::RangeInclusiveSet;
+use rangemap::{RangeInclusiveMap, RangeInclusiveSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-/// Key prefixes of pools, in order of precedence.
+pub use crate::pools::named::PoolRules;
+
+/// Key prefix of named pools.
+pub const NAMED_POOL_PREFIX: &str = "pool-";
+
+/// Longest description of an error in a named pool. It quotes the value, and each waiting Service gets a copy.
+const MAX_FAULT_LEN: usize = 512;
+
+/// Key prefixes of the pools of namespaces, in order of precedence.
 const KEY_PREFIXES: [&str; 2] = ["cidr", "range"];
 
 /// The scope in a key that means all namespaces.
@@ -46,12 +60,36 @@ pub enum ParsePoolsError {
         /// The error; it is part of the message.
         fault: PoolEntryError,
     },
+    /// A named pool has an invalid field, exceeds a limit, or overlaps with another one.
+    #[error("{key}: {fault}")]
+    Named {
+        /// The ConfigMap key.
+        key: String,
+        /// The field, what is wrong with it, and what to do.
+        fault: String,
+    },
+}
+
+impl ParsePoolsError {
+    fn named(key: &str, fault: &str) -> Self {
+        Self::Named { key: key.to_owned(), fault: printable(fault, MAX_FAULT_LEN).into_owned() }
+    }
+
+    /// Returns the ConfigMap key of the invalid pool.
+    pub fn key(&self) -> &str {
+        match self {
+            Self::Empty { key } | Self::Element { key, .. } | Self::Named { key, .. } => key,
+        }
+    }
 }
 
 /// All pools of the ConfigMap, including the invalid ones, and the options.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pools {
     by_key: BTreeMap<String, Result<Pool, ParsePoolsError>>,
+    /// The addresses of named pools, valid or not.
+    named_ranges: NamedRanges,
+    has_unreadable_addresses: bool,
     /// The other keys.
     pub options: PoolOptions,
 }
@@ -59,12 +97,105 @@ pub struct Pools {
 impl Pools {
     /// Parses the ConfigMap. Unknown keys are ignored.
     pub fn parse(data: &BTreeMap<String, String>) -> Self {
-        let options = PoolOptions::parse(data);
-        let named = data.iter().filter(|(key, _)| is_pool_key(key));
-        let pool = |(key, value): (&String, &String)| {
-            (key.clone(), Pool::parse(key, value, options.skip_ends))
-        };
-        Self { by_key: named.map(pool).collect(), options }
+        let mut pools = Self { options: PoolOptions::parse(data), ..Self::default() };
+        pools.add_named(data);
+        for (key, value) in data.iter().filter(|(key, _)| is_pool_key(key)) {
+            let mut pool = Pool::parse(key, value, pools.options.skip_ends);
+            if let Ok(pool) = &mut pool {
+                pool.cut_out(&pools.named_ranges);
+            }
+            pools.by_key.insert(key.clone(), pool);
+        }
+        pools
+    }
+
+    fn add_named(&mut self, data: &BTreeMap<String, String>) {
+        let named: Vec<_> = data.iter().filter(|(key, _)| pool_name(key).is_some()).collect();
+        let mut unreadable = Vec::new();
+        for (position, (key, value)) in named.iter().copied().enumerate() {
+            let fields =
+                match check_limit("the ConfigMap", named.len(), "named pools", MAX_NAMED_POOLS) {
+                    Err(fault) if position >= MAX_NAMED_POOLS => Err(fault),
+                    _ => Fields::parse(value),
+                };
+            let fields = fields.as_ref().map_err(String::clone);
+            let addresses = fields.clone().and_then(Fields::addresses);
+            let pool =
+                fields.and_then(|fields| Pool::from_fields(key, fields, self.options.skip_ends));
+            self.by_key
+                .insert(key.clone(), pool.map_err(|fault| ParsePoolsError::named(key, &fault)));
+            match addresses {
+                Ok(list) if Pool::parse(key, &list, false).is_ok() => {
+                    self.add_named_ranges(key, &list)
+                }
+                Ok(list) => unreadable.push((key, possible_entries(&list))),
+                Err(_) => unreadable.push((key, possible_entries(value))),
+            }
+        }
+        // A typo must not hand a pool's addresses to the other keys. They are a guess, so they make no other pool invalid.
+        self.has_unreadable_addresses = !unreadable.is_empty();
+        for (key, list) in unreadable {
+            for (family, range) in valid_ranges(&list) {
+                self.named_ranges.fill_gaps(family, &range, key);
+            }
+        }
+    }
+
+    /// Notes the addresses in `list` as those of the named pool `key`. Pools that overlap become invalid.
+    fn add_named_ranges(&mut self, key: &str, list: &str) {
+        for (family, range) in valid_ranges(list) {
+            for (other, first) in self.named_ranges.insert(family, range, key) {
+                self.reject_overlap(key, &other, first);
+                self.reject_overlap(&other, key, first);
+            }
+        }
+    }
+
+    fn reject_overlap(&mut self, key: &str, other: &str, first: Vip) {
+        if let Some(pool) = self.by_key.get_mut(key)
+            && pool.is_ok()
+        {
+            let fault = format!(
+                "addresses: the pool overlaps with {other} at {first}; remove the common addresses from one of them"
+            );
+            *pool = Err(ParsePoolsError::named(key, &fault));
+        }
+    }
+
+    /// Returns the pool with the ConfigMap key `key`.
+    pub fn get(&self, key: &str) -> Option<&Result<Pool, ParsePoolsError>> {
+        self.by_key.get(key)
+    }
+
+    /// Returns the named pool `name`.
+    pub fn named(&self, name: &str) -> Option<&Result<Pool, ParsePoolsError>> {
+        self.get(&format!("{NAMED_POOL_PREFIX}{name}"))
+    }
+
+    /// Returns the named pools, valid or not, ordered by name.
+    pub fn all_named(&self) -> impl Iterator<Item = (&str, &Result<Pool, ParsePoolsError>)> {
+        let from_prefix = self.by_key.range(NAMED_POOL_PREFIX.to_owned()..);
+        from_prefix.map_while(|(key, pool)| Some((pool_name(key)?, pool)))
+    }
+
+    /// Returns the valid named pools, ordered by name.
+    pub fn valid_named(&self) -> impl Iterator<Item = &Pool> {
+        self.all_named().filter_map(|(_, pool)| pool.as_ref().ok())
+    }
+
+    /// Returns whether the ConfigMap has a named pool, valid or not.
+    pub fn has_named(&self) -> bool {
+        self.all_named().next().is_some()
+    }
+
+    /// Returns the named pool, valid or not, whose entries include `vip`, assignable or not. Takes O(log n).
+    pub fn named_covering(&self, vip: Vip) -> Option<&Result<Pool, ParsePoolsError>> {
+        self.get(self.named_ranges.of_family(vip.family()).get(&number_from_address(vip.ip()))?)
+    }
+
+    /// Returns whether an invalid named pool may be meant to have more addresses than [`Self::named_covering`] knows.
+    pub const fn has_unreadable_addresses(&self) -> bool {
+        self.has_unreadable_addresses
     }
 
     /// Returns all valid pools, including those that no namespace uses.
@@ -82,7 +213,7 @@ impl Pools {
         self.valid().filter(move |pool| pool.contains(vip))
     }
 
-    /// Returns the pool for the Services of `namespace`; `None` if there is no key for it.
+    /// Returns the `cidr-` or `range-` pool for the Services of `namespace`; `None` if there is no key for it.
     pub fn for_namespace(&self, namespace: &str) -> Option<&Result<Pool, ParsePoolsError>> {
         [namespace, GLOBAL_SCOPE]
             .iter()
@@ -96,12 +227,73 @@ impl Pools {
     }
 }
 
+/// The keys of named pools by address.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct NamedRanges {
+    v4: RangeInclusiveMap<u128, String>,
+    v6: RangeInclusiveMap<u128, String>,
+}
+
+impl NamedRanges {
+    const fn of_family(&self, family: Family) -> &RangeInclusiveMap<u128, String> {
+        match family {
+            Family::V4 => &self.v4,
+            Family::V6 => &self.v6,
+        }
+    }
+
+    /// Gives `range` to the pool `key`. Returns the other pools that had a part of it, each with the first common address.
+    fn insert(
+        &mut self,
+        family: Family,
+        range: RangeInclusive<u128>,
+        key: &str,
+    ) -> Vec<(String, Vip)> {
+        let keys = match family {
+            Family::V4 => &mut self.v4,
+            Family::V6 => &mut self.v6,
+        };
+        let mut overlaps = Vec::new();
+        for (taken, other) in keys.overlapping(&range) {
+            if other != key
+                && let Some(first) =
+                    vip_from_number(family, u128::max(*taken.start(), *range.start()))
+            {
+                overlaps.push((other.clone(), first));
+            }
+        }
+        keys.insert(range, key.to_owned());
+        overlaps
+    }
+
+    /// Gives the pool `key` those parts of `range` that no pool has.
+    fn fill_gaps(&mut self, family: Family, range: &RangeInclusive<u128>, key: &str) {
+        let gaps: Vec<_> = self.of_family(family).gaps(range).collect();
+        for gap in gaps {
+            self.insert(family, gap, key);
+        }
+    }
+}
+
+/// Returns the addresses of the valid entries in `list`, with the ends of CIDRs.
+fn valid_ranges(list: &str) -> impl Iterator<Item = (Family, RangeInclusive<u128>)> {
+    elements(list).filter_map(|text| match parse_pool_entry(text, false) {
+        Ok(PoolEntry::Range { family, first, last }) => Some((family, first..=last)),
+        Ok(PoolEntry::AskDhcp(_)) | Err(_) => None,
+    })
+}
+
+/// Returns the name in `key`, if that is the key of a named pool.
+pub fn pool_name(key: &str) -> Option<&str> {
+    key.strip_prefix(NAMED_POOL_PREFIX).filter(|name| !name.is_empty())
+}
+
 /// Returns the entries in the value of a pool.
 pub fn elements(value: &str) -> impl Iterator<Item = &str> {
     value.split(',').map(str::trim).filter(|text| !text.is_empty())
 }
 
-/// Returns whether `key` is the key of a pool.
+/// Returns whether `key` is the key of a `cidr-` or `range-` pool.
 pub fn is_pool_key(key: &str) -> bool {
     key.split_once('-')
         .is_some_and(|(kind, scope)| KEY_PREFIXES.contains(&kind) && !scope.is_empty())
@@ -131,6 +323,10 @@ pub enum Supply {
 pub struct Pool {
     /// The ConfigMap key.
     pub key: String,
+    /// Which Services get its addresses. Only a named pool has other rules than the default.
+    pub rules: PoolRules,
+    /// Whether it has lost addresses to named pools.
+    pub is_cut: bool,
     v4: Supply,
     v6: Supply,
 }
@@ -154,11 +350,44 @@ impl Pool {
                 }
             }
         }
-        let pool = Self { key: key.to_owned(), v4: v4.build(), v6: v6.build() };
+        let pool = Self {
+            key: key.to_owned(),
+            rules: PoolRules::default(),
+            is_cut: false,
+            v4: v4.build(),
+            v6: v6.build(),
+        };
         if pool.families().next().is_none() {
             return Err(ParsePoolsError::Empty { key: key.to_owned() });
         }
         Ok(pool)
+    }
+
+    fn from_fields(key: &str, fields: &Fields, skip_ends: bool) -> Result<Self, String> {
+        let rules = fields.rules()?;
+        // Errors begin with the name that is passed here.
+        let pool = Self::parse("addresses", &fields.addresses()?, skip_ends)
+            .map_err(|error| error.to_string())?;
+        Ok(Self { key: key.to_owned(), rules, ..pool })
+    }
+
+    /// Removes the addresses of named pools.
+    fn cut_out(&mut self, named: &NamedRanges) {
+        for supply in [&mut self.v4, &mut self.v6] {
+            let Supply::Addresses(set) = supply else { continue };
+            let own = set.all_ranges();
+            let named = named.of_family(set.family);
+            for (taken, _) in own.iter().flat_map(|range| named.overlapping(range)) {
+                set.ranges.remove(taken.clone());
+                set.individual.remove(taken.clone());
+                self.is_cut = true;
+            }
+        }
+    }
+
+    /// Returns its name, if it is a named pool.
+    pub fn name(&self) -> Option<&str> {
+        pool_name(&self.key)
     }
 
     /// Returns the addresses of `family`.
@@ -174,9 +403,16 @@ impl Pool {
         matches!(self.supply(vip.family()), Supply::Addresses(set) if set.contains(vip))
     }
 
-    /// Returns whether the pool is for a single namespace.
+    /// Like [`Self::contains`], but also for addresses ending in .0 or .255 inside its ranges, which MetalLB assigns.
+    pub fn covers(&self, vip: Vip) -> bool {
+        let Supply::Addresses(set) = self.supply(vip.family()) else { return false };
+        set.contains(vip) || set.ranges.contains(&number_from_address(vip.ip()))
+    }
+
+    /// Returns whether it is the `cidr-` or `range-` pool of a single namespace.
     pub fn is_private(&self) -> bool {
-        self.key.split_once('-').is_some_and(|(_, scope)| scope != GLOBAL_SCOPE)
+        self.name().is_none()
+            && self.key.split_once('-').is_some_and(|(_, scope)| scope != GLOBAL_SCOPE)
     }
 
     /// Returns the address families that the pool has.

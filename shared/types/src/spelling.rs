@@ -66,7 +66,7 @@ pub fn did_you_mean(typed: &str, names: &[&str]) -> String {
 }
 
 /// Returns `name` in lower case, without hyphens and underscores.
-fn plain(name: &str) -> String {
+pub(crate) fn plain(name: &str) -> String {
     name.replace(['-', '_'], "").to_lowercase()
 }
 

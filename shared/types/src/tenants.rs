@@ -1,11 +1,11 @@
 //! What the Services of a namespace may have where tenants are isolated (`tenant_isolation`). Both programs apply these
 //! rules, each by itself: a tenant can write every annotation that the cloud provider writes.
 
-use crate::address::{AddressRequest, AddressSource, Vip};
+use crate::address::{AddressRequest, AddressSource, Family, Vip};
 use crate::annotations::{EGRESS, FORWARD_UPNP, HWADDR, SERVICE_INTERFACE};
 use crate::dhcp::derived_mac;
 use crate::kubernetes::Service;
-use crate::pools::{ALLOW_FEATURES_PREFIX, Feature, Pools, Supply};
+use crate::pools::{ALLOW_FEATURES_PREFIX, Feature, Pool, Pools, Supply};
 
 /// Returns what a Service writes to get `feature`.
 const fn feature_description(feature: Feature) -> &'static str {
@@ -21,12 +21,11 @@ const fn feature_description(feature: Feature) -> &'static str {
 /// Returns whether `service` asks for `feature`, beyond what `pools` give its namespace anyway.
 fn is_requested(feature: Feature, service: &Service, pools: &Pools) -> bool {
     let namespace = &*service.key.namespace;
-    let pool = || pools.for_namespace(namespace)?.as_ref().ok();
     let sources = || service.address_sources().unwrap_or_default().into_iter();
     match feature {
         Feature::Dhcp => sources().any(|source| match source {
             AddressSource::Request(AddressRequest::Dhcp(family)) => {
-                pool().is_none_or(|pool| *pool.supply(family) != Supply::AskDhcp)
+                !has_dhcp_pool(namespace, family, pools)
             }
             AddressSource::Request(AddressRequest::Vip(_)) => false,
             AddressSource::DnsName(_) => service.uses_ddns(),
@@ -44,6 +43,13 @@ fn is_requested(feature: Feature, service: &Service, pools: &Pools) -> bool {
         }
         Feature::Egress => service.wants_egress(),
     }
+}
+
+/// Returns whether a pool that `namespace` may use leaves the addresses of `family` to a DHCP server.
+fn has_dhcp_pool(namespace: &str, family: Family, pools: &Pools) -> bool {
+    let own = pools.for_namespace(namespace).and_then(|pool| pool.as_ref().ok());
+    let named = pools.valid_named().filter(|pool| pool.rules.admits_namespace(namespace));
+    own.into_iter().chain(named).any(|pool| *pool.supply(family) == Supply::AskDhcp)
 }
 
 /// Returns the features that `service` asks for, and that `pools` do not allow its namespace.
@@ -70,9 +76,37 @@ pub fn feature_refusal_message(feature: Feature, namespace: &str) -> String {
 /// # Errors
 /// The reason, and what to do.
 pub fn check_address(service: &Service, vip: Vip, pools: &Pools) -> Result<(), String> {
+    match pools.named_covering(vip) {
+        Some(Ok(pool)) => check_named_pool(service, vip, pool),
+        Some(Err(_)) if service.has_in_status(vip) => Ok(()),
+        Some(Err(error)) => {
+            Err(format!("{vip} is in an invalid pool: ask the administrator to correct {error}"))
+        }
+        None if pools.has_unreadable_addresses() && service.has_in_status(vip) => Ok(()),
+        None => check_namespace_pool(service, vip, pools),
+    }
+}
+
+fn check_named_pool(service: &Service, vip: Vip, pool: &Pool) -> Result<(), String> {
+    // Tenants set labels themselves, so taking an address away for its labels would protect nobody.
+    if service.has_in_status(vip) && pool.rules.admits_namespace(&service.key.namespace) {
+        return Ok(());
+    }
+    match pool.rules.refusal(service) {
+        Some(reason) => Err(format!(
+            "{vip} is in {}, which {reason}: request another address, or none",
+            pool.key
+        )),
+        None => Ok(()),
+    }
+}
+
+fn check_namespace_pool(service: &Service, vip: Vip, pools: &Pools) -> Result<(), String> {
     let namespace = &service.key.namespace;
     match pools.for_namespace(namespace) {
         Some(Ok(pool)) if pool.contains(vip) => Ok(()),
+        // An adopted address may end in .0 or .255. The status cannot prove that: it is empty while there are no endpoints.
+        Some(Ok(pool)) if pool.covers(vip) && pools.containing(vip).next().is_none() => Ok(()),
         Some(Ok(pool)) => Err(format!(
             "{vip} is not in {}, the pool of namespace {namespace}: request an address of that pool, or none",
             pool.key
@@ -80,6 +114,9 @@ pub fn check_address(service: &Service, vip: Vip, pools: &Pools) -> Result<(), S
         Some(Err(_)) if service.has_in_status(vip) => Ok(()),
         Some(Err(error)) => Err(format!(
             "{vip} cannot be checked against the pool of namespace {namespace}: ask the administrator to correct {error}"
+        )),
+        None if pools.has_named() => Err(format!(
+            "{vip} is in no pool that namespace {namespace} may use: request another address, or none"
         )),
         None => Err(format!(
             "namespace {namespace} has no address pool, so it may not use {vip}: ask the administrator for one"

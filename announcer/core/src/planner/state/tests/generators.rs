@@ -434,6 +434,8 @@ fn service_options() -> impl Strategy<Value = ServiceOptions> {
                 is_cloud_control_plane: false,
                 applied: Default::default(),
                 location: None,
+                allocation: None,
+                labels: Default::default(),
                 egress,
                 dsr: DsrOptions { request, ..DsrOptions::default() },
                 port_mapping: forward.then(|| {
