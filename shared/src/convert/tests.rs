@@ -1,2 +1,3 @@
+mod allocation;
 mod node;
 mod service;

@@ -72,6 +72,7 @@ fn dual_stack_service_is_converted_field_by_field() {
         interface: None,
         options: ServiceOptions {
             vip_host: Some("n2".to_owned()),
+            labels: Labels::new([("app", "dns")]),
             dsr: DsrOptions { health_check_port: Some(30999), ..Default::default() },
             ..ServiceOptions::default()
         },
@@ -147,6 +148,14 @@ fn announcer_annotations_are_kept() {
         applied: Default::default(),
         dsr: DsrOptions { request: DsrRequest::On, ..DsrOptions::default() },
         is_cloud_control_plane: true,
+        allocation: Some(Box::new(AllocationOptions {
+            metallb_pool: Some(types::allocation::MetalLbAnnotation {
+                name: METALLB_POOL.to_owned(),
+                value: METALLB_DISABLED_POOL.to_owned(),
+            }),
+            ..Default::default()
+        })),
+        labels: Labels::default(),
         location: Some(Box::new(types::metal::Location::Metro("fr".to_owned()))),
         dhcp: None,
         lease_name: Some("shop/red".to_owned()),

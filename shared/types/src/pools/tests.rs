@@ -1,5 +1,7 @@
 //! Parsing of valid and invalid pools, and their sizes.
 
+mod named;
+
 use super::{ParsePoolsError, Pool, Pools, Supply};
 use crate::address::Family;
 use proptest::prelude::*;
