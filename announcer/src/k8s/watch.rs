@@ -24,6 +24,7 @@ use shared::watch::{WatchUpdate, watch_objects};
 use std::net::{IpAddr, SocketAddr};
 use tokio::sync::mpsc;
 use types::kubernetes::{NodeName, ObjectKey, Service};
+use types::labels::Labels;
 
 /// Returns the watches that the controller needs, with their names. Services and EndpointSlices are those of the configured
 /// namespace, or of all. If only the control plane is announced, the watch is just for the addresses of the API servers.
@@ -43,10 +44,12 @@ pub fn cluster_watches(
             |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
         return servers.map(|servers| ("API server watch", watch(servers))).into_iter().collect();
     }
+    let needs_labels = config.planner.tenant_pools.is_some();
     let mut watches = vec![
         (
             "Service watch",
-            watch_services(client(), namespace.clone(), cluster_id, events_tx()).boxed(),
+            watch_services(client(), namespace.clone(), needs_labels, cluster_id, events_tx())
+                .boxed(),
         ),
         (
             "EndpointSlice watch",
@@ -75,13 +78,14 @@ async fn watch_tenant_pools(client: Client, key: ObjectKey, events_tx: mpsc::Sen
 async fn watch_services(
     client: Client,
     namespace: Option<String>,
+    needs_labels: bool,
     cluster_id: ClusterIdTask,
     events_tx: mpsc::Sender<Event>,
 ) {
     let state_rx = cluster_id.subscribe();
     let load_balancer_services = async {
         cluster_id::wait_until_known(state_rx).await;
-        watch_load_balancer_services(client, namespace, events_tx.clone()).await;
+        watch_load_balancer_services(client, namespace, needs_labels, events_tx.clone()).await;
     };
     tokio::join!(cluster_id.run(events_tx.clone()), load_balancer_services);
 }
@@ -89,6 +93,7 @@ async fn watch_services(
 async fn watch_load_balancer_services(
     client: Client,
     namespace: Option<String>,
+    needs_labels: bool,
     events_tx: mpsc::Sender<Event>,
 ) {
     let api: Api<ServiceObject> = match &namespace {
@@ -113,9 +118,14 @@ async fn watch_load_balancer_services(
             event,
         ]
     };
-    let trim = |object| {
+    let trim = move |object| {
         let ips = convert::cluster_ips(&object);
-        Some((convert::convert_service(object), ips))
+        let mut service = convert::convert_service(object);
+        // Only the selectors of pools read labels. Without pools they would cost memory on every node for nothing.
+        if !needs_labels {
+            service.options.labels = Labels::default();
+        }
+        Some((service, ips))
     };
     watch_objects(api, watcher::Config::default(), trim, to_events, events_tx).await;
 }

@@ -63,10 +63,15 @@ impl TenantRules {
             Self::Unreadable(key) if !service.has_in_status(vip) => {
                 Err(NotAnnouncedReason::PoolsUnreadable(key.clone()))
             }
-            Self::WithPools(pools) if !is_leased || pools.containing(vip).next().is_some() => {
+            Self::WithPools(pools) if !is_leased || is_in_any_pool(vip, pools) => {
                 check_address(service, vip, pools).map_err(NotAnnouncedReason::NotAllowed)
             }
             _ => Ok(()),
         }
     }
+}
+
+/// Includes invalid named pools: their addresses are nobody else's either.
+fn is_in_any_pool(vip: Vip, pools: &Pools) -> bool {
+    pools.named_covering(vip).is_some() || pools.containing(vip).next().is_some()
 }

@@ -69,8 +69,12 @@ impl ReplacedServices {
         }
         let Some(known) = known else { return };
         let has_lost_label = known.is_managed && !service.is_managed;
-        // An operator may leave the label alone. The cloud provider writes an address from a pool into the spec, too.
-        let may_be_from_pool = known.is_managed && known.load_balancer_ip.is_some();
+        // An operator may leave the label alone. The cloud provider writes an address from a pool into the spec, too,
+        // except beside MetalLB's annotation for addresses.
+        let has_metallb_ips =
+            known.options.allocation.as_ref().is_some_and(|options| options.metallb_ips.is_some());
+        let may_be_from_pool =
+            known.is_managed && (known.load_balancer_ip.is_some() || has_metallb_ips);
         let awaits_provider = has_lost_label || may_be_from_pool || deadline.is_some();
         if awaits_provider && has_lost_addresses(known, service) {
             let deadline = deadline.unwrap_or(now + KNOWN_ADDRESS_TIMEOUT);
