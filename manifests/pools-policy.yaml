@@ -94,7 +94,13 @@ spec:
     expression: >-
       variables.changed.filter(key, key.startsWith('allow-features-') && key != 'allow-features-' &&
       !object.data[key].matches(r'^\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?(,\s*((dhcp|mac-address|interface|port-mapping|egress)\s*)?)*$'))
+  - name: withoutAddresses   # CEL has no YAML parser, so this is all that is checked of a named pool
+    expression: >-
+      variables.changed.filter(key, key.startsWith('pool-') && key != 'pool-' && !object.data[key].matches(r'(?i)addresses\W*:'))
   validations:
+  - expression: size(variables.withoutAddresses) == 0
+    messageExpression: >-
+      variables.withoutAddresses.join(', ') + ' has no field addresses; write for example addresses: 192.0.2.0/24'
   - expression: size(variables.empty) == 0
     message: a pool names no address; write some, or remove the key
     messageExpression: >-

@@ -91,6 +91,17 @@ async fn policy_refuses_exactly_what_the_parser_refuses() -> Result<()> {
             }
         }
     }
+    for (value, is_valid) in [
+        ("priority: 1\r\nAddresses : 10.0.0.0/24", true),
+        ("{\"addresses\": [\"10.0.0.0/24\"]}", true),
+        ("address: 10.0.0.0/24", false),
+        ("10.0.0.0/24", false),
+        ("", false),
+    ] {
+        let named = data("pool-dmz", value);
+        assert_eq!(guarded.says(&named).await?.is_none(), is_valid, "{value:?}");
+        assert_eq!(parser(named).is_ok(), is_valid, "{value:?}");
+    }
     let (mut accepted, mut refused) = (0, 0);
     for seed in 0..500 {
         let value = by_chance(seed);
