@@ -22,6 +22,7 @@ use tests::local::{ScratchFile, kubeconfig, program, root};
 use tests::process::{Running, output};
 use tests::scratch::ScratchFolder;
 use tokio::process::Command;
+use types::pools::Pools;
 
 const ANNOUNCER: &str = "kube-vip";
 const CLOUD_PROVIDER: &str = "kube-vip-cloud-provider";
@@ -135,12 +136,31 @@ async fn invalid_values_are_named() -> Result<()> {
             "image.repository",
         ),
         (CLOUD_PROVIDER, json!({"cm": {"cidr-global": "192.0.2.0/24"}}), "cidr-global"),
+        (CLOUD_PROVIDER, json!({"cm": {"data": {"pool-dmz": {"priority": 1}}}}), "addresses"),
         (CLOUD_PROVIDER, json!({"replicaCount": 2}), "replicaCount"),
     ] {
         let refusal = helm.render(chart, chart, &values).await?.err();
         let refusal = refusal.with_context(|| format!("{chart} accepts {values}"))?;
         ensure!(refusal.contains(says), "{chart} with {values}: {refusal}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn named_pool_in_values_is_a_mapping_or_text() -> Result<()> {
+    let dmz = json!({
+        "addresses": ["192.0.2.16/28", "2001:db8::/124"], "auto-assign": false,
+        "namespaces": ["shop"], "services": ["!internal", "tier in (a,b)"], "priority": 10,
+    });
+    let lab = "addresses: 192.0.2.32/28\npriority: 1\n";
+    let values = json!({"cm": {"data": {"pool-dmz": dmz, "pool-lab": lab}}});
+    let rendered = Helm::built().await?.render(CLOUD_PROVIDER, CLOUD_PROVIDER, &values).await?;
+    let objects = rendered.map_err(anyhow::Error::msg)?;
+    let data: BTreeMap<String, String> =
+        serde_json::from_value(object(&objects, "ConfigMap")?["data"].clone())?;
+    assert_eq!(serde_saphyr::from_str::<Value>(&data["pool-dmz"])?, dmz);
+    assert_eq!(data["pool-lab"], lab);
+    assert_eq!(Pools::parse(&data).valid().count(), 2, "{data:?}");
     Ok(())
 }
 

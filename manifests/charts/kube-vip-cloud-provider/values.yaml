@@ -18,6 +18,9 @@ namespaceOverride: ""
 #   data:
 #     range-global: 192.168.0.200-192.168.0.220
 #     cidr-shop: 192.168.0.232/29
+#     pool-public:
+#       addresses: [192.168.0.240/29]
+#       auto-assign: false
 cm:
   data: {}
 

@@ -8,6 +8,11 @@ metadata:
     {{- include "kube-vip-cloud-provider.labels" $ | nindent 4 }}
 data:
   {{- range $key, $value := . }}
+  {{- if kindIs "map" $value }}
+  {{ $key }}: |
+    {{- toYaml $value | nindent 4 }}
+  {{- else }}
   {{ $key }}: {{ include "kube-vip-cloud-provider.text" $value | quote }}
+  {{- end }}
   {{- end }}
 {{- end }}
