@@ -25,6 +25,7 @@ processor       programs,kubernetes,speaker           processor time with 10,000
 addresses       programs,kubernetes,speaker,released  1 to 10,000 addresses and their takeover, beside MetalLB and the last release
 large-cluster   programs,kubernetes,speaker           1,000 Nodes and 10,000 Services, beside MetalLB
 allocator       programs,kubernetes,valgrind          the cloud provider with 10,000 Services, and one allocation
+named-pools     programs,kubernetes                   10,000 Services with 200 named pools, beside one pool
 pool-edit       programs,kubernetes                   from a larger pool to the address of a waiting Service
 bgp             programs,kubernetes,servers           routes advertised and withdrawn, beside GoBGP
 dhcp            programs,kubernetes,servers           leased addresses

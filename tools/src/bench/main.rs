@@ -18,6 +18,7 @@ mod large_cluster;
 mod many_addresses;
 mod many_services;
 mod members;
+mod named_pools;
 mod peers;
 mod pool_edit;
 mod report;
@@ -71,6 +72,7 @@ async fn measure(part: &str, report: &mut Report) -> Result<()> {
         "switches" => switches::measure(report).await,
         switches::GUEST_PART => switches::measure_in_guest().await,
         "cloud" => cloud::measure(report).await,
+        "named-pools" => named_pools::measure(report).await,
         "pool-edit" => pool_edit::measure(report).await,
         "services" => services(&Cluster::ready().await?, report).await,
         "dsr" => dsr::measure(&Cluster::ready().await?, report).await,
