@@ -130,6 +130,18 @@ async fn dual_stack_example_answers_on_both_families() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn named_pools_example_answers_on_an_internal_and_a_shared_public_address() -> Result<()> {
+    let cluster = Cluster::with_slow_hellos().await?;
+    let example = Example::apply(&cluster, "named-pools.yaml", "example-pools").await?;
+    example.reach_web(&[ipv4(200)]).await?;
+    for (service, port) in [("shop", 80), ("api", 8080)] {
+        assert_eq!(example.addresses(service).await?, [ipv4(216)]);
+        example.reach(ipv4(216), port).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dhcp_example_answers_on_a_leased_address() -> Result<()> {
     let cluster = Cluster::with_slow_hellos().await?;
     let _server = DhcpServer::dnsmasq(&cluster.bed, 120..=120, "--no-ping").await?;
