@@ -9,6 +9,7 @@
 //! ```
 
 use crate::config::Config;
+use crate::invalid_pools::InvalidPoolReporter;
 use crate::metal::MetalDriver;
 use crate::metrics::Metrics;
 use crate::reserved_addresses::watch_reserved_addresses;
@@ -40,10 +41,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use types::annotations::{
-    CLEANUP_FINALIZER, FENCE, IMPLEMENTATION_LABEL, LOADBALANCER_IPS, SERVICE_INTERFACE,
+    ALLOCATED_FOR, ALLOCATED_FROM, CLEANUP_FINALIZER, FENCE, IMPLEMENTATION_LABEL,
+    LOADBALANCER_IPS, SERVICE_INTERFACE,
 };
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
-use types::log_once::LogOnce;
 use types::state_machine::Time;
 use types::undone_writes::WrittenFields;
 
@@ -151,7 +152,7 @@ struct Term<'a> {
     service_events: EventDeduplicator,
     /// Whether the ConfigMap with the address pools does not exist, which is logged once.
     config_map_missing: bool,
-    invalid_pools: LogOnce<String>,
+    invalid_pools: InvalidPoolReporter,
     /// Services whose writes are not in the queue yet, with the time when the change that caused the write was
     /// received.
     unqueued: BTreeMap<ServiceKey, Time>,
@@ -180,10 +181,14 @@ impl<'a> Term<'a> {
             context,
             metal,
             ipam: ipam
+                .awaiting_pools()
                 .with_config_map(Some(config.pools.clone()))
                 .with_tenant_isolation(config.tenant_isolation),
             config_map_missing: false,
-            invalid_pools: LogOnce::new(),
+            invalid_pools: InvalidPoolReporter::new(
+                context.client.clone(),
+                context.recorder.clone(),
+            ),
             writes: PatchQueue::new(writer).with_undo_reporter(undo_reporter),
             service_events: EventDeduplicator::new(context.recorder.clone()),
             unqueued: BTreeMap::new(),
@@ -249,11 +254,7 @@ impl<'a> Term<'a> {
         }
         self.ipam.apply(event);
         if pools {
-            let faults = self.ipam.pool_faults().map(ToString::to_string);
-            for error in self.invalid_pools.update(faults) {
-                let config_map = self.ipam.config_map().map(tracing::field::display);
-                tracing::error!(config_map, %error, "invalid address pool: correct it in the ConfigMap; other pools go on working");
-            }
+            self.invalid_pools.update(&self.ipam);
         }
     }
 
@@ -384,6 +385,8 @@ impl VersionedPatch for AddressPatch {
             field_edit(LOADBALANCER_IPS, &write.annotation),
             field_edit(SERVICE_INTERFACE, &write.interface),
             field_edit(FENCE, &write.fence),
+            field_edit(ALLOCATED_FROM, &write.allocated_from),
+            field_edit(ALLOCATED_FOR, &write.allocated_for),
         ];
         let annotations: Map<_, _> = annotations.into_iter().flatten().collect();
         if !annotations.is_empty() {
@@ -422,6 +425,12 @@ impl Display for AddressPatch {
                 if !list.iter().any(|finalizer| finalizer == CLEANUP_FINALIZER) =>
             {
                 f.write_str("removed finalizer")
+            }
+            (Edit::Keep, None)
+                if self.write.allocated_from != Edit::Keep
+                    || self.write.allocated_for != Edit::Keep =>
+            {
+                f.write_str("recorded pool and request")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),
         }
@@ -492,14 +501,21 @@ pub enum AllocationWarning {
     Refused(Refusal),
     /// The Service keeps an address that is not in its pool any more; with the message.
     OutsidePool(String),
+    /// The Service has other addresses than an annotation requests; with the message.
+    RequestNotMet(String),
 }
 
 impl AllocationWarning {
     /// Returns the problem that `plan` has for the Service `key`.
     #[must_use]
     pub fn of_service(plan: &Plan, key: &ServiceKey) -> Option<Self> {
-        let refusal_warning = plan.refusals.get(key).cloned().map(Self::Refused);
-        refusal_warning.or_else(|| plan.outside_pool.get(key).cloned().map(Self::OutsidePool))
+        if let Some(refusal) = plan.refusals.get(key) {
+            return Some(Self::Refused(refusal.clone()));
+        }
+        if let Some(message) = plan.outside_pool.get(key) {
+            return Some(Self::OutsidePool(message.clone()));
+        }
+        plan.unmet_requests.get(key).cloned().map(Self::RequestNotMet)
     }
 
     /// Returns the Warning Event for the Service `key` with this UID.
@@ -508,14 +524,16 @@ impl AllocationWarning {
         let (reason, message) = match self {
             Self::Refused(refusal) => (refusal.reason.to_string(), &refusal.message),
             Self::OutsidePool(text) => ("OutsidePool".to_owned(), text),
+            Self::RequestNotMet(text) => ("RequestNotMet".to_owned(), text),
         };
         let uid = uid.unwrap_or_default().to_owned();
-        EventRequest {
-            subject: Subject::Service { key: key.clone(), uid },
-            severity: Severity::Warning,
-            reason,
-            message: message.clone(),
-        }
+        let key = key.clone();
+        let subject = match self {
+            // `AddressAllocated` follows at once, and must not replace this Event in the queue.
+            Self::RequestNotMet(_) => Subject::ServiceTopic { key, uid, topic: reason.clone() },
+            Self::Refused(_) | Self::OutsidePool(_) => Subject::Service { key, uid },
+        };
+        EventRequest { subject, severity: Severity::Warning, reason, message: message.clone() }
     }
 }
 
@@ -558,7 +576,7 @@ pub fn watch_pools(
 ) -> impl Future<Output = ()> + use<> {
     let to_event = |update| match update {
         ConfigMapUpdate::Data(data) => Some(Event::PoolsChanged(data)),
-        ConfigMapUpdate::Forbidden => None,
+        ConfigMapUpdate::Forbidden => Some(Event::PoolsForbidden),
     };
     watch_config_map(client, key.clone(), to_event, events_tx)
 }

@@ -4,6 +4,7 @@ pub mod app;
 pub mod commands;
 pub mod config;
 pub mod controller;
+mod invalid_pools;
 mod metal;
 pub mod metrics;
 mod original_provider;

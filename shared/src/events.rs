@@ -1,4 +1,4 @@
-//! Kubernetes Events on Services and Nodes, shown by `kubectl describe`. Callers never wait: Events are written
+//! Kubernetes Events on Services, Nodes and ConfigMaps, shown by `kubectl describe`. Callers never wait: Events are written
 //! from a bounded queue.
 //!
 //! ```text
@@ -30,7 +30,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 use types::backoff::Backoff;
-use types::kubernetes::{NodeName, ServiceKey};
+use types::kubernetes::{NodeName, ObjectKey, ServiceKey};
 use types::text::printable;
 
 /// Limit of a message in bytes, as in `events.k8s.io`.
@@ -64,6 +64,15 @@ pub enum Subject {
         /// UID of the Service.
         uid: String,
         /// Topic; one Event per Service and topic can be queued.
+        topic: String,
+    },
+    /// A ConfigMap.
+    ConfigMap {
+        /// Namespace and name.
+        key: ObjectKey,
+        /// UID of the ConfigMap.
+        uid: String,
+        /// Topic; one Event per ConfigMap and topic can be queued.
         topic: String,
     },
     /// A Node.
@@ -463,6 +472,9 @@ fn object_reference(subject: &Subject) -> ObjectReference {
     let (kind, namespace, name, uid) = match subject {
         Subject::Service { key, uid } | Subject::ServiceTopic { key, uid, .. } => {
             ("Service", Some(&*key.namespace), &*key.name, uid)
+        }
+        Subject::ConfigMap { key, uid, .. } => {
+            ("ConfigMap", Some(&*key.namespace), &*key.name, uid)
         }
         // Like the kubelet, use the name of the Node as its UID.
         Subject::Node { name, .. } => ("Node", None, name.0.as_str(), &name.0),

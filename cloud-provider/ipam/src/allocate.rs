@@ -1,75 +1,171 @@
 //! Chooses addresses for a Service from a pool, and parses the addresses that a Service requests.
 
 use crate::free_addresses::{FreeAddresses, PoolState};
+use crate::pool_choice::{
+    candidate_pools, invalid_pool_refusal, list_names, possible_fault, usable_names,
+};
 use crate::port_ranges::PortRanges;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
+use crate::request::pool_request;
+use crate::sharing_keys::{local_pods, sharing_key};
 use crate::sorted_vec_set::SortedVecSet;
-use crate::state::IpamState;
+use crate::state::{IpamState, ServiceRecord, requested_vips};
 use crate::wait_queues::Shortage;
+use std::collections::BTreeMap;
 use types::address::{
     AddressRequest, AddressSource, Family, Vip, parse_address_list, parse_address_sources,
 };
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{LOADBALANCER_IPS, POOL};
+use types::hash::hash64;
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServicePort, TrafficPolicy};
-use types::pools::{
-    ParsePoolsError, Pool, Pools, SearchOrder, Supply, number_from_address, vip_from_number,
-};
+use types::pools::{Pool, Pools, SearchOrder, Supply, number_from_address, vip_from_number};
+use types::text::short_list;
 
 /// The Service that needs addresses.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Requester<'a> {
+struct Requester<'a> {
     /// The Service.
-    pub(crate) service: &'a Service,
+    service: &'a Service,
     /// The addresses that it already holds. They are preferred if the pool allows them, so that a repeated decision
     /// has the same result.
-    pub(crate) held: &'a SortedVecSet<Vip>,
+    held: &'a SortedVecSet<Vip>,
+    /// The addresses that it can share by its key.
+    joinable: &'a [Vip],
 }
 
-/// Returns `fixed` and, for each wanted address family that is missing there, an address from the pool of the
-/// namespace.
-pub(crate) fn allocate(
-    ipam: &IpamState,
-    requester: Requester<'_>,
-    pools: &Pools,
-    fixed: &[AddressRequest],
-) -> Result<Vec<AddressRequest>, RefusalWithShortage> {
-    let pool = usable_pool(ipam, pools, &requester.service.key)?;
-    let order = pools.options.order;
-    let policy = requester.service.family_policy;
-    let mut wanted = wanted_families(requester.service, pool);
-    wanted.retain(|family| fixed.iter().all(|request| request.family() != *family));
-    let available: Vec<_> =
-        wanted.iter().copied().filter(|family| *pool.supply(*family) != Supply::Nothing).collect();
-    if policy == FamilyPolicy::RequireDualStack && available.len() < wanted.len() {
-        return Err(dual_stack_missing_refusal(pool).into());
+/// The addresses for a Service.
+#[derive(Debug, Clone)]
+pub(crate) struct Allocation {
+    pub(crate) addresses: Vec<AddressRequest>,
+    /// The key of the pool that addresses were taken from; `None` if the Service has requested all of them.
+    pub(crate) pool: Option<String>,
+}
+
+impl Allocation {
+    pub(crate) fn requested(addresses: &[AddressRequest]) -> Self {
+        Self { addresses: addresses.to_vec(), pool: None }
     }
-    if available.is_empty() {
-        return Err(family_unavailable_refusal(pool, &wanted).into());
-    }
-    let mut chosen = fixed.to_vec();
-    let mut exhausted_families = Vec::new();
-    for family in available {
-        match pick_address(ipam, requester, pool, family, order) {
-            Some(address) => chosen.push(address),
-            None => exhausted_families.push(family),
+}
+
+/// What one pool has for a Service.
+struct Offer<'a> {
+    pool: &'a Pool,
+    addresses: Vec<AddressRequest>,
+    /// The wanted families that the pool does not have.
+    unavailable: Vec<Family>,
+    /// The wanted families without a free address.
+    exhausted: Vec<Family>,
+}
+
+impl Offer<'_> {
+    fn to_allocation(&self, fixed: &[AddressRequest]) -> Allocation {
+        Allocation {
+            addresses: [fixed, self.addresses.as_slice()].concat(),
+            pool: Some(self.pool.key.clone()),
         }
     }
-    let is_sufficient = match policy {
-        FamilyPolicy::PreferDualStack => !chosen.is_empty(),
-        FamilyPolicy::SingleStack | FamilyPolicy::RequireDualStack => exhausted_families.is_empty(),
-    };
-    if is_sufficient {
-        return Ok(chosen);
+}
+
+/// Pools are tried group by group. As in MetalLB, `PreferDualStack` takes one family from an earlier group rather than both
+/// from a later one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum PoolGroup {
+    HasHeldAddress,
+    HasJoinableAddress,
+    NamedWithRules,
+    NamedForAll,
+    Unnamed,
+}
+
+impl PoolGroup {
+    fn of(pool: &Pool, requester: Requester<'_>) -> Self {
+        let rules = &pool.rules;
+        if requester.held.iter().any(|vip| pool.covers(*vip)) {
+            Self::HasHeldAddress
+        } else if requester.joinable.iter().any(|vip| pool.covers(*vip)) {
+            Self::HasJoinableAddress
+        } else if pool.name().is_none() {
+            Self::Unnamed
+        } else if rules.priority.is_none()
+            && rules.namespaces.is_empty()
+            && rules.services.is_empty()
+        {
+            Self::NamedForAll
+        } else {
+            Self::NamedWithRules
+        }
     }
-    let refusal = exhausted_refusal(pool, &exhausted_families, ipam.in_use.free_addresses());
-    let shares = ipam.may_share_address(requester.service);
-    let ports = if shares { requester.service.ports.clone() } else { Vec::new() };
-    let shortage = Shortage { pool: pool.key.clone(), families: exhausted_families, ports };
-    Err(RefusalWithShortage { refusal, shortage: Some(shortage) })
+}
+
+/// Returns `fixed` and an address for each wanted family that is missing there. The new addresses are from one pool.
+pub(crate) fn allocate(
+    ipam: &IpamState,
+    record: &ServiceRecord,
+    pools: &Pools,
+    fixed: &[AddressRequest],
+) -> Result<Allocation, RefusalWithShortage> {
+    let service = &record.service;
+    let candidates =
+        candidate_pools(pools, &ipam.automatic_pools, service, requested_vips(fixed).next())?;
+    let joinable = ipam.joinable_addresses(record);
+    let requester = Requester { service, held: &record.held, joinable: &joinable };
+    let mut groups: BTreeMap<PoolGroup, Vec<&Pool>> = BTreeMap::new();
+    for pool in candidates {
+        groups.entry(PoolGroup::of(pool, requester)).or_default().push(pool);
+    }
+    let mut incomplete = Vec::new();
+    for group in groups.into_values() {
+        for pool in group {
+            let offer = offer_of_pool(ipam, requester, pool, fixed, pools.options.order);
+            if offer.unavailable.is_empty() && offer.exhausted.is_empty() {
+                return Ok(offer.to_allocation(fixed));
+            }
+            incomplete.push(offer);
+        }
+        if service.family_policy == FamilyPolicy::PreferDualStack
+            && let Some(offer) = best_single_family(service, &incomplete)
+        {
+            return Ok(offer.to_allocation(fixed));
+        }
+    }
+    Err(refusal_for_offers(ipam, pools, service, &incomplete))
+}
+
+fn offer_of_pool<'a>(
+    ipam: &IpamState,
+    requester: Requester<'_>,
+    pool: &'a Pool,
+    fixed: &[AddressRequest],
+    order: SearchOrder,
+) -> Offer<'a> {
+    let mut offer =
+        Offer { pool, addresses: Vec::new(), unavailable: Vec::new(), exhausted: Vec::new() };
+    for family in wanted_families(requester.service, pool) {
+        if fixed.iter().any(|request| request.family() == family) {
+            continue;
+        }
+        match pool.supply(family) {
+            Supply::Nothing => offer.unavailable.push(family),
+            Supply::AskDhcp => offer.addresses.push(AddressRequest::Dhcp(family)),
+            Supply::Addresses(_) => match pick_address(ipam, requester, pool, family, order) {
+                Some(vip) => offer.addresses.push(AddressRequest::Vip(vip)),
+                None => offer.exhausted.push(family),
+            },
+        }
+    }
+    offer
+}
+
+/// Returns the first offer with the first family of the Service, else the first with the other one.
+fn best_single_family<'a>(service: &Service, offers: &'a [Offer<'a>]) -> Option<&'a Offer<'a>> {
+    let first = service.families.first().copied().unwrap_or(Family::V4);
+    let with_first =
+        offers.iter().find(|offer| offer.addresses.iter().any(|address| address.family() == first));
+    with_first.or_else(|| offers.iter().find(|offer| !offer.addresses.is_empty()))
 }
 
 /// Returns the address families that the Service should have, in the order of its addresses.
-fn wanted_families(service: &Service, pool: &Pool) -> Vec<Family> {
+pub(crate) fn wanted_families(service: &Service, pool: &Pool) -> Vec<Family> {
     let listed = &service.families;
     match service.family_policy {
         FamilyPolicy::SingleStack => {
@@ -90,18 +186,21 @@ fn pick_address(
     pool: &Pool,
     family: Family,
     order: SearchOrder,
-) -> Option<AddressRequest> {
-    let vip = match pool.supply(family) {
-        Supply::Nothing => return None,
-        Supply::AskDhcp => return Some(AddressRequest::Dhcp(family)),
-        Supply::Addresses(_) => previously_held(ipam, requester, pool, family)
-            .or_else(|| {
-                (family == Family::V4)
-                    .then(|| ipam.find_shareable_address(requester, pool, order))?
-            })
-            .or_else(|| ipam.in_use.free_addresses().next_free(&pool.key, family, order)),
-    };
-    vip.map(AddressRequest::Vip)
+) -> Option<Vip> {
+    if let Some(vip) = previously_held(ipam, requester, pool, family) {
+        return Some(vip);
+    }
+    if let Some(vip) =
+        requester.joinable.iter().find(|vip| vip.family() == family && pool.covers(**vip))
+    {
+        return Some(*vip);
+    }
+    let free = ipam.in_use.free_addresses().next_free(&pool.key, family, order);
+    // On a free address, no other Service has the ports that the next one with this key needs.
+    if family == Family::V6 || (free.is_some() && sharing_key(requester.service).is_some()) {
+        return free;
+    }
+    ipam.find_shareable_address(requester, pool, order).or(free)
 }
 
 /// Returns an address of `pool` that the Service already holds, alone or on ports that do not collide with other
@@ -125,15 +224,18 @@ fn previously_held(
 
 /// The field in which a Service requests addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum AddressField {
+pub(crate) enum AddressField<'a> {
     Annotation,
     Spec,
+    /// The annotation of MetalLB with this name.
+    MetalLb(&'a str),
 }
 
-impl AddressField {
+impl AddressField<'_> {
     fn name(self) -> String {
         match self {
             Self::Annotation => format!("annotation {LOADBALANCER_IPS}"),
+            Self::MetalLb(name) => format!("annotation {name}"),
             Self::Spec => "spec.loadBalancerIP".to_owned(),
         }
     }
@@ -144,13 +246,13 @@ impl AddressField {
 pub(crate) fn parse_requested_addresses(
     service: &Service,
     text: &str,
-    source: AddressField,
+    source: AddressField<'_>,
 ) -> Result<Vec<AddressRequest>, Refusal> {
     let field = source.name();
     let listed = match source {
         AddressField::Annotation => parse_address_sources(text)
             .map(|listed| listed.iter().filter_map(AddressSource::request).collect()),
-        AddressField::Spec => parse_address_list(text),
+        AddressField::Spec | AddressField::MetalLb(_) => parse_address_list(text),
     };
     let requests: Vec<AddressRequest> = listed.map_err(|fault| {
         let message = format!(
@@ -172,30 +274,91 @@ pub(crate) fn parse_requested_addresses(
     Err(Refusal::new(RefusalReason::StaticInvalid, message))
 }
 
-fn usable_pool<'a>(
+/// Returns why none of `offers` is enough.
+fn refusal_for_offers(
     ipam: &IpamState,
-    pools: &'a Pools,
-    key: &ServiceKey,
-) -> Result<&'a Pool, Refusal> {
-    let namespace = &key.namespace;
-    match pools.for_namespace(namespace) {
-        Some(Ok(pool)) => Ok(pool),
-        Some(Err(error)) => Err(Refusal::new(
-            match error {
-                ParsePoolsError::Empty { .. } => RefusalReason::PoolEmpty,
-                ParsePoolsError::Element { .. } => RefusalReason::PoolSyntax,
-            },
-            error.to_string(),
-        )),
-        None => Err(Refusal::new(
-            RefusalReason::NoPool,
-            format!(
-                "there is no address pool for namespace {namespace}: add cidr-{namespace}, range-{namespace}, \
-                 cidr-global or range-global to the ConfigMap {}",
-                ipam.config_map()
-                    .map_or_else(|| "with the address pools".to_owned(), ToString::to_string)
-            ),
-        )),
+    pools: &Pools,
+    service: &Service,
+    offers: &[Offer<'_>],
+) -> RefusalWithShortage {
+    let Some(first) = offers.first() else { return no_pool_refusal(ipam, pools, service).into() };
+    let needs_both = service.family_policy == FamilyPolicy::RequireDualStack;
+    // The pools in which a freed address would help.
+    let mut full: Vec<_> = offers.iter().filter(|offer| !offer.exhausted.is_empty()).collect();
+    if needs_both {
+        full.retain(|offer| offer.unavailable.is_empty());
+    }
+    let mut refusal = match full.as_slice() {
+        [] if needs_both => dual_stack_missing_refusal(first.pool),
+        [] => family_unavailable_refusal(first.pool, &first.unavailable),
+        [only] => exhausted_refusal(only.pool, &only.exhausted, ipam.in_use.free_addresses()),
+        several => {
+            let keys = short_list(several.iter().map(|offer| &offer.pool.key));
+            let message = format!(
+                "all pools for the Service are full ({keys}): add addresses to one, or delete a Service that uses one"
+            );
+            Refusal::new(RefusalReason::Exhausted, message)
+        }
+    };
+    let is_automatic = pool_request(service).is_none() && !first.pool.is_private();
+    if is_automatic && let Some(error) = possible_fault(pools, service) {
+        refusal.message = format!("{}. Another pool is invalid: {error}", refusal.message);
+    }
+    if full.is_empty() {
+        return refusal.into();
+    }
+    RefusalWithShortage { refusal, shortage: Some(Box::new(shortage(ipam, service, &full))) }
+}
+
+fn shortage(ipam: &IpamState, service: &Service, full: &[&Offer<'_>]) -> Shortage {
+    let missing: Vec<_> = full.iter().map(|offer| (&offer.pool.key, &offer.exhausted)).collect();
+    let mut shortage = Shortage {
+        group: ipam.sharing_group(service),
+        pools: hash64(format!("{missing:?}").as_bytes()),
+        ..Shortage::default()
+    };
+    if shortage.group.is_some() {
+        shortage.local_pods = local_pods(service);
+    }
+    if shortage.group.is_some() || ipam.may_share_address(service) {
+        shortage.ports.clone_from(&service.ports);
+    }
+    shortage
+}
+
+fn no_pool_refusal(ipam: &IpamState, pools: &Pools, service: &Service) -> Refusal {
+    if let Some(error) = possible_fault(pools, service) {
+        return invalid_pool_refusal(error);
+    }
+    let namespace = &service.key.namespace;
+    let config_map =
+        ipam.config_map().map_or_else(|| "with the address pools".to_owned(), ToString::to_string);
+    let usable = usable_names(pools, service);
+    let message = if !usable.is_empty() {
+        format!(
+            "no pool gives the Service an address automatically: set the annotation {POOL} to a pool that it may use ({})",
+            list_names(&usable)
+        )
+    } else if pools.has_named() {
+        format!(
+            "no pool admits a Service of namespace {namespace} with these labels: add one to the ConfigMap {config_map}, \
+             or change the fields namespaces and services of a pool"
+        )
+    } else {
+        format!(
+            "there is no address pool for namespace {namespace}: add cidr-{namespace}, range-{namespace}, \
+             cidr-global or range-global to the ConfigMap {config_map}"
+        )
+    };
+    Refusal::new(RefusalReason::NoPool, message)
+}
+
+/// Says why `pool` has no address that can be assigned, as the words after "since".
+pub(crate) const fn why_unusable(pool: &Pool) -> &'static str {
+    if pool.is_cut {
+        "its addresses belong to named pools"
+    } else {
+        "addresses ending in .0 or .255 are assigned only if listed individually"
     }
 }
 
@@ -227,8 +390,8 @@ fn exhausted_refusal(
         exhausted_families.iter().filter_map(|family| free_addresses.state(key, *family)).collect();
     if states.iter().all(|state| state.size == 0) {
         let message = format!(
-            "{key} has no usable address, since addresses ending in .0 or .255 are assigned only if listed \
-             individually: add other addresses"
+            "{key} has no usable address, since {}: add other addresses",
+            why_unusable(pool)
         );
         return Refusal::new(RefusalReason::Exhausted, message);
     }
@@ -251,9 +414,46 @@ fn join_families(families: &[Family], between: &str) -> String {
     families.iter().map(ToString::to_string).collect::<Vec<_>>().join(between)
 }
 
-// Sharing of one address by several Services, if the ConfigMap allows it and their ports do not collide.
+// Sharing of one address by several Services, if the ConfigMap or a sharing key allows it and their ports do not collide.
 
 impl IpamState {
+    /// Returns the addresses of other Services with the same sharing key that the Service can have, too.
+    fn joinable_addresses(&self, record: &ServiceRecord) -> Vec<Vip> {
+        let service = &record.service;
+        let Some(group) = self.sharing_group(service) else { return Vec::new() };
+        let mut addresses = self.sharing_keys.addresses(&group);
+        addresses.retain(|vip| self.can_join_by_key(service, *vip));
+        // Those that it holds come first, so that a repeated decision has the same result.
+        addresses.sort_by_key(|vip| !record.held.contains(vip));
+        addresses
+    }
+
+    fn can_join_by_key(&self, service: &Service, vip: Vip) -> bool {
+        let has_family = service.families.is_empty() || service.families.contains(&vip.family());
+        let holders = self.in_use.holders(vip).filter(|holder| **holder != service.key);
+        let mut others = holders.filter_map(|holder| self.records.get(holder)).peekable();
+        has_family
+            && others.peek().is_some()
+            && others.all(|other| self.can_share_by_key(service, &other.service, vip.family()))
+            && self.in_use.reserver(vip).is_none()
+            && self.tenant_refusal(service, vip).is_none()
+    }
+
+    fn can_share_by_key(&self, service: &Service, other: &Service, family: Family) -> bool {
+        // A Service without ports uses the whole address.
+        let ports_collide = service.ports.is_empty()
+            || other.ports.is_empty()
+            || other.ports.iter().any(|port| service.ports.contains(port));
+        if ports_collide || self.are_isolated(service, other) || !self.is_managed(other) {
+            return false;
+        }
+        if sharing_key(service) == sharing_key(other) {
+            return local_pods(service) == local_pods(other);
+        }
+        // The ConfigMap may have let a Service without the key join the address.
+        family == Family::V4 && self.may_share_address(service) && self.may_share_address(other)
+    }
+
     /// Returns whether `service` may share an address with others. With `externalTrafficPolicy: Local` the Services
     /// could need different nodes, and a Service without ports uses the whole address.
     fn may_share_address(&self, service: &Service) -> bool {

@@ -1,5 +1,7 @@
 //! Validation of a ConfigMap with address pools before it is applied: its errors, and its effect on existing Services.
 
+use crate::allocate::why_unusable;
+use crate::pool_choice::candidate_pools;
 use crate::refusal::{Refusal, RefusalReason};
 use crate::state::{IpamState, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,8 +9,9 @@ use std::fmt;
 use types::address::Family;
 use types::kubernetes::ServiceKey;
 use types::pools::{
-    ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, Feature, GLOBAL_SCOPE, INTERFACE_PREFIX, PoolEntry,
-    Pools, SEARCH_ORDER_KEY, SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, shadowed_by,
+    ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, Feature, GLOBAL_SCOPE, INTERFACE_PREFIX,
+    NAMED_POOL_PREFIX, ParsePoolsError, PoolEntry, Pools, SEARCH_ORDER_KEY, SKIP_ENDS_KEY,
+    elements, is_pool_key, parse_pool_entry, pool_name, shadowed_by,
 };
 use types::settings::parse_go_bool;
 use types::spelling::most_similar;
@@ -53,8 +56,10 @@ impl fmt::Display for Finding {
 pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> Vec<Finding> {
     let namespaces = snapshot.as_ref().and_then(|snapshot| snapshot.namespaces.as_ref());
     let mut findings = check_keys(data, namespaces);
+    let pools = Pools::parse(data);
+    findings.extend(check_named_pools(&pools, namespaces));
     let has_cloud = snapshot.as_ref().is_some_and(|snapshot| snapshot.has_cloud);
-    if !has_cloud && !data.keys().any(|key| is_pool_key(key)) {
+    if !has_cloud && !pools.has_named() && !data.keys().any(|key| is_pool_key(key)) {
         let message = "the ConfigMap has no address pool, so no Service would get an address: add one, for example cidr-global";
         findings.push(Finding::for_config_map(Rule::NoPools, message));
     }
@@ -85,16 +90,21 @@ fn check_cluster(data: &BTreeMap<String, String>, snapshot: Snapshot) -> Vec<Fin
 }
 
 fn unusable_pools(ipam: &IpamState) -> Vec<Finding> {
-    let empty = ipam.pool_states().filter(|state| state.size == 0);
-    let finding = |family| {
-        format!(
-            "has no usable {family} address, since addresses ending in .0 or .255 are assigned only if listed \
-             individually: add other addresses"
-        )
-    };
-    empty
-        .map(|state| Finding::for_key(state.key, Rule::PoolGivesNothing, finding(state.family)))
-        .collect()
+    let mut findings = Vec::new();
+    for state in ipam.pool_states().filter(|state| state.size == 0) {
+        let Some(Ok(pool)) = ipam.pools.as_ref().and_then(|pools| pools.get(&state.key)) else {
+            continue;
+        };
+        let message = format!(
+            "has no usable {} address, since {}: add other addresses",
+            state.family,
+            why_unusable(pool)
+        );
+        // A named pool may take over all addresses of a key that stays for a rollback.
+        let rule = if pool.is_cut { Rule::KeyUnused } else { Rule::PoolGivesNothing };
+        findings.push(Finding::for_key(state.key, rule, message));
+    }
+    findings
 }
 
 fn overlapping_pools(ipam: &IpamState) -> Vec<Finding> {
@@ -145,6 +155,8 @@ fn refused_services(ipam: &IpamState, without_address: &[ServiceKey]) -> Vec<Fin
                 | RefusalReason::FamilyUnavailable
                 | RefusalReason::DualStackPoolMissing
                 | RefusalReason::Exhausted
+                | RefusalReason::UnknownPool
+                | RefusalReason::NotAllowed
         );
         if by_pools {
             let cause = (*reason, message.as_str(), ipam.valid_pool_key(key));
@@ -203,11 +215,13 @@ fn services_outside_pool(ipam: &IpamState) -> Vec<Finding> {
 }
 
 impl IpamState {
-    /// Returns the key of the pool for the Service, if it is valid.
+    /// Returns the key of the pool for the Service, if there is exactly one and that is valid.
     fn valid_pool_key(&self, key: &ServiceKey) -> Option<&str> {
-        let pool =
-            self.pools.as_ref().and_then(|pools| Pools::for_namespace(pools, &key.namespace));
-        pool?.as_ref().ok().map(|pool| pool.key.as_str())
+        let service = &self.records.get(key)?.service;
+        let mut candidates =
+            candidate_pools(self.pools.as_ref()?, &self.automatic_pools, service, None).ok()?;
+        let pool = candidates.pop()?;
+        if candidates.is_empty() { Some(pool.key.as_str()) } else { None }
     }
 }
 
@@ -246,7 +260,7 @@ fn check_keys(
 
 fn check_unknown_key(key: &str) -> Option<Finding> {
     let finding = |message: String| Some(Finding::for_key(key, Rule::KeyUnknown, message));
-    if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key) {
+    if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key) || pool_name(key).is_some() {
         return None;
     }
     if key == LEGACY_KEY {
@@ -263,7 +277,7 @@ fn check_unknown_key(key: &str) -> Option<Finding> {
         None => finding(match suggest_key(key) {
             Some(suggestion) => format!("unknown key, did you mean {suggestion}?"),
             None => format!(
-                "unknown key, valid keys are {}<namespace>, {SEARCH_ORDER_KEY} and {SKIP_ENDS_KEY}",
+                "unknown key, valid keys are {NAMED_POOL_PREFIX}<name>, {}<namespace>, {SEARCH_ORDER_KEY} and {SKIP_ENDS_KEY}",
                 NAMESPACED_PREFIXES.join("<namespace>, ")
             ),
         }),
@@ -293,7 +307,8 @@ fn suggest_key(key: &str) -> Option<String> {
     let splits =
         plain.match_indices('-').filter_map(|(at, _)| plain.split_at_checked(at.saturating_add(1)));
     let mut suggestion = splits.filter_map(|(head, scope)| {
-        let prefix = most_similar(head, NAMESPACED_PREFIXES).filter(|_| is_namespace(scope))?;
+        let prefix = most_similar(head, NAMESPACED_PREFIXES.into_iter().chain([NAMED_POOL_PREFIX]))
+            .filter(|_| is_namespace(scope))?;
         Some(format!("{prefix}{scope}"))
     });
     suggestion.next_back()
@@ -449,6 +464,29 @@ impl fmt::Display for Rule {
 
 /// Maximum length of an interface name in Linux: IFNAMSIZ without the terminating zero byte.
 const MAX_INTERFACE_LEN: usize = 15;
+
+/// Returns the errors of named pools, and warnings for namespaces that are not among the existing `namespaces`.
+fn check_named_pools(pools: &Pools, namespaces: Option<&BTreeSet<String>>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for error in pools.faults() {
+        if let ParsePoolsError::Named { key, fault } = error {
+            findings.push(Finding::for_key(key, Rule::PoolSyntax, fault));
+        }
+    }
+    let Some(namespaces) = namespaces else { return findings };
+    for pool in pools.valid_named() {
+        for name in pool.rules.namespaces.difference(namespaces) {
+            let message = match most_similar(name, namespaces.iter().map(String::as_str)) {
+                Some(meant) => {
+                    format!("namespaces: namespace {name} does not exist, did you mean {meant}?")
+                }
+                None => format!("namespaces: namespace {name} does not exist yet"),
+            };
+            findings.push(Finding::for_key(&pool.key, Rule::NamespaceUnknown, message));
+        }
+    }
+    findings
+}
 
 /// Returns the findings about values.
 fn check_values(data: &BTreeMap<String, String>) -> Vec<Finding> {

@@ -73,7 +73,7 @@ impl IpamState {
                 Some(conflict) => refused(conflict),
                 None => {
                     write.annotation = Edit::Set(vip.to_string());
-                    write.set_load_balancer_ip(service, AddressRequest::Vip(*vip));
+                    write.copy_to_load_balancer_ip(service, &[AddressRequest::Vip(*vip)]);
                     write.interface = self.interface_annotation_edit(service);
                     write.pool = Some("Equinix Metal".to_owned());
                     ServiceDecision::Write(write, vec![AddressRequest::Vip(*vip)])
@@ -94,14 +94,9 @@ impl IpamState {
         record: &ServiceRecord,
         mut write: ServiceWrite,
     ) -> (ServiceDecision, Option<Need>) {
-        let pool = self
-            .pools
-            .as_ref()
-            .and_then(|pools| pools.for_namespace(&record.service.key.namespace)?.as_ref().ok());
         let need = Need::Release(Release {
             is_named: write.annotation == Edit::Remove,
-            has_pool_address: pool
-                .is_some_and(|pool| record.held.iter().any(|vip| pool.contains(*vip))),
+            has_pool_address: self.has_pool_address(record),
         });
         let answer = cloud.answer(&record.service.key, &need);
         let is_held_back = answer != Some(&Answer::Released) && write.finalizers.take().is_some();
@@ -120,6 +115,15 @@ impl IpamState {
             _ => ServiceDecision::UpToDate(Vec::new()),
         };
         (decision, Some(need))
+    }
+
+    fn has_pool_address(&self, record: &ServiceRecord) -> bool {
+        let Some(pools) = &self.pools else { return false };
+        let own =
+            pools.for_namespace(&record.service.key.namespace).and_then(|pool| pool.as_ref().ok());
+        record.held.iter().any(|vip| {
+            pools.named_covering(*vip).is_some() || own.is_some_and(|pool| pool.covers(*vip))
+        })
     }
 
     /// Records the answer to the open need of a Service, which is then reconciled again.

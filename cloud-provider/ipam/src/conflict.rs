@@ -49,6 +49,15 @@ impl IpamState {
         })
     }
 
+    /// Returns whether another Service holds `vip` on a port of `service`, however weak its claim is.
+    pub(crate) fn has_rival(&self, service: &Service, vip: Vip) -> bool {
+        let others = self.in_use.holders(vip).filter(|key| **key != service.key);
+        others.filter_map(|key| self.records.get(key)).any(|other| {
+            let is_isolated = self.are_isolated(service, &other.service);
+            !port_overlaps(service, &other.service, is_isolated).is_empty()
+        })
+    }
+
     fn yields_to(
         &self,
         requester: &ServiceRecord,
@@ -77,7 +86,8 @@ impl IpamState {
         vip: Vip,
     ) -> (bool, bool, bool, Reverse<&'a ServiceKey>) {
         let service = &record.service;
-        let is_accepted = !self.plan.refusals.contains_key(&service.key);
+        let is_accepted = !self.plan.refusals.contains_key(&service.key)
+            && self.admission_refusal(record, vip).is_none();
         let named = annotated_vips(service).contains(&vip);
         (is_accepted, named, service.has_in_status(vip), Reverse(&service.key))
     }

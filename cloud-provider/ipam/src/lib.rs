@@ -11,22 +11,29 @@
 //! Invariant: an address is held from the moment it is assigned until the watch shows that it is free. Two Services
 //! with colliding ports therefore never get the same address, even if writes are reordered, lost or repeated.
 
+mod admission;
 pub mod allocate;
 pub mod check_config_map;
 pub mod cloud;
 mod cloud_needs;
 pub mod conflict;
+pub mod explain;
 pub mod fencing;
 pub mod free_addresses;
+mod moves;
 pub mod plan;
+mod pool_choice;
 pub mod pools_report;
 mod port_ranges;
 pub mod reconcile;
 pub mod refusal;
+mod request;
 pub mod service_write;
+mod sharing_keys;
 mod sorted_vec_set;
 pub mod state;
 mod tenants;
+mod unmet_requests;
 mod wait_queues;
 
 #[cfg(test)]

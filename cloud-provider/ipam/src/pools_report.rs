@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use types::address::{Family, Vip};
 use types::kubernetes::{ServiceKey, ServicePort};
-use types::pools::{ParsePoolsError, Supply};
+use types::pools::{ParsePoolsError, Pools, Supply};
 
 /// Message for a Service that waits for the cloud.
 const PENDING_RESERVATION: &str = "will get an address from Equinix Metal: if this takes more than a minute, see its Events, \
@@ -229,7 +229,7 @@ impl IpamState {
 
     /// Returns the keys of the pools that contain `vip`.
     fn pools_containing(&self, vip: Vip) -> Vec<String> {
-        let pools = self.pools.iter().flat_map(|pools| pools.containing(vip));
+        let pools = self.pools.iter().flat_map(Pools::valid).filter(|pool| pool.covers(vip));
         pools.map(|pool| pool.key.clone()).collect()
     }
 
@@ -271,6 +271,7 @@ fn pending_assignment_message(write: &ServiceWrite) -> Option<String> {
 fn pool_fault(error: &ParsePoolsError) -> PoolFault {
     let (pool, message) = match error {
         ParsePoolsError::Empty { key } => (key, "is empty".to_owned()),
+        ParsePoolsError::Named { key, fault } => (key, fault.clone()),
         ParsePoolsError::Element { key, element, fault } => {
             (key, format!("invalid entry {element:?}: {fault}"))
         }

@@ -1,18 +1,19 @@
 //! Reconciles one Service at a time: decides whether it is up to date, needs a write, or is refused.
 
-use crate::allocate::{AddressField, Requester, allocate, parse_requested_addresses};
+use crate::allocate::{AddressField, Allocation, allocate, parse_requested_addresses};
 use crate::fencing::has_no_late_writes;
 use crate::free_addresses::Reserver;
 use crate::plan::Plan;
+use crate::pool_choice::pool_of;
 use crate::refusal::{Refusal, RefusalReason, RefusalWithShortage};
 use crate::service_write::{Edit, FieldSync, ServiceWrite, has_provider_marks};
 use crate::sorted_vec_set::SortedVecSet;
-use crate::state::{IpamState, ServiceRecord, annotated_vips, requested_vips};
+use crate::state::{BeforePools, IpamState, ServiceRecord, annotated_vips, requested_vips};
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Vip, format_address_list};
 use types::annotations::LOADBALANCER_IPS;
 use types::kubernetes::{FamilyPolicy, Service, ServiceKey, ServiceType};
-use types::pools::{Pool, Pools};
+use types::pools::Pools;
 
 /// The result of reconciling one Service.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,6 +41,11 @@ impl IpamState {
         while let Some(key) = self.to_reconcile.pop_first() {
             let Some(record) = self.records.get(&key) else { continue };
             let (decision, need) = self.decide_with_cloud(record, self.decide_for_service(record));
+            if let Some(warning) = self.unmet_request(record, &decision) {
+                self.plan.unmet_requests.insert(key.clone(), warning);
+            } else {
+                self.plan.unmet_requests.remove(&key);
+            }
             if let Some(cloud) = &mut self.cloud {
                 cloud.set(&key, need);
             }
@@ -82,8 +88,8 @@ impl IpamState {
         }
     }
 
-    /// Decides the addresses of a managed Service: from its annotation, else from `spec.loadBalancerIP`, else from
-    /// the pool.
+    /// Decides the addresses of a managed Service: from its annotation, else from `spec.loadBalancerIP`, else as
+    /// [`Self::choose_addresses`] says.
     fn decide_addresses(
         &self,
         record: &ServiceRecord,
@@ -92,7 +98,9 @@ impl IpamState {
         if let Some(message) = &service.exceeded_limit {
             return Err(Refusal::new(RefusalReason::LimitExceeded, &**message).into());
         }
-        if self.lacks_tenant_pools() {
+        if self.lacks_tenant_pools()
+            || (self.pools.is_none() && self.before_pools == BeforePools::Wait)
+        {
             return Ok(ServiceDecision::PoolsUnknown);
         }
         if !service.dns_names().is_empty() {
@@ -100,27 +108,61 @@ impl IpamState {
         }
         let annotated = requests_of_annotation(record)?;
         if !annotated.is_empty() {
-            self.check_conflicts(record, &annotated)?;
-            let Some(addresses) = self.add_missing_family(record, &annotated)? else {
+            if let Some(decision) = self.decide_move(record, &annotated)? {
+                return Ok(decision);
+            }
+            self.check_requested(record, &annotated)?;
+            let Some(allocation) = self.add_missing_family(record, &annotated)? else {
                 return Ok(ServiceDecision::PoolsUnknown);
             };
-            let pool = self.source_pool(service, &annotated, &addresses);
-            return Ok(decide_with_annotation(record, addresses, pool));
+            return Ok(decide_with_annotation(self, record, allocation));
         }
         let spec = service.load_balancer_ip.as_deref().unwrap_or_default();
         let specified = parse_requested_addresses(service, spec, AddressField::Spec)?;
-        self.check_conflicts(record, &specified)?;
-        let Some(addresses) = self.fill_from_pool(record, &specified)? else {
+        self.check_requested(record, &specified)?;
+        let allocation = if specified.is_empty() {
+            self.choose_addresses(record)?
+        } else {
+            self.fill_from_pool(record, &specified)?
+        };
+        let Some(Allocation { addresses, pool }) = allocation else {
             return Ok(ServiceDecision::PoolsUnknown);
         };
-        let mut write = ServiceWrite::adopt(service);
+        let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
         write.annotation = Edit::Set(format_address_list(&addresses));
-        write.pool = self.source_pool(service, &specified, &addresses);
-        if let (true, Some(first)) = (specified.is_empty(), addresses.first()) {
-            write.set_load_balancer_ip(service, *first);
+        if specified.is_empty() {
+            write.copy_to_load_balancer_ip(service, &addresses);
             write.interface = self.interface_annotation_edit(service);
         }
+        self.add_records(&mut write, record, &addresses);
         Ok(ServiceDecision::Write(write, addresses))
+    }
+
+    /// Returns the addresses in the annotation of MetalLB, else those in the status, else new ones. `None`: the pools are not
+    /// known yet.
+    fn choose_addresses(
+        &self,
+        record: &ServiceRecord,
+    ) -> Result<Option<Allocation>, RefusalWithShortage> {
+        let Some(pools) = &self.pools else { return Ok(None) };
+        let service = &record.service;
+        let requested = self.metallb_addresses(record, pools)?;
+        if !requested.is_empty() {
+            return Ok(Some(Allocation::requested(&requested)));
+        }
+        let mut addresses = self.adopted_addresses(record, pools)?;
+        let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip))
+        else {
+            return allocate(self, record, pools, &[]).map(Some);
+        };
+        let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
+        if misses_family(service, &addresses)
+            && let Some(filled) = self.allocate_missing(record, &addresses, allow_missing)?
+        {
+            addresses = filled.addresses;
+        }
+        addresses.sort_by_key(|address| service.families.first() != Some(&address.family()));
+        Ok(Some(Allocation { addresses, pool: Some(pool.key.clone()) }))
     }
 
     /// Decides for a Service with a DNS name in its annotation. The announcer resolves it, so the Service gets no address
@@ -132,7 +174,7 @@ impl IpamState {
         let service = &record.service;
         let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
         let addresses = parse_requested_addresses(service, text, AddressField::Annotation)?;
-        self.check_conflicts(record, &addresses)?;
+        self.check_requested(record, &addresses)?;
         // This provider may have left a fence before the name was set.
         let write = ServiceWrite::remove_fence(service);
         Ok(if write.is_needed() {
@@ -140,18 +182,6 @@ impl IpamState {
         } else {
             ServiceDecision::UpToDate(addresses)
         })
-    }
-
-    /// Returns the key of the pool that `addresses` were taken from, or `None` if all of them are in `requested`.
-    fn source_pool(
-        &self,
-        service: &Service,
-        requested: &[AddressRequest],
-        addresses: &[AddressRequest],
-    ) -> Option<String> {
-        let pools = self.pools.as_ref().filter(|_| addresses.len() > requested.len())?;
-        let pool = pools.for_namespace(&service.key.namespace)?.as_ref().ok()?;
-        Some(pool.key.clone())
     }
 
     /// Returns the edit that sets the interface configured for the namespace, unless the Service has one.
@@ -190,10 +220,10 @@ impl IpamState {
         &self,
         record: &ServiceRecord,
         annotated: &[AddressRequest],
-    ) -> Result<Option<Vec<AddressRequest>>, RefusalWithShortage> {
+    ) -> Result<Option<Allocation>, RefusalWithShortage> {
         let service = &record.service;
         if !record.pending_edit.gained_family || !misses_family(service, annotated) {
-            return Ok(Some(annotated.to_vec()));
+            return Ok(Some(Allocation::requested(annotated)));
         }
         self.allocate_missing(
             record,
@@ -211,14 +241,13 @@ impl IpamState {
         &self,
         record: &ServiceRecord,
         specified: &[AddressRequest],
-    ) -> Result<Option<Vec<AddressRequest>>, RefusalWithShortage> {
+    ) -> Result<Option<Allocation>, RefusalWithShortage> {
         let service = &record.service;
         let restores_family = service.is_managed && misses_family(service, specified);
-        if !specified.is_empty() && !restores_family {
-            return Ok(Some(specified.to_vec()));
+        if !restores_family {
+            return Ok(Some(Allocation::requested(specified)));
         }
-        let allow_missing =
-            !specified.is_empty() && service.family_policy == FamilyPolicy::PreferDualStack;
+        let allow_missing = service.family_policy == FamilyPolicy::PreferDualStack;
         self.allocate_missing(record, specified, allow_missing)
     }
 
@@ -229,23 +258,12 @@ impl IpamState {
         record: &ServiceRecord,
         fixed: &[AddressRequest],
         allow_missing: bool,
-    ) -> Result<Option<Vec<AddressRequest>>, RefusalWithShortage> {
+    ) -> Result<Option<Allocation>, RefusalWithShortage> {
         let Some(pools) = &self.pools else { return Ok(None) };
-        let requester = Requester { service: &record.service, held: &record.held };
-        match allocate(self, requester, pools, fixed) {
-            Err(_) if allow_missing => Ok(Some(fixed.to_vec())),
+        match allocate(self, record, pools, fixed) {
+            Err(_) if allow_missing => Ok(Some(Allocation::requested(fixed))),
             filled => filled.map(Some),
         }
-    }
-
-    fn check_conflicts(
-        &self,
-        record: &ServiceRecord,
-        addresses: &[AddressRequest],
-    ) -> Result<(), Refusal> {
-        let vips: Vec<Vip> = requested_vips(addresses).collect();
-        let not_allowed = vips.iter().find_map(|vip| self.tenant_refusal(&record.service, *vip));
-        not_allowed.or_else(|| self.conflict_refusal_for(record, &vips)).map_or(Ok(()), Err)
     }
 
     /// Writes a decision to the plan, and marks its addresses as in use.
@@ -257,7 +275,7 @@ impl IpamState {
             ServiceDecision::PoolsUnknown => Vec::new(),
             ServiceDecision::Refused(denial) => {
                 refusal = Some(denial.refusal);
-                shortage = denial.shortage;
+                shortage = denial.shortage.map(|shortage| *shortage);
                 Vec::new()
             }
             ServiceDecision::UpToDate(addresses) => {
@@ -328,19 +346,24 @@ fn requests_of_annotation(record: &ServiceRecord) -> Result<Vec<AddressRequest>,
 /// Decides the write for a Service with an annotation. An annotation with the right addresses stays as the
 /// user has spelled it.
 fn decide_with_annotation(
+    ipam: &IpamState,
     record: &ServiceRecord,
-    addresses: Vec<AddressRequest>,
-    pool: Option<String>,
+    allocation: Allocation,
 ) -> ServiceDecision {
+    let Allocation { addresses, pool } = allocation;
     let service = &record.service;
     let text = service.loadbalancer_ips.as_deref().unwrap_or_default();
     let mut write = ServiceWrite { pool, ..ServiceWrite::adopt(service) };
-    if let (FieldSync::UpdateSpec, Some(first)) = (record.pending_edit.sync, addresses.first()) {
-        write.set_load_balancer_ip(service, *first);
+    if record.pending_edit.sync == FieldSync::UpdateSpec {
+        write.copy_to_load_balancer_ip(service, &addresses);
     }
     let is_up_to_date = parse_requested_addresses(service, text, AddressField::Annotation).as_ref()
         == Ok(&addresses);
-    if is_up_to_date && !write.is_needed() {
+    if !is_up_to_date {
+        write.annotation = Edit::Set(format_address_list(&addresses));
+    }
+    ipam.add_records(&mut write, record, &addresses);
+    if !write.is_needed() {
         return ServiceDecision::UpToDate(addresses);
     }
     let adds_address =
@@ -348,9 +371,6 @@ fn decide_with_annotation(
     if adds_address && has_no_late_writes(service) {
         // The fence annotation tells the next leader that a write may be in flight.
         return ServiceDecision::Write(ServiceWrite::fence(service), addresses);
-    }
-    if !is_up_to_date {
-        write.annotation = Edit::Set(format_address_list(&addresses));
     }
     ServiceDecision::Write(write, addresses)
 }
@@ -430,19 +450,34 @@ fn outside_pool_addresses(
     before: &Pools,
     current: &Pools,
 ) -> SortedVecSet<Vip> {
-    let namespace = &record.service.key.namespace;
-    let (before, current) = (before.for_namespace(namespace), current.for_namespace(namespace));
-    let contains = |pool: Option<&Pool>, vip: Vip| pool.is_some_and(|pool| pool.contains(vip));
-    // An invalid pool does not show which addresses it is meant to have.
-    if matches!(current, Some(Err(_))) {
-        return record.outside_pool.clone();
+    let mut outside_pool = SortedVecSet::default();
+    for vip in &record.owned {
+        let was_outside = record.outside_pool.contains(vip);
+        let is_outside = match is_in_its_pool(&record.service, *vip, current) {
+            Some(true) => false,
+            Some(false) => {
+                was_outside || is_in_its_pool(&record.service, *vip, before) == Some(true)
+            }
+            None => was_outside,
+        };
+        if is_outside {
+            outside_pool.insert(*vip);
+        }
     }
-    let (before, current) =
-        (before.and_then(|pool| pool.as_ref().ok()), current.and_then(|pool| pool.as_ref().ok()));
-    let is_outside = |vip: &&Vip| {
-        (contains(before, **vip) || record.outside_pool.contains(vip)) && !contains(current, **vip)
-    };
-    record.owned.iter().filter(is_outside).copied().collect()
+    outside_pool
+}
+
+/// Returns whether `vip` is in a pool for `service`. `None`: an invalid pool does not show which addresses it is meant to have.
+fn is_in_its_pool(service: &Service, vip: Vip, pools: &Pools) -> Option<bool> {
+    if let Some(named) = pools.named_covering(vip) {
+        return named.as_ref().ok().map(|pool| pool.rules.admits(service));
+    }
+    match pools.for_namespace(&service.key.namespace) {
+        Some(Ok(pool)) if pool.covers(vip) => Some(true),
+        Some(Err(_)) => None,
+        _ if pools.has_unreadable_addresses() => None,
+        _ => Some(false),
+    }
 }
 
 fn outside_pool_message(
@@ -452,7 +487,11 @@ fn outside_pool_message(
 ) -> String {
     let addresses = outside_pool.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
     let pool = pools.and_then(|pools| pools.for_namespace(&key.namespace)?.as_ref().ok());
-    let pool = pool.map_or_else(|| "in any pool".to_owned(), |pool| format!("in {}", pool.key));
+    let pool = match pool {
+        _ if pools.is_some_and(Pools::has_named) => "in a pool that it may use".to_owned(),
+        Some(pool) => format!("in {}", pool.key),
+        None => "in any pool".to_owned(),
+    };
     format!(
         "the Service keeps {addresses}, no longer {pool}: remove the annotation {LOADBALANCER_IPS} and spec.loadBalancerIP to get another address"
     )
@@ -474,6 +513,7 @@ impl IpamState {
         for vip in before.difference(&addresses) {
             freed |= self.in_use.unreserve(*vip, &reserver);
             self.requeue_conflicting(*vip);
+            self.requeue_partners(*vip);
         }
         if freed {
             self.requeue_next_waiting();

@@ -27,13 +27,15 @@ pub enum RefusalReason {
     CloudRequestFailed,
     /// The Service has too many addresses or ports, or an annotation is too long.
     LimitExceeded,
-    /// Tenants are isolated, and the requested address is not in the pool of the namespace.
+    /// The pool does not admit the Service, or tenants are isolated and the address is in no pool of the namespace.
     NotAllowed,
+    /// The Service requests a named pool that does not exist.
+    UnknownPool,
 }
 
 impl RefusalReason {
     /// All reasons.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::NoPool,
         Self::PoolEmpty,
         Self::PoolSyntax,
@@ -45,6 +47,7 @@ impl RefusalReason {
         Self::CloudRequestFailed,
         Self::LimitExceeded,
         Self::NotAllowed,
+        Self::UnknownPool,
     ];
 }
 
@@ -62,6 +65,7 @@ impl fmt::Display for RefusalReason {
             Self::CloudRequestFailed => "CloudRequestFailed",
             Self::LimitExceeded => "LimitExceeded",
             Self::NotAllowed => "NotAllowed",
+            Self::UnknownPool => "UnknownPool",
         })
     }
 }
@@ -88,7 +92,7 @@ pub(crate) struct RefusalWithShortage {
     /// Reason and message.
     pub(crate) refusal: Refusal,
     /// The queue to wait in; `None` if a free address would not help.
-    pub(crate) shortage: Option<Shortage>,
+    pub(crate) shortage: Option<Box<Shortage>>,
 }
 
 impl From<Refusal> for RefusalWithShortage {

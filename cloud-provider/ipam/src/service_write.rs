@@ -1,5 +1,9 @@
 //! A planned write of a Service: the changes, and the resourceVersion that they were decided for.
 
+use crate::request::{
+    allocated_for, allocated_from, current_request, has_metallb_annotation, metallb_ips,
+    recorded_request,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use types::address::{AddressRequest, Family};
@@ -50,6 +54,12 @@ pub struct ServiceWrite {
     /// The annotation [`types::annotations::FENCE`].
     #[serde(default)]
     pub fence: Edit<String>,
+    /// The annotation [`types::annotations::ALLOCATED_FROM`].
+    #[serde(default)]
+    pub allocated_from: Edit<String>,
+    /// The annotation [`types::annotations::ALLOCATED_FOR`].
+    #[serde(default)]
+    pub allocated_for: Edit<String>,
     /// The complete new list of finalizers; `None`: unchanged.
     pub finalizers: Option<Vec<String>>,
     /// The ConfigMap key of the pool that addresses were taken from, for the Event; it is not written to the Service.
@@ -69,6 +79,8 @@ impl ServiceWrite {
             interface: Edit::Keep,
             label: Edit::Keep,
             fence: Edit::Keep,
+            allocated_from: Edit::Keep,
+            allocated_for: Edit::Keep,
             finalizers: None,
             pool: None,
         }
@@ -92,10 +104,25 @@ impl ServiceWrite {
         write
     }
 
-    /// Sets `spec.loadBalancerIP`, unless the manifest of `service` has that field.
-    pub(crate) fn set_load_balancer_ip(&mut self, service: &Service, address: AddressRequest) {
-        if !service.options.applied.load_balancer_ip {
-            self.load_balancer_ip = Edit::Set(address.to_string());
+    /// Sets `spec.loadBalancerIP` to the first of `addresses`, unless the manifest of `service` has that field, or the field
+    /// would keep the Service from going back to MetalLB.
+    pub(crate) fn copy_to_load_balancer_ip(
+        &mut self,
+        service: &Service,
+        addresses: &[AddressRequest],
+    ) {
+        let Some(first) = addresses.first() else { return };
+        if service.options.applied.load_balancer_ip {
+            return;
+        }
+        let is_adopted =
+            !service.is_managed && first.vip().is_some_and(|vip| service.has_in_status(vip));
+        let may_go_back = is_adopted || has_metallb_annotation(service);
+        // MetalLB refuses the field beside its own annotation, and on a Service with two families.
+        if metallb_ips(service).is_some() || (may_go_back && service.families.len() > 1) {
+            self.load_balancer_ip = Edit::remove_if(service.load_balancer_ip.is_some());
+        } else {
+            self.load_balancer_ip = Edit::Set(first.to_string());
         }
     }
 
@@ -123,6 +150,8 @@ impl ServiceWrite {
             load_balancer_ip: Edit::remove_if(mirrors_annotation(service)),
             label: Edit::remove_if(service.is_managed && !service.options.applied.label),
             fence: Edit::remove_if(service.has_fence),
+            allocated_from: Edit::remove_if(allocated_from(service).is_some()),
+            allocated_for: Edit::remove_if(allocated_for(service).is_some()),
             ..Self::remove_finalizer(service)
         }
     }
@@ -138,6 +167,8 @@ impl ServiceWrite {
             ("loadBalancerIP", &self.load_balancer_ip),
             ("interface", &self.interface),
             ("label", &self.label),
+            ("allocatedFrom", &self.allocated_from),
+            ("allocatedFor", &self.allocated_for),
         ];
         for (name, edit) in edits {
             if !edit.is_keep() {
@@ -156,8 +187,15 @@ impl ServiceWrite {
 
     /// Returns whether there are any changes.
     pub(crate) fn is_needed(&self) -> bool {
-        let texts =
-            [&self.annotation, &self.load_balancer_ip, &self.interface, &self.label, &self.fence];
+        let texts = [
+            &self.annotation,
+            &self.load_balancer_ip,
+            &self.interface,
+            &self.label,
+            &self.fence,
+            &self.allocated_from,
+            &self.allocated_for,
+        ];
         !texts.iter().all(|text| text.is_keep()) || self.finalizers.is_some()
     }
 }
@@ -198,6 +236,10 @@ pub(crate) struct PendingEdit {
     pub(crate) gained_family: bool,
     /// Whether an address family was removed, so that an address may have to go.
     pub(crate) lost_family: bool,
+    /// Whether the annotation with the addresses was edited together with the request, or after it.
+    pub(crate) edited_addresses: bool,
+    /// The request before an edit, as long as the Service has no record of it.
+    pub(crate) unrecorded_request: Option<String>,
 }
 
 /// The address field that has to be updated to match the other one.
@@ -221,13 +263,15 @@ impl PendingEdit {
         let is_managed = before.is_managed && !before.families.is_empty();
         let gained = is_managed && gains_family(after, &before.families);
         let lost = is_managed && before.families.iter().any(|one| !after.families.contains(one));
+        let edited_addresses = has_edited_addresses(before, after, pending);
+        let unrecorded_request = unrecorded_request(before, after, pending);
         if after.options.applied.annotation {
             let sync = match (same_annotation, same_spec) {
                 (true, true) if pending.sync == FieldSync::UpdateSpec => FieldSync::UpdateSpec,
                 (false, true) => sync_after_annotation_edit(before, after),
                 _ => FieldSync::Neither,
             };
-            return Self { sync, ..Self::default() };
+            return Self { sync, edited_addresses, unrecorded_request, ..Self::default() };
         }
         Self {
             sync: match (same_annotation, same_spec) {
@@ -238,8 +282,35 @@ impl PendingEdit {
             },
             gained_family: same_annotation && (pending.gained_family || gained),
             lost_family: same_annotation && (pending.lost_family || lost),
+            edited_addresses,
+            unrecorded_request,
         }
     }
+}
+
+fn has_edited_addresses(before: &Service, after: &Service, pending: &PendingEdit) -> bool {
+    // Addresses that come with our label or a new record were written by a provider.
+    if !before.is_managed || recorded_request(before) != recorded_request(after) {
+        return false;
+    }
+    if before.loadbalancer_ips != after.loadbalancer_ips {
+        return true;
+    }
+    pending.edited_addresses && current_request(before) == current_request(after)
+}
+
+fn unrecorded_request(before: &Service, after: &Service, pending: &PendingEdit) -> Option<String> {
+    if recorded_request(after).is_some() {
+        return None;
+    }
+    if pending.unrecorded_request.is_some() {
+        return pending.unrecorded_request.clone();
+    }
+    let former = current_request(before);
+    if !before.is_managed || former == current_request(after) {
+        return None;
+    }
+    Some(former)
 }
 
 /// Returns whether `service` may have an address family that is not in `families`.

@@ -3,9 +3,12 @@
 use crate::cloud_needs::{CloudNeeds, requests_nothing};
 use crate::free_addresses::{AddressUsage, PoolState, Reserver};
 use crate::plan::Plan;
+use crate::pool_choice::AutomaticPools;
 use crate::port_ranges::PortRanges;
 use crate::refusal::RefusalReason;
+use crate::request::{has_new_request, metallb_ips, recorded_request};
 use crate::service_write::{PendingEdit, has_provider_marks};
+use crate::sharing_keys::{SharingGroup, SharingKeys, sharing_key};
 use crate::sorted_vec_set::SortedVecSet;
 use crate::wait_queues::WaitQueues;
 use serde::{Deserialize, Serialize};
@@ -30,6 +33,9 @@ pub struct IpamState {
     pub(crate) ports: Option<PortRanges>,
     /// `None` until the ConfigMap has been read, or found not to exist.
     pub(crate) pools: Option<Pools>,
+    pub(crate) automatic_pools: AutomaticPools,
+    pub(crate) before_pools: BeforePools,
+    pub(crate) sharing_keys: SharingKeys,
     /// Whether all Services have been listed.
     pub(crate) services_synced: bool,
     /// Whether all reserved addresses have been listed.
@@ -98,6 +104,12 @@ impl IpamState {
         Self { config_map, ..self }
     }
 
+    /// Makes requests for fixed addresses wait for the ConfigMap, because a named pool may forbid them.
+    #[must_use]
+    pub fn awaiting_pools(self) -> Self {
+        Self { before_pools: BeforePools::Wait, ..self }
+    }
+
     /// Returns the ConfigMap with the address pools, if it is known.
     #[must_use]
     pub const fn config_map(&self) -> Option<&ObjectKey> {
@@ -121,6 +133,12 @@ impl IpamState {
                 self.apply_reserved(reserver, addresses)
             }
             Event::ReservedAddressesSynced => self.reserved_synced = true,
+            Event::PoolsForbidden => {
+                if self.before_pools == BeforePools::Wait {
+                    self.before_pools = BeforePools::ServeFixedAddresses;
+                    self.to_reconcile.append(&mut self.waiting_for_pools);
+                }
+            }
             Event::PoolsChanged(data) => {
                 self.set_tenant_pools_exist(data.is_some());
                 self.apply_pools(Pools::parse(&data.unwrap_or_default()));
@@ -193,7 +211,7 @@ impl IpamState {
             cloud.record_if_inherited(&service);
         }
         let key = service.key.clone();
-        let visible = visible_vips(&service);
+        let visible = self.claimed_vips(&service);
         // A Service that was replaced by its manifest has lost what this provider wrote, and gets the same addresses again.
         let awaits_addresses = self.is_managed(&service) && requests_nothing(&service);
         let was_fenced = self.end_fencing(&key);
@@ -204,6 +222,7 @@ impl IpamState {
             self.records.get(&key).map_or_else(SortedVecSet::default, |record| record.held.clone());
         for vip in &held_before {
             self.requeue_conflicting(*vip);
+            self.requeue_partners(*vip);
         }
         let keeps_held = awaits_addresses || self.plan.writes.contains_key(&key);
         self.set_held(
@@ -227,6 +246,16 @@ impl IpamState {
             );
             return;
         };
+        if let Some(group) = self.sharing_group(&known.service) {
+            for vip in &known.held {
+                self.sharing_keys.release(&group, *vip);
+            }
+        }
+        if let Some(group) = self.sharing_group(&service) {
+            for vip in &known.held {
+                self.sharing_keys.hold(&group, *vip);
+            }
+        }
         let same_sharing = known.service.ports == service.ports
             && known.service.traffic_policy == service.traffic_policy;
         if !same_sharing {
@@ -247,6 +276,7 @@ impl IpamState {
         self.plan.writes.remove(key);
         self.set_refusal(key, None);
         self.plan.outside_pool.remove(key);
+        self.plan.unmet_requests.remove(key);
         self.changed.insert(key.clone());
         self.to_reconcile.remove(key);
         self.waiting_for_pools.remove(key);
@@ -263,6 +293,7 @@ impl IpamState {
             return;
         }
         self.in_use.set_pools(&pools);
+        self.automatic_pools = AutomaticPools::new(&pools);
         let before = self.pools.replace(pools);
         self.update_port_tracking();
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
@@ -278,16 +309,40 @@ impl IpamState {
         if let Some(record) = self.records.get_mut(key) {
             decided.into_iter().for_each(|vip| record.in_flight.insert(vip));
         }
-        let Some(ServiceRecord { service, in_flight, .. }) = self.records.get(key).map(Box::as_ref)
-        else {
-            return;
-        };
-        let mut wanted = visible_vips(service);
+        let Some(record) = self.records.get(key) else { return };
+        let mut wanted = self.claimed_vips(&record.service);
+        // A Service must not block the addresses of a pool that is not for it.
         wanted.retain(|vip| {
-            service.has_in_status(*vip) || self.tenant_refusal(service, *vip).is_none()
+            let reason = self.admission_refusal(record, *vip).map(|refusal| refusal.reason);
+            record.service.has_in_status(*vip) || reason != Some(RefusalReason::NotAllowed)
         });
-        wanted.extend(in_flight);
+        wanted.extend(&record.in_flight);
         self.set_held(key, wanted);
+    }
+
+    /// Returns the addresses in the fields of a Service, and those that it waits for by the annotation of MetalLB.
+    fn claimed_vips(&self, service: &Service) -> BTreeSet<Vip> {
+        let mut vips = visible_vips(service);
+        let Some(annotation) = metallb_ips(service) else { return vips };
+        let is_edited =
+            recorded_request(service).is_some_and(|former| has_new_request(service, former));
+        // A leftover annotation on a Service that has its addresses blocks nothing.
+        if self.is_managed(service) && !service.deleting && (is_edited || requests_nothing(service))
+        {
+            vips.extend(
+                annotation.value.split(',').filter_map(|text| text.trim().parse::<Vip>().ok()),
+            );
+        }
+        vips
+    }
+
+    /// Returns the Services with which `service` may share an address by its key.
+    pub(crate) fn sharing_group(&self, service: &Service) -> Option<SharingGroup> {
+        let mut group = SharingGroup { key: sharing_key(service)?.to_owned(), namespace: None };
+        if self.isolation != Isolation::Off {
+            group.namespace = Some(service.key.namespace.clone());
+        }
+        Some(group)
     }
 
     fn set_held(&mut self, key: &ServiceKey, wanted: BTreeSet<Vip>) {
@@ -295,6 +350,14 @@ impl IpamState {
         let held = &record.held;
         let released: Vec<_> = held.iter().copied().filter(|vip| !wanted.contains(vip)).collect();
         let added: Vec<_> = wanted.iter().copied().filter(|vip| !held.contains(vip)).collect();
+        if let Some(group) = self.sharing_group(&record.service) {
+            for vip in &released {
+                self.sharing_keys.release(&group, *vip);
+            }
+            for vip in &added {
+                self.sharing_keys.hold(&group, *vip);
+            }
+        }
         for vip in &released {
             self.remove_ports(key, *vip);
         }
@@ -304,6 +367,7 @@ impl IpamState {
         }
         for vip in &added {
             self.in_use.hold(*vip, key);
+            self.requeue_partners(*vip);
         }
         if !added.is_empty() {
             self.add_ports(key);
@@ -316,6 +380,7 @@ impl IpamState {
             // A shared address has free ports as soon as one of its holders releases it.
             freed |= self.in_use.release(vip, key) || self.ports.is_some();
             self.requeue_conflicting(vip);
+            self.requeue_partners(vip);
         }
         if freed {
             self.requeue_next_waiting();
@@ -325,6 +390,19 @@ impl IpamState {
     /// Reconciles the first Service of every wait queue again.
     pub(crate) fn requeue_next_waiting(&mut self) {
         self.to_reconcile.extend(self.waiting.next_in_line().cloned());
+    }
+
+    /// Reconciles the waiting Services again that have the sharing key of a holder of `vip`: they may now be able to join it.
+    pub(crate) fn requeue_partners(&mut self, vip: Vip) {
+        if !self.waiting.has_sharing_groups() {
+            return;
+        }
+        let holders = self.in_use.holders(vip).filter_map(|key| self.records.get(key));
+        let groups: BTreeSet<_> =
+            holders.filter_map(|record| self.sharing_group(&record.service)).collect();
+        for group in groups {
+            self.to_reconcile.extend(self.waiting.next_in_group(group));
+        }
     }
 
     /// Reconciles the refused Services that hold `vip` again: the conflict may be resolved.
@@ -355,6 +433,16 @@ impl ServiceRecord {
             outside_pool: SortedVecSet::default(),
             pending_edit: PendingEdit::default(),
         }
+    }
+
+    /// Returns the request that its addresses were chosen for, if that is known.
+    pub(crate) fn former_request(&self) -> Option<&str> {
+        recorded_request(&self.service).or(self.pending_edit.unrecorded_request.as_deref())
+    }
+
+    /// Returns whether it has requested another pool, or other addresses by the annotation of MetalLB, since then.
+    pub(crate) fn has_edited_request(&self) -> bool {
+        self.former_request().is_some_and(|former| has_new_request(&self.service, former))
     }
 
     fn update(&mut self, service: Service, is_managed: bool) {
@@ -408,6 +496,8 @@ pub enum Event {
     /// The `data` of the ConfigMap with the address pools; `None`: it does not exist. Before the first event of this
     /// kind no address is assigned from a pool, and no Service is refused because of a missing pool.
     PoolsChanged(Option<BTreeMap<String, String>>),
+    /// The role does not allow reading that ConfigMap, so Services with a fixed address stop waiting for it.
+    PoolsForbidden,
     /// All current addresses of a node or a part of the control plane. An empty set removes them.
     ReservedAddressesChanged(Reserver, BTreeSet<Vip>),
     /// The API server rejected the fencing update of this Service, for example by an admission policy.
@@ -455,6 +545,14 @@ impl Snapshot {
         state.apply(Event::ReservedAddressesSynced);
         state
     }
+}
+
+/// What is done until the ConfigMap has been read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum BeforePools {
+    #[default]
+    ServeFixedAddresses,
+    Wait,
 }
 
 /// Whether tenants are isolated.

@@ -7,17 +7,20 @@
 //!   it is refused for the same reason --> so would be all behind it, and nothing more is done
 //! ```
 
+use crate::sharing_keys::SharingGroup;
 use std::collections::{BTreeMap, BTreeSet};
-use types::address::Family;
+use std::sync::Arc;
 use types::kubernetes::{ServiceKey, ServicePort};
 
 /// The missing resource that a Service waits for.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Shortage {
-    /// The ConfigMap key of the pool.
-    pub(crate) pool: String,
-    /// The address families without a free address.
-    pub(crate) families: Vec<Family>,
+    /// The Services whose addresses it could share by its key. It comes first, so that the queues of a group are adjacent.
+    pub(crate) group: Option<SharingGroup>,
+    /// The pods that those Services need to have; see [`crate::sharing_keys::local_pods`].
+    pub(crate) local_pods: Option<(Arc<str>, u64)>,
+    /// Hash of the pools and families without a free address. A list could have hundreds of entries for each Service.
+    pub(crate) pools: u64,
     /// The ports that are not free on any address; empty for a Service that does not share addresses.
     pub(crate) ports: Vec<ServicePort>,
 }
@@ -57,6 +60,21 @@ impl WaitQueues {
             self.queues.remove(previous);
         }
         next
+    }
+
+    /// Returns whether a Service with a sharing key waits.
+    pub(crate) fn has_sharing_groups(&self) -> bool {
+        self.queues.last_key_value().is_some_and(|(shortage, _)| shortage.group.is_some())
+    }
+
+    /// Returns the first Service of every queue of `group`.
+    pub(crate) fn next_in_group(&self, group: SharingGroup) -> Vec<ServiceKey> {
+        let first = Shortage { group: Some(group), ..Shortage::default() };
+        let queues = self
+            .queues
+            .range(first.clone()..)
+            .take_while(|(shortage, _)| shortage.group == first.group);
+        queues.filter_map(|(_, queue)| queue.first().cloned()).collect()
     }
 
     /// Returns the first Service of every queue.

@@ -10,6 +10,8 @@ fn one_patch_has_all_changes_and_nothing_else() {
         interface: Edit::Set("eth1".to_owned()),
         label: Edit::Remove,
         fence: Edit::Remove,
+        allocated_from: Edit::Set("dmz".to_owned()),
+        allocated_for: Edit::Remove,
         finalizers: Some(vec!["f".to_owned()]),
         pool: None,
     };
@@ -19,6 +21,8 @@ fn one_patch_has_all_changes_and_nothing_else() {
             "kube-vip.io/loadbalancerIPs": "10.0.0.1",
             "kube-vip.io/serviceInterface": "eth1",
             "kube-vip.io/fence": null,
+            "kube-vip.io/allocated-from-pool": "dmz",
+            "kube-vip.io/allocated-for": null,
         },
         "labels": {"implementation": null},
         "finalizers": ["f"],

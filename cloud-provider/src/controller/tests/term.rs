@@ -89,9 +89,14 @@ async fn refusal_is_reported_once_and_ends_with_its_cause() {
     assert_eq!(fixture.metric("refusals_total{reason=\"NoPool\"}"), Some(1.0));
     assert_eq!(fixture.metric("waiting{reason=\"NoPool\"}"), Some(1.0));
     fixture.change_pools(&json!({"range-global": "nonsense"})).await;
-    let event = fixture.request().await;
-    assert_eq!(reason_and_message(&event.body).0, "PoolSyntax");
-    event.accept();
+    let mut subjects = BTreeMap::new();
+    for _ in 0..2 {
+        let event = fixture.request().await;
+        let reason = reason_and_message(&event.body).0.to_owned();
+        subjects.insert(reason, event.body["involvedObject"]["uid"].clone());
+        event.accept();
+    }
+    assert_eq!(json!(subjects), json!({"InvalidPool": "uid-kubevip", "PoolSyntax": "uid-web"}));
     assert_eq!(fixture.metric("refusals_total{reason=\"PoolSyntax\"}"), Some(1.0));
     assert_eq!(fixture.metric("waiting{reason=\"NoPool\"}"), Some(0.0));
     fixture.change_pools(&pool("10.0.0.1")).await;

@@ -160,7 +160,8 @@ impl TermFixture {
 fn pools_object(data: &Value, version: u64) -> Value {
     json!({
         "metadata": {
-            "name": "kubevip", "namespace": "kube-system", "resourceVersion": version.to_string()
+            "name": "kubevip", "namespace": "kube-system", "uid": "uid-kubevip",
+            "resourceVersion": version.to_string(),
         },
         "data": data,
     })
