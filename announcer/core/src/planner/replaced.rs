@@ -70,11 +70,12 @@ impl ReplacedServices {
         let Some(known) = known else { return };
         let has_lost_label = known.is_managed && !service.is_managed;
         // An operator may leave the label alone. The cloud provider writes an address from a pool into the spec, too,
-        // except beside MetalLB's annotation for addresses.
+        // except where MetalLB would refuse that after a move back: beside its annotation, and with two families.
         let has_metallb_ips =
             known.options.allocation.as_ref().is_some_and(|options| options.metallb_ips.is_some());
+        let may_lack_spec = has_metallb_ips || known.families.len() > 1;
         let may_be_from_pool =
-            known.is_managed && (known.load_balancer_ip.is_some() || has_metallb_ips);
+            known.is_managed && (known.load_balancer_ip.is_some() || may_lack_spec);
         let awaits_provider = has_lost_label || may_be_from_pool || deadline.is_some();
         if awaits_provider && has_lost_addresses(known, service) {
             let deadline = deadline.unwrap_or(now + KNOWN_ADDRESS_TIMEOUT);
