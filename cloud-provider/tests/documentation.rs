@@ -58,7 +58,7 @@ fn documented_output_is_current() {
     let text = std::fs::read_to_string(format!("{ROOT}/docs/reference/cli.md")).unwrap();
     let shown = text.split("<!-- ").skip(1).filter_map(|part| part.split_once(" -->\n"));
     let shown: Vec<_> = shown.filter(|(name, _)| name.contains('/')).collect();
-    assert_eq!(shown.len(), 3);
+    assert_eq!(shown.len(), 4);
     for (name, block) in shown {
         let block: Vec<_> = block
             .lines()

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
 use tests::api_server::Bare;
-use tests::cluster::service::NewService;
+use tests::cluster::service::{NewService, TestService};
 use tests::cluster::{LATER, SYSTEM};
-use tests::local::{ScratchFile, cloud_provider, program};
+use tests::local::{ScratchFile, cloud_provider, program, root};
 use tests::process::{Ended, run};
 use types::annotations::LOADBALANCER_IPS;
 
@@ -186,5 +186,35 @@ async fn service_list_includes_all_pages() -> Result<()> {
         .flatten()
         .filter_map(|entry| entry["address"].as_str());
     assert_eq!(held.collect::<BTreeSet<_>>().len(), COUNT, "{}", ended.stderr);
+    Ok(())
+}
+
+#[tokio::test]
+async fn check_predicts_the_named_pools_that_pools_then_shows() -> Result<()> {
+    let bare = Bare::start().await?;
+    let example = root().join("examples/named-pools.yaml");
+    let name = example.to_string_lossy();
+    let ended = ask(bare.admin(), &["check", "-o=json", "-f", &name], &[]).await?;
+    assert!(ended.status.success(), "{ended:?}");
+    let checked: Value = serde_json::from_str(&ended.stdout)?;
+    let predictions = checked["services"].as_array().context("no Services")?;
+    assert_eq!(predictions.len(), 3, "{checked}");
+
+    bare.apply(&example).await?;
+    let provider = cloud_provider(bare.provider())?;
+    let services = bare.services("example-pools");
+    for prediction in predictions {
+        let made = services.get(prediction["name"].as_str().context("no name")?).await?;
+        let given = TestService::new(services.clone(), &made).allocated(LATER).await;
+        let given = given.with_context(|| provider.last_lines())?;
+        assert_eq!(prediction["addresses"], json!(given), "{prediction}");
+    }
+    let ended = ask(bare.provider(), &["pools", "--summary"], &[]).await?;
+    let expected = "\
+POOL            FAMILY   SIZE   USED   FREE
+pool-internal   IPv4     11     1      10
+pool-public     IPv4     4      1      3
+";
+    assert_eq!(ended.stdout, expected);
     Ok(())
 }

@@ -1,14 +1,19 @@
 //! `kube-vip-cloud-provider check`: validates a ConfigMap with address pools before it is applied.
 
+mod parsed_pools;
+mod service_choices;
+
 use crate::commands::Command;
 use crate::commands::pools::read_cluster;
 use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
 use ipam::check_config_map::{Finding, Rule, Severity, validate};
 use ipam::state::Snapshot;
+use parsed_pools::{ParsedPool, parse_pools, pool_table};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
+use service_choices::{ServiceChoice, choose_pools, service_table};
 use shared::cli::{
     self, OUTPUT_FLAG, OutputFormat, exit_with_usage_error, print_stderr, print_stdout,
 };
@@ -17,6 +22,7 @@ use std::io::Read;
 use std::process::ExitCode;
 use types::define_settings;
 use types::kubernetes::ObjectKey;
+use types::pools::pool_name;
 use types::settings::parse_go_bool;
 use types::text::copy_and_paste_fault;
 
@@ -31,7 +37,7 @@ define_settings! {
     const FILENAME {
         flag: "filename", aliases: &["f"],
         value_name: "FILE",
-        help: "YAML or JSON file with the ConfigMap, or - for standard input. Other objects in the file are ignored. May be repeated.",
+        help: "YAML or JSON file with the ConfigMap, or - for standard input. Services in the file are shown with the pool that they would get. May be repeated.",
     }
 }
 define_settings! {
@@ -66,8 +72,12 @@ pub(super) struct CheckResult {
     file: String,
     /// Errors and warnings.
     findings: Vec<Finding>,
-    /// Messages about parts of the cluster that could not be read.
+    /// Messages about parts of the cluster and the files that could not be read.
     notes: Vec<String>,
+    /// The valid pools.
+    pools: Vec<ParsedPool>,
+    /// What the Services in the files would get.
+    services: Vec<ServiceChoice>,
 }
 
 #[derive(Serialize)]
@@ -77,6 +87,8 @@ struct CheckJson<'a> {
     warnings: usize,
     findings: Vec<FindingJson>,
     notes: &'a [String],
+    pools: &'a [ParsedPool],
+    services: &'a [ServiceChoice],
 }
 
 #[derive(Serialize)]
@@ -167,18 +179,38 @@ impl CheckResult {
     pub(super) fn from_config_map(
         config_map: ParsedConfigMap,
         snapshot: Option<Snapshot>,
-        notes: Vec<String>,
+        mut notes: Vec<String>,
     ) -> Self {
         let mut findings = config_map.findings;
+        let mut pools = Vec::new();
+        let mut services = Vec::new();
         if let Some(data) = &config_map.data {
+            pools = parse_pools(data);
+            services =
+                choose_pools(data, &config_map.load_balancers, snapshot.as_ref(), &mut notes);
             findings.extend(validate(data, snapshot));
         }
         findings.sort_by_key(|finding| finding.rule.severity());
-        Self { file: config_map.file, findings, notes }
+        Self { file: config_map.file, findings, notes, pools, services }
     }
 
-    /// Text output: one line per finding, then the totals.
+    /// Text output: tables of pools and Services, and the findings.
     pub(super) fn text(&self) -> String {
+        let mut parts = Vec::new();
+        // Scripts may compare the output for a ConfigMap that has only `cidr-` and `range-` keys, so that gets no table.
+        let has_named_pool = self.pools.iter().any(|parsed| pool_name(&parsed.pool).is_some());
+        if has_named_pool || (!self.pools.is_empty() && !self.services.is_empty()) {
+            parts.push(pool_table(&self.pools));
+        }
+        if !self.services.is_empty() {
+            parts.push(service_table(&self.services));
+        }
+        parts.push(self.findings_text());
+        parts.join("\n")
+    }
+
+    /// One line per finding, then the totals.
+    fn findings_text(&self) -> String {
         let file = &self.file;
         let line = |finding: &Finding| {
             format!("{file}: {}: {finding} [{}]\n", finding.rule.severity(), finding.rule)
@@ -207,6 +239,8 @@ impl CheckResult {
             warnings: self.count(Severity::Warning),
             findings: self.findings.iter().map(finding).collect(),
             notes: &self.notes,
+            pools: &self.pools,
+            services: &self.services,
         })
     }
 
@@ -243,6 +277,8 @@ pub(crate) struct ParsedConfigMap {
     data: Option<BTreeMap<String, String>>,
     /// Problems with the files and the object itself.
     findings: Vec<Finding>,
+    /// The Services of type LoadBalancer in the files.
+    load_balancers: Vec<Value>,
 }
 
 /// A Kubernetes object and its file.
@@ -262,6 +298,12 @@ impl Object<'_> {
 
     fn is_config_map(&self) -> bool {
         self.text("kind") == "ConfigMap" && self.text("apiVersion") == "v1"
+    }
+
+    fn is_load_balancer(&self) -> bool {
+        let service_type = self.fields.get("spec").and_then(|spec| spec.get("type"));
+        self.text("kind") == "Service"
+            && service_type.and_then(Value::as_str) == Some("LoadBalancer")
     }
 
     fn matches_key(&self, key: &ObjectKey) -> bool {
@@ -323,7 +365,9 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
             Some(matching.last().copied().unwrap_or(one))
         }
     };
-    let Some(object) = chosen else { return ParsedConfigMap { file: first, data: None, findings } };
+    let Some(object) = chosen else {
+        return ParsedConfigMap { file: first, data: None, findings, load_balancers: Vec::new() };
+    };
     if object.metadata("namespace").is_none() {
         let message = format!(
             "the ConfigMap has no namespace: add metadata.namespace: {0}, or apply it with --namespace {0}",
@@ -332,7 +376,12 @@ pub(super) fn find_config_map(files: &[InputFile], key: &ObjectKey) -> ParsedCon
         findings.push(Finding::for_config_map(Rule::NamespaceMissing, message));
     }
     let data = read_config_map_data(object, &mut findings);
-    ParsedConfigMap { file: object.file.to_owned(), data: Some(data), findings }
+    let load_balancers = objects
+        .iter()
+        .filter(|other| other.is_load_balancer())
+        .map(|service| Value::Object(service.fields.clone()))
+        .collect();
+    ParsedConfigMap { file: object.file.to_owned(), data: Some(data), findings, load_balancers }
 }
 
 /// Parses the documents of a file. What copying from a web page has left is named instead of what the parser says: that
@@ -448,7 +497,7 @@ fn read_config_map_data(
             )));
             continue;
         }
-        match text(value) {
+        match text(key, value) {
             Ok(text) => drop(data.insert(key.clone(), text)),
             Err((intended, message)) => {
                 findings.push(Finding::for_key(key, Rule::NotAllowed, message));
@@ -470,7 +519,7 @@ fn is_valid_config_map_key(key: &str) -> bool {
 }
 
 /// Returns the value if it is a string, otherwise the string that was probably intended, if any, and the error message.
-fn text(value: &Value) -> Result<String, (Option<String>, String)> {
+fn text(key: &str, value: &Value) -> Result<String, (Option<String>, String)> {
     match value {
         Value::String(text) => Ok(text.clone()),
         Value::Bool(_) | Value::Number(_) => {
@@ -479,6 +528,10 @@ fn text(value: &Value) -> Result<String, (Option<String>, String)> {
             Err((Some(intended), message))
         }
         Value::Null => Err((None, "has no value: set one, or remove the key".to_owned())),
+        Value::Object(_) if pool_name(key).is_some() => {
+            let message = format!("is not a string: write \"{key}: |\" above its fields");
+            Err((Some(value.to_string()), message))
+        }
         Value::Array(_) | Value::Object(_) => {
             Err((None, "is not a string: write one string with comma-separated entries".to_owned()))
         }

@@ -72,7 +72,8 @@ const CHECK: Page = Page {
     summary: "Validate a ConfigMap with address pools before you apply it",
     description: &[
         "Finds errors in the file, and reads the cluster to show the effect on existing Services. \
-         Changes nothing.",
+         Prints named pools as it has read them, and the pool that each Service in the file would \
+         get. Changes nothing.",
     ],
     usage: &["kube-vip-cloud-provider check -f FILE [OPTIONS]"],
     examples: &[

@@ -196,3 +196,46 @@ fn wrong_kind_is_not_told_to_change_its_name() {
         assert!(message.ends_with(": write apiVersion: v1 and kind: ConfigMap"), "{message}");
     }
 }
+
+/// Checks `texts` without a cluster.
+fn checked(texts: &[&str]) -> CheckResult {
+    CheckResult::from_config_map(parsed(texts), None, Vec::new())
+}
+
+/// Returns a ConfigMap whose only key is `pool-dmz`.
+fn with_named_pool(value: &str) -> String {
+    GOOD.replace("cidr-global: 192.0.2.1", &format!("pool-dmz: {value}"))
+}
+
+#[test]
+fn error_in_a_named_pool_names_pool_field_and_remedy() {
+    for (value, words) in [
+        ("'{addresses: 192.0.2.1, namspaces: [shop]}'", ["namspaces", "did you mean namespaces?"]),
+        ("'{addresses: 192.0.2.1, services: [a in b]}'", ["services", "as for kubectl"]),
+        ("'addresses: 192.0.2.0/33'", ["addresses", "from 0 to 32"]),
+        ("{addresses: 192.0.2.1}", ["is not a string", "\"pool-dmz: |\""]),
+    ] {
+        let result = checked(&[&with_named_pool(value)]);
+        let text = result.text();
+        assert!(!result.is_valid(false), "{text}");
+        assert!(text.contains("0.yaml: error: pool-dmz: "), "{text}");
+        assert!(words.iter().all(|word| text.contains(word)), "{text}");
+        assert!(text.ends_with("0.yaml: 1 error, 0 warnings\n"), "{text}");
+    }
+}
+
+#[test]
+fn unreadable_service_is_noted_and_is_no_error() {
+    let service = "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer, ports: 80}}";
+    let result = checked(&[GOOD, service]);
+    assert!(result.is_valid(true));
+    assert!(result.notes[0].starts_with("Service \"web\" not checked: "), "{:?}", result.notes);
+}
+
+#[test]
+fn service_without_a_family_is_not_promised_an_ipv6_pool() {
+    let service =
+        "{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {type: LoadBalancer}}";
+    let text = checked(&[&with_named_pool("'addresses: 2001:db8::/64'"), service]).text();
+    assert!(text.contains("pool-dmz has no IPv4 addresses"), "{text}");
+}

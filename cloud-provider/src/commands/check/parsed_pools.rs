@@ -1,0 +1,86 @@
+//! The valid pools of a ConfigMap as the provider understands them, for the output of `check`.
+
+use serde::Serialize;
+use shared::cli::format_table;
+use std::collections::BTreeMap;
+use types::address::Family;
+use types::pools::{Pool, Pools, Supply, vip_from_number};
+
+/// A valid pool. The JSON form is documented in docs/reference/cli.md.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ParsedPool {
+    /// The ConfigMap key.
+    pub(super) pool: String,
+    addresses: Vec<String>,
+    auto_assign: bool,
+    namespaces: Vec<String>,
+    services: Vec<String>,
+    priority: Option<u32>,
+}
+
+/// Returns the valid pools, ordered by key.
+pub(super) fn parse_pools(data: &BTreeMap<String, String>) -> Vec<ParsedPool> {
+    let pools = Pools::parse(data);
+    let mut parsed = Vec::new();
+    for pool in pools.valid() {
+        parsed.push(ParsedPool {
+            pool: pool.key.clone(),
+            addresses: pool.families().flat_map(|family| ranges(pool, family)).collect(),
+            auto_assign: pool.rules.auto_assign && pools.shadowed_by(&pool.key).is_none(),
+            namespaces: namespaces(pool),
+            services: pool.rules.services.iter().map(ToString::to_string).collect(),
+            priority: pool.rules.priority,
+        });
+    }
+    parsed
+}
+
+fn namespaces(pool: &Pool) -> Vec<String> {
+    if pool.is_private()
+        && let Some((_, namespace)) = pool.key.split_once('-')
+    {
+        return vec![namespace.to_owned()];
+    }
+    pool.rules.namespaces.iter().cloned().collect()
+}
+
+/// Returns ranges instead of the entries as written, because they show what named pools have cut out.
+fn ranges(pool: &Pool, family: Family) -> Vec<String> {
+    let all_ranges = match pool.supply(family) {
+        Supply::Nothing => return Vec::new(),
+        Supply::AskDhcp => return vec![format!("DHCP ({family})")],
+        Supply::Addresses(set) => set.all_ranges(),
+    };
+    let mut texts = Vec::new();
+    for range in all_ranges.iter() {
+        let Some(first) = vip_from_number(family, *range.start()) else { continue };
+        let Some(last) = vip_from_number(family, *range.end()) else { continue };
+        if first == last {
+            texts.push(first.to_string());
+        } else {
+            texts.push(format!("{first}-{last}"));
+        }
+    }
+    texts
+}
+
+pub(super) fn pool_table(pools: &[ParsedPool]) -> String {
+    let rows: Vec<_> = pools.iter().map(pool_row).collect();
+    format_table(["POOL", "AUTO-ASSIGN", "PRIORITY", "NAMESPACES", "SERVICES", "ADDRESSES"], &rows)
+}
+
+fn pool_row(pool: &ParsedPool) -> [String; 6] {
+    [
+        pool.pool.clone(),
+        pool.auto_assign.to_string(),
+        pool.priority.map_or_else(|| "-".to_owned(), |priority| priority.to_string()),
+        join_or(&pool.namespaces, ",", "(all)"),
+        join_or(&pool.services, " or ", "(all)"),
+        join_or(&pool.addresses, ",", "(none)"),
+    ]
+}
+
+fn join_or(items: &[String], separator: &str, if_empty: &str) -> String {
+    if items.is_empty() { if_empty.to_owned() } else { items.join(separator) }
+}
