@@ -6,15 +6,28 @@ use prometheus_client::registry::Registry;
 use shared::metrics_docs::metrics_markdown;
 use std::collections::BTreeMap;
 
-/// Returns the metrics of a leader with one pool.
+/// Returns the metrics of a leader with a named pool inside the global one.
 fn registry() -> Registry {
     let mut registry = Registry::default();
     let metrics = Metrics::register(&mut registry);
     let mut state = IpamState::new(None);
-    let pools = BTreeMap::from([("cidr-global".to_owned(), "192.0.2.0/24".to_owned())]);
+    let pools = BTreeMap::from([
+        ("cidr-global".to_owned(), "192.0.2.0/24".to_owned()),
+        ("pool-dmz".to_owned(), "addresses: 192.0.2.16/28".to_owned()),
+    ]);
     state.apply(Event::PoolsChanged(Some(pools)));
     metrics.update_pools(&state);
     registry
+}
+
+#[test]
+fn addresses_of_a_named_pool_count_under_its_key_only() {
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry()).unwrap();
+    for (pool, free) in [("pool-dmz", 16), ("cidr-global", 238)] {
+        let sample = format!("_pool_free{{pool=\"{pool}\",family=\"IPv4\"}} {free}.0\n");
+        assert!(text.contains(&sample), "{sample} is not in {text}");
+    }
 }
 
 #[test]

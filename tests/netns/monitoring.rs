@@ -58,7 +58,7 @@ async fn panels_have_data_and_faults_raise_alerts() -> Result<()> {
         "Node n2 has no fence on eth0",
         "Node n1 has no BGP session with 198.18.0.13:179",
         "Node n2 has no BGP session with 198.18.0.13:179",
-        "Pool range-global has 0 free IPv4 addresses left",
+        "Pool pool-lan has 0 free IPv4 addresses left",
         "Services that are refused an address (Exhausted): 1",
     ];
     wait::answer("an alert for each fault", SOON, || async {

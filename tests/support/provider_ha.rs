@@ -1,5 +1,5 @@
 //! Two cloud providers that stand for one Lease, stopped at random moments, while Services come and go: no address is ever
-//! given twice, none is lost, and all gets well.
+//! given twice or to a Service that its pool does not admit, none is lost, and all gets well.
 //!
 //! ```text
 //!   random requests --> Services --> API server <-- two providers, one of them killed or paused
@@ -9,6 +9,7 @@
 
 mod duplicate_detector;
 mod expected_allocations;
+mod named_pools;
 mod random_services;
 
 use crate::api_server::Bare;
@@ -22,12 +23,14 @@ use expected_allocations::all_is_well;
 use futures::future::{try_join, try_join_all};
 use k8s_openapi::api::core::v1::Service;
 use kube::api::ListParams;
+use named_pools::{NAMED, OPEN_POOLS};
 use random_services::{SHARED, TIGHT, shared, tight_v4, tight_v6};
 use serde_json::json;
 use simulation::rng::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::sleep;
+use types::annotations::POOL;
 
 /// A provider is stopped this long at most after much has begun to happen: about what it takes to write it all.
 const WORK: Duration = Duration::from_millis(150);
@@ -112,7 +115,9 @@ impl Replicas {
     pub async fn start() -> Result<Self> {
         let bare = Bare::start().await?;
         bare.set_pools(&random_services::pools()).await?;
-        try_join(bare.make_namespace(TIGHT), bare.make_namespace(SHARED)).await?;
+        for namespace in [TIGHT, SHARED, NAMED] {
+            bare.make_namespace(namespace).await?;
+        }
         let watchman = DuplicateDetector::start(bare.client.clone());
         let providers = vec![cloud_provider(bare.provider())?, cloud_provider(bare.provider())?];
         Ok(Self { providers, watchman, services: Vec::new(), number: 0, bare })
@@ -175,7 +180,7 @@ impl Replicas {
 
     async fn all(&self) -> Result<Vec<Service>> {
         let mut all = Vec::new();
-        for namespace in [TIGHT, SHARED] {
+        for namespace in [TIGHT, SHARED, NAMED] {
             all.extend(self.bare.services(namespace).list(&ListParams::default()).await?.items);
         }
         Ok(all)
@@ -192,14 +197,21 @@ impl Replicas {
 
     async fn give_all(&mut self) -> Result<()> {
         self.clear().await?;
-        for (namespace, family, pool) in
-            [(TIGHT, "IPv4", tight_v4()), (TIGHT, "IPv6", tight_v6()), (SHARED, "IPv4", shared())]
-        {
+        let of_family = |family: &str| json!({"spec": {"ipFamilies": [family]}});
+        let mut requests = vec![
+            (TIGHT, of_family("IPv4"), tight_v4()),
+            (TIGHT, of_family("IPv6"), tight_v6()),
+            (SHARED, of_family("IPv4"), shared()),
+        ];
+        for name in OPEN_POOLS {
+            let metadata = json!({"labels": {"tier": "gold"}, "annotations": {POOL: name}});
+            requests.push((NAMED, json!({"metadata": metadata}), named_pools::addresses(name)));
+        }
+        for (namespace, request, pool) in requests {
             let mut given = BTreeSet::new();
             for _ in &pool {
                 self.number += 1;
-                let family = json!({"spec": {"ipFamilies": [family]}});
-                let one = NewService::called(&format!("last-{}", self.number)).with(&family);
+                let one = NewService::called(&format!("last-{}", self.number)).with(&request);
                 let one = self.bare.create(namespace, one).await?;
                 given.extend(one.allocated(LATER).await?);
                 self.services.push(one);

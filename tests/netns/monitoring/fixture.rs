@@ -49,7 +49,8 @@ pub(crate) struct Monitored {
 impl Monitored {
     pub(crate) async fn start() -> Result<Self> {
         let mut segment = BareSegment::make(PODS.len()).await?;
-        segment.api.set_pools(&json!({"range-global": "198.18.0.100-198.18.0.101"})).await?;
+        let pools = json!({"pool-lan": "addresses: 198.18.0.100-198.18.0.101"});
+        segment.api.set_pools(&pools).await?;
         let peer = |node: &str| -> Result<_> {
             Ok(neighbor(PeerName::Address(node.parse()?), THEIRS, OURS))
         };

@@ -1,7 +1,7 @@
 //! Sees every version of every Service, in the order in which they were written, and notices an address that is given
-//! twice, however short.
+//! twice or to a Service that its pool does not admit, however short.
 
-use super::expected_allocations::nothing_is_given_twice;
+use super::expected_allocations::{all_are_admitted, nothing_is_given_twice};
 use anyhow::{Result, bail};
 use futures::{StreamExt, pin_mut};
 use k8s_openapi::api::core::v1::Service;
@@ -26,7 +26,7 @@ impl DuplicateDetector {
         Self { violation, watching }
     }
 
-    /// Fails if an address was given twice at any time until now.
+    /// Fails if an address was given wrongly at any time until now.
     pub(super) fn report(&self) -> Result<()> {
         let violation = self.violation.lock().unwrap_or_else(PoisonError::into_inner);
         violation.as_ref().map_or(Ok(()), |sentence| bail!("for a moment {sentence}"))
@@ -59,7 +59,8 @@ async fn watch(client: Client, violation: Arc<Mutex<Option<String>>>) {
             }
             Ok(Event::InitDone) | Err(_) => {}
         }
-        if let Err(error) = nothing_is_given_twice(services.values()) {
+        let admitted = all_are_admitted(services.values());
+        if let Err(error) = nothing_is_given_twice(services.values()).and(admitted) {
             violation
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)

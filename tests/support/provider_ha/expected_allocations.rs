@@ -1,5 +1,6 @@
 //! Who holds which address, and whether whoever waits for one has to.
 
+use super::named_pools::{NAMED, admits, candidates};
 use super::random_services::{SHARED, TIGHT, shared, tight_v4, tight_v6};
 use crate::cluster::service::allocated;
 use anyhow::{Result, bail, ensure};
@@ -7,7 +8,7 @@ use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use types::annotations::{CLEANUP_FINALIZER, IMPLEMENTATION_LABEL};
+use types::annotations::{CLEANUP_FINALIZER, IMPLEMENTATION_LABEL, POOL, SHARING_KEY};
 
 /// Fails if an address was given to two of `services` that may not share it. What a user asks for in the annotation is
 /// not given before the provider has put its finalizer on.
@@ -33,9 +34,25 @@ pub(super) fn nothing_is_given_twice<'a>(
     Ok(())
 }
 
+/// Fails if a Service was given an address of a pool that does not admit it, or of another one than it asks for.
+pub(super) fn all_are_admitted<'a>(services: impl Iterator<Item = &'a Service>) -> Result<()> {
+    for service in services.filter(|service| is_given(service)) {
+        let name = name(service);
+        for address in allocated(service) {
+            ensure!(admits(service, address), "{name} has {address}, whose pool does not admit it");
+            if let Some(pool) = service.annotations().get(POOL) {
+                let is_in_pool = candidates(service).contains(&address);
+                ensure!(is_in_pool, "{name} has {address}, and asks for the pool {pool}");
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Fails if anything is not as it is to be once nothing disturbs any more.
 pub(super) fn all_is_well(services: &[Service]) -> Result<()> {
     nothing_is_given_twice(services.iter())?;
+    all_are_admitted(services.iter())?;
     for service in services {
         let name = name(service);
         ensure!(service.metadata.deletion_timestamp.is_none(), "{name} does not go");
@@ -75,6 +92,9 @@ fn is_served(service: &Service) -> bool {
 fn has_to_wait(waiting: &Service, services: &[Service]) -> Result<()> {
     let asked = allocated(waiting);
     let others = || services.iter().filter(|other| name(other) != name(waiting));
+    if asked.iter().any(|address| !admits(waiting, *address)) {
+        return Ok(());
+    }
     if !asked.is_empty() {
         let mut rivals = others().filter(|other| is_given(other) && collide(waiting, other));
         let rival =
@@ -84,7 +104,7 @@ fn has_to_wait(waiting: &Service, services: &[Service]) -> Result<()> {
     }
     let free = |address: &&IpAddr| {
         let mut holders = others().filter(|other| shown(other).contains(*address));
-        if waiting.namespace().as_deref() == Some(SHARED) {
+        if matches!(waiting.namespace().as_deref(), Some(SHARED | NAMED)) {
             !holders.any(|holder| collide(waiting, holder))
         } else {
             holders.next().is_none()
@@ -104,6 +124,7 @@ fn pool(service: &Service, family: &str) -> Vec<IpAddr> {
     match (service.namespace().as_deref(), family) {
         (Some(TIGHT), "IPv4") => tight_v4(),
         (Some(TIGHT), _) => tight_v6(),
+        (Some(NAMED), _) => candidates(service),
         _ => shared(),
     }
 }
@@ -123,14 +144,24 @@ fn shown(service: &Service) -> BTreeSet<IpAddr> {
 }
 
 /// Whether the two may not be on one address: they have a port in common, or one of them is to be reached on its own
-/// nodes alone.
+/// nodes alone. In named pools they need the same sharing key and the same policy; all Services have the same selector.
 fn collide(one: &Service, other: &Service) -> bool {
     let local = |service: &Service| {
         let spec = service.spec.as_ref();
         spec.is_some_and(|spec| spec.external_traffic_policy.as_deref() == Some("Local"))
     };
     let ports = ports(other);
-    local(one) || local(other) || self::ports(one).iter().any(|port| ports.contains(port))
+    if self::ports(one).iter().any(|port| ports.contains(port)) {
+        return true;
+    }
+    if one.namespace().as_deref() == Some(NAMED) {
+        let key = one.annotations().get(SHARING_KEY);
+        let have_same_key = key.is_some() && key == other.annotations().get(SHARING_KEY);
+        // The API server removes the policy with the type, before the provider can take the address back.
+        let have_policies = is_load_balancer(one) && is_load_balancer(other);
+        return !have_same_key || (have_policies && local(one) != local(other));
+    }
+    local(one) || local(other)
 }
 
 fn ports(service: &Service) -> Vec<(String, i32)> {
@@ -178,6 +209,28 @@ mod tests {
         nothing_is_given_twice([one.clone(), beside].iter()).unwrap();
         nothing_is_given_twice([one.clone(), same].iter()).unwrap_err();
         nothing_is_given_twice([one, local].iter()).unwrap_err();
+    }
+
+    #[test]
+    fn shared_address_of_a_named_pool_is_a_violation_unless_keys_are_equal() {
+        let with_key = |key: &str, port: u16| {
+            let change = json!({
+                "metadata": {"annotations": {SHARING_KEY: key}},
+                "spec": {"ports": [{"port": port, "protocol": "TCP"}]},
+            });
+            service(NAMED, &format!("{key}-{port}"), Some("198.51.100.66"), &change)
+        };
+        all_is_well(&[with_key("a", 80), with_key("a", 443)]).unwrap();
+        all_is_well(&[with_key("a", 80), with_key("b", 443)]).unwrap_err();
+    }
+
+    #[test]
+    fn address_of_a_pool_that_does_not_admit_the_service_is_a_violation() {
+        let gold = json!({"metadata": {"labels": {"tier": "gold"}}});
+        let address = Some("198.51.100.64");
+        all_is_well(&[service(NAMED, "web", address, &gold)]).unwrap();
+        all_is_well(&[service(NAMED, "web", address, &json!({}))]).unwrap_err();
+        all_is_well(&[service(TIGHT, "web", address, &gold)]).unwrap_err();
     }
 
     #[test]

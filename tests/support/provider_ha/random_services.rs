@@ -1,7 +1,9 @@
 //! Services that come, change and go by chance, many at a time.
 
 use super::Replicas;
+use super::named_pools::{self, CLOSED_ADDRESS, NAMED};
 use crate::api_server::Bare;
+use crate::cluster::merge;
 use crate::cluster::service::{NewService, TestService};
 use anyhow::Result;
 use futures::future::try_join_all;
@@ -9,7 +11,7 @@ use kube::api::DeleteParams;
 use serde_json::{Value, json};
 use simulation::rng::Rng;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{LOADBALANCER_IPS, POOL, SHARING_KEY};
 
 /// A namespace with fewer addresses than there are Services, most of the time: one that was given back is given away
 /// again at once.
@@ -17,18 +19,20 @@ pub(super) const TIGHT: &str = "tight";
 /// A namespace whose Services share addresses by port.
 pub(super) const SHARED: &str = "shared";
 /// Services that stand at a time.
-const FEWEST: usize = 10;
-const MOST: usize = 40;
+const FEWEST: usize = 14;
+const MOST: usize = 55;
 /// What happens at once.
-const BURST: (usize, usize) = (8, 20);
+const BURST: (usize, usize) = (11, 27);
 
 /// The ConfigMap.
 pub(super) fn pools() -> Value {
-    json!({
+    let mut data = json!({
         "cidr-tight": "198.51.100.16/28,2001:db8:51::10/125",
         "cidr-shared": "198.51.100.40/30",
         "allow-share-shared": "true",
-    })
+    });
+    merge(&mut data, &named_pools::keys());
+    data
 }
 
 /// The addresses of the first of these pools.
@@ -107,7 +111,9 @@ impl Replicas {
                 continue;
             }
             let chosen = self.services.swap_remove(rng.between(0, standing.saturating_sub(1)));
-            let fits = !matches!(deed, ServiceChange::Move(_)) || is_of_ipv4(&chosen);
+            // A move leads out of all pools, which contradicts the request for a named one.
+            let can_move = is_of_ipv4(&chosen) && chosen.namespace != NAMED;
+            let fits = !matches!(deed, ServiceChange::Move(_)) || can_move;
             deeds.push((if fits { deed } else { ServiceChange::RemoveAnnotation }, Some(chosen)));
         }
         let bare = &self.bare;
@@ -121,7 +127,7 @@ impl Replicas {
     fn creation(&mut self, rng: &mut Rng) -> ServiceChange {
         self.number += 1;
         let wanted = NewService::called(&format!("web-{}", self.number));
-        let (namespace, wanted) = match rng.next() % 8 {
+        let (namespace, wanted) = match rng.next() % 11 {
             0..=2 => (TIGHT, wanted.with(&of(&["IPv4"], "SingleStack"))),
             3 => (TIGHT, wanted.with(&of(&["IPv6"], "SingleStack"))),
             4 => (TIGHT, wanted.with(&of(&["IPv4", "IPv6"], "RequireDualStack"))),
@@ -130,7 +136,8 @@ impl Replicas {
                 let wanted = wanted.annotated(LOADBALANCER_IPS, &address.to_string());
                 (TIGHT, wanted.with(&of(&["IPv4"], "SingleStack")))
             }
-            _ => (SHARED, sharing(wanted, rng)),
+            6..=7 => (SHARED, sharing(wanted, rng)),
+            _ => (NAMED, of_named_pool(wanted, rng)),
         };
         ServiceChange::Create(namespace, wanted)
     }
@@ -148,6 +155,25 @@ fn is_of_ipv4(service: &TestService) -> bool {
 
 fn of(families: &[&str], policy: &str) -> Value {
     json!({"spec": {"ipFamilies": families, "ipFamilyPolicy": policy}})
+}
+
+/// With or without the label that a pool selects, a sharing key, and a request that may have to be refused.
+fn of_named_pool(wanted: NewService, rng: &mut Rng) -> NewService {
+    let mut wanted = sharing(wanted, rng);
+    if rng.one_in(2) {
+        wanted = wanted.with(&json!({"metadata": {"labels": {"tier": "gold"}}}));
+    }
+    if !rng.one_in(3) {
+        let key = if rng.one_in(3) { "a" } else { "b" };
+        wanted = wanted.annotated(SHARING_KEY, key);
+    }
+    match rng.next() % 10 {
+        0..=1 => wanted.annotated(POOL, "manual"),
+        2 => wanted.annotated(POOL, "gold"),
+        3 => wanted.annotated(POOL, "closed"),
+        4 => wanted.annotated(LOADBALANCER_IPS, CLOSED_ADDRESS),
+        _ => wanted,
+    }
 }
 
 /// On one of three ports, and now and then for those nodes alone that have an endpoint.
