@@ -49,6 +49,7 @@ const FAULT_PERIOD: Duration = Duration::from_secs(90);
 
 /// What is taken for granted about everything outside of the program; each can be taken away to see what breaks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch by itself")]
 pub struct Circumstances {
     /// How long after its sender's timeout has run out a write may still take effect; after that it is lost.
     pub late_write_window: Duration,
@@ -58,6 +59,8 @@ pub struct Circumstances {
     pub checks_leadership: bool,
     /// Whether a webhook dies and an operator undoes writes. Only these runs last long enough to delay repeated writes.
     pub has_other_programs: bool,
+    /// Whether there are named pools, and users request them and set sharing keys.
+    pub has_named_pools: bool,
 }
 
 impl Circumstances {
@@ -67,6 +70,7 @@ impl Circumstances {
         compares: true,
         checks_leadership: true,
         has_other_programs: false,
+        has_named_pools: false,
     };
 }
 

@@ -129,6 +129,21 @@ fn allocation_never_duplicates_or_loses_an_address() -> Result<()> {
 }
 
 #[test]
+fn allocation_with_named_pools_and_keys_never_duplicates_an_address() -> Result<()> {
+    let circumstances = Circumstances { has_named_pools: true, ..Circumstances::USUAL };
+    if let Some(seed) = number("SEED")? {
+        let (trace, outcome) = allocation::tell(seed, circumstances);
+        println!("{}", trace.join("\n"));
+        outcome?;
+        return Ok(());
+    }
+    for seed in 0..number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / 4 {
+        allocation::run(seed, circumstances)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn allocation_goes_on_beside_a_dead_webhook_and_an_operator() -> Result<()> {
     let circumstances = Circumstances { has_other_programs: true, ..Circumstances::USUAL };
     if let Some(seed) = number("SEED")? {

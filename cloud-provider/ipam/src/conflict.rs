@@ -86,9 +86,11 @@ impl IpamState {
         vip: Vip,
     ) -> (bool, bool, bool, Reverse<&'a ServiceKey>) {
         let service = &record.service;
-        let is_accepted = !self.plan.refusals.contains_key(&service.key)
-            && self.admission_refusal(record, vip).is_none();
         let named = annotated_vips(service).contains(&vip);
+        // A Service that waits for a move was refused the new address, not this one.
+        let is_moving = named && record.has_edited_request();
+        let is_refused = self.plan.refusals.contains_key(&service.key) && !is_moving;
+        let is_accepted = !is_refused && self.admission_refusal(record, vip).is_none();
         (is_accepted, named, service.has_in_status(vip), Reverse(&service.key))
     }
 

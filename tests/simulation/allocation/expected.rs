@@ -62,3 +62,14 @@ pub(super) fn collide(one: &Service, other: &Service) -> bool {
         || other.ports.is_empty()
         || one.ports.iter().any(|port| other.ports.contains(port))
 }
+
+/// Whether their sharing keys let both have one address. All Services select the same pods.
+pub(super) fn share_by_key(one: &Service, other: &Service) -> bool {
+    let key = |service: &Service| {
+        service.options.allocation.as_ref().and_then(|options| options.sharing_key.clone())
+    };
+    key(one).is_some()
+        && key(one) == key(other)
+        && one.traffic_policy == other.traffic_policy
+        && !collide(one, other)
+}

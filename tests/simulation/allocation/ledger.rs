@@ -4,7 +4,7 @@
 //! ports that it had then. It has it until the address is in no field that counts, or the Service is gone. A port that its
 //! user adds later is added to that, unless somebody was there before.
 
-use super::expected::{annotated, collide, is_marked, is_served, named, shown};
+use super::expected::{annotated, collide, is_marked, is_served, named, share_by_key, shown};
 use super::server::Server;
 use std::collections::BTreeMap;
 use types::address::{Family, Vip};
@@ -136,6 +136,9 @@ impl Ledger {
 
     /// Whether one whom the address is chosen for may have it beside `other`.
     fn may_share(&self, taking: &Taking<'_>, other: &Service) -> bool {
+        if share_by_key(taking.taker, other) {
+            return true;
+        }
         let sociable = |service: &Service| service.traffic_policy == TrafficPolicy::Cluster;
         self.sharing
             && taking.vip.family() == Family::V4

@@ -134,6 +134,11 @@ fn carry_out(write: &ServiceWrite, service: &mut Service) {
     edit_text(&write.annotation, &mut service.loadbalancer_ips);
     edit_text(&write.load_balancer_ip, &mut service.load_balancer_ip);
     edit_text(&write.interface, &mut service.interface);
+    if write.allocated_from != Edit::Keep || write.allocated_for != Edit::Keep {
+        let options = service.options.allocation.get_or_insert_default();
+        edit_text(&write.allocated_from, &mut options.allocated_from);
+        edit_text(&write.allocated_for, &mut options.allocated_for);
+    }
     match write.label {
         Edit::Keep => {}
         Edit::Set(_) => service.is_managed = true,

@@ -98,6 +98,9 @@ impl Run {
             (true, true) => service.loadbalancer_ips = Some(self.wish()),
             (true, false) => service.load_balancer_ip = Some(self.wish()),
         }
+        if self.circumstances.has_named_pools && self.rng.one_in(2) {
+            service.options.allocation.get_or_insert_default().sharing_key = Some("key".to_owned());
+        }
         self.store(service, "created");
     }
 
@@ -112,6 +115,11 @@ impl Run {
     }
 
     fn edit(&mut self, mut service: Service) {
+        if self.circumstances.has_named_pools && self.rng.one_in(3) {
+            let pool = ["auto", "manual"].get(self.rng.between(0, 2)).copied();
+            service.options.allocation.get_or_insert_default().pool = pool.map(str::to_owned);
+            return self.store(service, &format!("requests the pool {pool:?}"));
+        }
         let what = match self.mood.edit(&mut self.rng) {
             0 => {
                 service.ignored = !service.ignored;
@@ -240,6 +248,11 @@ impl Run {
         }
         if self.rng.one_in(8) {
             data.insert("interface-global".to_owned(), "eth1".to_owned());
+        }
+        if self.circumstances.has_named_pools && !self.rng.one_in(4) {
+            let manual = "addresses: 10.0.2.1-10.0.2.2\nauto-assign: false";
+            data.insert("pool-auto".to_owned(), "addresses: 10.0.0.2, 2001:db8::2".to_owned());
+            data.insert("pool-manual".to_owned(), manual.to_owned());
         }
         data
     }

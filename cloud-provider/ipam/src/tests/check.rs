@@ -138,13 +138,13 @@ fn misspelt_key_is_reported_with_a_suggestion() {
 
 #[test]
 fn unknown_key_without_a_suggestion_lists_the_valid_keys() {
-    for key in ["pools", "cidr", "pool-global", "comment"] {
+    for key in ["pools", "cidr", "subnet-global", "comment"] {
         assert_eq!(
             findings_without_cluster(&[("cidr-lab", "192.0.2.1"), (key, "x")]),
             expected(
                 Rule::KeyUnknown,
                 &format!(
-                    "{key}: unknown key, valid keys are cidr-<namespace>, range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
+                    "{key}: unknown key, valid keys are pool-<name>, cidr-<namespace>, range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
                 )
             )
         );

@@ -5,7 +5,10 @@ use crate::plan::Plan;
 use crate::service_write::{Edit, ServiceWrite};
 use crate::state::{Event, IpamState};
 use std::collections::BTreeMap;
+use types::address::Family;
+use types::allocation::{AllocationOptions, MetalLbAnnotation};
 use types::kubernetes::{ResourceVersion, Service, ServiceKey, ServicePort, ServiceType};
+use types::labels::Labels;
 
 /// The stored Services.
 #[derive(Debug, Clone, Default)]
@@ -55,6 +58,11 @@ pub(super) fn apply_write(write: &ServiceWrite, service: &mut Service) {
     edit_text(&write.annotation, &mut service.loadbalancer_ips);
     edit_text(&write.load_balancer_ip, &mut service.load_balancer_ip);
     edit_text(&write.interface, &mut service.interface);
+    if write.allocated_from != Edit::Keep || write.allocated_for != Edit::Keep {
+        let options = service.options.allocation.get_or_insert_default();
+        edit_text(&write.allocated_from, &mut options.allocated_from);
+        edit_text(&write.allocated_for, &mut options.allocated_for);
+    }
     match write.label {
         Edit::Keep => {}
         Edit::Set(_) => service.is_managed = true,
@@ -125,6 +133,23 @@ impl IpamFixture {
         panic!("it never settles: {:#?}", self.plan());
     }
 
+    /// Creates a Service, applies all writes, and returns its addresses.
+    pub(super) fn serve(&mut self, service: Service) -> &str {
+        let key = self.store(service);
+        self.settle();
+        self.addresses(&key)
+    }
+
+    /// Replaces the state by one that has only listed the cluster.
+    pub(super) fn restart(&mut self, pools: &[(&str, &str)]) {
+        self.ipam = IpamState::default();
+        for service in self.cluster.services.values() {
+            self.ipam.apply(Event::ServiceUpdated(service.clone()));
+        }
+        mark_all_listed(&mut self.ipam);
+        self.ipam.apply(pools_seen(pools));
+    }
+
     pub(super) fn service(&self, key: &ServiceKey) -> &Service {
         &self.cluster.services[key]
     }
@@ -191,4 +216,23 @@ pub(super) fn port(number: u16) -> ServicePort {
 /// Returns a new Service with this annotation.
 pub(super) fn annotated(namespace: &str, name: &str, text: &str) -> Service {
     Service { loadbalancer_ips: Some(text.to_owned()), ..service(namespace, name) }
+}
+
+/// Returns the annotations about pools and sharing, to change them.
+pub(super) fn allocation(service: &mut Service) -> &mut AllocationOptions {
+    service.options.allocation.get_or_insert_default().as_mut()
+}
+
+pub(super) fn metallb(name: &str, value: &str) -> MetalLbAnnotation {
+    MetalLbAnnotation { name: format!("metallb.io/{name}"), value: value.to_owned() }
+}
+
+pub(super) fn with_label(mut service: Service, name: &str, value: &str) -> Service {
+    service.options.labels = Labels::new([(name, value)]);
+    service
+}
+
+pub(super) fn dual_stack(service: Service) -> Service {
+    let family_policy = types::kubernetes::FamilyPolicy::RequireDualStack;
+    Service { families: vec![Family::V4, Family::V6], family_policy, ..service }
 }

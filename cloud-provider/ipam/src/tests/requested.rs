@@ -181,16 +181,22 @@ fn terminating_service_keeps_its_address() {
 }
 
 #[test]
-fn address_that_another_service_uses_is_not_restored() {
-    let mut fixture = IpamFixture::with_pools(POOL);
-    let key = fixture.store(annotated("shop", "a", "10.0.0.8"));
-    fixture.store(Service { ports: vec![port(443)], ..annotated("shop", "b", "10.0.0.8") });
-    let announced = Ingress { ip: "10.0.0.8".parse().unwrap(), is_vip: true, ports: Vec::new() };
-    fixture.edit(&key, |service| service.ingress = vec![announced]);
-    fixture.settle();
-    fixture.edit(&key, |service| service.loadbalancer_ips = None);
-    fixture.settle();
-    assert_eq!(fixture.addresses(&key), "10.0.0.9");
+fn shared_address_is_restored_unless_a_port_collides() {
+    for (number, expected) in [(80, "10.0.0.8"), (443, "10.0.0.9")] {
+        let mut fixture = IpamFixture::with_pools(POOL);
+        let key = fixture.store(annotated("shop", "a", "10.0.0.8"));
+        fixture.store(Service { ports: vec![port(443)], ..annotated("shop", "b", "10.0.0.8") });
+        let announced =
+            Ingress { ip: "10.0.0.8".parse().unwrap(), is_vip: true, ports: Vec::new() };
+        fixture.edit(&key, |service| service.ingress = vec![announced]);
+        fixture.settle();
+        fixture.edit(&key, |service| {
+            service.loadbalancer_ips = None;
+            service.ports = vec![port(number)];
+        });
+        fixture.settle();
+        assert_eq!(fixture.addresses(&key), expected);
+    }
 }
 
 #[test]
