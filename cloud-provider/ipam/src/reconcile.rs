@@ -17,6 +17,7 @@ use types::pools::Pools;
 
 /// The result of reconciling one Service.
 #[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::large_enum_variant, reason = "only one exists at a time")]
 pub(crate) enum ServiceDecision {
     /// The Service is up to date, with these addresses.
     UpToDate(Vec<AddressRequest>),
