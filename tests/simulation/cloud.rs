@@ -99,7 +99,7 @@ enum SimEvent {
     KillProvider(ProcessId),
     StartProvider,
     Watched(ProcessId, Box<Event>),
-    Written(ServiceKey, ServiceWrite),
+    Written(ServiceKey, Box<ServiceWrite>),
     /// The owner of this role changes, with or without the knowledge of the old one.
     Takeover(usize),
     /// A node is lost, or only its process.
@@ -283,7 +283,7 @@ impl World {
                 self.drive_provider(id, |provider| provider.ipam.apply(*event))
             }
             SimEvent::Written(key, write) => {
-                let event = self.services.write(&key, write);
+                let event = self.services.write(&key, *write);
                 self.publish(event);
             }
             SimEvent::Takeover(role) if self.has_faults() => {
@@ -401,7 +401,7 @@ impl World {
             } else {
                 20
             });
-            self.plan(longest, SimEvent::Written(key, write));
+            self.plan(longest, SimEvent::Written(key, Box::new(write)));
         }
         if let Some(request) = request {
             self.send(id, RequestId::default(), &request, SimEvent::KillProvider(id));
