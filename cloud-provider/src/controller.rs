@@ -42,7 +42,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use types::annotations::{
     ALLOCATED_FOR, ALLOCATED_FROM, CLEANUP_FINALIZER, FENCE, IMPLEMENTATION_LABEL,
-    LOADBALANCER_IPS, SERVICE_INTERFACE,
+    LOADBALANCER_IPS, REFUSED_ADDRESSES, SERVICE_INTERFACE,
 };
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
 use types::state_machine::Time;
@@ -387,6 +387,7 @@ impl VersionedPatch for AddressPatch {
             field_edit(FENCE, &write.fence),
             field_edit(ALLOCATED_FROM, &write.allocated_from),
             field_edit(ALLOCATED_FOR, &write.allocated_for),
+            field_edit(REFUSED_ADDRESSES, &write.refused_addresses),
         ];
         let annotations: Map<_, _> = annotations.into_iter().flatten().collect();
         if !annotations.is_empty() {
@@ -431,6 +432,9 @@ impl Display for AddressPatch {
                     || self.write.allocated_for != Edit::Keep =>
             {
                 f.write_str("recorded pool and request")
+            }
+            (Edit::Keep, None) if self.write.refused_addresses != Edit::Keep => {
+                f.write_str("updated refused addresses")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),
         }

@@ -11,7 +11,8 @@ use tests::cluster::service::{NewService, TestService, allocated};
 use tests::cluster::{LATER, SYSTEM, wait};
 use tests::local::cloud_provider;
 use types::annotations::{
-    ALLOCATED_FROM, CLEANUP_FINALIZER, IMPLEMENTATION_LABEL, LOADBALANCER_IPS, POOL, SHARING_KEY,
+    ALLOCATED_FROM, CLEANUP_FINALIZER, IMPLEMENTATION_LABEL, LOADBALANCER_IPS, POOL,
+    REFUSED_ADDRESSES, SHARING_KEY,
 };
 
 const DEFAULT: &str = "default";
@@ -74,6 +75,8 @@ async fn pool_is_chosen_by_name_namespace_and_label() -> Result<()> {
     let fixed = NewService::called("fixed").annotated(LOADBALANCER_IPS, "198.51.100.33");
     let fixed = bare.create(DEFAULT, fixed).await?;
     fixed.event("NotAllowed", LATER).await?;
+    let refused = |now: &Service| now.annotations().get(REFUSED_ADDRESSES).cloned();
+    assert_eq!(fixed.becomes("a refused address", LATER, refused).await?, "198.51.100.33");
     assert!(fixed.now().await?.finalizers().is_empty());
 
     let typo = bare.create(DEFAULT, NewService::called("typo").annotated(POOL, "nowhere")).await?;

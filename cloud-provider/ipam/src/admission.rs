@@ -129,8 +129,8 @@ impl IpamState {
                 return false;
             }
         }
-        // The status of a Service that we serve may be left from a request that was refused.
-        if service.is_managed && self.has_rival(service, vip) {
+        // The status may be left from a request that was refused.
+        if service.was_refused(vip) || (service.is_managed && self.has_rival(service, vip)) {
             return false;
         }
         wanted_families(service, pool).contains(&vip.family())
@@ -143,7 +143,7 @@ impl IpamState {
 /// Returns whether a provider has given `vip` to the Service, and has not only planned to.
 fn was_assigned(record: &ServiceRecord, vip: Vip) -> bool {
     let service = &record.service;
-    if !record.owned.contains(&vip) {
+    if !record.owned.contains(&vip) || service.was_refused(vip) {
         return false;
     }
     let written = service.requested_addresses().unwrap_or_default();

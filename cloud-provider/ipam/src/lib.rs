@@ -27,6 +27,7 @@ pub mod pools_report;
 mod port_ranges;
 pub mod reconcile;
 pub mod refusal;
+mod refused_addresses;
 mod request;
 pub mod service_write;
 mod sharing_keys;

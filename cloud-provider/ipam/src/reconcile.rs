@@ -297,6 +297,7 @@ impl IpamState {
             // ends that.
             self.plan_fencing_update(key);
         }
+        self.plan_refused_addresses(key);
         self.update_outside_pool_warning(key);
         let next = self.waiting.set_shortage(key, shortage);
         self.to_reconcile.extend(next);

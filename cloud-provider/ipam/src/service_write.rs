@@ -60,6 +60,9 @@ pub struct ServiceWrite {
     /// The annotation [`types::annotations::ALLOCATED_FOR`].
     #[serde(default)]
     pub allocated_for: Edit<String>,
+    /// The annotation [`types::annotations::REFUSED_ADDRESSES`].
+    #[serde(default)]
+    pub refused_addresses: Edit<String>,
     /// The complete new list of finalizers; `None`: unchanged.
     pub finalizers: Option<Vec<String>>,
     /// The ConfigMap key of the pool that addresses were taken from, for the Event; it is not written to the Service.
@@ -81,6 +84,7 @@ impl ServiceWrite {
             fence: Edit::Keep,
             allocated_from: Edit::Keep,
             allocated_for: Edit::Keep,
+            refused_addresses: Edit::Keep,
             finalizers: None,
             pool: None,
         }
@@ -152,6 +156,7 @@ impl ServiceWrite {
             fence: Edit::remove_if(service.has_fence),
             allocated_from: Edit::remove_if(allocated_from(service).is_some()),
             allocated_for: Edit::remove_if(allocated_for(service).is_some()),
+            refused_addresses: Edit::remove_if(service.refused_addresses().is_some()),
             ..Self::remove_finalizer(service)
         }
     }
@@ -169,6 +174,7 @@ impl ServiceWrite {
             ("label", &self.label),
             ("allocatedFrom", &self.allocated_from),
             ("allocatedFor", &self.allocated_for),
+            ("refusedAddresses", &self.refused_addresses),
         ];
         for (name, edit) in edits {
             if !edit.is_keep() {
@@ -195,6 +201,7 @@ impl ServiceWrite {
             &self.fence,
             &self.allocated_from,
             &self.allocated_for,
+            &self.refused_addresses,
         ];
         !texts.iter().all(|text| text.is_keep()) || self.finalizers.is_some()
     }

@@ -10,6 +10,8 @@ pub const SHARING_KEY: &str = "kube-vip.io/sharing-key";
 pub const ALLOCATED_FROM: &str = "kube-vip.io/allocated-from-pool";
 /// The request that the addresses were chosen for, written by the cloud provider so that it recognises an edit.
 pub const ALLOCATED_FOR: &str = "kube-vip.io/allocated-for";
+/// Requested addresses whose named pool does not admit the Service, written by the cloud provider. Nodes do not announce them.
+pub const REFUSED_ADDRESSES: &str = "kube-vip.io/refused-addresses";
 /// Interface on which the addresses of the Service are announced.
 pub const SERVICE_INTERFACE: &str = "kube-vip.io/serviceInterface";
 /// `true`: the announcer ignores the Service.

@@ -304,6 +304,19 @@ impl Service {
         Ok(self.address_sources()?.iter().filter_map(AddressSource::request).collect())
     }
 
+    /// Returns the annotation [`crate::annotations::REFUSED_ADDRESSES`].
+    #[must_use]
+    pub fn refused_addresses(&self) -> Option<&str> {
+        self.options.allocation.as_deref()?.refused_addresses.as_deref()
+    }
+
+    /// Returns whether `vip` is among its [`Self::refused_addresses`].
+    #[must_use]
+    pub fn was_refused(&self, vip: Vip) -> bool {
+        let Some(list) = self.refused_addresses() else { return false };
+        list.split(',').any(|text| text.parse::<Vip>().is_ok_and(|refused| refused == vip))
+    }
+
     /// Returns whether it asks for direct server return. `by_default` is `svc_dsr`.
     #[must_use]
     pub fn wants_dsr(&self, by_default: bool) -> bool {

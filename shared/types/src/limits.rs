@@ -2,6 +2,7 @@
 
 use crate::annotations::{
     EGRESS_ALLOWED_NETWORKS, EGRESS_DENIED_NETWORKS, EGRESS_PORTS, LOADBALANCER_IPS, PORT_MAPPINGS,
+    REFUSED_ADDRESSES,
 };
 
 /// Addresses and DNS names.
@@ -38,7 +39,7 @@ pub const MAX_POOL_DEPTH: usize = 8;
 #[must_use]
 pub fn max_annotation_len(name: &str) -> Option<usize> {
     match name {
-        LOADBALANCER_IPS => Some(MAX_ADDRESS_LIST_LEN),
+        LOADBALANCER_IPS | REFUSED_ADDRESSES => Some(MAX_ADDRESS_LIST_LEN),
         PORT_MAPPINGS => Some(MAX_PORT_MAPPINGS_LEN),
         EGRESS_PORTS | EGRESS_ALLOWED_NETWORKS | EGRESS_DENIED_NETWORKS => {
             Some(MAX_EGRESS_LIST_LEN)

@@ -85,6 +85,11 @@ fn check_address(
         return Err(NotAnnouncedReason::AddressTaken(detail(purpose)));
     }
     state.cluster.tenant_rules.check_address(service, vip, is_leased)?;
+    if service.was_refused(vip) {
+        return Err(NotAnnouncedReason::NotAllowed(format!(
+            "the cloud provider has refused {vip}, because its pool does not admit the Service: request another address, or none"
+        )));
+    }
     host.reserved_purpose(vip, service)
         .map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
 }

@@ -201,3 +201,22 @@ fn explanation_names_the_pool_or_the_refusal() {
     assert_eq!(choices[1].pool, None);
     assert!(choices[1].reason.starts_with("pool-dmz is not for namespace lab"));
 }
+
+#[test]
+fn refused_address_stays_refused_after_a_restart_until_the_pool_admits_the_service() {
+    let mut fixture = IpamFixture::with_pools(&[GLOBAL, DMZ]);
+    let key = fixture.store(service("lab", "web"));
+    fixture.settle();
+    fixture.edit(&key, |service| service.loadbalancer_ips = Some("10.1.0.1".to_owned()));
+    fixture.settle();
+    for (pool, expected) in [
+        (DMZ.1, Some("10.1.0.1")),
+        ("{addresses: 10.1.0.1, namspaces: [lab]}", Some("10.1.0.1")),
+        ("{addresses: 10.1.0.1, namespaces: [lab]}", None),
+        (DMZ.1, None),
+    ] {
+        fixture.restart(&[GLOBAL, ("pool-dmz", pool)]);
+        assert_eq!(fixture.settle().refusals.contains_key(&key), expected.is_some(), "{pool}");
+        assert_eq!(fixture.service(&key).refused_addresses(), expected, "{pool}");
+    }
+}

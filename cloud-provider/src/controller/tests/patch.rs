@@ -12,6 +12,7 @@ fn one_patch_has_all_changes_and_nothing_else() {
         fence: Edit::Remove,
         allocated_from: Edit::Set("dmz".to_owned()),
         allocated_for: Edit::Remove,
+        refused_addresses: Edit::Keep,
         finalizers: Some(vec!["f".to_owned()]),
         pool: None,
     };
