@@ -103,7 +103,14 @@ impl IpamState {
     ) -> Result<Vec<AddressRequest>, Refusal> {
         let service = &record.service;
         let mut adopted: Vec<AddressRequest> = Vec::new();
-        for vip in service.ingress.iter().filter_map(|entry| Vip::new(entry.ip).ok()) {
+        let mut vips = Vec::new();
+        // The status of a replaced Service is empty without endpoints, and lags behind a move.
+        if record.request_before_replacement().is_some() {
+            vips.extend(record.owned.iter().copied());
+            vips.retain(|vip| !self.is_used(*vip, Some(&service.key)));
+        }
+        vips.extend(service.ingress.iter().filter_map(|entry| Vip::new(entry.ip).ok()));
+        for vip in vips {
             if adopted.iter().any(|address| address.family() == vip.family()) {
                 continue;
             }
@@ -122,7 +129,8 @@ impl IpamState {
     fn may_adopt(&self, record: &ServiceRecord, pools: &Pools, pool: &Pool, vip: Vip) -> bool {
         let service = &record.service;
         // Users remove the addresses that we wrote, or request another pool, to get an address of the right pool.
-        if service.is_managed || record.has_edited_request() {
+        let is_replaced = record.request_before_replacement().is_some();
+        if service.is_managed || (record.has_edited_request() && !is_replaced) {
             let candidates =
                 candidate_pools(pools, &self.automatic_pools, service, None).unwrap_or_default();
             if candidates.iter().all(|candidate| candidate.key != pool.key) {

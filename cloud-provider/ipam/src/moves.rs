@@ -116,5 +116,7 @@ fn has_fixed_address(record: &ServiceRecord) -> bool {
     applied.annotation
         || (applied.load_balancer_ip && service.load_balancer_ip.is_some())
         || record.pending_edit.edited_addresses
+        // An address that is left after a replacement is from the manifest.
+        || record.request_before_replacement().is_some()
         || matches!(record.pending_edit.sync, FieldSync::UpdateAnnotation(_))
 }

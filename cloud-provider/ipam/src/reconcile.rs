@@ -136,6 +136,13 @@ impl IpamState {
             write.interface = self.interface_annotation_edit(service);
         }
         self.add_records(&mut write, record, &addresses);
+        // If the manifest has another request, the Service then moves as after an edit.
+        if specified.is_empty()
+            && record.has_edited_request()
+            && let Some(former) = record.request_before_replacement()
+        {
+            write.allocated_for = Edit::Set(former.to_owned());
+        }
         Ok(ServiceDecision::Write(write, addresses))
     }
 
@@ -147,11 +154,17 @@ impl IpamState {
     ) -> Result<Option<Allocation>, RefusalWithShortage> {
         let Some(pools) = &self.pools else { return Ok(None) };
         let service = &record.service;
-        let requested = self.metallb_addresses(record, pools)?;
-        if !requested.is_empty() {
-            return Ok(Some(Allocation::requested(&requested)));
+        let adopted = self.adopted_addresses(record, pools);
+        // A replaced Service gets its addresses back: the annotation may be a leftover, or may have to wait.
+        let is_restored = record.request_before_replacement().is_some()
+            && adopted.as_ref().is_ok_and(|addresses| !addresses.is_empty());
+        if !is_restored {
+            let requested = self.metallb_addresses(record, pools)?;
+            if !requested.is_empty() {
+                return Ok(Some(Allocation::requested(&requested)));
+            }
         }
-        let mut addresses = self.adopted_addresses(record, pools)?;
+        let mut addresses = adopted?;
         let Some(pool) = requested_vips(&addresses).find_map(|vip| pool_of(pools, service, vip))
         else {
             return allocate(self, record, pools, &[]).map(Some);

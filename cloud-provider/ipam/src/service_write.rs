@@ -1,8 +1,8 @@
 //! A planned write of a Service: the changes, and the resourceVersion that they were decided for.
 
 use crate::request::{
-    allocated_for, allocated_from, current_request, has_metallb_annotation, metallb_ips,
-    recorded_request,
+    NO_REQUEST, allocated_for, allocated_from, current_request, has_metallb_annotation,
+    metallb_ips, recorded_request,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -245,7 +245,7 @@ pub(crate) struct PendingEdit {
     pub(crate) lost_family: bool,
     /// Whether the annotation with the addresses was edited together with the request, or after it.
     pub(crate) edited_addresses: bool,
-    /// The request before an edit, as long as the Service has no record of it.
+    /// The request before an edit or a replacement, as long as the Service has no record of it.
     pub(crate) unrecorded_request: Option<String>,
 }
 
@@ -313,8 +313,10 @@ fn unrecorded_request(before: &Service, after: &Service, pending: &PendingEdit) 
     if pending.unrecorded_request.is_some() {
         return pending.unrecorded_request.clone();
     }
-    let former = current_request(before);
-    if !before.is_managed || former == current_request(after) {
+    let former = recorded_request(before).map_or_else(|| current_request(before), str::to_owned);
+    // After `kubectl replace`, an old request must not look like that of a new Service.
+    let is_replaced = !after.is_managed && former != NO_REQUEST;
+    if !before.is_managed || (former == current_request(after) && !is_replaced) {
         return None;
     }
     Some(former)

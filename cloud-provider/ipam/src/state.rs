@@ -440,7 +440,16 @@ impl ServiceRecord {
         recorded_request(&self.service).or(self.pending_edit.unrecorded_request.as_deref())
     }
 
-    /// Returns whether it has requested another pool, or other addresses by the annotation of MetalLB, since then.
+    /// Returns the former request if the Service was replaced by its manifest, which lacks our label and records. `None` also
+    /// if neither version requests anything.
+    pub(crate) fn request_before_replacement(&self) -> Option<&str> {
+        if self.service.is_managed {
+            return None;
+        }
+        self.pending_edit.unrecorded_request.as_deref()
+    }
+
+    /// Returns whether it has requested another pool, or other addresses by the annotation of MetalLB, since it got its own.
     pub(crate) fn has_edited_request(&self) -> bool {
         self.former_request().is_some_and(|former| has_new_request(&self.service, former))
     }

@@ -240,3 +240,8 @@ pub(super) fn dual_stack(service: Service) -> Service {
     let family_policy = types::kubernetes::FamilyPolicy::RequireDualStack;
     Service { families: vec![Family::V4, Family::V6], family_policy, ..service }
 }
+
+/// Does what `kubectl replace` does: only the identity and the status stay.
+pub(super) fn replace(service: &mut Service, manifest: Service) {
+    *service = Service { uid: service.uid.clone(), ingress: service.ingress.clone(), ..manifest };
+}

@@ -5,7 +5,8 @@ use crate::plan::Plan;
 use crate::refusal::RefusalReason;
 use crate::state::Event;
 use crate::tests::cluster::{
-    IpamFixture, allocation, annotated, dual_stack, metallb, pools_seen, port, reason, service,
+    IpamFixture, allocation, annotated, dual_stack, metallb, pools_seen, port, reason, replace,
+    service,
 };
 use std::collections::BTreeSet;
 use types::annotations::CLEANUP_FINALIZER;
@@ -123,4 +124,21 @@ fn leftover_annotations_move_nothing_and_block_nothing() {
     fixture.edit(&key, |service| allocation(service).metallb_ips = None);
     fixture.settle();
     assert_eq!(fixture.addresses(&key), "10.0.0.7");
+}
+
+#[test]
+fn replacement_does_not_put_a_leftover_annotation_into_effect() {
+    for leftover in ["10.0.0.1", "192.0.2.1"] {
+        let mut old = requesting("old", leftover);
+        old.loadbalancer_ips = Some("10.0.0.7".to_owned());
+        old.is_managed = true;
+        old.finalizers = vec![CLEANUP_FINALIZER.to_owned()];
+        let mut fixture = IpamFixture::default();
+        let key = fixture.store(old);
+        fixture.restart(&[GLOBAL, DMZ]);
+        fixture.settle();
+        fixture.edit(&key, |service| replace(service, requesting("old", leftover)));
+        assert!(fixture.settle().refusals.is_empty(), "{leftover}");
+        assert_eq!(fixture.addresses(&key), "10.0.0.7", "{leftover}");
+    }
 }

@@ -6,8 +6,8 @@ use crate::refusal::RefusalReason;
 use crate::request::allocated_from;
 use crate::state::{Event, IpamState, Snapshot};
 use crate::tests::cluster::{
-    IpamFixture, allocation, annotated, dual_stack, mark_all_listed, pools_seen, reason, service,
-    with_label,
+    IpamFixture, allocation, annotated, dual_stack, mark_all_listed, pools_seen, reason, replace,
+    service, with_label,
 };
 use std::collections::BTreeMap;
 use types::kubernetes::{FamilyPolicy, Service, ServiceType};
@@ -219,4 +219,33 @@ fn refused_address_stays_refused_after_a_restart_until_the_pool_admits_the_servi
         assert_eq!(fixture.settle().refusals.contains_key(&key), expected.is_some(), "{pool}");
         assert_eq!(fixture.service(&key).refused_addresses(), expected, "{pool}");
     }
+}
+
+#[test]
+fn replaced_service_keeps_its_address_until_the_new_pool_has_one() {
+    let mut fixture = IpamFixture::with_pools(&[GLOBAL, DMZ]);
+    let holder = fixture.store(from_pool("shop", "holder", "dmz"));
+    let key = fixture.store(service("shop", "web"));
+    fixture.settle();
+    // The second replacement removes the record of a move that still waits.
+    for _ in 0..2 {
+        fixture.edit(&key, |service| replace(service, from_pool("shop", "web", "dmz")));
+        assert_eq!(reason(&fixture.settle(), &key), Some(RefusalReason::Exhausted));
+        assert_eq!(fixture.addresses(&key), "10.0.0.1");
+    }
+    fixture.edit(&holder, |service| service.deleting = true);
+    assert_eq!(fixture.settle(), Plan::default());
+    assert_eq!(fixture.addresses(&key), "10.1.0.1");
+}
+
+#[test]
+fn replacement_with_a_fixed_address_and_another_pool_moves_nothing() {
+    let mut fixture = IpamFixture::with_pools(&[GLOBAL, DMZ]);
+    let mut manifest = annotated("shop", "web", "10.0.0.7");
+    let key = fixture.store(manifest.clone());
+    fixture.settle();
+    allocation(&mut manifest).pool = Some("dmz".to_owned());
+    fixture.edit(&key, |service| replace(service, manifest));
+    fixture.settle();
+    assert_eq!(fixture.addresses(&key), "10.0.0.7");
 }
