@@ -23,7 +23,12 @@ const BATCH_SIZE: u64 = 2_000;
 /// Plays one seed.
 type Simulation = fn(u64) -> Result<(), Violation>;
 
-const SIMULATIONS: [(&str, Simulation); 10] = [
+const NAMED_POOLS: allocation::Circumstances =
+    allocation::Circumstances { has_named_pools: true, ..allocation::Circumstances::USUAL };
+const OTHER_PROGRAMS: allocation::Circumstances =
+    allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
+
+const SIMULATIONS: [(&str, Simulation); 12] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
@@ -34,6 +39,8 @@ const SIMULATIONS: [(&str, Simulation); 10] = [
     ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),
     ("allocation", |seed| allocation::run(seed, allocation::Circumstances::USUAL).map(drop)),
+    ("named-pools", |seed| allocation::run(seed, NAMED_POOLS).map(drop)),
+    ("other-programs", |seed| allocation::run(seed, OTHER_PROGRAMS).map(drop)),
 ];
 
 /// Each failure with its seed.
