@@ -36,6 +36,10 @@ impl IpamState {
         if self.isolation != Isolation::Off || !self.plan.refusals.contains_key(&service.key) {
             return None;
         }
+        // Such a Service never gets our label, so nothing shows whether it had the address before the pool was edited.
+        if !service.dns_names().is_empty() {
+            return None;
+        }
         let requested = service.requested_addresses().ok()?;
         let mut refused = Vec::new();
         for vip in requested_vips(&requested) {

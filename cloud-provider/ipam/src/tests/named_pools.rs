@@ -249,3 +249,11 @@ fn replacement_with_a_fixed_address_and_another_pool_moves_nothing() {
     fixture.settle();
     assert_eq!(fixture.addresses(&key), "10.0.0.7");
 }
+
+#[test]
+fn edited_pool_withholds_no_address_beside_a_dns_name() {
+    let mut fixture = IpamFixture::with_pools(&[GLOBAL]);
+    fixture.serve(annotated("lab", "web", "web.example.com,10.1.0.1"));
+    fixture.restart(&[GLOBAL, DMZ]);
+    assert!(fixture.plan().writes.is_empty());
+}
