@@ -118,7 +118,11 @@ impl Page {
     #[must_use]
     pub fn unknown_command_message(&self, word: &str) -> String {
         let names: Vec<&str> = self.commands.iter().map(|command| command.name).collect();
-        format!("unknown command {word:?}{}", did_you_mean(word, &names))
+        let suggestion = did_you_mean(word, &names);
+        if suggestion.is_empty() && word.starts_with('-') {
+            return format!("unknown command {word:?}: options come after the command");
+        }
+        format!("unknown command {word:?}{suggestion}")
     }
 
     /// Returns this page and those of all commands below it.
