@@ -40,6 +40,8 @@ const SEGMENT_REGRESSIONS: &[u64] = &[
     606,
     // Two overlaps were taken for one, and different addresses for the same.
     14_372, 32_421,
+    // Addresses that a member had given up were found free three a second.
+    17_207,
 ];
 
 /// The same for raft peers.

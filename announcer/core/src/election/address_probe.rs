@@ -126,6 +126,8 @@ struct AddressProbe {
     refuted: BTreeSet<MacAddress>,
     /// Unknown host that the address is left to for now.
     left_to: Option<MacAddress>,
+    /// Member that the address was last left to.
+    left_to_member: Option<MacAddress>,
     is_reported: bool,
 }
 
@@ -306,7 +308,7 @@ impl AddressProbes {
         for (group_id, vip) in &free_vips {
             if let Some(probe) = self.probes.remove(vip) {
                 self.free.insert(*vip, (*group_id, probe.role, now));
-                silent_hosts.extend(probe.left_to);
+                silent_hosts.extend(probe.holder());
             }
         }
         if !silent_hosts.is_empty() {
@@ -360,7 +362,7 @@ impl AddressProbes {
     /// process that restarts, which gives up all its addresses when that one is announced.
     fn probe_as_new_hosts(&mut self, macs: &BTreeSet<MacAddress>, now: Time) {
         let is_theirs =
-            |probe: &&mut AddressProbe| probe.left_to.is_some_and(|mac| macs.contains(&mac));
+            |probe: &&mut AddressProbe| probe.holder().is_some_and(|mac| macs.contains(&mac));
         for probe in self.probes.values_mut().filter(is_theirs) {
             probe.started_at = now;
             if probe.sent == 0 || matches!(probe.round, Round::Nobody(_) | Round::Ping(_)) {
@@ -395,8 +397,14 @@ impl AddressProbe {
             round: Round::All,
             refuted: BTreeSet::new(),
             left_to: None,
+            left_to_member: None,
             is_reported: false,
         }
+    }
+
+    /// Returns the host that the address was left to.
+    fn holder(&self) -> Option<MacAddress> {
+        self.left_to.or(self.left_to_member)
     }
 
     const fn begin(&mut self, round: Round, at: Time) {
@@ -513,7 +521,8 @@ impl AddressProbe {
 
     /// Waits before an address that is in use is probed again. There are so many `conflicts`.
     fn leave_to(&mut self, now: Time, responder: Responder, conflicts: usize) {
-        if matches!(responder, Responder::Member(_)) {
+        if let Responder::Member(mac) = responder {
+            self.left_to_member = Some(mac);
             return self.begin(Round::All, now + NEW_HOST_RETRY_DELAY);
         }
         self.left_to = Some(responder.mac());
