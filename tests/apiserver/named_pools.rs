@@ -136,7 +136,7 @@ async fn services_from_metallb_keep_their_addresses_and_annotations_work() -> Re
         service.change_status(&json!({"loadBalancer": {"ingress": [{"ip": address}]}})).await?;
         existing.push((service, address));
     }
-    let _provider = cloud_provider(bare.provider())?;
+    let mut provider = cloud_provider(bare.provider())?;
     for (service, address) in &existing {
         gets(service, address).await?;
     }
@@ -162,6 +162,16 @@ async fn services_from_metallb_keep_their_addresses_and_annotations_work() -> Re
         // MetalLB refuses a Service that has this field beside its annotation.
         assert_eq!(moved.spec.and_then(|spec| spec.load_balancer_ip), None);
     }
+
+    // The way back, as in the guide.
+    let web = bare.create(DEFAULT, NewService::called("web")).await?;
+    let served = gets(&web, "198.51.100.1").await?;
+    assert_eq!(served.metadata.finalizers.unwrap_or_default(), [CLEANUP_FINALIZER]);
+    provider.kill().await?;
+    let patch = json!({"metadata": {"$deleteFromPrimitiveList/finalizers": [CLEANUP_FINALIZER]}});
+    tests::process::output(bare.kubectl(&["patch", "service", "web", "-p", &patch.to_string()]))
+        .await?;
+    assert_eq!(web.now().await?.metadata.finalizers, None);
     Ok(())
 }
 

@@ -136,6 +136,7 @@ impl TermFixture {
     /// Sends a changed ConfigMap to the watch.
     pub(super) async fn change_pools(&mut self, data: &Value) {
         self.version += 1;
+        self.pools = data.clone();
         let object = pools_object(data, self.version);
         self.send_watch_event("pools", &json!({"type": "MODIFIED", "object": object})).await;
     }
