@@ -169,6 +169,11 @@ impl<C: VersionedPatch> PatchQueue<C> {
             };
             let fields = patch.written_fields();
             if let Some(delay) = self.undone.delay(&service, &fields, self.writer.clock().now()) {
+                if self.undone.take_report(&service)
+                    && let Some(reporter) = &self.undo_reporter
+                {
+                    self.undo_reports.push(reporter(service.clone(), &patch.merge_patch()));
+                }
                 // It waits among the retries, where it holds up no new patch.
                 self.queue
                     .handle_response(&service, &patch, now, |_| RetryDecision::RetryAfter(delay));
@@ -186,17 +191,10 @@ impl<C: VersionedPatch> PatchQueue<C> {
         None
     }
 
-    fn record_write(&mut self, service: &ServiceKey, patch: &C) {
-        let now = self.writer.clock().now();
-        let is_report_due = self.undone.record(service, patch.written_fields(), now);
-        if is_report_due && let Some(reporter) = &self.undo_reporter {
-            self.undo_reports.push(reporter(service.clone(), &patch.merge_patch()));
-        }
-    }
-
     fn handle_outcome(&mut self, outcome: &PatchOutcome<C>) {
         if outcome.result == WriteResult::Written {
-            self.record_write(&outcome.service, &outcome.patch);
+            let now = self.writer.clock().now();
+            self.undone.record(&outcome.service, outcome.patch.written_fields(), now);
         }
         match outcome.result {
             // The Service has another resourceVersion now, so no earlier write can take effect.

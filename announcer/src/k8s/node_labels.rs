@@ -37,6 +37,9 @@ pub async fn run_node_labeler(
         let Ok(changes) = latest.map(|changes| changes.clone()) else { return };
         let fields = written_fields(&changes);
         if let Some(delay) = undone.delay(&node, &fields, clock.now()) {
+            if undone.take_report(&node) {
+                report_node_labels(client.clone(), &recorder, node.clone()).await;
+            }
             // Other changes, as after a failover, end the wait.
             if let Ok(Err(_)) = timeout(delay, changes_rx.changed()).await {
                 return;
@@ -53,9 +56,7 @@ pub async fn run_node_labeler(
         };
         let Some(error) = error else {
             failures = 0;
-            if undone.record(&node, fields, clock.now()) {
-                report_node_labels(client.clone(), &recorder, node.clone()).await;
-            }
+            undone.record(&node, fields, clock.now());
             sleep(PATCH_INTERVAL).await;
             // The changes stay the same until the watch reports the patched Node. If another program has undone them, they
             // are the same again by now.
@@ -155,7 +156,7 @@ mod tests {
             accept(server.next_request().await);
             seconds.push(start.elapsed().as_secs());
             changes_tx.send_replace(label.clone());
-            if round == 6 {
+            if round == 5 {
                 let read_of_managers = server.next_request().await;
                 assert_eq!(read_of_managers.method, "GET");
                 read_of_managers.respond_error(403);

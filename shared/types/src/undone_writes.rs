@@ -49,6 +49,8 @@ fn hash(value: impl Hash) -> u64 {
 struct WriteHistory {
     fields: WrittenFields,
     repeats: u32,
+    /// The number of repeats from which the next report is due.
+    next_report: u32,
     written_at: Time,
     expires_at: Time,
 }
@@ -83,8 +85,19 @@ impl<K: Ord + Clone> UndoneWrites<K> {
         Some(due.since(now))
     }
 
-    /// Records a write that the API server has accepted. Returns whether to report now that writes are being undone.
-    pub fn record(&mut self, key: &K, fields: WrittenFields, now: Time) -> bool {
+    /// Returns whether to report a write that has to wait. That is the time for it: the write takes its fields back, and the
+    /// API server then forgets the field manager that had them.
+    pub fn take_report(&mut self, key: &K) -> bool {
+        let Some(history) = self.histories.get_mut(key) else { return false };
+        if history.repeats < history.next_report {
+            return false;
+        }
+        history.next_report = history.repeats.saturating_add(REPEATS_PER_REPORT);
+        true
+    }
+
+    /// Records a write that the API server has accepted.
+    pub fn record(&mut self, key: &K, fields: WrittenFields, now: Time) {
         if self.next_cleanup <= now {
             self.histories.retain(|_, history| now < history.expires_at);
             self.next_cleanup = now + FORGET_AFTER;
@@ -95,12 +108,11 @@ impl<K: Ord + Clone> UndoneWrites<K> {
         }
         history.written_at = now;
         history.expires_at = now + FORGET_AFTER;
-        if !fields.repeats(&history.fields) {
+        if fields.repeats(&history.fields) {
+            history.repeats = history.repeats.saturating_add(1);
+        } else {
             history.fields.0.extend(fields.0);
-            return false;
         }
-        history.repeats = history.repeats.saturating_add(1);
-        history.repeats.saturating_sub(IMMEDIATE_REPEATS) % REPEATS_PER_REPORT == 1
     }
 
     /// Forgets the writes of an object, because the next one has a cause of its own.
@@ -134,7 +146,10 @@ mod tests {
             let fields = field(name, value);
             let delay = self.undone.delay(&WEB, &fields, self.now).unwrap_or_default();
             self.now = self.now + delay;
-            self.reports += u32::from(self.undone.record(&WEB, fields, self.now));
+            if !delay.is_zero() && self.undone.take_report(&WEB) {
+                self.reports += 1;
+            }
+            self.undone.record(&WEB, fields, self.now);
             delay.as_secs()
         }
 

@@ -377,7 +377,9 @@ async fn undone_patch_gets_an_event_with_the_other_field_managers() {
     let _event_writer = AbortOnDrop::spawn("test", event_writer);
     let (queue, mut server) = leader_queue();
     let mut queue = queue.with_undo_reporter(service_reporter(client, recorder));
-    repaint(&mut queue, &mut server, 7).await;
+    repaint(&mut queue, &mut server, 6).await;
+    // The managers are read before this is written, while the operator still has the field.
+    queue.set(key("web"), Some(paint("6", "red")));
     let _queue = AbortOnDrop::spawn("test", async move { queue.next().await });
     let managers = json!([
         {"manager": "operator", "time": "2025-01-02T00:00:00Z"},
