@@ -60,7 +60,7 @@ const RAFT_REGRESSIONS: &[u64] = &[
 ];
 
 /// The same behind a switch that inspects ARP.
-const HARMLESS_REGRESSIONS: &[u64] = &[1_075];
+const HARMLESS_REGRESSIONS: &[u64] = &[1_075, 3_117, 5_341, 7_808, 8_669];
 
 /// Of so many seeds one is played with restarts on a bad segment.
 const RESTART_SHARE: u64 = 20;

@@ -270,7 +270,7 @@ impl HelloElection {
         let incomplete = self.desired.incomplete;
         let shutdown = if self.desired.shutting_down && self.has_released_all() {
             ShutdownProgress::Released
-        } else if self.has_announced_restart() && self.is_restarting(now) {
+        } else if self.is_ready_to_restart(now) && self.is_restarting(now) {
             ShutdownProgress::LeftToKernel
         } else {
             ShutdownProgress::Unfinished

@@ -34,11 +34,13 @@ pub(super) struct Restart {
     left_to_kernel: BTreeSet<Vip>,
     /// Number of hellos that have announced that this process restarts.
     hellos_sent: u8,
+    /// From then on the ARP frames of this process no longer count against a cap.
+    budget_free_at: Option<Time>,
 }
 
 impl Restart {
     pub(super) const fn new(left_to_kernel: BTreeSet<Vip>) -> Self {
-        Self { left_to_kernel, hellos_sent: 0 }
+        Self { left_to_kernel, hellos_sent: 0, budget_free_at: None }
     }
 
     /// Returns whether this process has not yet taken back what the one before it left to the kernel.
@@ -91,13 +93,17 @@ impl HelloElection {
     }
 
     /// Records that a hello has announced the restart.
-    pub(super) const fn count_restart_hello(&mut self) {
+    pub(super) fn count_restart_hello(&mut self, now: Time) {
         self.restart.hellos_sent = self.restart.hellos_sent.saturating_add(1);
+        // Once this process has ended, the members probe its kernel, and a switch counts the answers.
+        let free_at = self.budget.leave_to_kernel(now);
+        self.restart.budget_free_at.get_or_insert(free_at);
     }
 
-    /// Returns whether the members know that the kernel answers while this process restarts.
-    pub(super) const fn has_announced_restart(&self) -> bool {
+    /// Returns whether the members know that the kernel answers while this process restarts, and a cap has room for the answers.
+    pub(super) fn is_ready_to_restart(&self, now: Time) -> bool {
         self.restart.hellos_sent >= RESTART_HELLOS
+            && self.restart.budget_free_at.is_some_and(|at| at <= now)
     }
 
     /// Takes back the groups whose addresses the kernel still has. Returns whether it is too early to decide about

@@ -60,7 +60,7 @@ impl HelloElection {
             }
             outputs.push(Output::SendHello { hello, to: None });
             if self.is_restarting(now) {
-                self.count_restart_hello();
+                self.count_restart_hello(now);
             }
         }
         for (mac, groups) in self.hello_queue.take_answers() {

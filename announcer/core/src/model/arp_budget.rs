@@ -86,6 +86,22 @@ impl ArpBudget {
         windows.entry((self.index, family)).or_default().take(now, purpose, self.cap)
     }
 
+    /// Under a cap, holds back all frames that no failover waits for, so that the kernel can have the whole cap. Returns the time
+    /// until which earlier frames count.
+    pub(crate) fn leave_to_kernel(&self, now: Time) -> Time {
+        if !self.has_cap() {
+            return Time::START;
+        }
+        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut free_at = now;
+        for family in [Family::V4, Family::V6] {
+            let window = windows.entry((self.index, family)).or_default();
+            window.held_until = now + BUDGET_WINDOW * 2;
+            free_at = free_at.max(window.all.back().copied().unwrap_or(now));
+        }
+        free_at
+    }
+
     /// Records that the frames which were permitted since `permitted_at` have left by `now`, and counts them from then on. A busy
     /// node sends late, and these frames would otherwise be in one second with those of the next window.
     pub fn mark_sent(&self, permitted_at: Time, now: Time) {
@@ -111,6 +127,8 @@ struct Window {
     announcements: VecDeque<Time>,
     /// Until then the first frame of an address waits for the cap, and what is less urgent must not take its place.
     reserved_until: Time,
+    /// Until then the cap is left to the kernel.
+    held_until: Time,
 }
 
 impl Window {
@@ -155,6 +173,7 @@ impl Window {
     fn is_below_cap(&self, now: Time, purpose: Purpose, cap: usize) -> bool {
         let reserve = match purpose {
             Purpose::Failover => 0,
+            _ if now < self.held_until => return false,
             Purpose::FirstAnnouncement => 1,
             _ if now < self.reserved_until => return false,
             Purpose::NewAddress => 1,
