@@ -170,7 +170,7 @@ async fn foreseen(segment: &BareSegment, other: &str, node: &str) -> Result<(Str
 
 #[tokio::test]
 async fn simulated_drain_names_the_next_owner() -> Result<()> {
-    let mut segment = BareSegment::make(3).await?;
+    let mut segment = BareSegment::with_slow_hellos(3).await?;
     let nodes = segment.nodes().to_vec();
     segment.start_announcers(&[])?;
     let addresses = [ipv4(100), ipv6(100)];
@@ -190,12 +190,23 @@ async fn simulated_drain_names_the_next_owner() -> Result<()> {
         nodes.iter().find(|node| **node != owner && **node != taker).context("no third node")?;
     segment.set_cordoned(third, true).await?;
     let (next, when) = wait::answer("all others cordoned", SOON, || async {
-        let foreseen = foreseen(&segment, third, &taker).await?;
+        let foreseen = foreseen(&segment, &taker, &taker).await?;
         ensure!(foreseen.1 == json!("stopped"), "{foreseen:?}");
         Ok(foreseen)
     })
     .await?;
-    segment.announcer(&taker)?.kill().await?;
+    // As in a drain. After a crash the nodes take turns, and a busy one may miss its turn.
+    segment.set_cordoned(&taker, true).await?;
+    wait::answer("an owner that knows of its cordon", SOON, || async {
+        let status = asked(&segment, &taker, &["status"], &[]).await?.stdout;
+        ensure!(
+            status.lines().any(|line| line.contains("(here)") && line.contains("excluded")),
+            "{status}"
+        );
+        Ok(())
+    })
+    .await?;
+    segment.announcer(&taker)?.signal("TERM").await?;
     let last = watch.next_owner(&taker, LATER).await?;
     ensure!(last == next, "{last} has it, and {next} was foreseen ({when})");
     let unknown = asked(&segment, &last, &["status", "--simulate-drain", "n9"], &[]).await?;
