@@ -3,7 +3,7 @@
 use crate::net::packet_socket::bpf::{
     ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, LOAD_HALF, LOAD_OCTET, LOAD_WORD,
     NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_OUTGOING, PACKET_TYPE, RETURN, SNAP_LEN,
-    UDP, VLAN_ID_MASK, VLAN_TAG,
+    UDP, VLAN_ID_MASK, VLAN_TAG, VLAN_TAG_PRESENT,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
 use announcer_core::dhcp::frames::{
@@ -158,12 +158,14 @@ impl Sockets {
 }
 
 /// Returns the socket filter for received ARP, NDP and messages to DHCP clients, to any hardware address and without a VLAN.
-fn bpf_program() -> [SockFilter; 22] {
+fn bpf_program() -> [SockFilter; 24] {
     // A jump counts the instructions to skip; the last two accept and drop the frame.
     let instruction = SockFilter::new;
     [
         instruction(LOAD_WORD, 0, 0, PACKET_TYPE),
-        instruction(JUMP_IF_EQUAL, 19, 0, PACKET_OUTGOING),
+        instruction(JUMP_IF_EQUAL, 21, 0, PACKET_OUTGOING),
+        instruction(LOAD_WORD, 0, 0, VLAN_TAG_PRESENT),
+        instruction(JUMP_IF_EQUAL, 2, 0, 0),
         instruction(LOAD_WORD, 0, 0, VLAN_TAG),
         instruction(JUMP_IF_ANY_BIT, 17, 0, VLAN_ID_MASK),
         instruction(LOAD_HALF, 0, 0, 12),

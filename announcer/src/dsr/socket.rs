@@ -4,7 +4,7 @@
 use crate::net::packet_socket::bpf::{
     ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF, LOAD_OCTET, LOAD_WORD,
     NEIGHBOR_ADVERTISEMENT, PACKET_MULTICAST, PACKET_TYPE, RETURN, SNAP_LEN, UDP, VLAN_ID_MASK,
-    VLAN_TAG,
+    VLAN_TAG, VLAN_TAG_PRESENT,
 };
 use crate::net::packet_socket::{PacketSocket, ReceiveFrameError};
 use announcer_core::dsr::message::{self, Key, Message};
@@ -176,12 +176,14 @@ impl Drop for DsrSocket {
 
 /// Returns a classic BPF program that lets datagrams to `port` with the TTL of messages pass, ARP replies and neighbor advertisements;
 /// not those for other hosts or of a VLAN.
-fn bpf_program(port: u16) -> [SockFilter; 25] {
+fn bpf_program(port: u16) -> [SockFilter; 27] {
     // A jump counts the instructions to skip; the last instruction drops the frame, the one before it accepts.
     let instruction = SockFilter::new;
     [
         instruction(LOAD_WORD, 0, 0, PACKET_TYPE),
-        instruction(JUMP_IF_GREATER, 22, 0, PACKET_MULTICAST),
+        instruction(JUMP_IF_GREATER, 24, 0, PACKET_MULTICAST),
+        instruction(LOAD_WORD, 0, 0, VLAN_TAG_PRESENT),
+        instruction(JUMP_IF_EQUAL, 2, 0, 0),
         instruction(LOAD_WORD, 0, 0, VLAN_TAG),
         instruction(JUMP_IF_ANY_BIT, 20, 0, VLAN_ID_MASK),
         instruction(LOAD_HALF, 0, 0, 12),

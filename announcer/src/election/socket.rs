@@ -4,7 +4,7 @@ use crate::kernel_features;
 use crate::net::packet_socket::bpf::{
     FRAGMENT_MASK, ICMP, ICMPV6, JUMP_IF_ANY_BIT, JUMP_IF_EQUAL, JUMP_IF_GREATER, LOAD_HALF,
     LOAD_OCTET, LOAD_WORD, NEIGHBOR_ADVERTISEMENT, NEIGHBOR_SOLICITATION, PACKET_MULTICAST,
-    PACKET_TYPE, RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG,
+    PACKET_TYPE, RETURN, SNAP_LEN, UDP, VLAN_ID_MASK, VLAN_TAG, VLAN_TAG_PRESENT,
 };
 use crate::net::packet_socket::{
     OpenPacketSocketError, PacketSocket, ReceiveFrameError, SendFrameError,
@@ -117,12 +117,14 @@ impl HelloSocket {
 ///
 /// A classic BPF program (<https://docs.kernel.org/networking/filter.html>). It drops frames to other hosts and
 /// outgoing frames, and also those of a VLAN: they are received on the interface of the VLAN.
-fn bpf_program(port: u16) -> [SockFilter; 30] {
+fn bpf_program(port: u16) -> [SockFilter; 32] {
     // A jump counts the instructions to skip; the last instruction drops the frame.
     let instruction = SockFilter::new;
     [
         instruction(LOAD_WORD, 0, 0, PACKET_TYPE),
-        instruction(JUMP_IF_GREATER, 27, 0, PACKET_MULTICAST),
+        instruction(JUMP_IF_GREATER, 29, 0, PACKET_MULTICAST),
+        instruction(LOAD_WORD, 0, 0, VLAN_TAG_PRESENT),
+        instruction(JUMP_IF_EQUAL, 2, 0, 0),
         instruction(LOAD_WORD, 0, 0, VLAN_TAG),
         instruction(JUMP_IF_ANY_BIT, 25, 0, VLAN_ID_MASK),
         instruction(LOAD_HALF, 0, 0, 12),

@@ -29,3 +29,5 @@ pub(crate) const RETURN: u16 = 0x06;
 const SKF_AD_OFF: u32 = 0xffff_f000;
 pub(crate) const PACKET_TYPE: u32 = SKF_AD_OFF + 4;
 pub(crate) const VLAN_TAG: u32 = SKF_AD_OFF + 44;
+/// Has to be checked first: on a VLAN interface, older kernels such as 5.10 leave the removed tag in [`VLAN_TAG`].
+pub(crate) const VLAN_TAG_PRESENT: u32 = SKF_AD_OFF + 48;
