@@ -443,7 +443,7 @@ fn exclude_secondary_subnets(
         let has_vip = service.vips.iter().any(|vip| subnet.contains(&vip.ip()));
         // The bridge of the pods is inside the cluster, for which there is an annotation.
         let has_pod = translation.pods.iter().any(|pod| subnet.contains(pod));
-        // Whoever names such a network knows that it has a route back.
+        // A network that is allowed explicitly is assumed to have a route back to the VIP.
         let is_named = service.request.allowed_networks.iter().any(|named| subnet.contains(named));
         if !has_vip && !has_pod && !is_named {
             translation.exclude(subnet);
