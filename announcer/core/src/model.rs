@@ -25,3 +25,4 @@ pub mod state;
 pub mod tenants;
 pub mod traffic_rules;
 pub mod vip_groups;
+pub mod vlan;
