@@ -1,6 +1,7 @@
 //! Types that the planner and several features share. Imports no feature.
 
 pub mod affected;
+pub mod announcement;
 pub mod arp_budget;
 pub mod bgp_peer;
 pub mod config;

@@ -121,7 +121,7 @@ impl ServiceRoutes {
                         .map(|requested| requested.for_family(vip.family()))
                         .unwrap_or_default(),
                     namespace: Some(Arc::clone(&eligible.service.key.namespace)),
-                    draining: eligible.should_drain(vip, state, config),
+                    draining: eligible.should_drain(vip, state),
                 };
                 new.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
             }

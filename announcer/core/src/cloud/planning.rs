@@ -3,7 +3,6 @@
 use crate::cloud::Assignments;
 use crate::cloud::refusals::Refusals;
 use crate::model::affected::{Affected, changed_keys};
-use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::needs::CloudAccess;
 use crate::model::problems::{NodeError, ServiceWarning};
@@ -53,13 +52,9 @@ impl CloudState {
     }
 
     /// Returns whether the cloud has assigned the VIPs of a Service to this node, and the first problem.
-    pub(crate) fn contribution(
-        &self,
-        eligible: &EligibleService<'_>,
-        config: &Config,
-    ) -> Contribution {
-        let is_needed =
-            config.routed_by_cloud && config.bgp.is_none() && config.routing_table.is_none();
+    pub(crate) fn contribution(&self, eligible: &EligibleService<'_>) -> Contribution {
+        let announcement = eligible.announcement();
+        let is_needed = announcement.cloud && !announcement.bgp && !announcement.routing_table;
         let is_assigned =
             |vip: &Vip| self.assignments.get(vip).is_some_and(|assignment| assignment.is_assigned);
         // Once a node has announced the Service, a problem may be one of the API alone, while the address works.

@@ -3,6 +3,7 @@
 use crate::dsr::plan::{DsrService, DsrServices};
 use crate::dsr::report::Problems;
 use crate::model::affected::{Affected, changed_keys};
+use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::problems::ServiceWarning;
@@ -17,10 +18,17 @@ use types::kubernetes::{DsrRequest, NodeName, Protocol, ServiceKey, TrafficPolic
 /// `reason` of all Events about this feature.
 const EVENT_REASON: &str = "DSRUnavailable";
 
-/// Returns why no Service can have direct server return with these settings.
+/// Returns why Services that are announced by these settings cannot have direct server return.
 #[must_use]
-pub const fn unmet_requirement(config: &Config) -> Option<&'static str> {
-    if !config.arp || config.routed_by_cloud {
+pub fn unmet_requirement(config: &Config) -> Option<&'static str> {
+    unmet_requirement_of(&Announcement::resolve(config, false), config)
+}
+
+const fn unmet_requirement_of(
+    announcement: &Announcement,
+    config: &Config,
+) -> Option<&'static str> {
+    if !announcement.layer2 || announcement.cloud {
         Some("it needs layer 2 mode (vip_arp), without a cloud API")
     } else if !config.hellos {
         Some("it needs hellos, and vip_hello_interval is 0")
@@ -61,7 +69,9 @@ fn plan_service(
     config: &Config,
 ) -> Option<DsrService> {
     let service = eligible.service;
-    if !service.wants_dsr(config.dsr) || unmet_requirement(config).is_some() {
+    if !service.wants_dsr(config.dsr)
+        || unmet_requirement_of(eligible.announcement(), config).is_some()
+    {
         return None;
     }
     let (interface, group) = eligible.group.as_ref()?;
@@ -107,7 +117,7 @@ pub(crate) fn contribution(
 ) -> Contribution {
     let service = eligible.service;
     let is_flushed = || eligible.vips().any(|vip| rules.flush_conntrack.contains(&vip));
-    let refusal = match unmet_requirement(config) {
+    let refusal = match unmet_requirement_of(eligible.announcement(), config) {
         _ if service.options.dsr.request == DsrRequest::Invalid => {
             Some(format!("{DSR} is neither \"true\" nor \"false\""))
         }

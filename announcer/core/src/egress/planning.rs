@@ -60,7 +60,7 @@ fn endpoints<'a>(service: &Service, state: &'a State) -> impl Iterator<Item = En
 }
 
 /// Returns why the pods of a Service cannot use its addresses.
-fn refusal(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Option<String> {
+fn refusal(eligible: &EligibleService<'_>, state: &State) -> Option<String> {
     let options = eligible.service.options.egress.as_ref()?;
     if let Some(error) = &options.error {
         return Some(error.clone());
@@ -71,7 +71,7 @@ fn refusal(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Op
         "it shares an address that another namespace had first; use one of its own"
     } else if state.cluster.has_node_without_egress && !has_own_group {
         "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
-    } else if !eligible.has_owner(config) {
+    } else if !eligible.has_owner() {
         "it needs an owner; set vip_leaderelection=true, or turn hellos on"
     } else if request.is_ipv6_only && eligible.vips().all(|vip| vip.ip().is_ipv4()) {
         "it has kube-vip.io/egress-ipv6, and no IPv6 address"
@@ -82,9 +82,9 @@ fn refusal(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Op
 }
 
 /// Returns the addresses that the pods of a Service connect from.
-fn source_vips(eligible: &EligibleService<'_>, state: &State, config: &Config) -> Vec<Vip> {
+fn source_vips(eligible: &EligibleService<'_>, state: &State) -> Vec<Vip> {
     let Some(request) = eligible.service.egress_request() else { return Vec::new() };
-    if eligible.group.is_none() || refusal(eligible, state, config).is_some() {
+    if eligible.group.is_none() || refusal(eligible, state).is_some() {
         return Vec::new();
     }
     let first = |family| eligible.vips().find(|vip| vip.family() == family);
@@ -121,7 +121,7 @@ pub(crate) fn replace_services(
     let mut services = BTreeMap::new();
     let mut users = BTreeMap::<_, Vec<_>>::new();
     for eligible in changed.announced {
-        let vips = source_vips(eligible, state, config);
+        let vips = source_vips(eligible, state);
         for vip in &vips {
             users.entry(*vip).or_default().push(eligible);
         }
@@ -202,7 +202,8 @@ fn plan_address(
     let node = &config.node;
     let (interface, group) = oldest.group.clone()?;
     let owned = state.ownership.owned_group(&interface, group);
-    let is_owner = owned.is_some_and(|owned| !config.arp || owned.vips.contains(&vip));
+    let is_owner =
+        owned.is_some_and(|owned| !oldest.announcement().layer2 || owned.vips.contains(&vip));
     let pods = pods_by_node(vip.family(), users, state);
     let mut answers = AnswerPlan {
         interface,
@@ -351,7 +352,7 @@ pub(crate) fn contribution(
     }
     let warning = |message| ServiceWarning::OfFeature { reason: EVENT_REASON, message };
     let mut warnings = Vec::new();
-    if let Some(reason) = refusal(eligible, state, config) {
+    if let Some(reason) = refusal(eligible, state) {
         warnings.push(warning(format!("no egress: {reason}")));
     }
     let without_node = endpoints(service, state).filter(|endpoint| endpoint.node.is_none());

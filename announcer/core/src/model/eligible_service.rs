@@ -1,6 +1,7 @@
 //! A Service that has its addresses: where it is announced, whether by this node, and what features add to it.
 
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::announcement::Announcement;
+use crate::model::config::Config;
 use crate::model::hello::GroupId;
 use crate::model::interface::InterfaceName;
 use crate::model::interface_resolver::InterfaceChoice;
@@ -38,10 +39,14 @@ impl EligibleService<'_> {
         !matches!(&self.eligible_nodes, EligibleNodes::Only(nodes) if nodes.is_empty())
     }
 
-    /// Returns whether one node is elected for it. Where all nodes announce, only Services with egress have a group of their own.
-    pub(crate) fn has_owner(&self, config: &Config) -> bool {
-        config.ownership_mode != OwnershipMode::AllNodes
-            || !matches!(self.placement.group.1, GroupIdentity::Lease(_))
+    /// Returns how it is announced.
+    pub(crate) const fn announcement(&self) -> &Announcement {
+        &self.placement.announcement
+    }
+
+    /// Returns whether one node is elected for it.
+    pub(crate) fn has_owner(&self) -> bool {
+        self.announcement().has_owner()
     }
 
     /// Returns the addresses whose routes and packet filter it has a say in.
@@ -50,16 +55,12 @@ impl EligibleService<'_> {
     }
 
     /// Returns the VIP group of the Service if this node owns it and announces all VIPs of the Service.
-    pub(crate) fn fully_announced_group<'s>(
-        &self,
-        state: &'s State,
-        config: &Config,
-    ) -> Option<&'s OwnedGroup> {
+    pub(crate) fn fully_announced_group<'s>(&self, state: &'s State) -> Option<&'s OwnedGroup> {
         let (interface, id) = self.group.as_ref()?;
         let owned_group = state.ownership.owned_group(interface, *id)?;
         let is_announced =
             |vip| owned_group.vips.contains(&vip) && state.ownership.is_announced(interface, vip);
-        let is_complete = !config.arp || self.vips().all(is_announced);
+        let is_complete = !self.announcement().layer2 || self.vips().all(is_announced);
         is_complete.then_some(owned_group)
     }
 
@@ -75,16 +76,16 @@ impl EligibleService<'_> {
 
     /// Returns `true` if traffic to its address `vip` should reach this node.
     pub(crate) fn is_routed_here(&self, vip: Vip, state: &State, config: &Config) -> bool {
-        if self.has_owner(config) {
-            return self.fully_announced_group(state, config).is_some() || self.is_draining(state);
+        if self.has_owner() {
+            return self.fully_announced_group(state).is_some() || self.is_draining(state);
         }
         self.nodes_for(vip).may_serve(&config.node)
     }
 
     /// Returns `true` if the route of `vip` to this node should be withdrawn: a healthier node may serve it, or with
     /// election another node owns it now.
-    pub(crate) fn should_drain(&self, vip: Vip, state: &State, config: &Config) -> bool {
-        if self.has_owner(config) {
+    pub(crate) fn should_drain(&self, vip: Vip, state: &State) -> bool {
+        if self.has_owner() {
             return self.is_draining(state);
         }
         let nodes = self.nodes_for(vip);
@@ -98,9 +99,10 @@ impl EligibleService<'_> {
     }
 }
 
-/// Where a Service is announced.
+/// Where and how a Service is announced.
 pub(crate) struct Placement {
     pub(crate) group: GroupKey,
+    pub(crate) announcement: Announcement,
     /// Its pods decide which nodes may own the group. Not if it follows another namespace.
     pub(crate) restricts_nodes: bool,
     /// Its addresses that another Service had first.

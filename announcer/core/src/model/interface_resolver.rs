@@ -1,6 +1,7 @@
 //! Selects the interface of a Service. The choice follows the configuration and the subnets, not the interface names of
 //! this node where possible, because all nodes on a segment must derive the same VIP groups.
 
+use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface::{Interface, InterfaceName};
 use crate::model::problems::NodeError;
@@ -61,10 +62,11 @@ impl<'a> InterfaceResolver<'a> {
     /// families stay together.
     pub(crate) fn requested_interface(
         &self,
+        announcement: &Announcement,
         annotation: Option<&str>,
         vips: &[Vip],
     ) -> InterfaceChoice {
-        if !self.config.arp {
+        if !announcement.layer2 {
             return InterfaceChoice::Default;
         }
         let by_subnet = || {

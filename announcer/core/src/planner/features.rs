@@ -219,7 +219,7 @@ impl Features {
                 config,
             ))
             .and(bgp::routes::contribution(eligible.service, config))
-            .and(self.cloud.contribution(eligible, config))
+            .and(self.cloud.contribution(eligible))
     }
 
     /// Returns the DNS names of Services to resolve.

@@ -2,7 +2,8 @@
 
 use crate::cluster_id::group_name_suffix;
 use crate::dhcp::planning::HolderGroup;
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::announcement::Announcement;
+use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::hello::{GroupId, GroupName};
 use crate::model::interface::{Interface, InterfaceName};
@@ -84,8 +85,9 @@ impl PlannedGroups {
         state: &State,
         config: &Config,
     ) -> HolderGroup {
-        let choice = resolver.requested_interface(Some(name), &[]);
-        if choice == InterfaceChoice::Default || config.ownership_mode == OwnershipMode::AllNodes {
+        let announcement = Announcement::resolve(config, false);
+        let choice = resolver.requested_interface(&announcement, Some(name), &[]);
+        if choice == InterfaceChoice::Default || !announcement.has_owner() {
             return HolderGroup::Unspecified;
         }
         let Ok(interface) = resolver.interface(&choice) else {
@@ -95,7 +97,7 @@ impl PlannedGroups {
         let ObjectKey { namespace, name } = &config.services_lease;
         let identity =
             GroupIdentity::Lease(ObjectKey::new(Arc::clone(namespace), format!("{name}/dhcp")));
-        let group = empty_group(group_name(&choice, &identity, state), config);
+        let group = empty_group(group_name(&choice, &identity, state), announcement.is_routed());
         let id = self.add(interface.name.clone(), group);
         HolderGroup::Group(interface.name.clone(), id)
     }
@@ -117,7 +119,7 @@ pub(super) fn default_group(
     config: &Config,
 ) -> Option<(InterfaceName, GroupId)> {
     let interface = resolver.interface(&InterfaceChoice::Default).ok()?;
-    Some((interface.name.clone(), PlacedGroup::new(default_group_key(config), state).id))
+    Some((interface.name.clone(), PlacedGroup::default_group(state, config).id))
 }
 
 pub(super) fn default_group_key(config: &Config) -> GroupKey {
@@ -128,13 +130,12 @@ pub(super) fn default_group_key(config: &Config) -> GroupKey {
 pub(super) fn interface_errors_by_service<'a>(
     classified: &ClassifiedServices<'a>,
     resolver: &InterfaceResolver<'_>,
-    config: &Config,
 ) -> BTreeMap<&'a ServiceKey, NodeError> {
     let mut errors = BTreeMap::new();
     for eligible in &classified.announced {
         let (choice, _) = &eligible.placement.group;
         // Without an owner it has no group that would need the interface.
-        if eligible.has_owner(config)
+        if eligible.has_owner()
             && let Err(error) = resolver.interface(choice)
         {
             errors.insert(&eligible.service.key, error);
@@ -166,13 +167,18 @@ struct PlacedGroup {
     choice: InterfaceChoice,
     name: GroupName,
     id: GroupId,
+    routed: bool,
 }
 
 impl PlacedGroup {
-    fn new(key: GroupKey, state: &State) -> Self {
+    fn new(key: GroupKey, announcement: &Announcement, state: &State) -> Self {
         let (choice, identity) = key;
         let name = group_name(&choice, &identity, state);
-        Self { choice, id: GroupId::from(&name), name }
+        Self { choice, id: GroupId::from(&name), name, routed: announcement.is_routed() }
+    }
+
+    fn default_group(state: &State, config: &Config) -> Self {
+        Self::new(default_group_key(config), &Announcement::resolve(config, false), state)
     }
 }
 
@@ -186,15 +192,17 @@ impl ServiceGroups {
         state: &State,
         config: &Config,
     ) {
-        let default_group = Arc::new(PlacedGroup::new(default_group_key(config), state));
+        let default_group = Arc::new(PlacedGroup::default_group(state, config));
         // It exists without Services, too: its owner writes the statuses that no other owner writes.
         if self.by_choice.is_empty() {
-            self.group_mut(&default_group, config);
+            self.group_mut(&default_group);
         }
         let mut placed_groups: BTreeMap<GroupKey, Arc<PlacedGroup>> = BTreeMap::new();
         let mut members = BTreeMap::new();
-        for eligible in announced.iter_mut().filter(|eligible| eligible.has_owner(config)) {
-            let new = |key: &GroupKey| Arc::new(PlacedGroup::new(key.clone(), state));
+        for eligible in announced.iter_mut().filter(|eligible| eligible.has_owner()) {
+            let new = |key: &GroupKey| {
+                Arc::new(PlacedGroup::new(key.clone(), eligible.announcement(), state))
+            };
             let key = eligible.placement.group.clone();
             let group = placed_groups.entry(key).or_insert_with_key(new).clone();
             let interface = resolver.interface(&group.choice).ok();
@@ -205,7 +213,7 @@ impl ServiceGroups {
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
             members.insert(eligible.service.key.clone(), member);
         }
-        self.replace_members(services, members, &default_group, state, config);
+        self.replace_members(services, members, &default_group, state);
     }
 
     fn replace_members(
@@ -214,7 +222,6 @@ impl ServiceGroups {
         members: BTreeMap<ServiceKey, Member>,
         default_group: &PlacedGroup,
         state: &State,
-        config: &Config,
     ) {
         let mut changed_groups: BTreeSet<Arc<PlacedGroup>> = BTreeSet::new();
         for key in services {
@@ -224,7 +231,7 @@ impl ServiceGroups {
                 continue;
             }
             let Some(Member { group, vips, .. }) = self.members.remove(key) else { continue };
-            let vip_group = self.group_mut(&group, config);
+            let vip_group = self.group_mut(&group);
             vip_group.services.remove(key);
             for vip in &vips {
                 vip_group.vips.remove(vip);
@@ -241,7 +248,7 @@ impl ServiceGroups {
             }
             // A Service that has left may have shared addresses with others of its group.
             if !is_known || changed_groups.contains(&member.group) {
-                let vip_group = self.group_mut(&member.group, config);
+                let vip_group = self.group_mut(&member.group);
                 vip_group.vips.extend(&member.vips);
                 vip_group.services.insert(key.clone());
             }
@@ -250,27 +257,21 @@ impl ServiceGroups {
             }
         }
         for group in &changed_groups {
-            self.update_nodes(group, default_group, state, config);
+            self.update_nodes(group, default_group, state);
         }
     }
 
     /// Returns the group, which is created if it is missing.
-    fn group_mut(&mut self, group: &PlacedGroup, config: &Config) -> &mut VipGroup {
+    fn group_mut(&mut self, group: &PlacedGroup) -> &mut VipGroup {
         let groups = self.by_choice.entry(group.choice.clone()).or_default();
         let vip_group = Arc::make_mut(groups)
             .entry(group.id)
-            .or_insert_with(|| Arc::new(empty_group(group.name.clone(), config)));
+            .or_insert_with(|| Arc::new(empty_group(group.name.clone(), group.routed)));
         Arc::make_mut(vip_group)
     }
 
     /// Computes which nodes may own `group`. Removes it if it is empty.
-    fn update_nodes(
-        &mut self,
-        group: &PlacedGroup,
-        default_group: &PlacedGroup,
-        state: &State,
-        config: &Config,
-    ) {
+    fn update_nodes(&mut self, group: &PlacedGroup, default_group: &PlacedGroup, state: &State) {
         let first = (group.id, ServiceKey::new("", ""));
         let restricted = self.restricted.range(first..).take_while(|(id, _)| *id == group.id);
         let services = restricted.filter_map(|(_, key)| state.cluster.service(key));
@@ -280,7 +281,7 @@ impl ServiceGroups {
         if !known.services.is_empty() || group == default_group {
             // Changing a group copies it.
             if known.nodes != nodes {
-                self.group_mut(group, config).nodes = nodes;
+                self.group_mut(group).nodes = nodes;
             }
             return;
         }
@@ -309,7 +310,7 @@ impl ServiceGroups {
     pub(super) fn to_planned_groups(&self, state: &State, config: &Config) -> PlannedGroups {
         let resolver = InterfaceResolver::new(state, config);
         let mut planned = PlannedGroups::default();
-        let default_group = PlacedGroup::new(default_group_key(config), state);
+        let default_group = PlacedGroup::default_group(state, config);
         planned.candidate_for.insert(Role::Services, default_group.name);
         for (choice, groups) in &self.by_choice {
             let interface = match choice {
@@ -332,14 +333,14 @@ impl ServiceGroups {
     }
 }
 
-const fn empty_group(name: GroupName, config: &Config) -> VipGroup {
+const fn empty_group(name: GroupName, routed: bool) -> VipGroup {
     VipGroup {
         name,
         vips: BTreeSet::new(),
         nodes: EligibleNodes::All,
         services: BTreeSet::new(),
         role: Role::Services,
-        routed: !config.arp,
+        routed,
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn reasons_by_group<'a>(
 ) -> BTreeMap<&'a GroupKey, String> {
     let mut reasons = BTreeMap::new();
     for eligible in announced {
-        if !eligible.has_owner(config) || required_nodes(eligible).is_none() {
+        if !eligible.has_owner() || required_nodes(eligible).is_none() {
             continue;
         }
         // This node is the owner, so there is one.
@@ -106,7 +106,7 @@ fn required_nodes<'a>(
 
 /// Returns whether the owner of a Service writes its name to it.
 fn records_owner(eligible: &EligibleService<'_>, config: &Config) -> bool {
-    eligible.has_owner(config) && config.update_status
+    eligible.has_owner() && config.update_status
 }
 
 /// Returns whether the node `name` seems to have no process that announces the Service.
@@ -122,7 +122,7 @@ fn has_no_process(
     }
     // Without hellos, an election leaves all Services to the holder of the Lease.
     if !config.hellos {
-        return eligible.has_owner(config);
+        return eligible.has_owner();
     }
     if records_owner(eligible, config) {
         // It would have written its name, also from another segment.
@@ -130,7 +130,7 @@ fn has_no_process(
             return true;
         }
         // With routes, hellos need not even cross the segment, so the record is believed.
-        if !config.arp {
+        if !eligible.announcement().layer2 {
             return false;
         }
     }

@@ -1,6 +1,7 @@
 //! VIPs that are reached by routes: those with a route in the kernel table, and those that need an interface for this. The
 //! control-plane addresses are configured on an interface first, while what serves them is healthy.
 
+use crate::model::announcement::Announcement;
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface::{InterfaceName, InterfaceVip};
@@ -34,17 +35,18 @@ impl RoutedVips {
             self.in_table.remove(vip);
             self.attached.remove(vip);
         }
-        if config.routing_table.is_none() && !attaches_vips(config) {
-            return;
-        }
         for eligible in announced {
+            let announcement = eligible.announcement();
+            if !needs_interface(announcement, config) {
+                continue;
+            }
             for vip in
                 eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config))
             {
-                if config.routing_table.is_some() && !eligible.should_drain(vip, state, config) {
+                if announcement.routing_table && !eligible.should_drain(vip, state) {
                     self.in_table.insert(vip);
                 }
-                if attaches_vips(config) {
+                if attaches_vips(announcement, config) {
                     self.attached.insert(vip);
                 }
             }
@@ -53,7 +55,9 @@ impl RoutedVips {
 
     /// Adds them to `plan`, on the interface for Services.
     pub(super) fn add_to(&self, plan: &mut Plan, state: &State, config: &Config) {
-        if config.routing_table.is_none() && !attaches_vips(config) {
+        // An interface that the settings need is reported as missing before the first Service comes.
+        let is_needed = needs_interface(&Announcement::resolve(config, false), config);
+        if !is_needed && self.in_table.is_empty() && self.attached.is_empty() {
             return;
         }
         match named_or_default_interface(config.services_interface.as_ref(), state, config) {
@@ -68,9 +72,17 @@ impl RoutedVips {
     }
 }
 
+/// Returns whether such VIPs, or their routes, are put on the interface for Services.
+fn needs_interface(announcement: &Announcement, config: &Config) -> bool {
+    announcement.routing_table || attaches_vips(announcement, config)
+}
+
 /// Returns `true` if this program configures Service VIPs that are not announced by ARP.
-fn attaches_vips(config: &Config) -> bool {
-    config.routed_by_cloud || config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips && !config.arp)
+fn attaches_vips(announcement: &Announcement, config: &Config) -> bool {
+    if announcement.cloud {
+        return true;
+    }
+    announcement.is_routed() && config.bgp.as_ref().is_some_and(|bgp| bgp.attach_vips)
 }
 
 /// Adds what the control-plane addresses need to `plan`. Returns those to advertise by BGP.

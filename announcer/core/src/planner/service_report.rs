@@ -57,7 +57,7 @@ fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressSta
     let resolver = InterfaceResolver::new(state, config);
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner(config)) {
+    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner()) {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
@@ -145,8 +145,7 @@ fn not_announced_reasons<'a>(
     let resolver = InterfaceResolver::new(state, config);
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    let without_interface =
-        groups::interface_errors_by_service(&classified, &resolver, config).into_iter();
+    let without_interface = groups::interface_errors_by_service(&classified, &resolver).into_iter();
     let without_interface =
         without_interface.map(|(key, error)| (key, ("interface", error.to_string())));
     let without_endpoints = classified

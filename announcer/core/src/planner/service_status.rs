@@ -26,7 +26,7 @@ pub(super) fn status_updates(
 ) -> (BTreeMap<ServiceKey, StatusUpdate>, WantedProbes) {
     let state = &planner_state.common;
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
-    let rule = ProbeRule::new(classified, resolver, planner_state, config);
+    let rule = ProbeRule::new(classified, resolver, planner_state);
     let mut after_probes = |eligible: &EligibleService<'_>| {
         let wanted = rule.wanted_probes(eligible);
         let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
@@ -47,15 +47,15 @@ pub(super) fn status_updates(
         config,
     );
     for eligible in &classified.announced {
-        let update = if !eligible.has_owner(config) {
+        let update = if !eligible.has_owner() {
             owns_default_group.then(|| full_status(eligible))
         } else if let Some(vip_host) = vip_host_update_if_owner(eligible, state, config) {
-            owner_update(eligible, vip_host, state, config)
+            owner_update(eligible, vip_host, state)
         } else {
             // An owner that has found a conflict leaves its name and no address.
             let service = eligible.service;
             let was_removed = service.ingress.is_empty() && service.options.vip_host.is_some();
-            let stands_in = owns_default_group && !config.routed_by_cloud && !was_removed;
+            let stands_in = owns_default_group && !eligible.announcement().cloud && !was_removed;
             let reason =
                 stands_in.then(|| ownerless::reason(eligible, true, resolver, state, config));
             let is_ownerless = reason.is_some_and(|reason| {
@@ -156,7 +156,6 @@ fn owner_update(
     eligible: &EligibleService<'_>,
     vip_host: Option<VipHost>,
     state: &State,
-    config: &Config,
 ) -> Option<StatusUpdate> {
     let (interface, id) = eligible.group.as_ref()?;
     let owned = &state.ownership.owned_group(interface, *id)?.vips;
@@ -166,7 +165,9 @@ fn owner_update(
             && (state.ownership.is_announced(interface, vip)
                 || vip.ip().is_ipv6() && !state.network.has_ipv6(interface))
     };
-    if (!config.arp || eligible.vips().all(is_done)) && !eligible.contribution.is_unreachable {
+    if (!eligible.announcement().layer2 || eligible.vips().all(is_done))
+        && !eligible.contribution.is_unreachable
+    {
         return Some(StatusUpdate { vip_host, ..full_status(eligible) });
     }
     let has_conflict = |vip| state.ownership.has_conflict(vip) && !owned.contains(&vip);

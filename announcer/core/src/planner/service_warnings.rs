@@ -32,7 +32,7 @@ pub(super) fn warnings(
         for (service, reason) in &classified.not_announced {
             add(service, &mut not_announced_warning(service, reason, config).into_iter());
         }
-        let probe_rule = ProbeRule::new(classified, resolver, planner_state, config);
+        let probe_rule = ProbeRule::new(classified, resolver, planner_state);
         for eligible in classified.announced.iter().chain(&classified.without_endpoints) {
             let in_use = probe_rule.address_in_use(eligible).map(|vip| {
                 ServiceWarning::NoAddress(format!(
@@ -158,7 +158,7 @@ fn local_unreachable_reason(
         ));
     }
     let is_missing = |vip: &_| {
-        config.arp
+        eligible.announcement().layer2
             && !state.ownership.is_announced(interface, *vip)
             && !state.network.has_ipv6(interface)
     };

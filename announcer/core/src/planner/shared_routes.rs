@@ -31,7 +31,7 @@ pub(super) fn set_common_nodes<'a>(
 ) -> Vec<(&'a Service, ServiceWarning)> {
     let mut warnings = Vec::new();
     let mut common_nodes = BTreeMap::new();
-    for (vip, local) in local_services_by_vip(announced, config) {
+    for (vip, local) in local_services_by_vip(announced) {
         if local.nodes.keys().any(|node| may_run_announcer(node, resolver, state, config)) {
             common_nodes.insert(vip, Arc::new(EligibleNodes::Only(local.nodes)));
         } else {
@@ -44,7 +44,7 @@ pub(super) fn set_common_nodes<'a>(
         return warnings;
     }
     for eligible in announced {
-        for vip in deciding_vips(eligible, config) {
+        for vip in deciding_vips(eligible) {
             if let Some(nodes) = common_nodes.get(&vip) {
                 eligible.common_nodes.insert(vip, Arc::clone(nodes));
             }
@@ -56,11 +56,10 @@ pub(super) fn set_common_nodes<'a>(
 /// Returns the shared addresses that have Services of policy Local with ready pods.
 fn local_services_by_vip<'a>(
     announced: &[EligibleService<'a>],
-    config: &Config,
 ) -> BTreeMap<Vip, LocalServices<'a>> {
     let mut seen = BTreeSet::new();
     let mut shared = BTreeSet::new();
-    for vip in announced.iter().flat_map(|eligible| deciding_vips(eligible, config)) {
+    for vip in announced.iter().flat_map(|eligible| deciding_vips(eligible)) {
         if !seen.insert(vip) {
             shared.insert(vip);
         }
@@ -72,7 +71,7 @@ fn local_services_by_vip<'a>(
         if !nodes.values().any(NodeHealth::is_healthy) {
             continue;
         }
-        for vip in deciding_vips(eligible, config) {
+        for vip in deciding_vips(eligible) {
             if !shared.contains(&vip) {
                 continue;
             }
@@ -87,9 +86,9 @@ fn local_services_by_vip<'a>(
 }
 
 /// Returns the addresses whose nodes `eligible` has a say in: those that its namespace had first.
-fn deciding_vips(eligible: &EligibleService<'_>, config: &Config) -> Vec<Vip> {
+fn deciding_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
     // The group of an elected Service has common nodes already.
-    if eligible.has_owner(config) {
+    if eligible.has_owner() {
         return Vec::new();
     }
     eligible.vips().filter(|vip| !eligible.placement.of_other_namespaces.contains(vip)).collect()

@@ -1,6 +1,7 @@
 //! Decides which Services may have a common address, and where it is announced: where the Service that had it first would be
 //! alone. So a Service never moves or removes the address of another namespace, and never changes a group that others are in.
 
+use crate::model::announcement::Announcement;
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
 use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
@@ -209,13 +210,8 @@ impl<'a, 'b> Unit<'a, 'b> {
         self.members.iter().any(|member| member.has_egress)
     }
 
-    /// Returns whether one node is elected to announce it.
-    fn is_elected(&self, config: &Config) -> bool {
-        if config.ownership_mode != OwnershipMode::AllNodes {
-            return true;
-        }
-        // Egress needs one owner even with ECMP: the owner forwards return traffic by port.
-        config.hellos && self.has_egress()
+    fn announcement(&self, config: &Config) -> Announcement {
+        Announcement::resolve(config, self.has_egress())
     }
 
     /// Returns whether it has a group of its own.
@@ -231,7 +227,8 @@ impl<'a, 'b> Unit<'a, 'b> {
         if named_group(service, config).is_some() {
             return false;
         }
-        config.ownership_mode == OwnershipMode::PerService || service.options.dedicated_owner
+        self.announcement(config).ownership == OwnershipMode::PerService
+            || service.options.dedicated_owner
     }
 
     /// Returns its rank for the group of the DNS name `name`; the lowest gets it. A new Service must not rename, and so move,
@@ -261,6 +258,13 @@ impl<'a, 'b> Unit<'a, 'b> {
     }
 }
 
+/// The group of a unit, and how that is announced.
+#[derive(Clone)]
+struct UnitGroup {
+    key: GroupKey,
+    announcement: Announcement,
+}
+
 /// Who had which address first, and which Services move together.
 struct Sharing<'a, 'b> {
     firsts: BTreeMap<Vip, First<'a, 'b>>,
@@ -276,7 +280,7 @@ pub(super) fn placements(
 ) -> Vec<Result<Placement, String>> {
     let mut sharing = Sharing::new(requesters);
     let units = sharing.units(requesters);
-    let mut groups = sharing.group_keys_by_unit(&units, resolver, config);
+    let mut groups = sharing.groups_by_unit(&units, resolver, config);
     sharing.follow_hosts(&units, &mut groups);
     requesters
         .iter()
@@ -348,29 +352,34 @@ impl<'a, 'b> Sharing<'a, 'b> {
     }
 
     /// Returns the group that each unit asks for.
-    fn group_keys_by_unit(
+    fn groups_by_unit(
         &self,
         units: &Units<'a, 'b>,
         resolver: &InterfaceResolver<'_>,
         config: &Config,
-    ) -> BTreeMap<&'a ServiceKey, GroupKey> {
+    ) -> BTreeMap<&'a ServiceKey, UnitGroup> {
         let dns_holders = dns_group_holders(units, config);
         let mut groups = BTreeMap::new();
         for (key, unit) in units {
+            let announcement = unit.announcement(config);
             // All nodes announce it. The owner of the default group only writes its status.
-            if !unit.is_elected(config) {
-                groups.insert(*key, default_group_key(config));
+            if !announcement.has_owner() {
+                groups.insert(*key, UnitGroup { key: default_group_key(config), announcement });
                 continue;
             }
-            let interface =
-                resolver.requested_interface(unit.requested_interface(), &unit.leader.vips);
+            let interface = resolver.requested_interface(
+                &announcement,
+                unit.requested_interface(),
+                &unit.leader.vips,
+            );
             let identity = if unit.moves_alone(config) {
                 self.own_identity(unit, &dns_holders)
             } else {
                 named_group(unit.leader.service, config)
             };
             let (_, default_identity) = default_group_key(config);
-            groups.insert(*key, (interface, identity.unwrap_or(default_identity)));
+            let group_key = (interface, identity.unwrap_or(default_identity));
+            groups.insert(*key, UnitGroup { key: group_key, announcement });
         }
         groups
     }
@@ -399,7 +408,11 @@ impl<'a, 'b> Sharing<'a, 'b> {
     }
 
     /// Moves each unit that uses an address of another namespace into the group of that address, which has only one owner.
-    fn follow_hosts(&self, units: &Units<'a, 'b>, groups: &mut BTreeMap<&'a ServiceKey, GroupKey>) {
+    fn follow_hosts(
+        &self,
+        units: &Units<'a, 'b>,
+        groups: &mut BTreeMap<&'a ServiceKey, UnitGroup>,
+    ) {
         // A host may have a host itself, and they may form a cycle.
         for _ in 0..MAX_CHAIN_LEN {
             for (key, unit) in units {
@@ -416,19 +429,22 @@ impl<'a, 'b> Sharing<'a, 'b> {
         &self,
         requester: &Requester<'a>,
         units: &Units<'a, 'b>,
-        groups: &BTreeMap<&'a ServiceKey, GroupKey>,
+        groups: &BTreeMap<&'a ServiceKey, UnitGroup>,
         resolver: &InterfaceResolver<'_>,
         config: &Config,
     ) -> Result<Placement, String> {
         let unit_key = self.unit_of.root(requester.key());
-        let group = groups.get(unit_key).cloned().unwrap_or_else(|| default_group_key(config));
+        let group = groups.get(unit_key).cloned().unwrap_or_else(|| UnitGroup {
+            key: default_group_key(config),
+            announcement: Announcement::resolve(config, false),
+        });
 
         let mut of_other_namespaces = Vec::new();
         let mut announced_for_others = Vec::new();
         for (vip, first) in self.firsts_in_other_namespaces(requester) {
             let host = first.requester.key();
             // A Service is in one group, and must not join two groups of other namespaces into one.
-            if groups.get(self.unit_of.root(host)) != Some(&group) {
+            if groups.get(self.unit_of.root(host)).is_none_or(|of_host| of_host.key != group.key) {
                 return Err(format!(
                     "cannot share {vip} with Service {host}, because this Service's other addresses are in another VIP group: use \
                      another address"
@@ -450,7 +466,8 @@ impl<'a, 'b> Sharing<'a, 'b> {
             ));
         }
         Ok(Placement {
-            group,
+            group: group.key,
+            announcement: group.announcement,
             // Its pods must not move the address of another namespace.
             restricts_nodes: units.get(unit_key).is_some_and(|unit| unit.host.is_none()),
             shared: self.vips_others_had_first(requester).map(|(vip, _)| vip).collect(),
@@ -497,18 +514,21 @@ fn named_group(service: &Service, config: &Config) -> Option<GroupIdentity> {
 /// Returns the annotation by which `requester` asks for another place than `group`.
 fn ignored_annotation(
     requester: &Requester<'_>,
-    group: &GroupKey,
+    group: &UnitGroup,
     resolver: &InterfaceResolver<'_>,
     config: &Config,
 ) -> Option<&'static str> {
-    let (interface, identity) = group;
-    let requested =
-        resolver.requested_interface(requester.service.interface.as_deref(), &requester.vips);
+    let (interface, identity) = &group.key;
+    let requested = resolver.requested_interface(
+        &group.announcement,
+        requester.service.interface.as_deref(),
+        &requester.vips,
+    );
     if matches!(requested, InterfaceChoice::Named(_)) && requested != *interface {
         return Some(SERVICE_INTERFACE);
     }
     // Without an election a Lease name has no effect on any Service.
-    if config.ownership_mode == OwnershipMode::AllNodes {
+    if !group.announcement.has_owner() {
         return None;
     }
     if named_group(requester.service, config)? != *identity {

@@ -47,7 +47,7 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
         }
     }
     let classified = classify_services(state.cluster.services(), &resolver, all, config);
-    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner(config)) {
+    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner()) {
         for vip in eligible.own_vips() {
             let nodes = eligible.nodes_for(vip);
             if nodes.may_serve(&config.node) && !is_served_by_any(nodes, &others) {

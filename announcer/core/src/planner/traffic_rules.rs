@@ -18,10 +18,10 @@ pub(crate) fn traffic_rules(
         if options.flush_conntrack {
             traffic_rules.flush_conntrack.extend(eligible.own_vips());
         }
-        if config.keep_connections && !config.arp {
+        if config.keep_connections && eligible.announcement().is_routed() {
             for vip in eligible.own_vips() {
                 let is_here = eligible.is_routed_here(vip, state, config)
-                    && !eligible.should_drain(vip, state, config);
+                    && !eligible.should_drain(vip, state);
                 *traffic_rules.routed.entry(vip).or_default() |= is_here;
             }
         }

@@ -1,7 +1,6 @@
 //! Addresses that go into the status of a Service although no node announces them. No owner has probed them, and kube-proxy
 //! would take the traffic for a host that has one. So the node that writes the status probes them first.
 
-use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
@@ -19,7 +18,6 @@ pub(super) struct ProbeRule<'a> {
     resolver: &'a InterfaceResolver<'a>,
     state: &'a State,
     features: &'a Features,
-    uses_arp: bool,
 }
 
 impl<'a> ProbeRule<'a> {
@@ -27,19 +25,21 @@ impl<'a> ProbeRule<'a> {
         classified: &ClassifiedServices<'_>,
         resolver: &'a InterfaceResolver<'a>,
         all: &'a PlannerState,
-        config: &Config,
     ) -> Self {
         let PlannerState { common: state, features } = all;
         let admitted = classified.announced.iter().chain(&classified.without_endpoints);
         let reported = admitted.flat_map(|eligible| {
             eligible.vips().filter(|vip| eligible.service.has_in_status(*vip))
         });
-        Self { reported: reported.collect(), resolver, state, features, uses_arp: config.arp }
+        Self { reported: reported.collect(), resolver, state, features }
     }
 
     /// Returns the addresses of `eligible` that need a probe.
     pub(super) fn wanted_probes(&self, eligible: &EligibleService<'_>) -> WantedProbes {
-        let new = eligible.vips().filter(|vip| self.uses_arp && !self.reported.contains(vip));
+        if !eligible.announcement().layer2 {
+            return WantedProbes::new();
+        }
+        let new = eligible.vips().filter(|vip| !self.reported.contains(vip));
         let is_leased = |vip: &Vip| self.features.is_leased(&eligible.service.key, *vip);
         let probe = |vip| {
             let interface =

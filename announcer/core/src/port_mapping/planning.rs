@@ -27,15 +27,18 @@ fn forwardable_keys(eligible: &EligibleService<'_>) -> impl Iterator<Item = Mapp
 fn wanted_keys(eligible: &EligibleService<'_>, config: &Config) -> BTreeSet<MappingKey> {
     let requested =
         eligible.service.options.port_mapping.as_ref().is_some_and(|options| options.requested);
-    if !(requested && config.port_mapping && config.arp) {
+    if !(requested && config.port_mapping && eligible.announcement().layer2) {
         return BTreeSet::new();
     }
     forwardable_keys(eligible).take(MAX_MAPPINGS_PER_SERVICE).collect()
 }
 
 /// Returns the record of a Service without entries for other addresses, as in a copied manifest.
-fn recorded_grants(eligible: &EligibleService<'_>, config: &Config) -> BTreeMap<MappingKey, Grant> {
-    let options = eligible.service.options.port_mapping.as_ref().filter(|_| config.arp);
+fn recorded_grants(eligible: &EligibleService<'_>) -> BTreeMap<MappingKey, Grant> {
+    if !eligible.announcement().layer2 {
+        return BTreeMap::new();
+    }
+    let options = eligible.service.options.port_mapping.as_ref();
     let mut recorded = options.map(|options| parse_record(&options.record)).unwrap_or_default();
     recorded.retain(|key, _| eligible.vips().any(|vip| vip == key.vip));
     recorded
@@ -50,9 +53,8 @@ pub(crate) fn plan_mappings(
     let mut planned = PlannedMappings::new();
     for eligible in announced {
         let Some(options) = &eligible.service.options.port_mapping else { continue };
-        let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
-        let is_owner =
-            !state.shutting_down && eligible.fully_announced_group(state, config).is_some();
+        let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible));
+        let is_owner = !state.shutting_down && eligible.fully_announced_group(state).is_some();
         let mapping = |key: &MappingKey| PlannedMapping {
             spec: MappingSpec {
                 cluster: state.cluster.uid().unwrap_or_default().to_owned(),
@@ -153,7 +155,7 @@ fn ingress_and_record(
     config: &Config,
 ) -> (Option<Ingress>, Option<String>) {
     let Some(options) = &eligible.service.options.port_mapping else { return (None, None) };
-    let (wanted, mut grants) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
+    let (wanted, mut grants) = (wanted_keys(eligible, config), recorded_grants(eligible));
     // Without endpoints the router has nothing, and a Service that has a public address shows what returns with one.
     let no_outcomes = Outcomes::new();
     let outcomes = if eligible.has_endpoints() { outcomes } else { &no_outcomes };
@@ -190,7 +192,7 @@ fn failure_message(
     outcomes: &Outcomes,
     config: &Config,
 ) -> Option<String> {
-    let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible, config));
+    let (wanted, recorded) = (wanted_keys(eligible, config), recorded_grants(eligible));
     wanted.iter().chain(recorded.keys()).find_map(|key| {
         let outcome = outcomes.get(key)?;
         let problem = outcome.problem?;
@@ -210,7 +212,7 @@ fn ignored_option_message(eligible: &EligibleService<'_>, config: &Config) -> Op
         eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))
-    } else if !config.arp {
+    } else if !eligible.announcement().layer2 {
         Some(format!(
             "{FORWARD_UPNP}: port mappings need an address on the router's network, enable ARP (vip_arp)"
         ))
