@@ -205,6 +205,7 @@ fn links(known: &[(String, Option<ServiceKey>)]) -> InterfaceInputs {
             name: name(text),
             vips: BTreeSet::new(),
             nodes: EligibleNodes::All,
+            preferred_nodes: BTreeSet::new(),
             services: service.iter().cloned().collect(),
             role: Role::Services,
             routed: false,

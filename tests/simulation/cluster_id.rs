@@ -459,6 +459,7 @@ impl Run {
             name,
             vips: Vip::new(ADDRESS).into_iter().collect(),
             nodes: EligibleNodes::All,
+            preferred_nodes: BTreeSet::new(),
             services: BTreeSet::new(),
             role: Role::Services,
             routed: false,

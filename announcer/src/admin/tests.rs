@@ -213,6 +213,7 @@ fn collector(
         name: owned.name.clone(),
         vips: owned.vips.clone(),
         nodes: EligibleNodes::All,
+        preferred_nodes: BTreeSet::new(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed: false,

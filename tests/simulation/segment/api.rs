@@ -73,6 +73,7 @@ impl Claim {
             name: self.name.clone(),
             vips,
             nodes: self.nodes.clone(),
+            preferred_nodes: BTreeSet::new(),
             services: BTreeSet::new(),
             role: self.role,
             routed: false,

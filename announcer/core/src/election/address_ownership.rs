@@ -96,6 +96,7 @@ mod tests {
             name: name.clone(),
             vips,
             nodes: EligibleNodes::All,
+            preferred_nodes: BTreeSet::new(),
             services: BTreeSet::new(),
             role: Role::Services,
             routed: false,

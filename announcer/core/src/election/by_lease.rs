@@ -93,6 +93,7 @@ mod tests {
                     name,
                     vips: vips.clone(),
                     nodes,
+                    preferred_nodes: BTreeSet::new(),
                     services: BTreeSet::new(),
                     role: Role::Services,
                     routed: false,

@@ -371,6 +371,7 @@ mod tests {
                 name: name(text),
                 vips,
                 nodes: EligibleNodes::All,
+                preferred_nodes: BTreeSet::new(),
                 services,
                 role: Role::Services,
                 routed: false,

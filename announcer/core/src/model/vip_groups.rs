@@ -19,6 +19,8 @@ pub struct VipGroup {
     pub vips: BTreeSet<Vip>,
     /// Nodes that may own the group.
     pub nodes: EligibleNodes,
+    /// Nodes that rank first among equally healthy ones, and get the group back after a stable minute.
+    pub preferred_nodes: BTreeSet<NodeName>,
     /// Services that use these addresses. If a legacy kube-vip node was elected for one of them, no other node takes
     /// the group over.
     pub services: BTreeSet<ServiceKey>,

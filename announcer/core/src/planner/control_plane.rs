@@ -148,6 +148,7 @@ fn add_vip_group(
         name: configured.name,
         vips,
         nodes,
+        preferred_nodes: BTreeSet::new(),
         services: BTreeSet::new(),
         role: Role::ControlPlane,
         routed: !config.arp,

@@ -338,6 +338,7 @@ const fn empty_group(name: GroupName, routed: bool) -> VipGroup {
         name,
         vips: BTreeSet::new(),
         nodes: EligibleNodes::All,
+        preferred_nodes: BTreeSet::new(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed,
