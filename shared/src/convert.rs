@@ -388,8 +388,12 @@ pub fn convert_node(object: NodeObject) -> Node {
         label == HAS_IP_LABEL
             || label.split_once('/').is_some_and(|(prefix, _)| prefix == SERVICE_PROVIDED_LABEL)
     };
+    // Ours change with every failover, and must not decide where an address goes.
+    let others = labels.iter().filter(|(label, _)| !is_ours(label));
+    let others = Labels::of_node(others.map(|(label, value)| (label.as_str(), value.as_str())));
     Node {
         addresses,
+        labels: others,
         name: NodeName(object.metadata.name.unwrap_or_default()),
         health,
         service_labels: labels.into_iter().filter(|(label, _)| is_ours(label)).collect(),

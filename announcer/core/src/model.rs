@@ -4,6 +4,7 @@ pub mod affected;
 pub mod announcement;
 pub mod arp_budget;
 pub mod bgp_peer;
+pub mod candidates;
 pub mod config;
 pub mod eligible_service;
 pub mod forwarding_advert;

@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use types::kubernetes::{Node, NodeHealth, NodeName};
+use types::labels::Labels;
 
 /// Largest number of Nodes that are all watched, although hellos tell their health: their addresses are never announced, and
 /// prove that the link works.
@@ -63,6 +64,7 @@ pub async fn watch_nodes(
             name,
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            labels: Labels::default(),
             addresses: Vec::new(),
         };
         // The receiver is dropped at shutdown.
@@ -189,7 +191,13 @@ mod tests {
 
     fn node(name: &str, health: NodeHealth) -> Node {
         let (service_labels, addresses) = (BTreeMap::new(), Vec::new());
-        Node { name: NodeName(name.to_owned()), health, service_labels, addresses }
+        Node {
+            name: NodeName(name.to_owned()),
+            health,
+            service_labels,
+            labels: Labels::default(),
+            addresses,
+        }
     }
 
     #[test]

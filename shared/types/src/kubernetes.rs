@@ -690,6 +690,9 @@ pub struct Node {
     #[serde(default)]
     #[serde(rename = "provides")]
     pub service_labels: BTreeMap<String, String>,
+    /// Its other labels, for the selectors of pools and peers.
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
     /// Its addresses in the network of the cluster (`InternalIP`).
     #[serde(default)]
     pub addresses: Vec<IpAddr>,

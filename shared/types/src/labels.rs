@@ -9,6 +9,8 @@ use std::str::FromStr;
 
 /// Longest value of a label, and longest name after the prefix.
 const MAX_WORD_LEN: usize = 63;
+/// Bytes of all labels of a Node. Node Feature Discovery alone sets more than a Service may have.
+const MAX_NODE_LABELS_LEN: usize = 65_536;
 
 /// The labels of an object. Every Service has some, so they are stored as one text: `app=web,tier=public`. `None` stands for
 /// more than [`MAX_LABELS_LEN`].
@@ -24,10 +26,19 @@ impl Default for Labels {
 impl Labels {
     /// Stores these names and values. The API server allows neither `,` nor `=` in them.
     pub fn new<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        Self::with_limit(labels, MAX_LABELS_LEN)
+    }
+
+    /// Stores the labels of a Node, which may be longer than those of a Service.
+    pub fn of_node<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        Self::with_limit(labels, MAX_NODE_LABELS_LEN)
+    }
+
+    fn with_limit<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>, limit: usize) -> Self {
         let sorted: BTreeMap<&str, &str> = labels.into_iter().collect();
         let pairs: Vec<_> = sorted.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let text = pairs.join(",");
-        if text.len() > MAX_LABELS_LEN {
+        if text.len() > limit {
             return Self(None);
         }
         Self(Some(text.into_boxed_str()))

@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use types::address::{Family, MacAddress, Vip};
 use types::kubernetes::{self, NodeHealth, NodeName, ServiceKey};
+use types::labels::Labels;
 use types::state_machine::{StateMachine, Time};
 
 const UNIX_START: Duration = Duration::from_secs(1_800_000_000);
@@ -130,6 +131,7 @@ fn node_events(own: usize) -> impl Iterator<Item = ClusterEvent> {
             name: node_name(index),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            labels: Labels::default(),
             addresses,
         })
     });

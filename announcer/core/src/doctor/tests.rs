@@ -9,6 +9,7 @@ use crate::planner::state::Event;
 use crate::planner::state::tests::generators::start;
 use crate::planner::tests::{config, endpoint, service};
 use types::kubernetes::{DsrRequest, Ingress, Node, NodeHealth, NodeName, Protocol, ServicePort};
+use types::labels::Labels;
 use types::state_machine::{StateMachine, Time};
 
 const VIP: &str = "192.0.2.7";
@@ -42,6 +43,7 @@ fn node(name: &str, health: NodeHealth) -> Event {
         name,
         health,
         service_labels: BTreeMap::new(),
+        labels: Labels::default(),
         addresses: Vec::new(),
     }))
 }

@@ -59,6 +59,17 @@ fn only_labels_of_announced_addresses_are_kept() {
 }
 
 #[test]
+fn selectors_see_many_labels_but_not_ours() {
+    let mut labels = json!({"rack": "a", "kube-vip.io/has-ip": "192.0.2.9"});
+    for number in 0..300 {
+        labels[format!("feature.node.kubernetes.io/cpu-{number}")] = json!("true");
+    }
+    let labels = read(labels, json!(false), &[]).labels;
+    assert_eq!(labels.get("rack"), Some("a"));
+    assert_eq!(labels.get("kube-vip.io/has-ip"), None);
+}
+
+#[test]
 fn only_cluster_network_addresses_are_kept() {
     let address = |kind: &str, address: &str| json!({"type": kind, "address": address});
     let addresses = [

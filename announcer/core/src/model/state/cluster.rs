@@ -13,6 +13,7 @@ use types::kubernetes::{
     EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey, ServiceOptions,
     ServiceType, TrafficPolicy,
 };
+use types::labels::Labels;
 
 /// A change of the cluster. Watchers parse what they receive; nothing else enters the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -232,6 +233,7 @@ impl Cluster {
                             name,
                             health: NodeHealth::HEALTHY,
                             service_labels: BTreeMap::new(),
+                            labels: Labels::default(),
                             addresses,
                         },
                     )

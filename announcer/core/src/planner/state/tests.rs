@@ -10,6 +10,7 @@ use crate::planner::{Plan, plan};
 use proptest::prelude::*;
 use std::collections::VecDeque;
 use types::kubernetes::{EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, TrafficPolicy};
+use types::labels::Labels;
 
 fn state_after(events: impl IntoIterator<Item = Event>) -> PlannerState {
     let mut state = PlannerState::default();
@@ -38,6 +39,7 @@ fn nodes_on_link_are_those_in_its_subnets() {
             name: NodeName(name.to_owned()),
             health: NodeHealth::HEALTHY,
             service_labels: BTreeMap::new(),
+            labels: Labels::default(),
             addresses: vec![ip.parse().unwrap()],
         }))
     };

@@ -26,6 +26,7 @@ use types::kubernetes::{
     ObjectKey, Protocol, ResourceVersion, Service, ServiceKey, ServiceOptions, ServicePort,
     ServiceType, TrafficPolicy,
 };
+use types::labels::Labels;
 use types::port_mapping::PortMappingOptions;
 use types::state_machine::Time;
 
@@ -484,6 +485,7 @@ fn node() -> impl Strategy<Value = Node> {
         name: NodeName(name.to_owned()),
         health: NodeHealth(health),
         service_labels: provides,
+        labels: Labels::default(),
         addresses: Vec::new(),
     })
 }
