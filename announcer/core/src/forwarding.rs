@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The nodes that may have connections of a VIP say so in their hellos and form a ring, ordered by their addresses. The
-//! order does not depend on who owns the VIP, so a move inside a ring changes no next hop. In layer 2 mode a ring exists
+//! order does not depend on who owns the VIP, so a move inside a ring changes no next hop. For a layer 2 VIP a ring exists
 //! only while there is a former owner. Where routers spread connections over the nodes it always exists, because any
 //! change of their next hops moves connections. So it does with direct server return, whose nodes call themselves former owners: an
 //! owner of any version joins those.
@@ -22,7 +22,7 @@ pub mod rules;
 pub mod table;
 
 use crate::forwarding::peers::Peers;
-use crate::forwarding::rules::ForwardingRules;
+use crate::forwarding::rules::{ForwardingRules, Reach};
 use crate::model::arp_budget::ArpBudget;
 use crate::model::forwarding_advert::{
     ForwardingAdvert, ForwardingFailure, ForwardingReport, JOIN_TIME, RingRequest, RingState,
@@ -369,10 +369,21 @@ impl Forwarder {
     /// Returns the time from which on enough is known to replace inherited rules.
     fn ready_at(&self) -> Option<Time> {
         let discovered_at = self.timers.discovered_at?;
-        if self.plan.is_routed() {
+        // Routes do not wait for the election.
+        if self.plan.has_routed_rings() {
             Some(discovered_at)
         } else {
             self.owned.as_ref().map(|_| Time::START)
+        }
+    }
+
+    fn reach(&self) -> Reach {
+        if !self.plan.has_routed_rings() {
+            Reach::Layer2
+        } else if self.plan.has_layer2_groups() {
+            Reach::Mixed(self.plan.routed_vips().map(|(vip, _)| *vip).collect())
+        } else {
+            Reach::Routed
         }
     }
 
@@ -407,7 +418,7 @@ impl Forwarder {
     }
 
     /// Updates which rings this node is in. Returns the VIPs that it needs rules for.
-    fn update_membership(&mut self, now: Time) -> VipBuckets {
+    fn update_membership(&mut self, now: Time, reach: &Reach) -> VipBuckets {
         let routed_here =
             self.plan.routed_vips().filter(|(_, is_here)| **is_here).map(|(vip, _)| *vip).collect();
         let withdrawn: Vec<Vip> = self.routed_here.difference(&routed_here).copied().collect();
@@ -417,31 +428,65 @@ impl Forwarder {
         let before = self.former_buckets | self.serving | self.steered_buckets;
         self.update_steered(now);
         self.former_buckets = VipBuckets::from_vips(self.former.keys());
-        let moved = self.peers.former_buckets();
-        self.serving = VipBuckets::NONE;
         if self.failure.is_some() {
+            self.serving = VipBuckets::NONE;
             return VipBuckets::NONE;
         }
-        if self.plan.is_routed() {
-            self.serving = VipBuckets::from_vips(&self.routed_here);
-            // Routes are announced without a wait for rules, so these are there beforehand.
-            return VipBuckets::ALL;
-        }
-        if !moved.is_empty() {
-            self.serving =
-                moved & VipBuckets::from_vips(self.plan.l2_vips(self.owned.iter().flatten()));
-        }
+        // Routes are announced without a wait for rules, so these are there beforehand.
+        let routed = match reach {
+            Reach::Layer2 => VipBuckets::NONE,
+            Reach::Mixed(routed) => VipBuckets::from_vips(routed),
+            Reach::Routed => {
+                self.serving = VipBuckets::from_vips(&self.routed_here);
+                return VipBuckets::ALL;
+            }
+        };
+        self.serving = self.owned_with_former_owner() | VipBuckets::from_vips(&self.routed_here);
         let member = self.former_buckets | self.serving | self.steered_buckets;
         if before & member != before {
             self.left = (self.left.0 | before & VipBuckets(!member.0), now + LEAVE_TIME);
         }
-        member | self.left.0
+        member | self.left.0 | routed
+    }
+
+    /// Returns the layer 2 VIPs of this node that another one may still have connections of.
+    fn owned_with_former_owner(&self) -> VipBuckets {
+        let moved = self.peers.former_buckets();
+        if moved.is_empty() {
+            return VipBuckets::NONE;
+        }
+        match &self.owned {
+            Some(owned) => moved & VipBuckets::from_vips(self.plan.l2_vips(owned)),
+            // The kernel may still answer for what the process before this one has owned.
+            None => moved & self.serving,
+        }
+    }
+
+    /// Returns the VIPs in `buckets` whose unknown packets this node passes on.
+    fn forwarded_vips(&self, buckets: VipBuckets, reach: &Reach) -> Vec<Vip> {
+        if buckets.is_empty() {
+            return Vec::new();
+        }
+        let mut vips: Vec<Vip> =
+            self.plan.all_vips().copied().filter(|vip| buckets.contains(*vip)).collect();
+        // A layer 2 VIP may share its bucket with a routed one. Its owner must not use that ring while no other node has its
+        // connections. The other members keep their rules for it, because they are on the way to a former owner.
+        if matches!(reach, Reach::Mixed(_)) {
+            let moved = self.peers.former_buckets()
+                | self.former_buckets
+                | self.steered_buckets
+                | self.left.0;
+            let owned: BTreeSet<Vip> =
+                self.plan.l2_vips(self.owned.iter().flatten()).copied().collect();
+            vips.retain(|vip| moved.contains(*vip) || !owned.contains(vip));
+        }
+        vips
     }
 
     fn update_rules(&mut self, now: Time) {
-        let buckets = self.update_membership(now);
-        let vips = (!buckets.is_empty()).then(|| self.plan.all_vips()).into_iter().flatten();
-        let vips: Vec<Vip> = vips.copied().filter(|vip| buckets.contains(*vip)).collect();
+        let reach = self.reach();
+        let buckets = self.update_membership(now, &reach);
+        let vips = self.forwarded_vips(buckets, &reach);
         let steered = self.request.vips.iter().copied().filter(|vip| buckets.contains(*vip));
         let steered: BTreeSet<Vip> = steered.collect();
         let next_hops = self.peers.choose_next_hops(
@@ -455,7 +500,8 @@ impl Forwarder {
             next_hops,
             buckets,
             former: self.former.clone(),
-            routed_here: self.plan.is_routed().then(|| self.routed_here.clone()),
+            reach,
+            routed_here: self.routed_here.clone(),
             holds_resets: self.request.holds_until.is_some() && !steered.is_empty(),
             steered,
             steered_here: (*self.steered_here).clone(),

@@ -41,16 +41,16 @@ impl LoopbackVips {
     ) {
         let now = Instant::now();
         self.renew_at.retain(|_, renew_at| now < *renew_at);
-        let rules = rules_rx.borrow().clone();
-        // Without strictARP the node would answer for an address on `lo`.
-        let in_layer2 = rules.iter().filter(|(interface, rules)| {
-            rules.routed_here.is_none()
-                && !(rules.former.is_empty() && rules.steered_here.is_empty())
-                && has_ipvs_with_strict_arp(interface, network)
-        });
-        let former = in_layer2
-            .flat_map(|(_, rules)| rules.former.keys().chain(&rules.steered_here).copied());
-        let due: Vec<Vip> = former.filter(|vip| !self.renew_at.contains_key(vip)).collect();
+        let by_interface = rules_rx.borrow().clone();
+        let mut due: Vec<Vip> = Vec::new();
+        for (interface, rules) in &by_interface {
+            let former = rules.former.keys().chain(&rules.steered_here).copied();
+            let mut in_layer2 = former.filter(|vip| !rules.reach.is_routed(*vip)).peekable();
+            // Without strictARP the node would answer for an address on `lo`.
+            if in_layer2.peek().is_some() && has_ipvs_with_strict_arp(interface, network) {
+                due.extend(in_layer2.filter(|vip| !self.renew_at.contains_key(vip)));
+            }
+        }
         if due.is_empty() {
             return;
         }

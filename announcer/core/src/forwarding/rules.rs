@@ -6,6 +6,30 @@ use std::net::IpAddr;
 use types::address::{Family, Vip};
 use types::state_machine::Time;
 
+/// How clients reach the VIPs of one interface.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Reach {
+    /// All by ARP or NDP.
+    #[default]
+    Layer2,
+    /// All by routes alone.
+    Routed,
+    /// These by routes alone, and the others by ARP or NDP.
+    Mixed(BTreeSet<Vip>),
+}
+
+impl Reach {
+    /// Returns whether `vip` is reached by routes alone.
+    #[must_use]
+    pub fn is_routed(&self, vip: Vip) -> bool {
+        match self {
+            Self::Layer2 => false,
+            Self::Routed => true,
+            Self::Mixed(routed) => routed.contains(&vip),
+        }
+    }
+}
+
 /// What the kernel has to forward on one interface.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ForwardingRules {
@@ -19,8 +43,10 @@ pub struct ForwardingRules {
     pub buckets: VipBuckets,
     /// VIPs that this node has given away, and when.
     pub former: BTreeMap<Vip, Time>,
-    /// VIPs that routers send to this node; `None` in layer 2 mode. They leave the node when the process ends.
-    pub routed_here: Option<BTreeSet<Vip>>,
+    /// Which VIPs are reached by routes.
+    pub reach: Reach,
+    /// VIPs that routers send to this node. They leave the node when the process ends.
+    pub routed_here: BTreeSet<Vip>,
     /// The VIPs of `buckets` that have direct server return.
     pub steered: BTreeSet<Vip>,
     /// Those that this node takes connections of.

@@ -30,7 +30,7 @@
 //! The TTL tells whether a packet has passed the last node of the ring before: when it gets there again, every node has
 //! seen it. No rule raises a TTL, so no packet circles, whatever the tables of other nodes say.
 
-use crate::forwarding::rules::ForwardingRules;
+use crate::forwarding::rules::{ForwardingRules, Reach};
 use crate::model::forwarding_advert::{FIRST_ROUND_TTL, MIN_TTL, SECOND_ROUND_TTL, next_hop_name};
 use crate::wire::nftables::rule::{ICMP_TYPE, Rule, TCP_FLAGS, daddr, ttl};
 use crate::wire::nftables::uapi::{
@@ -51,6 +51,8 @@ pub const RECEIVED_COUNTER: &str = "received";
 
 /// Set of the VIPs with direct server return.
 const STEERED_SET: &str = "steered";
+/// Set of the VIPs that are reached by routes alone, on an interface that has others, too.
+const ROUTED_SET: &str = "routed";
 const PREROUTING_CHAIN: &str = "prerouting";
 const UNKNOWN_CHAIN: &str = "unknown";
 const NOT_FOUND_CHAIN: &str = "not_found";
@@ -95,8 +97,7 @@ pub fn install_batches(
 /// Returns name and elements of each set.
 fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
     let next_hops = rules.next_hops.iter().filter(|(ip, _)| Family::of(**ip) == family);
-    let former =
-        rules.former.keys().chain(rules.routed_here.iter().flatten()).chain(&rules.steered_here);
+    let former = rules.former.keys().chain(&rules.routed_here).chain(&rules.steered_here);
     let former = former.filter(|vip| vip.family() == family).map(|vip| vip.ip());
     let mut sets = vec![
         (NEXT_HOPS_SET.to_owned(), next_hops.clone().map(|(ip, _)| *ip).collect()),
@@ -105,6 +106,10 @@ fn sets(family: Family, rules: &ForwardingRules) -> Vec<(String, Vec<IpAddr>)> {
     if !rules.steered.is_empty() {
         let steered = rules.steered.iter().filter(|vip| vip.family() == family);
         sets.push((STEERED_SET.to_owned(), steered.map(|vip| vip.ip()).collect()));
+    }
+    if let Reach::Mixed(routed) = &rules.reach {
+        let routed = routed.iter().filter(|vip| vip.family() == family);
+        sets.push((ROUTED_SET.to_owned(), routed.map(|vip| vip.ip()).collect()));
     }
     sets.extend(
         next_hops.map(|(ip, vips)| (next_hop_name(*ip), vips.iter().map(|vip| vip.ip()).collect())),
@@ -129,11 +134,11 @@ fn add_chains(batch: Batch, family: Family, rules: &ForwardingRules, tcp_loose: 
             NOT_FOUND_CHAIN,
             drops_invalid.then(|| steered().ct_state(NF_CT_STATE_INVALID_BIT).drop()),
         )
-        .add_rules(NOT_FOUND_CHAIN, [reset_rule(rules)])
+        .add_rules(NOT_FOUND_CHAIN, reset_rules(family, &rules.reach))
         .add_rules(UNKNOWN_CHAIN, drops_invalid.then(|| out_of_window(steered()).drop()))
         .add_rules(PREROUTING_CHAIN, prerouting_rules(family));
-    if tcp_loose && rules.routed_here.is_some() {
-        batch = batch.add_rules(UNKNOWN_CHAIN, [out_of_window(Rule::new()).accept()]);
+    if tcp_loose && let Some(routed) = match_routed_vips(family, &rules.reach) {
+        batch = batch.add_rules(UNKNOWN_CHAIN, [out_of_window(routed).accept()]);
     }
     for next_hop in rules.next_hops.keys().filter(|ip| Family::of(**ip) == family) {
         let name = next_hop_name(*next_hop);
@@ -188,10 +193,22 @@ fn out_of_window(rule: Rule) -> Rule {
     invalid.eq(TCP_FLAGS.and(&[TCPHDR_FIN | TCPHDR_RST]), [0])
 }
 
-/// Resets connections that no node knows. An invalid segment may belong to a live connection; it gets a reset only in
-/// layer 2 mode, where the owner's TCP would send one without the table, too.
-fn reset_rule(rules: &ForwardingRules) -> Rule {
-    let is_routed = rules.routed_here.is_some();
-    let rule = if is_routed { Rule::new().ct_state(NF_CT_STATE_NEW_BIT) } else { Rule::new() };
-    rule.l4proto(IPPROTO_TCP).reject_with_tcp_reset()
+/// Matches packets to VIPs that are reached by routes alone; `None` if the interface has none.
+fn match_routed_vips(family: Family, reach: &Reach) -> Option<Rule> {
+    match reach {
+        Reach::Layer2 => None,
+        Reach::Routed => Some(Rule::new()),
+        Reach::Mixed(_) => Some(Rule::new().in_named_set(daddr(family), ROUTED_SET)),
+    }
+}
+
+/// Resets connections that no node knows. An invalid segment may belong to a live connection; it gets a reset only for
+/// a layer 2 VIP, whose owner's TCP would send one without the table, too.
+fn reset_rules(family: Family, reach: &Reach) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    if let Some(routed) = match_routed_vips(family, reach) {
+        rules.push(routed.ct_state(NF_CT_STATE_INVALID_BIT).accept());
+    }
+    rules.push(Rule::new().l4proto(IPPROTO_TCP).reject_with_tcp_reset());
+    rules
 }

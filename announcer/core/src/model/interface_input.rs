@@ -29,8 +29,18 @@ pub struct ForwardingPlan {
 }
 
 impl ForwardingPlan {
-    pub(crate) fn is_routed(&self) -> bool {
-        self.default_group.and_then(|id| self.groups.get(&id)).is_some_and(|group| group.routed)
+    /// Returns whether the rings of VIPs that are reached by routes are on this interface. Those VIPs may have no group, and use the
+    /// interface of the default group.
+    pub(crate) fn has_routed_rings(&self) -> bool {
+        let Some(group) = self.default_group.and_then(|id| self.groups.get(&id)) else {
+            return false;
+        };
+        group.routed || !self.traffic_rules.routed.is_empty()
+    }
+
+    /// Returns whether any Services are announced on the segment, or would be by default.
+    pub(crate) fn has_layer2_groups(&self) -> bool {
+        self.groups.values().any(|group| group.role == Role::Services && !group.routed)
     }
 
     pub(crate) fn keeps_connections_of(&self, vip: Vip) -> bool {
@@ -50,7 +60,7 @@ impl ForwardingPlan {
 
     /// Returns the VIPs that are reached by routes, and whether this node announces each.
     pub(crate) fn routed_vips(&self) -> impl Iterator<Item = (&Vip, &bool)> {
-        let routed = self.is_routed().then_some(&self.traffic_rules.routed);
+        let routed = self.has_routed_rings().then_some(&self.traffic_rules.routed);
         routed.into_iter().flatten().filter(|(vip, _)| self.keeps_connections_of(**vip))
     }
 
