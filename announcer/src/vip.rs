@@ -15,8 +15,10 @@ use crate::heartbeat::{Heartbeat, STALL_TIMEOUT};
 use crate::net::link_monitor::LinkMonitorMetrics;
 use crate::vip::manager::{VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics};
 use announcer_core::election::frame::BOOT_ID_OFFSET;
+use announcer_core::fence::scope::{Layer2Plan, has_layer2_group};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::model::interface::InterfaceName;
+use announcer_core::planner::Plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::address::Vip;
@@ -39,7 +41,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     let metrics = VipMetrics::register(daemon.registry(), links);
     let heartbeat = Heartbeat::new(context.clock, STALL_TIMEOUT);
     daemon.endpoints.heartbeats.push(("VIP thread", heartbeat.clone()));
-    let has_fences = config.planner.hellos && config.planner.arp;
+    // In any mode, a pool may have Services announced on the segment.
+    let has_fences = config.planner.hellos && (config.planner.arp || config.planner.services);
     let previous =
         if has_fences { PreviousFences::read(instance) } else { PreviousFences::default() };
     let left_to_kernel = previous.left_to_kernel.clone();
@@ -59,7 +62,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         instance: instance.clone(),
         arp: config.planner.arp,
         loopback_is_global: config.lo_global_scope,
-        own_hello: config.planner.hellos.then_some(own_hello),
+        own_hello: has_fences.then_some(own_hello),
         lease_duration: config.election.settings.duration,
         fence_timeout: config.fence_timeout(),
         previous,
@@ -72,6 +75,8 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
         ownership_rx: context.ownership.subscribe(),
         port_rules_rx: daemon
             .watch_plan_part(|plan, _| (!plan.incomplete).then(|| Arc::clone(&plan.traffic_rules))),
+        // Before the routed VIPs, so that a kept address never looks like one of those.
+        layer2_rx: daemon.watch_plan_part(|plan, _| layer2_plan(plan)),
         routed_vips_rx: daemon
             .watch_plan_part(|plan, _| Arc::new(std::mem::take(&mut plan.routed_vips))),
         forwarding: tables,
@@ -83,4 +88,12 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<In
     };
     daemon.supervise(TASK, manager::start(manager_config, metrics, inputs, outputs)?);
     Ok(InheritedState { left_to_kernel, forwarding })
+}
+
+fn layer2_plan(plan: &Plan) -> Layer2Plan {
+    let in_layer2 = plan.vip_groups.iter().filter(|(_, groups)| has_layer2_group(groups));
+    Layer2Plan {
+        interfaces: in_layer2.map(|(interface, _)| interface.clone()).collect(),
+        kept_vips: plan.kept_vips.clone(),
+    }
 }

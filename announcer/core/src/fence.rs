@@ -1,5 +1,6 @@
 //! Which interfaces need a fence, and what its rules depend on.
 
+pub mod scope;
 pub mod table;
 
 use crate::model::host_network::HostNetwork;

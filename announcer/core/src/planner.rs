@@ -294,6 +294,8 @@ pub struct Plan {
     /// VIPs to configure on an interface without announcing them there, because they are reached by routes, or until
     /// their port mappings are removed.
     pub routed_vips: BTreeSet<InterfaceVip>,
+    /// Those of them that only wait for the removal of their port mappings.
+    pub kept_vips: BTreeSet<InterfaceVip>,
     /// DNS names of Services to resolve.
     pub dns_names: WantedNames,
     /// Ports that routers are to forward, or to stop forwarding.

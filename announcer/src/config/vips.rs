@@ -206,7 +206,7 @@ pub(super) fn find(standalone: Option<&StandaloneConfig>, name: &str) -> Result<
     found.cloned().ok_or_else(|| format!("{name:?} is not the name of an entry of vips"))
 }
 
-/// Returns the prefix lengths of all VIPs. They have an effect only with `arp`.
+/// Returns the prefix lengths of all VIPs. They have an effect only with `arp`, or in a layer 2 pool.
 pub(super) fn prefix_lengths(
     options: &mut ParsedSettings,
     standalone: Option<&StandaloneConfig>,
@@ -218,8 +218,8 @@ pub(super) fn prefix_lengths(
     lengths.by_address = of_address.map(|(_, lengths)| lengths).unwrap_or_default();
     lengths.by_address.extend(standalone.into_iter().flat_map(|config| &config.prefix_lengths));
     if !arp && !lengths.is_empty() {
-        let message = "vip_subnet has no effect without ARP, and neither has a prefix length behind an address: a VIP is \
-                       announced as a /32 or /128; bgp_aggregate advertises subnets by BGP";
+        let message = "vip_subnet has no effect on a VIP that is announced without ARP, and neither has a prefix length behind an \
+                       address: such a VIP is announced as a /32 or /128; bgp_aggregate advertises subnets by BGP";
         options.warnings.push(message.to_owned());
     }
     lengths

@@ -21,22 +21,24 @@ const LIFETIME: Duration = Duration::from_secs(60);
 /// Removes the routes when it is stopped.
 pub(crate) const TASK: &str = "subnet routes";
 
-/// Starts the tasks. They also remove what a process with other settings has left, which is all they do without ARP.
+/// Starts the tasks. They also remove what a process with other settings has left.
 pub(super) fn start(context: &Context, daemon: &mut Daemon) {
-    let uses_arp = context.config.planner.arp;
+    let planner = &context.config.planner;
+    // Without ARP, only a layer 2 pool can need such a route.
+    let may_need_routes =
+        planner.arp || planner.services && !context.config.prefix_lengths.is_empty();
     let (wanted_tx, wanted_rx) = watch::channel(Arc::<WantedRoutes>::default());
     let (mut ownership_rx, mut network_rx) =
         (context.ownership.subscribe(), context.network.subscribe());
     let mut config_rx = context.latest_config_rx.clone();
     daemon.spawn("subnets of VIPs", async move {
-        let mut complete = !uses_arp;
+        let mut complete = !may_need_routes;
         loop {
             let ownership = Arc::clone(&ownership_rx.borrow_and_update());
             let network = Arc::clone(&network_rx.borrow_and_update());
             let config = Arc::clone(&config_rx.borrow_and_update());
             complete |= ownership.values().any(|owned| owned.settled && !owned.incomplete);
-            let mut sources = config.prefix_lengths.missing_routes(&ownership, &network);
-            sources.retain(|_, _| uses_arp);
+            let sources = config.prefix_lengths.missing_routes(&ownership, &network);
             let prefixes = sources.keys().copied().collect();
             let wanted = Arc::new(WantedRoutes { prefixes, sources, complete });
             if wanted.prefixes.is_empty() {

@@ -16,6 +16,7 @@ use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
 use crate::vip::state::{InstalledState, RoutedVips, TakeoverTimer};
 use crate::vip::tables::{InstalledTables, TableManager, WantedTables};
+use announcer_core::fence::scope::{FenceScope, Layer2Plan};
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::fence::{WantedFences, wanted_fences};
 use announcer_core::model::arp_budget::ArpBudget;
@@ -56,6 +57,8 @@ pub struct VipManagerInputs {
     pub ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
     /// VIPs to install without announcing them, because routers send traffic for them here.
     pub routed_vips_rx: watch::Receiver<Arc<BTreeSet<InterfaceVip>>>,
+    /// Where fences are needed, beside owned addresses.
+    pub layer2_rx: watch::Receiver<Layer2Plan>,
     /// Port rules of all these VIPs.
     pub port_rules_rx: watch::Receiver<LatestPortRules>,
     /// Tables that keep connections when their VIP moves, unless that is off.
@@ -78,8 +81,7 @@ pub struct VipManagerOutputs {
 pub struct VipManagerConfig {
     /// The instance name; addresses and nftables tables are marked with it.
     pub instance: String,
-    /// Whether ownership is decided per segment (ARP mode). Otherwise no other node waits for the addresses of a dead
-    /// process to expire.
+    /// Whether addresses are announced by ARP where no pool says otherwise.
     pub arp: bool,
     /// Whether addresses on `lo` get global scope (`vip_interfaceloglobal`).
     pub loopback_is_global: bool,
@@ -189,9 +191,8 @@ async fn run_vip_manager(
             announcer.run(announced_rx, may_announce, on_sent, gateway_of),
         )
     });
-    let own_hello = config.own_hello.filter(|_| config.arp);
+    let own_hello = config.own_hello;
     let unfenced_lifetime = match own_hello {
-        _ if !config.arp => Lifetime::FENCED,
         Some(_) => Lifetime::UNFENCED,
         None => Lifetime::for_lease(config.lease_duration),
     };
@@ -218,6 +219,7 @@ async fn run_vip_manager(
     let addresses =
         if config.loopback_is_global { addresses } else { addresses.with_host_scope_on_loopback() };
     let manager = VipManager {
+        fence_scope: FenceScope::new(config.arp, &inherited),
         config,
         addresses,
         wanted_tables_tx,
@@ -230,6 +232,7 @@ async fn run_vip_manager(
         loopback_vips,
         needs_fence: own_hello.is_some(),
         unfenced_lifetime,
+        routed_lifetime: Lifetime::long(0),
         expired: metrics.expired,
         lifetime_tracker: LifetimeTracker::default(),
         are_renewals_stale: true,
@@ -241,6 +244,7 @@ async fn run_vip_manager(
         takeover_timer,
         routed_vips: RoutedVips::new(inputs.routed_vips_rx),
         ownership_rx: inputs.ownership_rx,
+        layer2_rx: inputs.layer2_rx,
         port_rules_rx: inputs.port_rules_rx,
         announced_tx,
         installed_tx,
@@ -304,8 +308,11 @@ pub(crate) struct VipManager {
     forwarding_rx: Option<watch::Receiver<RulesByInterface>>,
     loopback_vips: LoopbackVips,
     needs_fence: bool,
-    /// Lifetime of addresses that are behind no fence.
+    fence_scope: FenceScope,
+    /// Lifetime of layer 2 addresses that are behind no fence.
     unfenced_lifetime: Lifetime,
+    /// Lifetime of addresses that are reached by routes. No other node waits for them to expire.
+    routed_lifetime: Lifetime,
     expired: Counter,
     lifetime_tracker: LifetimeTracker,
     /// Addresses or their fences may have changed since it got them.
@@ -320,6 +327,7 @@ pub(crate) struct VipManager {
     takeover_timer: TakeoverTimer,
     routed_vips: RoutedVips,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
+    layer2_rx: watch::Receiver<Layer2Plan>,
     port_rules_rx: watch::Receiver<LatestPortRules>,
     announced_tx: watch::Sender<Announcements>,
     installed_tx: watch::Sender<Arc<InstalledByInterface>>,
@@ -375,6 +383,7 @@ impl VipManager {
                 changed = self.ownership_rx.changed() => if changed.is_err() { return Ok(()) },
                 changed = self.port_rules_rx.changed() => if changed.is_err() { return Ok(()) },
                 () = self.routed_vips.changed() => {}
+                Ok(()) = self.layer2_rx.changed() => {}
                 changed = self.tables_rx.changed() => {
                     changed.context("the nftables thread failed")?;
                     if !self.read_tables() { continue }
@@ -425,6 +434,9 @@ impl VipManager {
 
     /// Returns the lifetime that `address` may get now.
     fn lifetime(&self, address: &InterfaceAddress, now: Instant) -> Lifetime {
+        if !self.fence_scope.has_address(&address.interface, address.ip) {
+            return self.routed_lifetime;
+        }
         let fenced = self.tables.lifetime(&address.interface, address.ip, now.into_std());
         let is_leaving = || {
             let since = self.leaving_fence.get(&(address.interface.clone(), address.ip));
@@ -486,11 +498,13 @@ impl VipManager {
     /// Removes fences and port filters, except where addresses stay while the process restarts.
     async fn uninstall_tables(&mut self) {
         let ownership = self.ownership();
-        let fences = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
+        let interfaces = wanted_fences(&ownership, &BTreeSet::new(), self.host.network());
+        let fences = self.update_fence_scope(&interfaces, &ownership);
         self.wanted_tables_tx.send_modify(|wanted| {
             let wanted = Arc::make_mut(wanted);
-            (wanted.fences, wanted.restarting) =
-                (fences, Some(ownership.keys().cloned().collect()));
+            wanted.interfaces = interfaces;
+            wanted.fences = fences;
+            wanted.restarting = Some(ownership.keys().cloned().collect());
         });
         while self.tables_rx.changed().await.is_ok() {}
     }
@@ -508,9 +522,7 @@ impl VipManager {
         self.takeover_timer.update(&ownership);
         let wanted = self.wanted_vips(&ownership);
         self.are_renewals_stale = true;
-        if !self.config.arp {
-            self.unfenced_lifetime = Lifetime::long(wanted.len());
-        }
+        self.routed_lifetime = Lifetime::long(wanted.len());
         let network = self.host.network();
         let index_of = |name: &_| network.interface(name).map(|interface| interface.index);
         let changes = interface::diff_addresses(&wanted, network.addresses(), index_of);
@@ -569,9 +581,11 @@ impl VipManager {
             });
             self.waiting.insert(address, waiting);
         }
-        let fences = wanted_fences(ownership, wanted, self.host.network());
+        let interfaces = wanted_fences(ownership, wanted, self.host.network());
+        let fences = self.update_fence_scope(&interfaces, ownership);
         if has_new
             || before.revision == 0
+            || before.interfaces != interfaces
             || before.fences != fences
             || before.port_rules != port_rules
         {
@@ -579,9 +593,26 @@ impl VipManager {
             let to_flush = self.waiting.iter().filter(|(_, waiting)| waiting.needs_flush);
             let to_flush =
                 to_flush.map(|(address, waiting)| (address.clone(), waiting.revision)).collect();
-            let tables = WantedTables { revision, fences, port_rules, to_flush, restarting: None };
+            let tables = WantedTables {
+                revision,
+                interfaces,
+                fences,
+                port_rules,
+                to_flush,
+                restarting: None,
+            };
             self.wanted_tables_tx.send_replace(Arc::new(tables));
         }
+    }
+
+    /// Returns the part of `interfaces` that belongs behind fences.
+    fn update_fence_scope(
+        &mut self,
+        interfaces: &WantedFences,
+        ownership: &OwnershipByInterface,
+    ) -> WantedFences {
+        let plan = self.layer2_rx.borrow_and_update().clone();
+        self.fence_scope.update(interfaces, ownership, self.routed_vips.wanted(), &plan)
     }
 
     fn record_addresses_leaving_fence(
@@ -631,7 +662,7 @@ impl VipManager {
                     || self.routed_vips.was_released(&address.interface, vip);
                 (!released).then(|| InterfaceVip { interface: address.interface.clone(), vip })
             });
-        owned.chain(left_behind).chain(self.routed_vips.wanted().cloned()).collect()
+        owned.chain(left_behind).chain(self.routed_vips.wanted().iter().cloned()).collect()
     }
 
     async fn remove_vips(&mut self, removes: &[InterfaceAddress]) {
@@ -767,9 +798,8 @@ impl VipManager {
         let ownership = Arc::clone(&self.ownership_rx.borrow());
         self.renew_lifetimes(&ownership).await;
         self.keep_former_vips_local().await;
-        if self.config.arp {
-            self.strict_arp_check.run(ownership.keys(), self.host.network());
-        }
+        let in_layer2 = ownership.keys().filter(|name| self.fence_scope.has_interface(name));
+        self.strict_arp_check.run(in_layer2, self.host.network());
         !self.in_sync || self.unfenced_interfaces() != unfenced
     }
 

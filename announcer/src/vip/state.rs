@@ -174,8 +174,8 @@ impl RoutedVips {
         }
     }
 
-    pub(super) fn wanted(&self) -> impl Iterator<Item = &InterfaceVip> {
-        self.current.iter()
+    pub(super) fn wanted(&self) -> &BTreeSet<InterfaceVip> {
+        &self.current
     }
 
     pub(super) fn contains(&self, interface: &InterfaceName, vip: Vip) -> bool {

@@ -37,6 +37,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct WantedTables {
     /// Grows with every change; 0 until the interfaces are known.
     pub(super) revision: u64,
+    /// All interfaces with all our addresses, for the port filters.
+    pub(super) interfaces: WantedFences,
+    /// The part of them that is announced on a segment.
     pub(super) fences: WantedFences,
     /// `None` until they are known.
     pub(super) port_rules: Option<Arc<TrafficRules>>,
@@ -144,8 +147,12 @@ impl TableManager {
             forwarding.sync();
         }
         self.fences.sync(&wanted.fences);
-        for (interface, fence) in &wanted.fences {
-            if before.fences.get(interface).is_some_and(|previous| previous.index != fence.index) {
+        for (interface, fence) in &wanted.interfaces {
+            if before
+                .interfaces
+                .get(interface)
+                .is_some_and(|previous| previous.index != fence.index)
+            {
                 self.port_filters.forget_interface(interface);
             }
         }
@@ -154,7 +161,7 @@ impl TableManager {
 
     fn sync_port_filters(&mut self, wanted: &WantedTables) {
         let Some(port_rules) = &wanted.port_rules else { return };
-        let vips = wanted.fences.iter().flat_map(|(interface, fence)| {
+        let vips = wanted.interfaces.iter().flat_map(|(interface, fence)| {
             fence.addresses.iter().filter_map(move |ip| Some((interface, Vip::new(*ip).ok()?)))
         });
         self.port_filters.sync(vips, port_rules);

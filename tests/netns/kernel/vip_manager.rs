@@ -9,6 +9,7 @@ use announcer::net::link_monitor::LinkMonitorMetrics;
 use announcer::vip::manager::{
     self, LatestPortRules, VipManagerConfig, VipManagerInputs, VipManagerOutputs, VipMetrics,
 };
+use announcer_core::fence::scope::Layer2Plan;
 use announcer_core::fence::table::HelloMatch;
 use announcer_core::model::arp_budget::ArpBudget;
 use announcer_core::model::config::ArpInterval;
@@ -90,6 +91,7 @@ impl Fixture {
         let inputs = VipManagerInputs {
             ownership_rx,
             routed_vips_rx,
+            layer2_rx: watch::channel(Layer2Plan::default()).1,
             port_rules_rx,
             forwarding: None,
             shutdown_rx,

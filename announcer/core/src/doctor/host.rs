@@ -23,7 +23,7 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
         )
     });
     let mut findings: Vec<_> = warnings.collect();
-    findings.extend(check_capabilities(facts));
+    findings.extend(check_capabilities(facts, plan));
     // An unknown Node is a finding about the cluster.
     let errors =
         plan.node_errors.iter().filter(|error| !matches!(error, NodeError::NodeUnknown(_)));
@@ -31,7 +31,8 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     let state = &facts.planner.state().common;
     for (interface, vips) in announced_vips(plan) {
         let is_down = state.network.interface(interface).is_none_or(|interface| !interface.carrier);
-        if facts.config.arp && !is_down {
+        let uses_arp = facts.config.arp || !vips.is_empty();
+        if uses_arp && !is_down {
             let addresses = short_list(own_addresses(state, interface).map(|address| {
                 let HostAddress { ip, prefix_len, .. } = address;
                 format!("{ip}/{prefix_len}")
@@ -42,7 +43,9 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
         }
         findings.extend(check_subnets(state, interface, &vips));
         findings.extend(check_foreign_vips(state, interface, &vips));
-        findings.extend(check_arp_parameters(facts, interface));
+        if uses_arp {
+            findings.extend(check_arp_parameters(facts, interface));
+        }
         findings.extend(check_reverse_path_filter(facts, interface, &vips));
         findings.extend(check_ip_forwarding(facts, interface, &vips));
         findings.extend(check_ipv6_enabled(facts, interface, &vips));
@@ -50,9 +53,10 @@ pub(super) fn findings(facts: &Facts, plan: &Plan) -> Vec<Finding> {
     findings
 }
 
-fn check_capabilities(facts: &Facts) -> Option<Finding> {
+fn check_capabilities(facts: &Facts, plan: &Plan) -> Option<Finding> {
     let capabilities = facts.capabilities?;
-    let needs_raw = facts.config.arp || facts.hellos;
+    let has_layer2_vips = announced_vips(plan).values().any(|vips| !vips.is_empty());
+    let needs_raw = facts.config.arp || facts.hellos || has_layer2_vips;
     let missing: Vec<_> = [
         ("NET_ADMIN", capabilities.net_admin, "add addresses and routes"),
         ("NET_RAW", capabilities.net_raw || !needs_raw, "send and receive ARP, NDP and hellos"),
@@ -224,9 +228,6 @@ fn check_arp_parameters(facts: &Facts, interface: &InterfaceName) -> Option<Find
     let state = &facts.planner.state().common;
     let arp_ignore = facts.sysctls.ipv4_maximum(interface, "arp_ignore")?;
     let has_ipvs = state.network.interface(&InterfaceName(IPVS_INTERFACE.to_owned())).is_some();
-    if !facts.config.arp {
-        return None;
-    }
     Some(match arp_ignore {
         0 if has_ipvs => Finding::fails(
             "strictARP",

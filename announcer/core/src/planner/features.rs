@@ -414,6 +414,7 @@ impl KeptVips {
             }
             if !is_in_use(kept.vip) {
                 self.leases.add_kept_lease_to_plan(kept.vip, &mut plan.dhcp);
+                plan.kept_vips.insert(kept.clone());
                 plan.routed_vips.insert(kept);
             }
         }

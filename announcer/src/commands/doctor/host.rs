@@ -3,6 +3,7 @@
 use crate::config::DaemonConfig;
 use crate::kernel_features;
 use announcer_core::doctor::{Capabilities, ProcessState, Sysctls};
+use announcer_core::fence::scope::has_layer2_group;
 use announcer_core::kernel_features::KernelFeature;
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::planner::Plan;
@@ -95,7 +96,8 @@ pub(super) async fn missing_features(
         Counters, Duplication, MacTranslation, PortFilter, Redirects, SetDeletion,
     };
     let config = &daemon_config.planner;
-    let has_fence = config.arp && daemon_config.hello.interval.is_some();
+    let uses_arp = config.arp || plan.vip_groups.values().any(|groups| has_layer2_group(groups));
+    let has_fence = uses_arp && daemon_config.hello.interval.is_some();
     let has_balancer = !daemon_config.load_balancers.is_empty();
     let used = [
         (plan.dhcp.leases.values().any(|lease| !lease.spec.uses_node_mac), &[MacTranslation][..]),
