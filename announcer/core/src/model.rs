@@ -19,6 +19,7 @@ pub mod links;
 pub mod needs;
 pub mod options;
 pub mod peer_vip;
+pub mod pools;
 pub mod port_blocks;
 pub mod problems;
 pub mod recorded_owners;

@@ -99,6 +99,7 @@ pub(super) fn config(
     let per_service = options.get(&SERVICES_ELECTION);
     let pools = ObjectKey::new(options.get(&POOLS_NAMESPACE), options.get(&POOLS_CONFIG_MAP));
     Config {
+        pools_config_map: pools.clone(),
         tenant_pools: options.get(&TENANT_ISOLATION).then_some(pools),
         services_interface,
         interface_by_subnet: by_subnet,

@@ -66,8 +66,8 @@ pub fn cluster_watches(
 async fn watch_tenant_pools(client: Client, key: ObjectKey, events_tx: mpsc::Sender<Event>) {
     let to_event = |update| {
         Some(match update {
-            ConfigMapUpdate::Data(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
-            ConfigMapUpdate::Forbidden => Event::Cluster(ClusterEvent::TenantPoolsForbidden),
+            ConfigMapUpdate::Data(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),
+            ConfigMapUpdate::Forbidden => Event::Cluster(ClusterEvent::PoolsForbidden),
         })
     };
     watch_config_map(client, key, to_event, events_tx).await;

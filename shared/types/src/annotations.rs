@@ -12,6 +12,9 @@ pub const ALLOCATED_FROM: &str = "kube-vip.io/allocated-from-pool";
 pub const ALLOCATED_FOR: &str = "kube-vip.io/allocated-for";
 /// Requested addresses whose named pool does not admit the Service, written by the cloud provider. Nodes do not announce them.
 pub const REFUSED_ADDRESSES: &str = "kube-vip.io/refused-addresses";
+/// Addresses whose pool says where or how they are announced, written by the cloud provider. A node that does not know that pool
+/// does not announce them.
+pub const ANNOUNCED_BY_POOL: &str = "kube-vip.io/announced-by-pool";
 /// Interface on which the addresses of the Service are announced.
 pub const SERVICE_INTERFACE: &str = "kube-vip.io/serviceInterface";
 /// `true`: the announcer ignores the Service.

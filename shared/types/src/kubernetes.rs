@@ -304,6 +304,18 @@ impl Service {
         Ok(self.address_sources()?.iter().filter_map(AddressSource::request).collect())
     }
 
+    /// Returns the annotation [`crate::annotations::ANNOUNCED_BY_POOL`].
+    #[must_use]
+    pub fn pool_mark(&self) -> Option<&str> {
+        self.options.allocation.as_ref()?.announced_by_pool.as_deref()
+    }
+
+    /// Returns the addresses in [`Self::pool_mark`].
+    pub fn marked_vips(&self) -> impl Iterator<Item = Vip> {
+        let listed = self.pool_mark().into_iter().flat_map(|list| list.split(','));
+        listed.filter_map(|text| text.trim().parse::<Vip>().ok())
+    }
+
     /// Returns the annotation [`crate::annotations::REFUSED_ADDRESSES`].
     #[must_use]
     pub fn refused_addresses(&self) -> Option<&str> {

@@ -69,7 +69,7 @@ impl Labels {
 }
 
 /// A label selector: requirements that all have to be met.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Selector(Vec<Requirement>);
 
 impl Selector {
@@ -133,7 +133,7 @@ pub(crate) fn join_value_lists<'a>(parts: impl Iterator<Item = &'a str>) -> Vec<
 }
 
 /// A condition on one label.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Requirement {
     name: String,
     operator: Operator,
@@ -182,7 +182,7 @@ impl fmt::Display for Requirement {
 }
 
 /// `=` and `!=` are `in` and `notin` with one value.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Operator {
     Exists,
     DoesNotExist,

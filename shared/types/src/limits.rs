@@ -1,8 +1,8 @@
 //! Limits of one Service and of named pools. They are applied on arrival, so that no object costs more memory or time than this.
 
 use crate::annotations::{
-    EGRESS_ALLOWED_NETWORKS, EGRESS_DENIED_NETWORKS, EGRESS_PORTS, LOADBALANCER_IPS, PORT_MAPPINGS,
-    REFUSED_ADDRESSES,
+    ANNOUNCED_BY_POOL, EGRESS_ALLOWED_NETWORKS, EGRESS_DENIED_NETWORKS, EGRESS_PORTS,
+    LOADBALANCER_IPS, PORT_MAPPINGS, REFUSED_ADDRESSES,
 };
 
 /// Addresses and DNS names.
@@ -30,7 +30,11 @@ pub const MAX_LABELS_LEN: usize = 8_192;
 
 /// Named pools in the ConfigMap.
 pub const MAX_NAMED_POOLS: usize = 1_000;
-/// Bytes of the value of a named pool.
+/// BGP peers in the ConfigMap.
+pub const MAX_NAMED_PEERS: usize = 1_000;
+/// Communities of a pool or a peer. Those of both have to fit into one BGP message.
+pub const MAX_COMMUNITIES: usize = 64;
+/// Bytes of the value of a named pool or a peer.
 pub const MAX_POOL_LEN: usize = 65_536;
 /// Levels of nesting in that value.
 pub const MAX_POOL_DEPTH: usize = 8;
@@ -39,7 +43,7 @@ pub const MAX_POOL_DEPTH: usize = 8;
 #[must_use]
 pub fn max_annotation_len(name: &str) -> Option<usize> {
     match name {
-        LOADBALANCER_IPS | REFUSED_ADDRESSES => Some(MAX_ADDRESS_LIST_LEN),
+        LOADBALANCER_IPS | REFUSED_ADDRESSES | ANNOUNCED_BY_POOL => Some(MAX_ADDRESS_LIST_LEN),
         PORT_MAPPINGS => Some(MAX_PORT_MAPPINGS_LEN),
         EGRESS_PORTS | EGRESS_ALLOWED_NETWORKS | EGRESS_DENIED_NETWORKS => {
             Some(MAX_EGRESS_LIST_LEN)

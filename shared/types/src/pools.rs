@@ -7,16 +7,19 @@
 //! | `pool-<name>` | the Services that its [`PoolRules`] admit |
 //!
 //! Of the `cidr-` and `range-` keys, only the first existing one in this order counts for a namespace. All kinds of keys
-//! accept CIDRs, ranges and single addresses. An address of a named pool is in no other pool.
+//! accept CIDRs, ranges and single addresses. An address of a named pool is in no other pool. Keys `peer-<name>` are BGP peers.
 
+mod announcement;
+mod fields;
 mod named;
+mod peer;
 
 use crate::address::{Family, Vip};
-use crate::limits::{MAX_NAMED_POOLS, check_limit};
+use crate::limits::{MAX_NAMED_PEERS, MAX_NAMED_POOLS, check_limit};
 use crate::pools::named::{Fields, possible_entries};
 use crate::settings::parse_go_bool;
 use crate::text::printable;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Subnets, Ipv6Subnets};
 use rangemap::{RangeInclusiveMap, RangeInclusiveSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -24,7 +27,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+pub use crate::pools::announcement::{Aggregation, AnnounceMode, PoolAnnouncement, PoolInterface};
 pub use crate::pools::named::PoolRules;
+pub use crate::pools::peer::{
+    NamedPeer, PASSWORD_DIRECTORY, PASSWORD_SECRET, PEER_PREFIX, PeerAddress, PeerBfd, PeerRole,
+    PeerSource, peer_name,
+};
 
 /// Key prefix of named pools.
 pub const NAMED_POOL_PREFIX: &str = "pool-";
@@ -60,7 +68,7 @@ pub enum ParsePoolsError {
         /// The error; it is part of the message.
         fault: PoolEntryError,
     },
-    /// A named pool has an invalid field, exceeds a limit, or overlaps with another one.
+    /// A named pool or a peer has an invalid field or exceeds a limit, or two named pools overlap.
     #[error("{key}: {fault}")]
     Named {
         /// The ConfigMap key.
@@ -90,6 +98,8 @@ pub struct Pools {
     /// The addresses of named pools, valid or not.
     named_ranges: NamedRanges,
     has_unreadable_addresses: bool,
+    /// BGP peers by name.
+    peers: BTreeMap<String, Result<NamedPeer, ParsePoolsError>>,
     /// The other keys.
     pub options: PoolOptions,
 }
@@ -99,6 +109,7 @@ impl Pools {
     pub fn parse(data: &BTreeMap<String, String>) -> Self {
         let mut pools = Self { options: PoolOptions::parse(data), ..Self::default() };
         pools.add_named(data);
+        pools.add_peers(data);
         for (key, value) in data.iter().filter(|(key, _)| is_pool_key(key)) {
             let mut pool = Pool::parse(key, value, pools.options.skip_ends);
             if let Ok(pool) = &mut pool {
@@ -138,6 +149,19 @@ impl Pools {
             for (family, range) in valid_ranges(&list) {
                 self.named_ranges.fill_gaps(family, &range, key);
             }
+        }
+    }
+
+    fn add_peers(&mut self, data: &BTreeMap<String, String>) {
+        let count = data.keys().filter(|key| peer_name(key).is_some()).count();
+        for (key, value) in data {
+            let Some(name) = peer_name(key) else { continue };
+            let peer = match check_limit("the ConfigMap", count, "peers", MAX_NAMED_PEERS) {
+                Err(fault) if self.peers.len() >= MAX_NAMED_PEERS => Err(fault),
+                _ => NamedPeer::parse(name, value),
+            };
+            let peer = peer.map_err(|fault| ParsePoolsError::named(key, &fault));
+            self.peers.insert(name.to_owned(), peer);
         }
     }
 
@@ -191,6 +215,37 @@ impl Pools {
     /// Returns the named pool, valid or not, whose entries include `vip`, assignable or not. Takes O(log n).
     pub fn named_covering(&self, vip: Vip) -> Option<&Result<Pool, ParsePoolsError>> {
         self.get(self.named_ranges.of_family(vip.family()).get(&number_from_address(vip.ip()))?)
+    }
+
+    /// Returns the addresses for which [`Self::named_covering`] gives each pool, by key.
+    pub fn named_prefixes(&self) -> BTreeMap<&str, Vec<IpNet>> {
+        let mut prefixes: BTreeMap<&str, Vec<IpNet>> = BTreeMap::new();
+        for family in [Family::V4, Family::V6] {
+            for (range, key) in self.named_ranges.of_family(family).iter() {
+                prefixes.entry(key.as_str()).or_default().extend(range_prefixes(family, range));
+            }
+        }
+        prefixes
+    }
+
+    /// Returns whether the default settings announce `vip`, because it is in a valid pool that says neither where nor how. An
+    /// address in no pool proves nothing: its key may be mistyped, or the ConfigMap deleted.
+    pub fn leaves_to_defaults(&self, vip: Vip) -> bool {
+        match self.named_covering(vip) {
+            Some(Ok(pool)) => pool.announcement.is_none(),
+            Some(Err(_)) => false,
+            None => !self.has_unreadable_addresses && self.valid().any(|pool| pool.covers(vip)),
+        }
+    }
+
+    /// Returns the BGP peers, valid or not, ordered by name.
+    pub fn peers(&self) -> impl Iterator<Item = (&str, &Result<NamedPeer, ParsePoolsError>)> {
+        self.peers.iter().map(|(name, peer)| (name.as_str(), peer))
+    }
+
+    /// Returns the errors of the invalid peers.
+    pub fn peer_faults(&self) -> impl Iterator<Item = &ParsePoolsError> {
+        self.peers.values().filter_map(|peer| peer.as_ref().err())
     }
 
     /// Returns whether an invalid named pool may be meant to have more addresses than [`Self::named_covering`] knows.
@@ -283,6 +338,21 @@ fn valid_ranges(list: &str) -> impl Iterator<Item = (Family, RangeInclusive<u128
     })
 }
 
+/// Returns the fewest prefixes that have exactly the addresses of `range`.
+fn range_prefixes(family: Family, range: &RangeInclusive<u128>) -> Vec<IpNet> {
+    let first = vip_from_number(family, *range.start()).map(Vip::ip);
+    let last = vip_from_number(family, *range.end()).map(Vip::ip);
+    match (first, last) {
+        (Some(IpAddr::V4(first)), Some(IpAddr::V4(last))) => {
+            Ipv4Subnets::new(first, last, 0).map(IpNet::V4).collect()
+        }
+        (Some(IpAddr::V6(first)), Some(IpAddr::V6(last))) => {
+            Ipv6Subnets::new(first, last, 0).map(IpNet::V6).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// Returns the name in `key`, if that is the key of a named pool.
 pub fn pool_name(key: &str) -> Option<&str> {
     key.strip_prefix(NAMED_POOL_PREFIX).filter(|name| !name.is_empty())
@@ -325,6 +395,8 @@ pub struct Pool {
     pub key: String,
     /// Which Services get its addresses. Only a named pool has other rules than the default.
     pub rules: PoolRules,
+    /// Where and how its addresses are announced; `None` if it says neither.
+    pub announcement: Option<PoolAnnouncement>,
     /// Whether it has lost addresses to named pools.
     pub is_cut: bool,
     v4: Supply,
@@ -353,6 +425,7 @@ impl Pool {
         let pool = Self {
             key: key.to_owned(),
             rules: PoolRules::default(),
+            announcement: None,
             is_cut: false,
             v4: v4.build(),
             v6: v6.build(),
@@ -364,11 +437,31 @@ impl Pool {
     }
 
     fn from_fields(key: &str, fields: &Fields, skip_ends: bool) -> Result<Self, String> {
-        let rules = fields.rules()?;
+        let (rules, announcement) = fields.rules_and_announcement()?;
         // Errors begin with the name that is passed here.
         let pool = Self::parse("addresses", &fields.addresses()?, skip_ends)
             .map_err(|error| error.to_string())?;
-        Ok(Self { key: key.to_owned(), rules, ..pool })
+        if let Some(announcement) = &announcement {
+            pool.check_announcement(announcement)?;
+        }
+        Ok(Self { key: key.to_owned(), rules, announcement, ..pool })
+    }
+
+    fn check_announcement(&self, announcement: &PoolAnnouncement) -> Result<(), String> {
+        // Nodes find the pool by the address, and that of a DHCP server is in none.
+        if self.v4 == Supply::AskDhcp || self.v6 == Supply::AskDhcp {
+            return Err("addresses: a pool for DHCP cannot say where or how it is announced; list addresses, or remove those fields".to_owned());
+        }
+        for gateway in &announcement.gateways {
+            if let Ok(address) = Vip::new(gateway.addr())
+                && self.contains(address)
+            {
+                return Err(format!(
+                    "gateway: {address} is in the pool, so a Service could get it; leave it out of addresses"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Removes the addresses of named pools.

@@ -322,7 +322,7 @@ impl<'a> Given<'a> {
             Fact::Heard(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
             Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
-            Fact::Pools(data) => Event::Cluster(ClusterEvent::TenantPoolsChanged(data)),
+            Fact::Pools(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),
             Fact::Cloud(states) => {
                 let assignments =
                     states.into_iter().map(|(vip, state)| (vip, assignment(state))).collect();
@@ -445,7 +445,7 @@ const fn listed(list: &List) -> Event {
         List::EndpointSlices => Event::Cluster(ClusterEvent::EndpointSlicesSynced),
         List::Nodes => Event::Cluster(ClusterEvent::NodesSynced),
         List::Interfaces => Event::Network(NetworkEvent::InterfacesSynced),
-        List::Pools => Event::Cluster(ClusterEvent::TenantPoolsChanged(None)),
+        List::Pools => Event::Cluster(ClusterEvent::PoolsChanged(None)),
     }
 }
 
@@ -453,7 +453,7 @@ fn forbidden(list: &List) -> Result<Event> {
     match list {
         List::EndpointSlices => Ok(Event::Cluster(ClusterEvent::EndpointSlicesForbidden)),
         List::Nodes => Ok(Event::Cluster(ClusterEvent::NodesForbidden)),
-        List::Pools => Ok(Event::Cluster(ClusterEvent::TenantPoolsForbidden)),
+        List::Pools => Ok(Event::Cluster(ClusterEvent::PoolsForbidden)),
         _ => bail!("the program needs these"),
     }
 }

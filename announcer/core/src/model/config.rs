@@ -79,6 +79,8 @@ pub struct Config {
     pub hellos: bool,
     /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
     pub tenant_pools: Option<ObjectKey>,
+    /// The ConfigMap with the pools and BGP peers.
+    pub pools_config_map: ObjectKey,
 }
 
 impl Config {
@@ -110,6 +112,7 @@ impl Config {
             egress: EgressConfig::default(),
             hellos: true,
             tenant_pools: None,
+            pools_config_map: ObjectKey::new("kube-system", "kubevip"),
         }
     }
 }

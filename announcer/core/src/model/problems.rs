@@ -43,6 +43,8 @@ pub enum NotAnnouncedReason {
     NotAllowed(String),
     /// Tenants are isolated, and this ConfigMap, which says what they may have, cannot be read.
     PoolsUnreadable(ObjectKey),
+    /// It has to be announced as its pool says, and this node knows no pool with all its addresses, with details.
+    PoolUnknown(String),
     /// The only enabled announcement mode is not supported.
     ModeUnsupported(UnusableMode),
 }
@@ -75,6 +77,7 @@ impl NotAnnouncedReason {
             Self::LimitExceeded(_) => "limitExceeded",
             Self::InterfaceInvalid(_) => "interfaceInvalid",
             Self::NotAllowed(_) | Self::PoolsUnreadable(_) => "notAllowed",
+            Self::PoolUnknown(_) => "poolUnknown",
             Self::ModeUnsupported(_) => "modeUnsupported",
         }
     }
@@ -123,6 +126,7 @@ impl NotAnnouncedReason {
             | Self::HostAddress(detail)
             | Self::LimitExceeded(detail)
             | Self::InterfaceInvalid(detail)
+            | Self::PoolUnknown(detail)
             | Self::NotAllowed(detail) => detail.clone(),
             Self::PoolsUnreadable(key) => format!(
                 "tenant_isolation is set, and kube-vip may not read the ConfigMap {key}: ask the \

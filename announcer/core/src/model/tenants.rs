@@ -1,7 +1,6 @@
 //! Isolation of tenants (`tenant_isolation`): the rules of [`types::tenants`], with what this node knows of the pools.
 
 use crate::model::problems::NotAnnouncedReason;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{ObjectKey, Service};
@@ -23,11 +22,6 @@ pub(crate) enum TenantRules {
 }
 
 impl TenantRules {
-    /// Returns the rules in the `data` of the ConfigMap.
-    pub(crate) fn parse(data: Option<&BTreeMap<String, String>>) -> Self {
-        data.map_or(Self::WithoutPools, |data| Self::WithPools(Arc::new(Pools::parse(data))))
-    }
-
     pub(crate) const fn is_on(&self) -> bool {
         !matches!(self, Self::Off)
     }

@@ -66,6 +66,7 @@ pub(super) fn admitted_vips(
     for vip in &vips {
         check_address(service, *vip, features.is_leased(&service.key, *vip), host, state)?;
     }
+    state.cluster.pools.check(service, &vips, &config.pools_config_map)?;
     Ok(vips)
 }
 

@@ -56,6 +56,9 @@ impl PlannerState {
     /// Applies an event, and returns what has to be planned again.
     pub fn apply(&mut self, event: Event) -> Affected {
         let affected = match event {
+            Event::Cluster(event @ ClusterEvent::PoolsChanged(_)) => {
+                return self.apply_pools(event);
+            }
             Event::Cluster(event) => return self.apply_to_cluster(event),
             Event::Network(event) => return HostNetwork::update(&mut self.common.network, event),
             Event::Ownership(event) => return self.common.ownership.apply(event),
@@ -84,15 +87,32 @@ impl PlannerState {
         affected
     }
 
+    /// Applies a new version of the ConfigMap. Services of pools that stay the same are not planned again.
+    fn apply_pools(&mut self, event: ClusterEvent) -> Affected {
+        let before = self.common.cluster.pools.clone();
+        let affected = self.common.cluster.apply(event);
+        let cluster = &self.common.cluster;
+        if cluster.tenant_rules.is_on() {
+            self.features.apply_tenant_rules(cluster);
+        }
+        if affected == Affected::Everything {
+            return affected;
+        }
+        let mut changed = Vec::new();
+        for service in cluster.services() {
+            let vips = self.vips_of(service);
+            if vips.iter().any(|vip| cluster.pools.differs_for(&before, service, *vip)) {
+                changed.push(service.key.clone());
+            }
+        }
+        affected.and(Affected::services(changed))
+    }
+
     /// Applies an event, and passes what has changed about Services on to the features.
     fn apply_to_cluster(&mut self, event: ClusterEvent) -> Affected {
         let cluster = &mut self.common.cluster;
-        let has_new_rules = matches!(event, ClusterEvent::TenantPoolsChanged(_));
         let service = event.service_key().cloned();
         let affected = cluster.apply(event);
-        if has_new_rules {
-            self.features.apply_tenant_rules(cluster);
-        }
         match service.filter(|_| affected != Affected::Nothing) {
             Some(key) => affected.and(self.features.update_service(&key, cluster.service(&key))),
             None => affected,

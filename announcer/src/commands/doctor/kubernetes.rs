@@ -124,7 +124,7 @@ pub(super) async fn read_cluster(
         Event::Cluster(ClusterEvent::ServicesSynced),
         Event::Cluster(ClusterEvent::EndpointSlicesForbidden),
         Event::Cluster(ClusterEvent::NodesForbidden),
-        Event::Cluster(ClusterEvent::TenantPoolsForbidden),
+        Event::Cluster(ClusterEvent::PoolsForbidden),
     ];
     for event in empty_lists {
         planner.handle_input(clock.now(), event);

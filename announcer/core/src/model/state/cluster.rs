@@ -3,17 +3,20 @@
 use crate::model::affected::Affected;
 use crate::model::config::Config;
 use crate::model::hello::Epoch;
+use crate::model::pools::KnownPools;
 use crate::model::reserved_addresses::{ClusterAddresses, ReservedAddressEvent};
 use crate::model::state::endpoint_slices::EndpointSliceIndex;
 use crate::model::tenants::TenantRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::Vip;
 use types::kubernetes::{
     EndpointSlice, Node, NodeHealth, NodeName, ObjectKey, Service, ServiceKey, ServiceOptions,
     ServiceType, TrafficPolicy,
 };
 use types::labels::Labels;
+use types::pools::Pools;
 
 /// A change of the cluster. Watchers parse what they receive; nothing else enters the planner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,10 +54,12 @@ pub enum ClusterEvent {
     HeardNodesChanged(BTreeSet<NodeName>),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
     NodeWithoutEgressHeard(bool),
-    /// The `data` of the ConfigMap with the pools, if tenants are isolated; `None`: it does not exist.
-    TenantPoolsChanged(Option<BTreeMap<String, String>>),
+    /// The ConfigMap with the pools is being read. Sent before [`Self::ServicesSynced`], so that plans wait for the answer.
+    PoolsRequested,
+    /// The `data` of that ConfigMap; `None`: it does not exist.
+    PoolsChanged(Option<BTreeMap<String, String>>),
     /// RBAC forbids access to that ConfigMap. What was read before stays in use.
-    TenantPoolsForbidden,
+    PoolsForbidden,
     /// Outside a cluster: all peers with their addresses. They are asked as witnesses, and a single one waits for none.
     PeersConfigured(BTreeMap<NodeName, Vec<IpAddr>>),
     /// Addresses of the cluster itself have changed.
@@ -113,6 +118,8 @@ pub struct Cluster {
     pub(crate) has_node_without_egress: bool,
     pub(crate) addresses: ClusterAddresses,
     pub(crate) tenant_rules: TenantRules,
+    /// Named pools and BGP peers of the ConfigMap.
+    pub pools: KnownPools,
     /// Other controllers write the status of Services (`disable_service_updates`).
     follows_status: bool,
     /// [`Config::dsr`].
@@ -144,6 +151,7 @@ impl Default for Cluster {
             has_node_without_egress: false,
             addresses: ClusterAddresses::default(),
             tenant_rules: TenantRules::Off,
+            pools: KnownPools::default(),
             follows_status: false,
             dsr_by_default: false,
             pending_lists: [InitialList::Services, InitialList::EndpointSlices, InitialList::Nodes]
@@ -261,13 +269,39 @@ impl Cluster {
                     Affected::services(affected.map(|service| service.key.clone()))
                 })
             }
-            ClusterEvent::TenantPoolsChanged(data) => {
-                self.tenant_rules = TenantRules::parse(data.as_ref());
-                self.mark_list_synced(InitialList::Pools)
-            }
-            ClusterEvent::TenantPoolsForbidden => self.mark_list_synced(InitialList::Pools),
+            ClusterEvent::PoolsChanged(data) => self.update_pools(data.as_ref()),
+            ClusterEvent::PoolsRequested => self.await_pools(),
+            ClusterEvent::PoolsForbidden => self.forbid_pools(),
             ClusterEvent::Reserved(event) => self.addresses.apply(event, self.follows_status),
         }
+    }
+
+    fn await_pools(&mut self) -> Affected {
+        if self.pools.has_answer() {
+            return Affected::Nothing;
+        }
+        self.pending_lists.insert(InitialList::Pools);
+        Affected::NODE
+    }
+
+    fn forbid_pools(&mut self) -> Affected {
+        if self.pools.set_forbidden() {
+            return self.mark_list_synced(InitialList::Pools);
+        }
+        Affected::Nothing
+    }
+
+    /// The caller adds the Services whose pool has changed, because only the features know all their addresses.
+    fn update_pools(&mut self, data: Option<&BTreeMap<String, String>>) -> Affected {
+        let latest = data.map(|data| Arc::new(Pools::parse(data)));
+        let was_read = self.pools.is_read();
+        self.pools.update(latest.clone(), self.services.values().map(Box::as_ref));
+        if self.tenant_rules.is_on() {
+            self.tenant_rules = latest.map_or(TenantRules::WithoutPools, TenantRules::WithPools);
+        } else if was_read {
+            return Affected::NODE;
+        }
+        self.mark_list_synced(InitialList::Pools)
     }
 
     fn update_service(&mut self, service: Service) -> Affected {
@@ -275,11 +309,15 @@ impl Cluster {
         if known == Some(&service) {
             return Affected::Nothing;
         }
+        let has_other_mark = known.and_then(Service::pool_mark) != service.pool_mark();
         // The name of the node is written again if it was removed, but not if another owner has replaced it.
         if known.is_some_and(|known| known.options.vip_host.is_some())
             && service.options.vip_host.is_none()
         {
             self.written_hosts.remove(&key);
+        }
+        if has_other_mark {
+            self.pools.forget_mark(&key);
         }
         self.former_load_balancers.remove(&key);
         self.services.insert(key.clone(), Box::new(service));
@@ -288,6 +326,7 @@ impl Cluster {
 
     fn remove_service(&mut self, key: &ServiceKey) -> Affected {
         self.written_hosts.remove(key);
+        self.pools.forget_mark(key);
         match (self.services.remove(key), self.former_load_balancers.remove(key)) {
             (Some(_), _) => Affected::services([key.clone()]),
             (None, Some(_)) => Affected::NODE,

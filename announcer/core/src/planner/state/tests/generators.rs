@@ -149,9 +149,9 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         }
         ClusterEvent::NodeWithoutEgressHeard(_) => Subject::NodeWithoutEgress,
         ClusterEvent::HeardNodesChanged(_) => Subject::HeardNodes,
-        ClusterEvent::TenantPoolsChanged(_) | ClusterEvent::TenantPoolsForbidden => {
-            Subject::TenantPools
-        }
+        ClusterEvent::PoolsChanged(_)
+        | ClusterEvent::PoolsRequested
+        | ClusterEvent::PoolsForbidden => Subject::TenantPools,
         ClusterEvent::Reserved(event) => match event {
             ReservedAddressEvent::NodeAddressesChanged(_) => Subject::NodeAddresses,
             ReservedAddressEvent::ApiServerAddressesChanged(_) => Subject::ApiServerAddresses,
