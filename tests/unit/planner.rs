@@ -51,7 +51,7 @@
 //!
 //! **`plan`**: an empty value means that there must be nothing. Groups are named `default` (all Services without a group
 //! of their own), `192.0.2.10` (Services that move alone, by their lowest address), `dns:web.example.com` (by their DNS name), `shop/red` (by
-//! their Lease) and `controlPlane`; those on other interfaces end with `@eth1` or `@198.51.100.0/24`.
+//! their Lease) and `controlPlane`; those on other interfaces end with `@eth1` or `@198.51.100.0/24`, those of a pool with `@pool:dmz`.
 //!
 //! | key | |
 //! | --- | --- |
@@ -84,6 +84,7 @@
 //! | `delayedWarnings: {shop/web: {reason: NoEndpoints}}` | the same for those that are reported after ten seconds |
 //! | `probes: [192.0.2.10]` | addresses to probe before they go into a status |
 //! | `requestedInterfaces: [eth1]` | interfaces that only Services need |
+//! | `poolGateways: {eth1: [203.0.113.1]}` | gateways of pools, which the election asks as witnesses |
 //! | `problems: [no default route]` | problems of this node |
 //!
 //! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is

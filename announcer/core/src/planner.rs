@@ -40,6 +40,7 @@ use crate::dns::WantedNames;
 use crate::dsr::plan::DsrServices;
 use crate::egress::plan::EgressPlan;
 use crate::model::affected::Affected;
+use crate::model::announcement::Announcement;
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::{Config, RouterIdSource};
 use crate::model::eligible_service::{AnnotationChanges, Contribution};
@@ -66,6 +67,7 @@ use crate::port_mapping::plan::PlannedMappings;
 use crate::status::ServiceReport;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
@@ -257,11 +259,13 @@ pub struct Plan {
     pub vip_groups: BTreeMap<InterfaceName, Arc<VipGroups>>,
     /// Those of these interfaces that are used only because a Service requests them. Readiness does not depend on them.
     pub requested_interfaces: BTreeSet<InterfaceName>,
+    /// Gateways of the pools on these interfaces. Their answers show that an interface works.
+    pub pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// Health of this node, by role.
     pub health: NodeHealthByRole,
     /// What this node needs and does not have.
     pub failed_checks: Vec<FailedCheck>,
-    /// Other nodes that are not healthy. Only set without ARP, where hellos do not reach every node.
+    /// Other nodes that are not healthy. Only set if VIPs are reached by routes, where hellos do not reach every node.
     pub unhealthy_nodes: BTreeMap<NodeName, NodeHealth>,
     /// Names of the groups that stand for everything this process is a candidate for, by role.
     pub candidate_for: BTreeMap<Role, GroupName>,
@@ -393,7 +397,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         return plan;
     }
     plan.health = assessment.health;
-    if !config.arp {
+    if Announcement::all(state, config).iter().any(Announcement::is_routed) {
         plan.unhealthy_nodes = state.cluster.other_unhealthy_nodes(&config.node);
     }
     plan.is_only_node = state.cluster.is_only_node(&config.node);
@@ -433,6 +437,7 @@ fn next_plan(service_plan: &mut ServicePlan, all: &PlannerState, config: &Config
         vip_groups.by_interface.keys().filter(|interface| !vip_groups.required.contains(interface));
     plan.requested_interfaces = requested.cloned().collect();
     plan.candidate_for = vip_groups.candidate_for;
+    plan.pool_gateways = vip_groups.pool_gateways;
     plan.peer_vips = vip_groups.peer_vips;
     plan.vip_groups = vip_groups.by_interface;
     features.restrict_vip_groups(&mut plan);

@@ -21,6 +21,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     let Plan {
         vip_groups,
         requested_interfaces,
+        pool_gateways,
         probes,
         health: own_health,
         failed_checks: _,
@@ -92,6 +93,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "requestedInterfaces": texts(requested_interfaces),
         "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
     })));
+    view.insert("poolGateways".to_owned(), by_text(pool_gateways, |ips| json!(texts(ips))));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
@@ -274,6 +276,7 @@ fn problem(error: &NodeError) -> String {
         NodeError::RequestedInterfaceMissing(link) => {
             format!("requested interface {link} is missing")
         }
+        NodeError::PoolInterfaceMissing { pool, .. } => format!("no interface for pool {pool}"),
         NodeError::RequestedInterfaceUnusable(cause) => format!("requested {}", problem(cause)),
         NodeError::TenantPoolsMissing(key) => format!("no ConfigMap {key}"),
         NodeError::InterfaceWithoutMac(link) => format!("interface {link} is not Ethernet"),

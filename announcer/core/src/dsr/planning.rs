@@ -21,14 +21,13 @@ const EVENT_REASON: &str = "DSRUnavailable";
 /// Returns why Services that are announced by these settings cannot have direct server return.
 #[must_use]
 pub fn unmet_requirement(config: &Config) -> Option<&'static str> {
-    unmet_requirement_of(&Announcement::resolve(config, false), config)
+    unmet_requirement_of(&Announcement::by_settings(config), config)
 }
 
-const fn unmet_requirement_of(
-    announcement: &Announcement,
-    config: &Config,
-) -> Option<&'static str> {
-    if !announcement.layer2 || announcement.cloud {
+fn unmet_requirement_of(announcement: &Announcement, config: &Config) -> Option<&'static str> {
+    if !announcement.layer2 && announcement.pool_mode().is_some() {
+        Some("it needs a pool with \"announce: layer2\" or \"announce: both\"")
+    } else if !announcement.layer2 || announcement.cloud {
         Some("it needs layer 2 mode (vip_arp), without a cloud API")
     } else if !config.hellos {
         Some("it needs hellos, and vip_hello_interval is 0")

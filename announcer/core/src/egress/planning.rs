@@ -69,6 +69,8 @@ fn refusal(eligible: &EligibleService<'_>, state: &State) -> Option<String> {
     let has_own_group = !matches!(eligible.placement.group.1, GroupIdentity::Lease(_));
     let reason = if !eligible.placement.restricts_nodes {
         "it shares an address that another namespace had first; use one of its own"
+    } else if !eligible.announcement().is_announced() {
+        "its pool has \"announce: none\"; use an address of another pool"
     } else if state.cluster.has_node_without_egress && !has_own_group {
         "a node has kube-vip 0.2.0 or earlier, which would announce the address elsewhere; upgrade all nodes"
     } else if !eligible.has_owner() {

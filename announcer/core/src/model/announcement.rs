@@ -1,6 +1,10 @@
 //! How the addresses of a Service are announced. Rules about Services read this, and not the mode of the process.
 
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::pools::AnnouncedPool;
+use crate::model::state::State;
+use std::sync::Arc;
+use types::pools::AnnounceMode;
 
 /// How the addresses of Services that move together are announced.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,23 +20,57 @@ pub(crate) struct Announcement {
     pub(crate) cloud: bool,
     /// How many nodes announce them.
     pub(crate) ownership: OwnershipMode,
+    /// Their pool, if it says where or how it is announced.
+    pub(crate) pool: Option<Arc<AnnouncedPool>>,
 }
 
 impl Announcement {
-    /// Returns how Services are announced, of which one at least may have egress.
-    pub(crate) fn resolve(config: &Config, has_egress: bool) -> Self {
+    /// Returns how Services with addresses of `pool` are announced. The settings decide what the pool does not say.
+    pub(crate) fn resolve(
+        config: &Config,
+        pool: Option<&Arc<AnnouncedPool>>,
+        has_egress: bool,
+    ) -> Self {
         let mut announcement = Self {
             layer2: config.arp,
             bgp: config.bgp.is_some(),
             routing_table: config.routing_table.is_some(),
             cloud: config.routed_by_cloud,
             ownership: config.ownership_mode,
+            pool: pool.cloned(),
         };
+        let can_elect = config.hellos || announcement.has_owner();
+        if let Some(mode) = pool.and_then(|pool| pool.announcement.announce) {
+            announcement.layer2 = mode.has_layer2();
+            announcement.bgp = mode.has_bgp();
+            announcement.routing_table = false;
+            announcement.cloud = false;
+            if !announcement.layer2 {
+                announcement.ownership = OwnershipMode::AllNodes;
+            } else if !announcement.has_owner() {
+                // Only one node may answer ARP and NDP.
+                announcement.ownership = OwnershipMode::Single;
+            }
+        }
         // Egress needs one owner even with ECMP: the owner forwards return traffic by port.
-        if has_egress && config.hellos {
+        if has_egress && can_elect && announcement.is_announced() {
             announcement.ownership = OwnershipMode::PerService;
         }
         announcement
+    }
+
+    /// Returns how Services without such a pool and without egress are announced.
+    pub(crate) fn by_settings(config: &Config) -> Self {
+        Self::resolve(config, None, false)
+    }
+
+    /// Returns the announcement of the settings and that of each pool, with or without Services.
+    pub(crate) fn all(state: &State, config: &Config) -> Vec<Self> {
+        let mut all = vec![Self::by_settings(config)];
+        for pool in state.cluster.pools.announced() {
+            all.push(Self::resolve(config, Some(pool), false));
+        }
+        all
     }
 
     /// Returns whether one node is elected for them.
@@ -40,8 +78,33 @@ impl Announcement {
         self.ownership != OwnershipMode::AllNodes
     }
 
+    /// Returns the value of `announce` in their pool.
+    pub(crate) fn pool_mode(&self) -> Option<AnnounceMode> {
+        self.pool.as_ref()?.announcement.announce
+    }
+
+    /// Returns `false` if they only go into the status, and another program announces them.
+    pub(crate) fn is_announced(&self) -> bool {
+        self.pool_mode() != Some(AnnounceMode::None)
+    }
+
     /// Returns whether they are reached by routes alone.
-    pub(crate) const fn is_routed(&self) -> bool {
-        !self.layer2
+    pub(crate) fn is_routed(&self) -> bool {
+        !self.layer2 && self.is_announced()
+    }
+
+    /// Returns whether this program has routes to them, in BGP or in the kernel table.
+    pub(crate) const fn has_routes(&self) -> bool {
+        self.bgp || self.routing_table
+    }
+
+    /// Returns their pool if that decides the interface for ARP and NDP, so that annotations cannot.
+    pub(crate) fn pool_with_interface(&self) -> Option<&AnnouncedPool> {
+        let pool = self.pool.as_deref()?;
+        let fields = &pool.announcement;
+        // A gateway is on one interface, even if that is the default one.
+        let has_interface =
+            fields.interface.is_some() || fields.vlan.is_some() || !fields.gateways.is_empty();
+        if self.layer2 && has_interface { Some(pool) } else { None }
     }
 }

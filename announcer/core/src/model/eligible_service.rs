@@ -49,6 +49,11 @@ impl EligibleService<'_> {
         self.announcement().has_owner()
     }
 
+    /// Returns whether every node that may serve it has a route to it.
+    pub(crate) fn is_ecmp(&self) -> bool {
+        !self.has_owner() && self.announcement().is_announced()
+    }
+
     /// Returns the addresses whose routes and packet filter it has a say in.
     pub(crate) fn own_vips(&self) -> impl Iterator<Item = Vip> {
         self.vips().filter(|vip| !self.placement.announced_for_others.contains(vip))
@@ -79,7 +84,7 @@ impl EligibleService<'_> {
         if self.has_owner() {
             return self.fully_announced_group(state).is_some() || self.is_draining(state);
         }
-        self.nodes_for(vip).may_serve(&config.node)
+        self.announcement().is_announced() && self.nodes_for(vip).may_serve(&config.node)
     }
 
     /// Returns `true` if the route of `vip` to this node should be withdrawn: a healthier node may serve it, or with

@@ -117,7 +117,7 @@ pub struct InterfaceState {
     pub carrier: bool,
     /// Hardware address.
     pub mac: Option<MacAddress>,
-    /// Next hops of the default route, if it uses this interface.
+    /// Next hops of the default route, if it uses this interface, and the gateways of the pools on it.
     pub gateways: BTreeSet<IpAddr>,
     /// Addresses of other nodes of the cluster in the subnets of the interface, whether kube-vip runs there or not.
     pub nodes: BTreeSet<IpAddr>,

@@ -2,15 +2,20 @@
 //! this node where possible, because all nodes on a segment must derive the same VIP groups.
 
 use crate::model::announcement::Announcement;
+use crate::model::candidates::selects_this_node;
 use crate::model::config::Config;
 use crate::model::interface::{Interface, InterfaceName};
+use crate::model::pools::AnnouncedPool;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
+use crate::model::vlan::vlan_interface_name;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::Vip;
+use types::pools::PoolInterface;
 
 /// Interface selection of a Service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,15 +26,38 @@ pub(crate) enum InterfaceChoice {
     Named(InterfaceName),
     /// The interface that has this subnet.
     Subnet(IpNet),
+    /// The interface of a pool that says where or how. The inner selection counts as far as the pool leaves the interface open.
+    Pool(Arc<AnnouncedPool>, Box<Self>),
 }
 
-/// Suffix of the name of a group that is not on the interface for Services.
+impl InterfaceChoice {
+    /// Returns the pool whose addresses have this selection.
+    pub(crate) fn pool(&self) -> Option<&AnnouncedPool> {
+        match self {
+            Self::Pool(pool, _) => Some(pool.as_ref()),
+            Self::Default | Self::Named(_) | Self::Subnet(_) => None,
+        }
+    }
+
+    /// Returns the interface that a Service has requested by its name.
+    pub(crate) fn requested_name(&self) -> Option<&InterfaceName> {
+        match self {
+            Self::Named(name) => Some(name),
+            Self::Pool(_, inner) => inner.requested_name(),
+            Self::Default | Self::Subnet(_) => None,
+        }
+    }
+}
+
+/// Suffix of the name of a group that belongs to a pool, or is not on the interface for Services.
 impl fmt::Display for InterfaceChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Default => Ok(()),
             Self::Named(interface) => write!(f, "@{interface}"),
             Self::Subnet(subnet) => write!(f, "@{subnet}"),
+            // Not its fields: nodes see an edit at different times, and must agree on the name meanwhile.
+            Self::Pool(pool, inner) => write!(f, "@pool:{}{inner}", pool.name),
         }
     }
 }
@@ -66,16 +94,26 @@ impl<'a> InterfaceResolver<'a> {
         annotation: Option<&str>,
         vips: &[Vip],
     ) -> InterfaceChoice {
-        if !announcement.layer2 {
-            return InterfaceChoice::Default;
-        }
-        let by_subnet = || {
-            let subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
-            subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
+        let choice = match announcement.pool_with_interface() {
+            Some(pool) if is_by_subnet(pool) => self.choice_by_subnet(vips),
+            None if announcement.layer2 => self.choice_by_annotation(annotation, vips),
+            Some(_) | None => InterfaceChoice::Default,
         };
+        match &announcement.pool {
+            Some(pool) => InterfaceChoice::Pool(Arc::clone(pool), Box::new(choice)),
+            None => choice,
+        }
+    }
+
+    fn choice_by_subnet(&self, vips: &[Vip]) -> InterfaceChoice {
+        let subnet = vips.iter().find_map(|vip| self.smallest_subnet(*vip));
+        subnet.map_or(InterfaceChoice::Default, InterfaceChoice::Subnet)
+    }
+
+    fn choice_by_annotation(&self, annotation: Option<&str>, vips: &[Vip]) -> InterfaceChoice {
         match annotation.map(str::trim) {
-            Some("auto") => by_subnet(),
-            None | Some("") if self.config.interface_by_subnet => by_subnet(),
+            Some("auto") => self.choice_by_subnet(vips),
+            None | Some("") if self.config.interface_by_subnet => self.choice_by_subnet(vips),
             None | Some("") => InterfaceChoice::Default,
             Some(name) => self.choice_for_name(InterfaceName(name.to_owned())),
         }
@@ -117,6 +155,7 @@ impl<'a> InterfaceResolver<'a> {
                     .or(self.state.network.default_interface());
                 (name.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
             }
+            InterfaceChoice::Pool(pool, inner) => return self.interface_in_pool(pool, inner),
             InterfaceChoice::Named(name) => (name, NodeError::RequestedInterfaceMissing),
             InterfaceChoice::Subnet(subnet) => {
                 let interface = self.subnets.get(subnet).copied();
@@ -124,6 +163,65 @@ impl<'a> InterfaceResolver<'a> {
             }
         };
         self.usable_interface(name, missing)
+    }
+
+    fn interface_in_pool(
+        &self,
+        pool: &Arc<AnnouncedPool>,
+        inner: &InterfaceChoice,
+    ) -> Result<&'a Interface, NodeError> {
+        if Announcement::resolve(self.config, Some(pool), false).pool_with_interface().is_none() {
+            return self.interface(inner);
+        }
+        if is_by_subnet(pool) {
+            // The interface for Services must not stand in: it is on another network.
+            return match inner {
+                InterfaceChoice::Subnet(subnet) if self.subnets.contains_key(subnet) => {
+                    self.interface(inner)
+                }
+                _ => Err(pool_interface_missing(pool)),
+            };
+        }
+        let parent = self.pool_parent(pool)?;
+        let Some(id) = pool.announcement.vlan else { return Ok(parent) };
+        let vlan = self.state.network.interface(&vlan_interface_name(&parent.name, id));
+        vlan.ok_or_else(|| pool_interface_missing(pool))
+    }
+
+    /// Returns the interface of `pool`; if it has a VLAN, the one below that.
+    ///
+    /// # Errors
+    /// This node has no such Ethernet interface.
+    pub(crate) fn pool_parent(&self, pool: &AnnouncedPool) -> Result<&'a Interface, NodeError> {
+        let name = match &pool.announcement.interface {
+            None => return self.interface(&InterfaceChoice::Default),
+            Some(PoolInterface::Auto) => self.name_by_subnet_of(pool).cloned(),
+            // Also one that is down: the next in the list may be on another network on this node.
+            Some(PoolInterface::FirstOf(names)) => {
+                let mut names = names.iter().cloned().map(InterfaceName);
+                names.find(|name| self.state.network.interface(name).is_some())
+            }
+        };
+        let name = name.ok_or_else(|| pool_interface_missing(pool))?;
+        self.usable_interface(&name, NodeError::InterfaceMissing)
+    }
+
+    /// Returns the interface with the smallest subnet that has addresses of `pool`.
+    fn name_by_subnet_of(&self, pool: &AnnouncedPool) -> Option<&'a InterfaceName> {
+        let has_addresses =
+            |subnet: &&IpNet| pool.prefixes.iter().any(|prefix| subnet.contains(&prefix.addr()));
+        let subnet =
+            self.subnets.keys().filter(has_addresses).max_by_key(|subnet| subnet.prefix_len())?;
+        self.subnets.get(subnet).copied()
+    }
+
+    /// Returns whether a problem with the interface of `choice` concerns this node. A pool need not be on all nodes.
+    pub(crate) fn is_expected_here(&self, choice: &InterfaceChoice) -> bool {
+        let Some(pool) = choice.pool() else { return true };
+        if is_by_subnet(pool) && self.interface(choice).is_err() {
+            return false;
+        }
+        selects_this_node(&pool.announcement.nodes, self.state, self.config) == Some(true)
     }
 
     /// Returns the interface of a Service that has no address yet, and so no subnet to choose one by.
@@ -177,5 +275,26 @@ impl<'a> InterfaceResolver<'a> {
             return Err(NodeError::InterfaceWithoutMac(text.clone()));
         }
         Ok(interface)
+    }
+}
+
+const fn is_by_subnet(pool: &AnnouncedPool) -> bool {
+    matches!(pool.announcement.interface, Some(PoolInterface::Auto))
+}
+
+fn pool_interface_missing(pool: &AnnouncedPool) -> NodeError {
+    NodeError::PoolInterfaceMissing { pool: pool.name.clone(), interface: describe_interface(pool) }
+}
+
+/// Returns the interface of `pool` as a part of a sentence.
+pub(crate) fn describe_interface(pool: &AnnouncedPool) -> String {
+    let parent = match &pool.announcement.interface {
+        None => "the interface for Services".to_owned(),
+        Some(PoolInterface::Auto) => "an interface in the subnet of the address".to_owned(),
+        Some(PoolInterface::FirstOf(names)) => format!("the interface {}", names.join(" or ")),
+    };
+    match pool.announcement.vlan {
+        Some(id) => format!("VLAN {id} on {parent}"),
+        None => parent,
     }
 }

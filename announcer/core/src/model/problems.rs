@@ -310,6 +310,13 @@ pub enum NodeError {
     InterfaceMissing(String),
     /// An interface that Services request does not exist on this node.
     RequestedInterfaceMissing(String),
+    /// This node lacks the interface of a pool.
+    PoolInterfaceMissing {
+        /// Name of the pool.
+        pool: String,
+        /// The interface, as a part of a sentence.
+        interface: String,
+    },
     /// An interface that only Services request cannot be used, with the problem.
     RequestedInterfaceUnusable(Box<Self>),
     /// Tenants are isolated, and this ConfigMap with the pools does not exist.
@@ -363,6 +370,7 @@ impl NodeError {
             | Self::WaitingForPeers(..)
             | Self::WaitingForMetalPeers(_) => true,
             Self::RequestedInterfaceMissing(_)
+            | Self::PoolInterfaceMissing { .. }
             | Self::RequestedInterfaceUnusable(_)
             | Self::TenantPoolsMissing(_)
             | Self::LabelTooLong(_)
@@ -390,6 +398,11 @@ impl fmt::Display for NodeError {
                      on this node"
                 )
             }
+            Self::PoolInterfaceMissing { pool, interface } => write!(
+                f,
+                "this node does not announce the pool {pool}, because it lacks {interface}: correct the pool's \
+                 \"interface\", or leave this node out of its \"nodes\""
+            ),
             Self::RequestedInterfaceUnusable(error) => error.fmt(f),
             Self::TenantPoolsMissing(key) => write!(
                 f,

@@ -15,6 +15,7 @@ use crate::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use types::address::{Vip, is_dns_label};
 use types::kubernetes::{
@@ -34,6 +35,8 @@ pub(super) struct PlannedGroups {
     pub(super) peer_vips: Vec<(GroupId, PeerVipState)>,
     /// Interfaces that the configuration needs, whatever Services request.
     pub(super) required: BTreeSet<InterfaceName>,
+    /// Gateways of the pools whose groups are on an interface.
+    pub(super) pool_gateways: BTreeMap<InterfaceName, BTreeSet<IpAddr>>,
     /// Problems of interfaces.
     pub(super) node_errors: BTreeSet<NodeError>,
 }
@@ -85,7 +88,7 @@ impl PlannedGroups {
         state: &State,
         config: &Config,
     ) -> HolderGroup {
-        let announcement = Announcement::resolve(config, false);
+        let announcement = Announcement::by_settings(config);
         let choice = resolver.requested_interface(&announcement, Some(name), &[]);
         if choice == InterfaceChoice::Default || !announcement.has_owner() {
             return HolderGroup::Unspecified;
@@ -136,6 +139,7 @@ pub(super) fn interface_errors_by_service<'a>(
         let (choice, _) = &eligible.placement.group;
         // Without an owner it has no group that would need the interface.
         if eligible.has_owner()
+            && resolver.is_expected_here(choice)
             && let Err(error) = resolver.interface(choice)
         {
             errors.insert(&eligible.service.key, error);
@@ -178,7 +182,7 @@ impl PlacedGroup {
     }
 
     fn default_group(state: &State, config: &Config) -> Self {
-        Self::new(default_group_key(config), &Announcement::resolve(config, false), state)
+        Self::new(default_group_key(config), &Announcement::by_settings(config), state)
     }
 }
 
@@ -315,9 +319,25 @@ impl ServiceGroups {
         for (choice, groups) in &self.by_choice {
             let interface = match choice {
                 InterfaceChoice::Default => planned.record_interface(resolver.interface(choice)),
+                // The groups stay in the plan: this node may have to hand one over, or have pods that use its address.
+                _ if !resolver.is_expected_here(choice) => {
+                    resolver.interface(choice).ok().map(|interface| interface.name.clone())
+                }
                 _ => planned.record_requested_interface(resolver.interface(choice)),
             };
             let Some(interface) = interface else { continue };
+            // Routed groups are elected on the interface for Services, wherever the gateway is.
+            if let Some(pool) = choice.pool()
+                && groups.values().any(|group| !group.routed)
+            {
+                for gateway in &pool.announcement.gateways {
+                    planned
+                        .pool_gateways
+                        .entry(interface.clone())
+                        .or_default()
+                        .insert(gateway.addr());
+                }
+            }
             match planned.by_interface.entry(interface) {
                 Entry::Vacant(vacant) => {
                     vacant.insert(Arc::clone(groups));

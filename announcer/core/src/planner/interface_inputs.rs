@@ -30,10 +30,12 @@ pub fn interface_inputs(plan: &Plan, all: &PlannerState) -> InterfaceInputs {
         }
         let ip = source_ipv4(state, name);
         let routable_ipv6 = stable_ipv6(state, name).find(|ip| !ip.is_unicast_link_local());
+        let mut gateways = state.network.gateways(name);
+        gateways.extend(plan.pool_gateways.get(name).into_iter().flatten());
         let interface_state = InterfaceState {
             carrier: interface.carrier && interface.mac.is_some(),
             mac: interface.mac,
-            gateways: state.network.gateways(name),
+            gateways,
             nodes: state.nodes_in_subnets_of(name),
             leased,
             ping_sources: NodeAddresses { v4: ip, v6: routable_ipv6 },

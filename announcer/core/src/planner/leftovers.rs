@@ -38,7 +38,11 @@ pub(super) fn add_removals(
             update.or_insert_with(|| StatusUpdate::unchanged(service)).annotations.extend(outdated);
         }
     };
-    classified.announced.iter().for_each(|eligible| remove(eligible.service, true, true));
+    for eligible in &classified.announced {
+        // After an edit of its pool, a Service may still name an owner that it no longer has.
+        let may_have_owner = eligible.has_owner() || eligible.announcement().pool.is_none();
+        remove(eligible.service, true, may_have_owner);
+    }
     classified.without_endpoints.iter().for_each(|eligible| remove(eligible.service, true, false));
     for (service, reason) in &classified.not_announced {
         let is_empty = empties_status(service, reason, config);

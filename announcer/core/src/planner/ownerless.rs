@@ -3,7 +3,7 @@
 
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::interface_resolver::{InterfaceResolver, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
@@ -49,6 +49,9 @@ pub(super) fn reason(
     state: &State,
     config: &Config,
 ) -> Option<String> {
+    if !eligible.announcement().is_announced() {
+        return None;
+    }
     if owns_default_group
         && let Some(nodes) = required_nodes(eligible)
         && nodes.keys().all(|node| has_no_process(node, eligible, resolver, state, config))
@@ -62,9 +65,9 @@ pub(super) fn reason(
         && recorded
             .as_ref()
             .is_none_or(|node| has_no_process(node, eligible, resolver, state, config));
-    let (choice, identity) = &eligible.placement.group;
+    let (_, identity) = &eligible.placement.group;
 
-    if let InterfaceChoice::Named(interface) = choice {
+    if let Some(message) = missing_interface_message(eligible) {
         let has_no_owner = if records_owner(eligible, config) {
             // If the Service still names this node, no other has taken it over.
             is_unrecorded || recorded.as_ref() == Some(&config.node)
@@ -75,10 +78,7 @@ pub(super) fn reason(
         if !has_no_owner {
             return None;
         }
-        return Some(format!(
-            "no node is known to have the Ethernet interface {interface} up: create it on the nodes, or correct the \
-             annotation {SERVICE_INTERFACE}"
-        ));
+        return Some(message);
     }
 
     // Any node could own this group, so only the holder of its Lease can be in the way.
@@ -92,6 +92,23 @@ pub(super) fn reason(
         ));
     }
     None
+}
+
+/// Returns what to say if a Service has no owner and needs an interface that all nodes may lack.
+fn missing_interface_message(eligible: &EligibleService<'_>) -> Option<String> {
+    if let Some(pool) = eligible.announcement().pool_with_interface() {
+        return Some(format!(
+            "no node of the pool {} is known to have {} up: check the interfaces of the nodes, or correct the pool",
+            pool.name,
+            describe_interface(pool)
+        ));
+    }
+    let (choice, _) = &eligible.placement.group;
+    let interface = choice.requested_name()?;
+    Some(format!(
+        "no node is known to have the Ethernet interface {interface} up: create it on the nodes, or correct the \
+         annotation {SERVICE_INTERFACE}"
+    ))
 }
 
 /// Returns the nodes of the pods of a Service, if only those may announce it.

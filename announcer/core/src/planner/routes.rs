@@ -2,7 +2,7 @@
 //! control-plane addresses are configured on an interface first, while what serves them is healthy.
 
 use crate::model::announcement::Announcement;
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::config::Config;
 use crate::model::eligible_service::EligibleService;
 use crate::model::interface::{InterfaceName, InterfaceVip};
 use crate::model::problems::NodeError;
@@ -56,7 +56,7 @@ impl RoutedVips {
     /// Adds them to `plan`, on the interface for Services.
     pub(super) fn add_to(&self, plan: &mut Plan, state: &State, config: &Config) {
         // An interface that the settings need is reported as missing before the first Service comes.
-        let is_needed = needs_interface(&Announcement::resolve(config, false), config);
+        let is_needed = needs_interface(&Announcement::by_settings(config), config);
         if !is_needed && self.in_table.is_empty() && self.attached.is_empty() {
             return;
         }
@@ -130,12 +130,19 @@ fn add_served_group(
 
 /// Returns `true` if routes may be missing because ownership or the health of the local API server is not known yet.
 pub(super) fn routes_incomplete(plan: &Plan, state: &State, config: &Config) -> bool {
-    let announces_routes = config.bgp.is_some() || config.routing_table.is_some();
-    let elected = config.services && config.ownership_mode != OwnershipMode::AllNodes
-        || !plan.egress.addresses.is_empty();
-    announces_routes
-        && (elected && !state.ownership.is_settled()
-            || control_plane::routes_incomplete(state, config))
+    // The control plane is announced by the settings alone.
+    if Announcement::by_settings(config).has_routes()
+        && control_plane::routes_incomplete(state, config)
+    {
+        return true;
+    }
+    if !config.services || state.ownership.is_settled() {
+        return false;
+    }
+    let has_egress = !plan.egress.addresses.is_empty();
+    let all = Announcement::all(state, config);
+    all.iter()
+        .any(|announcement| announcement.has_routes() && (announcement.has_owner() || has_egress))
 }
 
 /// Returns the interface `named`, or that of the default route.

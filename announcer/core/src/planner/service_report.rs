@@ -1,6 +1,7 @@
 //! Which Services are announced, and why the others are not. Computed when `kube-vip status` asks.
 
-use crate::model::config::{Config, OwnershipMode};
+use crate::model::announcement::Announcement;
+use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
@@ -50,14 +51,14 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
 /// Returns the addresses that every node announces which can serve them; none where one owner is elected.
 fn routed_addresses(all: &PlannerState, config: &Config) -> Vec<RoutedAddressStatus> {
     let state = &all.common;
-    if config.ownership_mode != OwnershipMode::AllNodes || !state.is_synced() {
+    if Announcement::all(state, config).iter().all(Announcement::has_owner) || !state.is_synced() {
         return Vec::new();
     }
     let mut by_vip: BTreeMap<Vip, (Vec<&ServiceKey>, ServingNodes<'_>)> = BTreeMap::new();
     let resolver = InterfaceResolver::new(state, config);
     let classified =
         service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
-    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner()) {
+    for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
         for vip in eligible.vips() {
             let (services, nodes) = by_vip.entry(vip).or_default();
             services.push(&eligible.service.key);
@@ -156,5 +157,14 @@ fn not_announced_reasons<'a>(
         classified.not_announced.into_iter().chain(without_endpoints).map(|(service, reason)| {
             (&service.key, (reason.label(), reason.explanation(service, &config.class)))
         });
-    not_announced.chain(without_interface).collect()
+    let mut reasons: BTreeMap<_, _> = not_announced.chain(without_interface).collect();
+    for eligible in &classified.announced {
+        if let Some(pool) = &eligible.announcement().pool
+            && !eligible.announcement().is_announced()
+        {
+            let why = format!("its pool {} has \"announce: none\"", pool.name);
+            reasons.insert(&eligible.service.key, ("ignored", why));
+        }
+    }
+    reasons
 }

@@ -12,7 +12,7 @@ use crate::planner::ownerless;
 use crate::planner::service_eligibility::{ClassifiedServices, eligible_nodes};
 use crate::planner::state::PlannerState;
 use crate::planner::unannounced::ProbeRule;
-use types::annotations::LOADBALANCER_IPS;
+use types::annotations::{LOADBALANCER_IPS, SERVICE_INTERFACE};
 use types::kubernetes::Service;
 
 /// Returns the warnings that this node has to report.
@@ -135,12 +135,25 @@ fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarnin
         (!unsupported.is_empty()).then(|| ServiceWarning::FeatureUnsupported(unsupported.clone())),
         requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
         eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
+        ignored_interface_warning(eligible),
     ];
     warnings
         .into_iter()
         .flatten()
         .chain(eligible.contribution.request_warnings.iter().cloned())
         .collect()
+}
+
+fn ignored_interface_warning(eligible: &EligibleService<'_>) -> Option<ServiceWarning> {
+    let pool = eligible.announcement().pool_with_interface()?;
+    if eligible.service.interface.as_ref()?.trim().is_empty() {
+        return None;
+    }
+    let message = format!(
+        "ignoring {SERVICE_INTERFACE}, because the pool {} decides the interface: remove the annotation",
+        pool.name
+    );
+    Some(ServiceWarning::OfFeature { reason: "InterfaceIgnored", message })
 }
 
 /// Returns why clients do not reach a Service that this node owns.

@@ -88,7 +88,7 @@ fn local_services_by_vip<'a>(
 /// Returns the addresses whose nodes `eligible` has a say in: those that its namespace had first.
 fn deciding_vips(eligible: &EligibleService<'_>) -> Vec<Vip> {
     // The group of an elected Service has common nodes already.
-    if eligible.has_owner() {
+    if !eligible.is_ecmp() {
         return Vec::new();
     }
     eligible.vips().filter(|vip| !eligible.placement.of_other_namespaces.contains(vip)).collect()

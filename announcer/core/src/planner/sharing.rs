@@ -4,12 +4,14 @@
 use crate::model::announcement::Announcement;
 use crate::model::config::{Config, OwnershipMode};
 use crate::model::eligible_service::{GroupIdentity, GroupKey, Placement};
-use crate::model::interface_resolver::{InterfaceChoice, InterfaceResolver};
+use crate::model::interface_resolver::InterfaceResolver;
+use crate::model::pools::AnnouncedPool;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::groups::{default_group_key, requested_lease};
 use crate::planner::state::PlannerState;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::address::Vip;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{Service, ServiceKey, ServicePort, TrafficPolicy};
@@ -29,6 +31,8 @@ pub(super) struct Requester<'a> {
     pub(super) nodes: Option<EligibleNodes>,
     /// It needs an owner of its own for egress.
     has_egress: bool,
+    /// The pool of all its addresses, if that says where or how. So Services with a common address have the same.
+    pool: Option<&'a Arc<AnnouncedPool>>,
 }
 
 impl<'a> Requester<'a> {
@@ -40,6 +44,7 @@ impl<'a> Requester<'a> {
     ) -> Self {
         let features = &all.features;
         let has_egress = all.common.cluster.places_for_egress(service);
+        let pool = vips.first().and_then(|vip| all.common.cluster.pools.of(*vip));
         let leased_interfaces = features.leased_interfaces(&service.key, &vips);
         Self {
             service,
@@ -48,6 +53,7 @@ impl<'a> Requester<'a> {
             leased_interfaces,
             nodes,
             has_egress,
+            pool,
         }
     }
 
@@ -211,7 +217,7 @@ impl<'a, 'b> Unit<'a, 'b> {
     }
 
     fn announcement(&self, config: &Config) -> Announcement {
-        Announcement::resolve(config, self.has_egress())
+        Announcement::resolve(config, self.leader.pool, self.has_egress())
     }
 
     /// Returns whether it has a group of its own.
@@ -362,7 +368,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         let mut groups = BTreeMap::new();
         for (key, unit) in units {
             let announcement = unit.announcement(config);
-            // All nodes announce it. The owner of the default group only writes its status.
+            // All nodes announce it, or none. The owner of the default group only writes its status.
             if !announcement.has_owner() {
                 groups.insert(*key, UnitGroup { key: default_group_key(config), announcement });
                 continue;
@@ -394,6 +400,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         if let Some(name) = unit.leader.dns_name
             && let Some(holder) = dns_holders.get(name.as_str())
             && holder.leader.is_in_namespace_of(unit.leader)
+            && holder.leader.pool == unit.leader.pool
         {
             return Some(GroupIdentity::DnsName(name.clone()));
         }
@@ -436,7 +443,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
         let unit_key = self.unit_of.root(requester.key());
         let group = groups.get(unit_key).cloned().unwrap_or_else(|| UnitGroup {
             key: default_group_key(config),
-            announcement: Announcement::resolve(config, false),
+            announcement: Announcement::by_settings(config),
         });
 
         let mut of_other_namespaces = Vec::new();
@@ -524,7 +531,9 @@ fn ignored_annotation(
         requester.service.interface.as_deref(),
         &requester.vips,
     );
-    if matches!(requested, InterfaceChoice::Named(_)) && requested != *interface {
+    if let Some(name) = requested.requested_name()
+        && interface.requested_name() != Some(name)
+    {
         return Some(SERVICE_INTERFACE);
     }
     // Without an election a Lease name has no effect on any Service.

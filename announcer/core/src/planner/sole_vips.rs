@@ -1,6 +1,7 @@
 //! Finds the addresses of Services that no other node would serve when this process ends. kube-proxy serves them without
 //! kube-vip, so withdrawing their routes would only make each update an outage.
 
+use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::state::State;
@@ -19,7 +20,7 @@ use types::kubernetes::{NodeHealth, NodeName, Role};
 pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet<Vip> {
     let state = &all.common;
     let mut vips = BTreeSet::new();
-    let has_routes = config.bgp.is_some() || config.routing_table.is_some();
+    let has_routes = Announcement::all(state, config).iter().any(Announcement::has_routes);
     if !has_routes || !config.services || plan.incomplete {
         return vips;
     }
@@ -36,6 +37,9 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
             }
         }
     }
+    vips.retain(|vip| {
+        Announcement::resolve(config, state.cluster.pools.of(*vip), false).has_routes()
+    });
 
     // Without an election, nodes of other segments have their routes already.
     let resolver = InterfaceResolver::new(state, config);
@@ -47,7 +51,7 @@ pub(super) fn find(plan: &Plan, all: &PlannerState, config: &Config) -> BTreeSet
         }
     }
     let classified = classify_services(state.cluster.services(), &resolver, all, config);
-    for eligible in classified.announced.iter().filter(|eligible| !eligible.has_owner()) {
+    for eligible in classified.announced.iter().filter(|eligible| eligible.is_ecmp()) {
         for vip in eligible.own_vips() {
             let nodes = eligible.nodes_for(vip);
             if nodes.may_serve(&config.node) && !is_served_by_any(nodes, &others) {

@@ -13,7 +13,7 @@ pub(crate) fn traffic_rules(
     config: &Config,
 ) -> TrafficRules {
     let mut traffic_rules = TrafficRules::default();
-    for eligible in announced {
+    for eligible in announced.iter().filter(|eligible| eligible.announcement().is_announced()) {
         let options = &eligible.service.options;
         if options.flush_conntrack {
             traffic_rules.flush_conntrack.extend(eligible.own_vips());

@@ -212,6 +212,10 @@ fn ignored_option_message(eligible: &EligibleService<'_>, config: &Config) -> Op
         eligible.service.options.port_mapping.as_ref().filter(|options| options.requested)?;
     if !config.port_mapping {
         Some(format!("{FORWARD_UPNP}: set enable_upnp for kube-vip to allow port mappings"))
+    } else if !eligible.announcement().layer2 && eligible.announcement().pool_mode().is_some() {
+        Some(format!(
+            "{FORWARD_UPNP}: port mappings need an address on the router's network, use a pool with \"announce: layer2\""
+        ))
     } else if !eligible.announcement().layer2 {
         Some(format!(
             "{FORWARD_UPNP}: port mappings need an address on the router's network, enable ARP (vip_arp)"
