@@ -196,7 +196,7 @@ impl DaemonConfig {
 
     /// Returns how long the first routes wait for the rules that keep connections.
     pub(crate) fn first_route_delay(&self) -> Option<Duration> {
-        (self.keeps_connections() && !self.planner.arp).then_some(JOIN_TIME)
+        self.keeps_connections().then_some(JOIN_TIME)
     }
 
     /// Replaces the name of this node.

@@ -40,6 +40,8 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         table_routes: table,
         sole_vips,
         routed_vips,
+        // A part of `routed_vips`.
+        kept_vips: _,
         dns_names,
         dhcp,
         dsr,

@@ -26,9 +26,11 @@ impl FirstRouteDelay {
     /// Takes the routes that have to wait out of `plan`, made at `now`.
     pub(super) fn hold_back(&mut self, plan: &mut Plan, now: Time) {
         let Some(delay) = self.delay else { return };
+        // Layer 2 addresses need no rules before their routes, because routers have one next hop for them.
+        let has_rings = !plan.traffic_rules.routed.is_empty();
         if plan.incomplete {
             (self.earlier, self.ends_at) = ((plan.routes.clone(), plan.table_routes.clone()), None);
-        } else if now < *self.ends_at.get_or_insert(now + delay) {
+        } else if has_rings && now < *self.ends_at.get_or_insert(now + delay) {
             (plan.routes, plan.table_routes) = self.earlier.clone();
         } else {
             *self = Self::default();
@@ -43,6 +45,14 @@ impl FirstRouteDelay {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::sync::Arc;
+
+    #[test]
+    fn nothing_waits_without_an_address_that_is_reached_by_routes_alone() {
+        let mut delay = FirstRouteDelay::new(Some(Duration::from_secs(1)));
+        delay.hold_back(&mut Plan::default(), Time::START);
+        assert_eq!(delay.next_timeout(), None);
+    }
 
     #[test]
     fn service_routes_wait_once_and_control_plane_route_stays() {
@@ -51,6 +61,9 @@ mod tests {
             let route = |n| (format!("192.0.2.{n}/32").parse().unwrap(), Default::default());
             let mut plan =
                 Plan { incomplete, routes: (0..count).map(route).collect(), ..Plan::default() };
+            Arc::make_mut(&mut plan.traffic_rules)
+                .routed
+                .insert("192.0.2.1".parse().unwrap(), true);
             delay.hold_back(&mut plan, Time::at(Duration::from_secs(seconds)));
             (plan.routes.len(), delay.next_timeout().map(|at| at.since_start().as_secs()))
         };
