@@ -616,6 +616,9 @@ pub struct NodeHealthByRole {
     /// Access to what the control plane needs.
     #[serde(default, skip_serializing_if = "Access::is_unsure")]
     pub control_plane_access: Access,
+    /// Only the BGP sessions keep `services_access` from being confirmed, and a pool has layer 2 addresses, which do not need them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_only_bgp: bool,
 }
 
 impl NodeHealthByRole {
@@ -627,7 +630,14 @@ impl NodeHealthByRole {
             control_plane: NodeHealth::HEALTHY,
             services_access: Access::Unsure,
             control_plane_access: Access::Unsure,
+            lacks_only_bgp: false,
         }
+    }
+
+    /// Health for addresses that are announced on the segment.
+    #[must_use]
+    pub const fn for_layer2(self) -> Self {
+        if self.lacks_only_bgp { Self { services_access: Access::Confirmed, ..self } } else { self }
     }
 
     /// Access for `role`.

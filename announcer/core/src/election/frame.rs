@@ -92,6 +92,8 @@ const VERSION: u8 = 1;
 const SIGNED_FLAG: u8 = 1;
 /// Flag: [`Hello::knows_egress`].
 const EGRESS_FLAG: u8 = 2;
+/// Flag: [`NodeHealthByRole::lacks_only_bgp`].
+const ONLY_BGP_FLAG: u8 = 8;
 /// Position among the flags of the two bits of [`NodeHealthByRole::services_access`].
 const SERVICES_ACCESS_SHIFT: u8 = 4;
 /// The same for [`NodeHealthByRole::control_plane_access`].
@@ -228,6 +230,7 @@ const fn parse_health(octet: u8, flags: u8) -> NodeHealthByRole {
         control_plane: NodeHealth(octet >> 4),
         services_access: parse_access(flags >> SERVICES_ACCESS_SHIFT),
         control_plane_access: parse_access(flags >> CONTROL_PLANE_ACCESS_SHIFT),
+        lacks_only_bgp: flags & ONLY_BGP_FLAG != 0,
     }
 }
 
@@ -456,7 +459,9 @@ fn access_flags(health: NodeHealthByRole) -> u8 {
         Access::Confirmed => 1,
         Access::Lost => 2,
     };
-    (bits(health.services_access) << SERVICES_ACCESS_SHIFT)
+    let only_bgp = if health.lacks_only_bgp { ONLY_BGP_FLAG } else { 0 };
+    only_bgp
+        | (bits(health.services_access) << SERVICES_ACCESS_SHIFT)
         | (bits(health.control_plane_access) << CONTROL_PLANE_ACCESS_SHIFT)
 }
 

@@ -47,7 +47,7 @@ impl HelloElection {
     fn consider_handovers(&mut self, now: Time) {
         let groups = Arc::clone(&self.desired.groups);
         self.timers.stop(Timer::Handover);
-        // A healthy node of a cluster keeps its groups, whatever it hears of others.
+        // A healthy node of a cluster keeps its groups, except for preferred nodes, whose changes set this flag again.
         self.flags.may_hand_over = self.desired.shutting_down || !self.desired.peer_vips.is_empty();
         for group_id in self.owned_groups() {
             let Some(group) = groups.get(&group_id) else { continue };
@@ -75,6 +75,7 @@ impl HelloElection {
         let rank_key = self.ranking(now, group_id, group).our_key();
         let must_release = self.desired.shutting_down || rank_key.is_none();
         let due_peers = self.update_successors(now, group_id, group).filter(|_| !must_release);
+        let due_nodes = self.update_preferred_nodes(now, group_id, group);
         if self.stays_installed(now, group_id) {
             return;
         }
@@ -113,6 +114,11 @@ impl HelloElection {
             (Some(due), _) => {
                 best_candidate(ranking, |member, _| is_new(member.id) && due.contains(&member.id))
             }
+            (None, Some(_)) if due_nodes.iter().any(|id| is_new(*id)) => {
+                best_candidate(ranking, |member, _| {
+                    is_new(member.id) && due_nodes.contains(&member.id)
+                })
+            }
             (None, Some(limit)) => self.better_owner(ranking, limit, is_new),
             (None, None) => best_candidate(ranking, |member, _| is_new(member.id)),
         };
@@ -135,13 +141,14 @@ impl HelloElection {
             return None;
         }
         let Ranking { now, group, .. } = ranking;
-        let our_health = self.desired.health;
+        let our_health = group.relevant_health(self.desired.health);
         let is_better = |member: &Member, theirs: RankKey| {
+            let their_health = group.relevant_health(member.health);
             // Either would make the member hand the group back.
-            if theirs > ours || member.health.lacks_access_of(our_health, group.role) {
+            if theirs > ours || their_health.lacks_access_of(our_health, group.role) {
                 return false;
             }
-            our_health.lacks_access_of(member.health, group.role)
+            our_health.lacks_access_of(their_health, group.role)
                 || group.role.should_hand_over(ours.health, theirs.health)
         };
         let known =
@@ -152,7 +159,9 @@ impl HelloElection {
         // Without the API this node does not learn of new endpoints. A member accepts only if it has one.
         self.members_with_access_we_lack(now, group.role)
             .find(|member| {
-                is_new(member.id) && group.nodes.health_of(&member.sender.node).is_none()
+                is_new(member.id)
+                    && our_health.lacks_access_of(group.relevant_health(member.health), group.role)
+                    && group.nodes.health_of(&member.sender.node).is_none()
             })
             .map(|member| member.sender.clone())
     }
@@ -163,11 +172,13 @@ impl HelloElection {
             && self.members_with_access_we_lack(now, role).next().is_some()
     }
 
+    /// Returns the members that have an access which this node lacks for routed or for layer 2 groups.
     fn members_with_access_we_lack(&self, now: Time, role: Role) -> impl Iterator<Item = &Member> {
         self.members.live(now).filter(move |member| {
-            self.desired.health.lacks_access_of(member.health, role)
-                && self.is_candidate(member, role)
-                && !member.shutting_down
+            let ours = self.desired.health;
+            let lacks_access = ours.lacks_access_of(member.health, role)
+                || ours.for_layer2().lacks_access_of(member.health.for_layer2(), role);
+            lacks_access && self.is_candidate(member, role) && !member.shutting_down
         })
     }
 

@@ -1,4 +1,4 @@
-//! Order in which nodes take over a group: healthier nodes first, then a preferred peer, then by rendezvous hashing
+//! Order in which nodes take over a group: healthier nodes first, then preferred ones, then by rendezvous hashing
 //! (Thaler and Ravishankar 1998), so that a node that joins or leaves does not change the order of the others.
 
 use crate::election::members::{Member, Members};
@@ -62,7 +62,7 @@ impl<'a> Ranking<'a> {
             Some(vip) => (vip.health, vip.is_preferred),
             None => (self.desired.health.for_role(self.group.role), false),
         };
-        let access = self.desired.health.access(self.group.role);
+        let access = self.group.relevant_health(self.desired.health).access(self.group.role);
         self.key(&self.options.sender.node, self.our_id, health, access, is_preferred)
     }
 
@@ -79,7 +79,7 @@ impl<'a> Ranking<'a> {
         Some(RankKey {
             health_with_access: self.group.role.health_with_access(health, access),
             health,
-            is_preferred: Reverse(is_preferred),
+            is_preferred: Reverse(is_preferred || self.group.preferred_nodes.contains(node)),
             rendezvous_hash: Reverse(rendezvous_hash(self.group_id, sender)),
             sender,
         })
@@ -98,7 +98,7 @@ impl<'a> Ranking<'a> {
                 let is_candidate = member.is_candidate(&self.options.sender, self.desired, role);
                 is_candidate.then(|| (member.health.for_role(role), false))?
             };
-            let access = member.health.access(role);
+            let access = self.group.relevant_health(member.health).access(role);
             Some((member, self.key(&member.sender.node, member.id, health, access, is_preferred)?))
         })
     }

@@ -73,6 +73,15 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     }
     let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
     health.services_access = worse(access_to(Need::Api), bgp_session(is_elected));
+    let api = access_to(Need::Api).unwrap_or_default();
+    if health.services_access > api && has_layer2_pool(state) {
+        if api == Access::Confirmed {
+            health.lacks_only_bgp = true;
+        } else {
+            // Without that flag a lost session would move the layer 2 addresses, too.
+            health.services_access = api;
+        }
+    }
 
     // Outside a cluster each VIP has a health of its own.
     if let Some(control_plane) = &config.control_plane
@@ -111,6 +120,11 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     }
     let failed_checks = unmet.into_iter().map(|need| failed_check(need, state, config)).collect();
     Assessment { health, failed_checks }
+}
+
+fn has_layer2_pool(state: &State) -> bool {
+    let mut modes = state.cluster.pools.announced().filter_map(|pool| pool.announcement.announce);
+    modes.any(|mode| mode.has_layer2())
 }
 
 /// Returns the worse access of those that are checked.

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use types::address::Vip;
-use types::kubernetes::{NodeHealth, NodeName, Role, ServiceKey};
+use types::kubernetes::{NodeHealth, NodeHealthByRole, NodeName, Role, ServiceKey};
 use types::state_machine::Time;
 
 /// VIPs on one interface that always move together.
@@ -38,6 +38,11 @@ impl VipGroup {
     #[must_use]
     pub const fn l2_vips(&self) -> &BTreeSet<Vip> {
         if self.routed { &NO_VIPS } else { &self.vips }
+    }
+
+    /// Returns what counts of the `health` of a node for this group.
+    pub(crate) const fn relevant_health(&self, health: NodeHealthByRole) -> NodeHealthByRole {
+        if self.routed { health } else { health.for_layer2() }
     }
 }
 

@@ -104,3 +104,33 @@ fn group_follows_an_endpoint_that_its_owner_does_not_know() {
     network.run(SECOND * 3);
     assert_eq!(network.owner(), endpoint);
 }
+
+fn lose_bgp_session(network: &mut SimulatedNetwork, node: usize) {
+    network.set_desired(node, |desired| desired.health.lacks_only_bgp = true);
+    set_access(network, node, Access::Lost);
+}
+
+#[test]
+fn lost_bgp_session_moves_only_a_routed_group() {
+    for is_routed in [false, true] {
+        let mut network = SimulatedNetwork::with_nodes(3);
+        if is_routed {
+            (0..3).for_each(|node| network.set_routed(node));
+        }
+        network.run(SECOND * 3);
+        let owner = network.owner();
+        set_access(&mut network, (owner + 1) % 3, Access::Confirmed);
+        lose_bgp_session(&mut network, owner);
+        network.run(SECOND * 3);
+        assert_eq!(network.owner() != owner, is_routed);
+    }
+}
+
+#[test]
+fn node_without_bgp_session_takes_a_layer2_group_from_one_without_the_api() {
+    let (mut network, owner) = three_nodes_with_owner();
+    let other = (owner + 1) % 3;
+    set_access(&mut network, owner, Access::Lost);
+    lose_bgp_session(&mut network, other);
+    assert_eq!(network.owner(), other);
+}

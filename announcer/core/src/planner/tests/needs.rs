@@ -3,6 +3,8 @@
 use super::control_plane::control_plane_config;
 use super::{config, start, state_after};
 use crate::model::config::{Config, OwnershipMode};
+use crate::model::needs::{CloudAccess, assess};
+use crate::model::pools::KnownPools;
 use crate::model::state::health::{HealthEvent, Need, ServerHealth};
 use crate::planner::plan;
 use crate::planner::readiness::not_ready_reason;
@@ -71,4 +73,25 @@ fn node_without_bgp_session_yields_only_elected_addresses() {
     let health = plan(&state, &config).health;
     assert_eq!(health.control_plane_access, Access::Lost);
     assert_eq!(health.services_access, Access::Unsure);
+}
+
+#[test]
+fn lost_bgp_session_does_not_count_for_a_layer2_pool() {
+    let pool = "{addresses: 198.51.100.0/28, announce: layer2}";
+    let config = Config { arp: false, ..config() };
+    for (api, for_routes) in [
+        (Access::Confirmed, Access::Lost),
+        (Access::Unsure, Access::Unsure),
+        (Access::Lost, Access::Lost),
+    ] {
+        let mut state = checked([
+            HealthEvent::AccessChanged(Need::Api, api),
+            HealthEvent::AccessChanged(Need::BgpSession, Access::Lost),
+        ]);
+        state.common.cluster.pools =
+            KnownPools::from_data(&[("pool-lan".to_owned(), pool.to_owned())].into());
+        let health = assess(&state.common, &config, CloudAccess::Works).health;
+        assert_eq!(health.services_access, for_routes);
+        assert_eq!(health.for_layer2().services_access, api);
+    }
 }

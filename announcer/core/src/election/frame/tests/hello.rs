@@ -387,3 +387,11 @@ fn access_is_in_flags_that_older_versions_leave_at_zero() {
         assert_eq!(decode(&with(FLAGS_OFFSET, flags), None), Ok(expected));
     }
 }
+
+#[test]
+fn lack_of_only_bgp_is_a_flag() {
+    let mut expected = hello();
+    expected.health.lacks_only_bgp = true;
+    assert_eq!(access_flags(expected.health), 0x08);
+    assert_eq!(decode(&with(FLAGS_OFFSET, 0x08), None), Ok(expected));
+}
