@@ -10,6 +10,7 @@ mod interop_cases;
 mod interop_matrix;
 mod leader_election;
 mod malformed_peer;
+mod mixed_modes;
 mod node_annotations;
 mod routing_table_mode;
 mod two_uplinks;

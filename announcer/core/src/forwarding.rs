@@ -622,3 +622,6 @@ impl StateMachine for Forwarder {
         Some(timeouts.into_iter().flatten().min()?.max(self.ready_at()?))
     }
 }
+
+#[cfg(test)]
+mod tests;
