@@ -54,7 +54,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     health::start(context, daemon);
     address_probes::start(context, daemon);
     routing_table::start(context, daemon);
-    bgp::start(context, daemon)?;
+    bgp::start(context, daemon);
     dhcp::start(context, daemon)?;
     dsr::start(context, daemon);
     egress::start(context, daemon);

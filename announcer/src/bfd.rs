@@ -67,9 +67,40 @@ type SessionRequests = BTreeMap<PathAddresses, SessionRequest>;
 /// The thread cannot be started.
 pub fn start(clock: Clock, metrics: BfdMetrics) -> anyhow::Result<(BfdHandle, ThreadEnd<()>)> {
     let (requests_tx, requests_rx) = watch::channel(SessionRequests::new());
-    let ended_rx = spawn_thread("bfd", move || BfdThread::new(clock, metrics).run(requests_rx))
-        .context("cannot start the BFD thread")?;
+    let ended_rx = start_thread(clock, metrics, requests_rx)?;
     Ok((BfdHandle { requests_tx }, ended_rx))
+}
+
+/// Like [`start`], but the returned task starts the thread when the first path is watched, and ends with it.
+pub(crate) fn start_on_demand(
+    clock: Clock,
+    metrics: BfdMetrics,
+) -> (BfdHandle, impl Future<Output = anyhow::Result<()>> + Send) {
+    let (requests_tx, requests_rx) = watch::channel(SessionRequests::new());
+    (BfdHandle { requests_tx }, run_from_first_request(clock, metrics, requests_rx))
+}
+
+async fn run_from_first_request(
+    clock: Clock,
+    metrics: BfdMetrics,
+    mut requests_rx: watch::Receiver<SessionRequests>,
+) -> anyhow::Result<()> {
+    if requests_rx.changed().await.is_err() {
+        return Ok(());
+    }
+    // The thread has not seen this request yet.
+    requests_rx.mark_changed();
+    let ended_rx = start_thread(clock, metrics, requests_rx)?;
+    ended_rx.await.context("its thread has panicked")
+}
+
+fn start_thread(
+    clock: Clock,
+    metrics: BfdMetrics,
+    requests_rx: watch::Receiver<SessionRequests>,
+) -> anyhow::Result<ThreadEnd<()>> {
+    spawn_thread("bfd", move || BfdThread::new(clock, metrics).run(requests_rx))
+        .context("cannot start the BFD thread")
 }
 
 impl BfdHandle {

@@ -14,6 +14,7 @@ pub mod connection;
 pub mod events;
 pub mod listener;
 pub mod metrics;
+mod passwords;
 pub mod peer;
 pub mod socket;
 pub mod socket_options;
@@ -21,7 +22,7 @@ pub mod status;
 pub mod unnumbered;
 
 use crate::bfd::{self, BfdHandle, BfdMetrics};
-use crate::bgp::events::{PeerEvent, run_event_reporter};
+use crate::bgp::events::{PeerEvent, report_problem, run_event_reporter};
 use crate::bgp::listener::{IncomingConnection, Md5Keys, run_listener};
 use crate::bgp::metrics::{BgpMetrics, PeerMetrics};
 use crate::bgp::peer::{DesiredSession, PeerHandle, SpeakerContext};
@@ -31,16 +32,17 @@ use crate::daemon::Daemon;
 use crate::k8s::watch::watch_bgp_peers;
 use crate::kept_routes::KeptRoutes;
 use announcer_core::bgp::fsm::{DesiredRoutes, PreviousSpeaker, ShutdownReason, ShutdownRequest};
-use announcer_core::bgp::routes::{Routes, with_peer_defaults};
+use announcer_core::bgp::routes::{Routes, longest_match, with_peer_defaults};
 use announcer_core::model::bgp_peer::{BGP_PORT, PeerConfig, PeerName};
 use announcer_core::model::config::PeerSource;
-use anyhow::Context as _;
+use announcer_core::planner::Plan;
+use ipnet::IpNet;
 use shared::clock::Clock;
 use shared::http_admin::StatusHandler;
 use shared::signals;
 use shared::tasks::AbortOnDrop;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,6 +50,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use types::kubernetes::NodeName;
+use types::log_once::LogOnce;
 
 /// Capacity of the queue of incoming connections; the listener waits while it is full.
 const INCOMING_QUEUE: usize = 16;
@@ -66,15 +69,25 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Withdraws the routes that other nodes serve and closes every session when it is stopped.
 pub(crate) const TASK: &str = "BGP speaker";
 
-/// Starts the speaker, without peers, and the BFD thread.
-pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> {
+/// Starts the speaker. Until the plan has a peer it only waits, with no thread and no timer; only `bgp_listen` opens a port.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
     let (metrics, bfd_metrics) =
         (BgpMetrics::register(daemon.registry()), BfdMetrics::register(daemon.registry()));
     let (status_requests_tx, status_requests_rx) = mpsc::channel(STATUS_REQUEST_QUEUE);
     let (config, node) = (context.config.planner.bgp.as_ref(), &context.config.planner.node);
-    daemon.endpoints.pages.insert("/bgp", status_page(config.map(|_| status_requests_tx)));
-    let Some(config) = config else { return Ok(()) };
-    if let (PeerSource::Annotations(prefix), Some(cluster)) = (&config.peers, &context.cluster) {
+    let reads_pools = context.cluster.is_some() && context.config.planner.services;
+    if config.is_none() && !reads_pools {
+        daemon.endpoints.pages.insert("/bgp", status_page(None));
+        return;
+    }
+    daemon.endpoints.pages.insert("/bgp", status_page(Some(status_requests_tx)));
+    if reads_pools {
+        follow_named_peers(context, daemon);
+    }
+    if let Some(config) = config
+        && let PeerSource::Annotations(prefix) = &config.peers
+        && let Some(cluster) = &context.cluster
+    {
         daemon.spawn(
             "BGP peer watch",
             watch_bgp_peers(
@@ -85,28 +98,39 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
             ),
         );
     }
-    let (bfd, bfd_thread) = bfd::start(context.clock, bfd_metrics)?;
-    daemon.spawn_fallible("BFD", async { bfd_thread.await.context("its thread has panicked") });
+    let (bfd, bfd_task) = bfd::start_on_demand(context.clock, bfd_metrics);
+    daemon.spawn_fallible("BFD", bfd_task);
     let (events_tx, events_rx) = mpsc::channel(PEER_EVENT_QUEUE);
     daemon
         .spawn("BGP events", run_event_reporter(node.clone(), context.recorder.clone(), events_rx));
-    let advertisements_rx = daemon.watch_plan_part(|plan, _| {
-        let peers = plan.peers.drain(..).map(|peer| (peer.name.clone(), Arc::new(peer))).collect();
-        let routes = Arc::new(std::mem::take(&mut plan.routes));
-        Arc::new(Advertisements { peers, routes, is_complete: plan.withdraw_stale_routes })
-    });
+    let advertisements_rx =
+        daemon.watch_plan_part(|plan, _| Arc::new(Advertisements::take_from(plan)));
     let inputs = SpeakerInputs {
         node: node.clone(),
-        listens: config.listen,
+        listens: config.is_some_and(|config| config.listen),
         restart_time: context.config.graceful_restart_time,
-        kept_routes: KeptRoutes::new(context, daemon, config.aggregates.clone()),
+        kept_routes: KeptRoutes::new(context, daemon),
         advertisements_rx,
         shutdown_rx: daemon.stop_signal(TASK),
         status_requests_rx,
         sessions_tx: context.bgp_sessions.clone(),
     };
     daemon.spawn(TASK, run_speaker(context.clock, metrics, bfd, inputs, events_tx));
-    Ok(())
+}
+
+/// Reads the passwords of the peers of the ConfigMap, and reports their problems.
+fn follow_named_peers(context: &Context, daemon: &mut Daemon) {
+    let names_rx =
+        daemon.watch_plan_part(|plan, _| std::mem::take(&mut plan.named_peers.password_files));
+    daemon.spawn("BGP passwords", passwords::follow_files(names_rx, context.events_tx.clone()));
+    let node = context.config.planner.node.clone();
+    let recorder = context.recorder.clone();
+    let mut reported: LogOnce<(String, String)> = LogOnce::new();
+    daemon.add_plan_sink(move |plan, _| {
+        for (name, problem) in reported.update(std::mem::take(&mut plan.named_peers.problems)) {
+            report_problem(&node, &recorder, name, problem);
+        }
+    });
 }
 
 /// The BGP peers and the routes that they get.
@@ -114,10 +138,37 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()
 pub struct Advertisements {
     /// The peers, by name.
     pub peers: BTreeMap<PeerName, Arc<PeerConfig>>,
-    /// The routes; [`with_peer_defaults`] adapts them to each peer.
+    /// The routes for each peer of the ConfigMap.
+    pub named_routes: BTreeMap<PeerName, Arc<Routes>>,
+    /// The routes for all other peers; [`with_peer_defaults`] adapts them to each peer.
     pub routes: Arc<Routes>,
     /// Whether these are all routes; false until all watches have delivered their first list.
     pub is_complete: bool,
+}
+
+impl Advertisements {
+    fn take_from(plan: &mut Plan) -> Self {
+        let mut named_routes = BTreeMap::new();
+        for (peer, session) in &mut plan.named_peers.sessions {
+            let routes = std::mem::take(&mut session.advertised.routes);
+            named_routes.insert(peer.clone(), Arc::new(routes));
+        }
+        Self {
+            peers: plan.peers.drain(..).map(|peer| (peer.name.clone(), Arc::new(peer))).collect(),
+            named_routes,
+            routes: Arc::new(std::mem::take(&mut plan.routes)),
+            is_complete: plan.withdraw_stale_routes,
+        }
+    }
+
+    /// Returns the prefixes by which peers reach `addresses`.
+    fn prefixes_for(&self, addresses: &BTreeSet<IpNet>) -> BTreeSet<IpNet> {
+        let mut prefixes = BTreeSet::new();
+        for routes in self.named_routes.values().chain([&self.routes]) {
+            prefixes.extend(addresses.iter().filter_map(|address| longest_match(routes, *address)));
+        }
+        prefixes
+    }
 }
 
 /// Inputs of the BGP speaker.
@@ -163,24 +214,36 @@ async fn run_speaker(
         sessions_tx: inputs.sessions_tx.clone(),
         bfd,
     };
-    let (peers, background) = (BTreeMap::new(), JoinSet::new());
-    let mut speaker = Speaker { context, metrics, peers, keys_tx, background };
+    let mut speaker = Speaker {
+        context,
+        metrics,
+        peers: BTreeMap::new(),
+        keys_tx,
+        closing: BTreeSet::new(),
+        closing_tasks: JoinSet::new(),
+        background: JoinSet::new(),
+    };
+    let mut advertisements = Arc::new(Advertisements::default());
     inputs.advertisements_rx.mark_changed();
     loop {
         tokio::select! {
             changed = inputs.advertisements_rx.changed() => {
-                let advertisements = Arc::clone(&inputs.advertisements_rx.borrow_and_update());
+                advertisements = Arc::clone(&inputs.advertisements_rx.borrow_and_update());
                 speaker.reconcile_peers(&advertisements);
                 if changed.is_err() { break }
             }
             () = signals::wait_for_shutdown(&mut inputs.shutdown_rx) => break,
             Some(incoming) = incoming_rx.recv() => speaker.accept(incoming),
             Some(reply_tx) = inputs.status_requests_rx.recv() => speaker.collect_status(reply_tx),
+            Some(Ok(name)) = speaker.closing_tasks.join_next() => {
+                speaker.closing.remove(&name);
+                speaker.reconcile_peers(&advertisements);
+            }
             Some(_) = speaker.background.join_next() => {}
         }
     }
     let text = format!("kube-vip on {} is shutting down", inputs.node);
-    let kept = Arc::new(inputs.kept_routes.prefixes());
+    let kept = Arc::new(advertisements.prefixes_for(&inputs.kept_routes.prefixes()));
     speaker
         .shut_down(ShutdownRequest {
             reason: ShutdownReason::Restart { text, kept },
@@ -195,7 +258,10 @@ struct Speaker {
     metrics: BgpMetrics,
     peers: BTreeMap<PeerName, PeerHandle>,
     keys_tx: watch::Sender<Md5Keys>,
-    /// Sessions that are closing, and status requests in progress.
+    /// Removed peers whose sessions are not closed yet.
+    closing: BTreeSet<PeerName>,
+    closing_tasks: JoinSet<PeerName>,
+    /// Status requests in progress, and the sessions during shutdown.
     background: JoinSet<()>,
 }
 
@@ -203,17 +269,23 @@ impl Speaker {
     /// Starts, updates and stops peers so that they match `advertisements`.
     fn reconcile_peers(&mut self, advertisements: &Advertisements) {
         let removed = self.peers.extract_if(.., |name, _| !advertisements.peers.contains_key(name));
-        for (_, peer) in removed {
+        for (name, peer) in removed {
             peer.stop(ShutdownRequest {
                 reason: ShutdownReason::Deconfigured,
                 drain: Duration::ZERO,
             });
-            self.background.spawn(peer.wait_until_stopped());
+            self.closing.insert(name.clone());
+            self.closing_tasks.spawn(async move {
+                peer.wait_until_stopped().await;
+                name
+            });
         }
         for (name, config) in &advertisements.peers {
             let desired = desired_session(config, advertisements);
             match self.peers.get(name) {
                 Some(peer) => peer.set_desired(desired),
+                // The old task removes the metrics of the peer when it ends, so the new one starts after it.
+                None if self.closing.contains(name) => {}
                 None => {
                     let metrics = PeerMetrics::new(&self.metrics, config);
                     let peer = PeerHandle::start(desired, self.context.clone(), metrics);
@@ -250,17 +322,25 @@ impl Speaker {
             self.background.spawn(peer.wait_until_stopped());
         }
         while self.background.join_next().await.is_some() {}
+        while self.closing_tasks.join_next().await.is_some() {}
     }
 }
 
 /// Returns the desired session with the peer of `config`.
 fn desired_session(config: &Arc<PeerConfig>, advertisements: &Advertisements) -> DesiredSession {
-    let routes = match with_peer_defaults(&advertisements.routes, config) {
-        Cow::Borrowed(_) => Arc::clone(&advertisements.routes),
+    let named_routes = advertisements.named_routes.get(&config.name);
+    let planned = named_routes.unwrap_or(&advertisements.routes);
+    let routes = match with_peer_defaults(planned, config) {
+        Cow::Borrowed(_) => Arc::clone(planned),
         Cow::Owned(routes) => Arc::new(routes),
     };
     let desired_routes = DesiredRoutes { routes, complete: advertisements.is_complete };
-    DesiredSession { config: Arc::clone(config), routes: desired_routes, stop: None }
+    DesiredSession {
+        config: Arc::clone(config),
+        routes: desired_routes,
+        is_named: named_routes.is_some(),
+        stop: None,
+    }
 }
 
 /// Returns the TCP MD5 keys for incoming connections. The address of an unnumbered peer is not known in advance: with a

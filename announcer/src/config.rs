@@ -45,7 +45,8 @@ use announcer_core::election::options::{
 use announcer_core::health::options::HEALTH_CHECK_CA_FILE;
 use announcer_core::leases::options::SERVICES_LEASE_NAME;
 use announcer_core::model::config::{
-    ArpInterval, BgpConfig, Config, ElectionConfig, HelloConfig, OwnershipMode, UnusableMode,
+    ArpInterval, BgpConfig, BgpDefaults, Config, ElectionConfig, HelloConfig, OwnershipMode,
+    UnusableMode,
 };
 use announcer_core::model::forwarding_advert::JOIN_TIME;
 use announcer_core::raft::options::DISABLE_VIP;
@@ -471,6 +472,7 @@ fn build_config(
             unsupported_mode: modes.unsupported,
             routed_by_cloud: modes.cloud,
             bgp: modes.bgp,
+            bgp_defaults: modes.bgp_defaults,
             routing_table: modes.routing_table.then_some(routing_table),
             services,
             dhcp: dhcp::config(options, control_plane.as_ref(), dns_mode),
@@ -561,6 +563,7 @@ pub(crate) struct AnnouncementModes {
     arp: bool,
     /// BGP configuration, if BGP is on.
     bgp: Option<BgpConfig>,
+    bgp_defaults: BgpDefaults,
     /// Whether routes are written to a kernel routing table.
     routing_table: bool,
     /// Whether a cloud routes each VIP to its owner, on a request to its API or by the notify command.
@@ -578,7 +581,7 @@ impl AnnouncementModes {
         cloud_mode: CloudMode,
         is_standalone: bool,
     ) -> Self {
-        let bgp = bgp::config(options, env, cloud_mode == CloudMode::Metal);
+        let (bgp, bgp_defaults) = bgp::config(options, env, cloud_mode == CloudMode::Metal);
         let routing_table = options.get(&ROUTING_TABLE);
         let has_api = matches!(cloud_mode, CloudMode::Metal | CloudMode::File);
         if has_api && options.configured(&ARP) == Some(true) {
@@ -634,7 +637,7 @@ impl AnnouncementModes {
             let message = "notifyCommand runs only for elected owners: set vip_leaderelection=true, or remove it";
             options.warnings.push(message.to_owned());
         }
-        Self { arp, bgp, routing_table, cloud, unsupported, leader_election }
+        Self { arp, bgp, bgp_defaults, routing_table, cloud, unsupported, leader_election }
     }
 
     /// Returns how many nodes announce a Service: `configured` with an election, otherwise all.

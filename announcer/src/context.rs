@@ -73,7 +73,7 @@ pub(crate) struct Context {
     pub(crate) report_requests_tx: mpsc::Sender<oneshot::Sender<ServiceReport>>,
     /// From the controller: why this node is not ready; `None` when it is.
     pub(crate) not_ready: watch::Sender<Option<String>>,
-    /// Number of established BGP sessions.
+    /// Number of established sessions with the BGP peers of the settings.
     pub(crate) bgp_sessions: watch::Sender<usize>,
     /// From the controller: an owned address, and the host that keeps answering for it.
     pub(crate) conflicts: broadcast::Sender<(IpAddr, MacAddress)>,

@@ -3,7 +3,6 @@
 
 use crate::context::Context;
 use crate::daemon::Daemon;
-use announcer_core::model::config::Aggregates;
 use announcer_core::model::vip_groups::{OwnershipByInterface, ShutdownProgress};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
@@ -14,22 +13,20 @@ use types::address::Vip;
 /// Source of the prefixes that are not withdrawn at shutdown.
 pub(crate) struct KeptRoutes {
     is_enabled: bool,
-    aggregates: Aggregates,
     sole_vips_rx: watch::Receiver<BTreeSet<Vip>>,
     ownership_rx: watch::Receiver<Arc<OwnershipByInterface>>,
 }
 
 impl KeptRoutes {
-    pub(crate) fn new(context: &Context, daemon: &mut Daemon, aggregates: Aggregates) -> Self {
+    pub(crate) fn new(context: &Context, daemon: &mut Daemon) -> Self {
         Self {
             is_enabled: context.config.graceful_restart_time.is_some(),
-            aggregates,
             sole_vips_rx: daemon.watch_plan_part(|plan, _| plan.sole_vips.clone()),
             ownership_rx: context.ownership.subscribe(),
         }
     }
 
-    /// Returns the prefixes of the VIPs that no other node serves while this process restarts.
+    /// Returns the /32 and /128 prefixes of the VIPs that no other node serves while this process restarts.
     pub(crate) fn prefixes(&self) -> BTreeSet<IpNet> {
         if !self.is_enabled {
             return BTreeSet::new();
@@ -42,6 +39,6 @@ impl KeptRoutes {
                 vips.extend(ownership.groups.values().flat_map(|group| group.vips.iter().copied()));
             }
         }
-        vips.into_iter().map(|vip| self.aggregates.prefix_for(vip)).collect()
+        vips.into_iter().map(|vip| IpNet::from(vip.ip())).collect()
     }
 }

@@ -20,7 +20,7 @@ use crate::daemon::Daemon;
 use crate::kept_routes::KeptRoutes;
 use crate::net::addresses::rtnetlink_io_error;
 use crate::net::rtnetlink::group_mask;
-use announcer_core::model::config::{Aggregates, RouteType, RoutingTable};
+use announcer_core::model::config::{RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceVip;
 use announcer_core::model::vip_groups::RESTART_TIME;
 use anyhow::Context as _;
@@ -88,7 +88,7 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
             complete: plan.withdraw_stale_routes,
         })
     });
-    let kept_routes = KeptRoutes::new(context, daemon, Aggregates::default());
+    let kept_routes = KeptRoutes::new(context, daemon);
     let stop_rx = daemon.stop_signal(TASK);
     // With a shorter lifetime, a busy node could lose routes while this process runs.
     let lifetime = context.config.graceful_restart_time.unwrap_or_default().max(RESTART_TIME);

@@ -44,6 +44,8 @@
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
 //! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap, with `tenant_isolation`; `null`: it does not exist |
+//! | `gateways: {eth0: [192.0.2.1]}` | gateways of the default routes |
+//! | `passwords: {tor: secret}` | password files of BGP peers; `null`: missing |
 //! | `router: {192.0.2.10:80/TCP: {forwards: 203.0.113.1:80}}` | answers of the router to port mappings; also `taken` and `removed` |
 //! | `leased: {UID: [192.0.2.10]}` | what the DHCP clients of this node have, by Service UID or control-plane name; a text is a problem |
 //! | `cloud: {192.0.2.10: assigned}` | state of owned addresses in the cloud; another text is a problem |
@@ -72,6 +74,8 @@
 //! | `peers: {198.51.100.254: {localAS: 65000}}` | BGP peers; of each, only the fields named here are compared |
 //! | `routes: {192.0.2.10/32: {med: 10}}` | routes announced by BGP, with all their attributes |
 //! | `draining: [192.0.2.10/32]` | routes to withdraw after two seconds, because other nodes serve the VIP |
+//! | `peerRoutes: {192.0.2.1: {192.0.2.10/32: {}}}` | routes for each peer of the ConfigMap |
+//! | `peerProblems: [tor]` | peers of the ConfigMap that this node warns about |
 //! | `tableRoutes: {eth0: [192.0.2.10]}` | routes in the kernel table |
 //! | `soleVips: [192.0.2.10]` | during shutdown, VIPs whose routes outlast the process |
 //! | `configured: {lo: [192.0.2.40]}` | VIPs to configure on an interface without announcing them there |

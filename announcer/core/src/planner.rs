@@ -33,6 +33,7 @@ pub mod unannounced;
 pub mod warning_schedule;
 pub mod write_causes;
 
+use crate::bgp::named_peers::NamedPeers;
 use crate::bgp::peers::keep_running_sessions;
 use crate::bgp::routes::Routes;
 use crate::dhcp::plan::DhcpPlan;
@@ -160,7 +161,12 @@ impl Planner {
     /// Keeps the BGP identifier that was used first: it must not change once it was sent (RFC 4271 section 4.2), even if
     /// the address that it was taken from goes.
     fn pin_router_id(&mut self, plan: &Plan) {
-        if let (Some(bgp), Some(peer)) = (&mut self.config.bgp, plan.peers.first()) {
+        let named = &plan.named_peers;
+        if let Some(router_id) = named.default_router_id {
+            self.config.bgp_defaults.router_id = RouterIdSource::Configured(router_id);
+        }
+        let of_settings = plan.peers.iter().find(|peer| !named.sessions.contains_key(&peer.name));
+        if let (Some(bgp), Some(peer)) = (&mut self.config.bgp, of_settings) {
             bgp.router_id = RouterIdSource::Configured(peer.router_id);
         }
     }
@@ -209,7 +215,13 @@ impl StateMachine for Planner {
         self.plan_due_at = None;
         let mut plan = next_plan(&mut self.service_plan, &self.state, &self.config);
         self.pin_router_id(&plan);
-        keep_running_sessions(&mut plan.peers, &self.peers, &plan.routes, &self.state.common);
+        keep_running_sessions(
+            &mut plan.peers,
+            &self.peers,
+            &plan.routes,
+            &plan.named_peers,
+            &self.state.common,
+        );
         self.peers.clone_from(&plan.peers);
         self.state
             .common
@@ -285,7 +297,9 @@ pub struct Plan {
     pub traffic_rules: Arc<TrafficRules>,
     /// BGP peers with the parameters of their sessions.
     pub peers: Vec<PeerConfig>,
-    /// Routes to advertise by BGP; peers add their own attributes ([`PeerOptions::attributes`](crate::model::bgp_peer::PeerOptions)). Incomplete while initial
+    /// Which of these peers come from the ConfigMap, each with its own routes.
+    pub named_peers: NamedPeers,
+    /// Routes for all other peers, which add their own attributes ([`PeerOptions::attributes`](crate::model::bgp_peer::PeerOptions)). Incomplete while initial
     /// lists are missing. Kept during shutdown: packets are served until the sessions are closed.
     pub routes: Routes,
     /// Service routes to withdraw because healthier nodes serve the same Services. They are first advertised with

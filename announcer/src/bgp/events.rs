@@ -34,6 +34,17 @@ pub async fn run_event_reporter(
     }
 }
 
+/// Reports what is wrong on this node with the peer of the key `peer-NAME`.
+pub(super) fn report_problem(node: &NodeName, recorder: &EventRecorder, name: &str, problem: &str) {
+    tracing::warn!(peer = name, problem, "problem with a BGP peer of the ConfigMap");
+    recorder.record(EventRequest {
+        subject: Subject::Node { name: node.clone(), topic: format!("peer-{name}") },
+        severity: Severity::Warning,
+        reason: "BGPPeerUnusable".to_owned(),
+        message: format!("BGP peer {name}: {problem}"),
+    });
+}
+
 /// Writes an event to the log.
 fn log_event(config: &PeerConfig, event: &SessionEvent) {
     let peer = &config.name;

@@ -44,6 +44,8 @@ pub(super) struct DesiredSession {
     pub(super) config: Arc<PeerConfig>,
     /// Routes to advertise.
     pub(super) routes: DesiredRoutes,
+    /// The peer is from the ConfigMap. It gets only some routes, so its session says nothing about the health of this node.
+    pub(super) is_named: bool,
     /// Set to close the session, with how to do it.
     pub(super) stop: Option<ShutdownRequest>,
 }
@@ -181,7 +183,8 @@ impl PeerTask {
             self.queue_events(&config, events);
             let status = session.state_machine().status();
             self.metrics.update(&status);
-            if status.current_state != SessionState::Established {
+            let is_named = self.desired_rx.borrow().is_named;
+            if is_named || status.current_state != SessionState::Established {
                 counted = None;
             } else if counted.is_none() {
                 counted = Some(CountedSession::new(&self.context.sessions_tx));

@@ -14,7 +14,9 @@ use announcer_core::bgp::options::{
 use announcer_core::model::bgp_peer::{
     MULTIHOP_DISTANCE, NextHopMode, PeerDistance, PeerName, PeerOptions, PeerSpec, UpdateSource,
 };
-use announcer_core::model::config::{Aggregates, BgpConfig, PeerSource, RouterIdSource};
+use announcer_core::model::config::{
+    Aggregates, BgpConfig, BgpDefaults, PeerSource, RouterIdSource,
+};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::vip_groups::RESTART_TIME;
 use shared::cloud_client::secrets::read_bytes;
@@ -22,13 +24,13 @@ use std::time::Duration;
 use types::bgp::Password;
 use types::settings::ParsedSettings;
 
-/// Returns the BGP configuration, or `None` if BGP is off. The options are validated in any case. With `from_metal`, the
+/// Returns the BGP configuration, or `None` if BGP is off, and the defaults for peers of the ConfigMap. With `from_metal`, the
 /// peers come from the API of Equinix Metal.
 pub(super) fn config(
     options: &mut ParsedSettings,
     env: &Environment,
     from_metal: bool,
-) -> Option<BgpConfig> {
+) -> (Option<BgpConfig>, BgpDefaults) {
     let on = options.get(&BGP);
     let prefix = options.text(&ANNOTATIONS).map(|text| text.trim_end_matches('/').to_owned());
     let configured = configured_peers(options, env);
@@ -57,7 +59,8 @@ pub(super) fn config(
         attach_vips: options.get(&BGP_ATTACH_VIPS),
         aggregates: Aggregates(options.configured(&BGP_AGGREGATE).unwrap_or_default()),
     };
-    on.then_some(bgp)
+    let defaults = bgp.defaults();
+    (on.then_some(bgp), defaults)
 }
 
 /// Returns how long routers keep the routes of a process that is gone; `None` if routes end with the process.

@@ -1,6 +1,7 @@
 //! Translates the facts of a case into events of the program.
 
 use super::group;
+use announcer_core::bgp::named_peers::PasswordFiles;
 use announcer_core::bgp::node_peers;
 use announcer_core::cloud::Assignment;
 use announcer_core::cloud::planning::CloudState;
@@ -62,6 +63,8 @@ enum Fact {
     Router(BTreeMap<String, super::port_mapping::Answer>),
     Leased(BTreeMap<String, Answer>),
     Cloud(BTreeMap<Vip, String>),
+    Gateways(BTreeMap<InterfaceName, BTreeSet<IpAddr>>),
+    Passwords(BTreeMap<String, Option<String>>),
     Shutdown(bool),
 }
 
@@ -332,6 +335,8 @@ impl<'a> Given<'a> {
                 }))
             }
             Fact::Router(answers) => super::port_mapping::event(answers)?,
+            Fact::Gateways(gateways) => Event::Network(NetworkEvent::GatewaysChanged(gateways)),
+            Fact::Passwords(files) => passwords_read(files),
             Fact::Shutdown(asked) => {
                 ensure!(asked, "a shutdown is never taken back");
                 Event::ShutdownRequested
@@ -481,4 +486,12 @@ fn unknown(written: &Value, read: &Value) -> Option<String> {
         }
         _ => (written != read).then(|| written.to_string()),
     }
+}
+
+fn passwords_read(texts: BTreeMap<String, Option<String>>) -> Event {
+    let mut files = PasswordFiles::new();
+    for (name, text) in texts {
+        files.insert(name, text.map(Into::into).ok_or_else(|| "no such file".to_owned()));
+    }
+    Event::Feature(FeatureEvent::BgpPasswords(files))
 }

@@ -1,6 +1,7 @@
 //! Shows a plan in the words of the case files.
 
 use super::group;
+use announcer_core::bgp::named_peers::NamedPeers;
 use announcer_core::model::bgp_peer::{Bfd, PeerConfig, PeerDistance, UpdateSource};
 use announcer_core::model::config::Config;
 use announcer_core::model::interface::{InterfaceName, InterfaceVip};
@@ -35,6 +36,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         is_only_node,
         traffic_rules: traffic,
         peers,
+        named_peers,
         routes,
         draining_routes,
         table_routes: table,
@@ -96,6 +98,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         "problems": node_errors.iter().map(problem).collect::<Vec<_>>(),
     })));
     view.insert("poolGateways".to_owned(), by_text(pool_gateways, |ips| json!(texts(ips))));
+    view.extend(peers_of_config_map(named_peers));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
 }
@@ -204,6 +207,16 @@ fn peer(peer: &PeerConfig) -> Value {
         "gracefulNotification": peer.options.graceful_notification,
         "attributes": route(&peer.options.attributes),
     })
+}
+
+fn peers_of_config_map(peers: &NamedPeers) -> Map<String, Value> {
+    let mut routes = BTreeMap::new();
+    for (peer, session) in &peers.sessions {
+        let of_peer = by_text(&session.advertised.routes, |attributes| route(attributes));
+        routes.insert(peer.to_string(), of_peer);
+    }
+    let problems: Vec<&String> = peers.problems.keys().collect();
+    object(json!({"peerRoutes": routes, "peerProblems": problems}))
 }
 
 /// Shows the attributes that are set.

@@ -1,11 +1,12 @@
 //! Parameters of BGP sessions, from the configuration and the addresses of this node.
 
+use crate::bgp::named_peers::NamedPeers;
 use crate::bgp::routes::{Routes, family_of};
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::{
     NextHopMode, NextHops, NodePeers, PeerConfig, PeerName, PeerSpec, RouterId, UpdateSource,
 };
-use crate::model::config::{BgpConfig, Config, PeerSource, RouterIdSource};
+use crate::model::config::{BgpDefaults, Config, PeerSource, RouterIdSource};
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::problems::NodeError;
 use crate::model::state::State;
@@ -35,7 +36,7 @@ impl DiscoveredPeers {
     }
 }
 
-/// Returns the peers in the configured order; none while required information is missing.
+/// Returns the peers of the settings in the configured order; none while required information is missing.
 pub(crate) fn plan_peers(
     discovered: &DiscoveredPeers,
     state: &State,
@@ -45,7 +46,7 @@ pub(crate) fn plan_peers(
     let Some(bgp) = &config.bgp else { return Vec::new() };
     let local_addresses = LocalAddresses::new(state);
     let (bgp, specs) = match &bgp.peers {
-        PeerSource::Configured(specs) => (bgp.clone(), specs),
+        PeerSource::Configured(specs) => (bgp.defaults(), specs),
         PeerSource::Annotations(_) | PeerSource::MetalApi => {
             node_errors.extend(missing_peers_error(&bgp.peers, discovered));
             let Some(of_node) = &discovered.peers else { return Vec::new() };
@@ -55,7 +56,7 @@ pub(crate) fn plan_peers(
             };
             let source = UpdateSource { address: Some(of_node.source), interface: None };
             let local_as = of_node.local_as;
-            (BgpConfig { local_as, source, router_id, ..bgp.clone() }, &of_node.peers)
+            (BgpDefaults { local_as, source, router_id, ..bgp.defaults() }, &of_node.peers)
         }
     };
     let router_id = match local_addresses.router_id(&bgp.router_id, config) {
@@ -74,6 +75,7 @@ pub(crate) fn keep_running_sessions(
     planned: &mut [PeerConfig],
     running: &[PeerConfig],
     routes: &Routes,
+    named: &NamedPeers,
     state: &State,
 ) {
     for new in planned {
@@ -84,6 +86,7 @@ pub(crate) fn keep_running_sessions(
         if with_old_next_hops != *old {
             continue;
         }
+        let routes = named.routes_of(&new.name).unwrap_or(routes);
         let needs_reset = [Family::V4, Family::V6].into_iter().any(|family| {
             !is_same_path(old.next_hops.for_family(family), new.next_hops.for_family(family), state)
                 && routes.keys().any(|prefix| family_of(prefix) == family)
@@ -122,13 +125,13 @@ fn missing_peers_error(source: &PeerSource, discovered: &DiscoveredPeers) -> Opt
 }
 
 /// Addresses of this node that other hosts can reach, without temporary ones; those with a subnet come first.
-struct LocalAddresses<'a> {
+pub(super) struct LocalAddresses<'a> {
     state: &'a State,
     addresses: Vec<&'a HostAddress>,
 }
 
 impl<'a> LocalAddresses<'a> {
-    fn new(state: &'a State) -> Self {
+    pub(super) fn new(state: &'a State) -> Self {
         let addresses = state.network.other_addresses().iter();
         let addresses = addresses.filter(|address| {
             address.owner == AddressOwner::OtherProgram
@@ -142,7 +145,11 @@ impl<'a> LocalAddresses<'a> {
     }
 
     /// Returns the router ID, or an error if the configured interface has no IPv4 address.
-    fn router_id(&self, source: &RouterIdSource, config: &Config) -> Result<RouterId, NodeError> {
+    pub(super) fn router_id(
+        &self,
+        source: &RouterIdSource,
+        config: &Config,
+    ) -> Result<RouterId, NodeError> {
         match source {
             RouterIdSource::Configured(id) => Ok(*id),
             RouterIdSource::Interface(interface) => match self.ipv4_on(interface) {
@@ -160,7 +167,12 @@ impl<'a> LocalAddresses<'a> {
         }
     }
 
-    fn peer_config(&self, spec: &PeerSpec, bgp: &BgpConfig, router_id: RouterId) -> PeerConfig {
+    pub(super) fn peer_config(
+        &self,
+        spec: &PeerSpec,
+        bgp: &BgpDefaults,
+        router_id: RouterId,
+    ) -> PeerConfig {
         let session_family = match &spec.name {
             PeerName::Address(address) => Family::of(*address),
             PeerName::Interface(_) => Family::V6,

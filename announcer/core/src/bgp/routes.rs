@@ -3,8 +3,10 @@
 //! If healthier nodes serve the same VIP, its route is first advertised with GRACEFUL_SHUTDOWN (RFC 8326), so that routers with
 //! another path switch over; the planner withdraws it afterwards.
 
+use crate::bgp::named_peers::NamedPeers;
+use crate::bgp::pool_rules::{self, Recipients};
 use crate::model::bgp_peer::PeerConfig;
-use crate::model::config::{BgpConfig, Config};
+use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use types::address::{Family, Vip};
 use types::bgp::Attributes;
 use types::bgp::community::Community;
-use types::kubernetes::Service;
+use types::pools::PoolAnnouncement;
 
 /// All routes to advertise to a peer; others are withdrawn.
 pub type Routes = BTreeMap<IpNet, Arc<Attributes>>;
@@ -44,6 +46,8 @@ pub const fn family_of(prefix: &IpNet) -> Family {
 /// Properties of the route to a VIP or prefix.
 #[derive(Debug, Clone, Default)]
 struct PlannedRoute {
+    /// What is advertised: the VIP alone, or an aggregate.
+    prefix: IpNet,
     attributes: Attributes,
     /// Namespace of its Services; `None` for the control plane.
     namespace: Option<Arc<str>>,
@@ -93,11 +97,11 @@ impl PlannedRoute {
     }
 }
 
-/// Routes to the Services that this node serves.
+/// Routes to the Services that this node serves. They are divided by recipients before they are aggregated, so that an
+/// address has no effect on peers that do not get it.
 #[derive(Debug, Default)]
 pub(crate) struct ServiceRoutes {
-    by_vip: BTreeMap<Vip, PlannedRoute>,
-    advertised: AdvertisedRoutes,
+    tables: BTreeMap<Recipients, RouteTable>,
 }
 
 impl ServiceRoutes {
@@ -109,65 +113,141 @@ impl ServiceRoutes {
         state: &State,
         config: &Config,
     ) {
-        let Some(bgp) = &config.bgp else { return };
-        let mut new: BTreeMap<Vip, PlannedRoute> = BTreeMap::new();
-        for eligible in announced {
-            let requested = eligible.service.options.bgp_attributes.as_deref();
-            for vip in
-                eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config))
-            {
-                let route = PlannedRoute {
-                    attributes: requested
-                        .map(|requested| requested.for_family(vip.family()))
-                        .unwrap_or_default(),
-                    namespace: Some(Arc::clone(&eligible.service.key.namespace)),
-                    draining: eligible.should_drain(vip, state),
-                };
-                new.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
+        let mut new: BTreeMap<Recipients, BTreeMap<Vip, PlannedRoute>> = BTreeMap::new();
+        for eligible in announced.iter().filter(|eligible| eligible.announcement().bgp) {
+            for recipients in pool_rules::recipients(pool_of(eligible), config) {
+                let routes = new.entry(recipients.clone()).or_default();
+                add_routes(routes, eligible, &recipients, state, config);
+                self.tables.entry(recipients).or_default();
             }
         }
-        let prefixes: BTreeSet<IpNet> =
-            vips.iter().chain(new.keys()).map(|vip| bgp.aggregates.prefix_for(*vip)).collect();
-        vips.iter().for_each(|vip| drop(self.by_vip.remove(vip)));
-        self.by_vip.extend(new);
-        for prefix in prefixes {
-            self.advertised.set_merged_route(prefix, self.routes_in_prefix(prefix, bgp));
+        for (recipients, table) in &mut self.tables {
+            table.replace(vips, new.remove(recipients).unwrap_or_default());
         }
+        self.tables.retain(|_, table| !table.by_vip.is_empty());
     }
 
-    /// Returns the routes to VIPs that are advertised as `prefix`.
-    fn routes_in_prefix(&self, prefix: IpNet, bgp: &BgpConfig) -> BTreeMap<Vip, PlannedRoute> {
-        let is_host = prefix.prefix_len() == prefix.max_prefix_len();
-        if let Some(vip) = Vip::new(prefix.addr()).ok().filter(|_| is_host) {
-            return self.by_vip.get(&vip).map(|route| (vip, route.clone())).into_iter().collect();
-        }
-        let inside =
-            self.by_vip.iter().filter(|(vip, _)| bgp.aggregates.prefix_for(**vip) == prefix);
-        inside.map(|(vip, route)| (*vip, route.clone())).collect()
-    }
-
-    /// Returns all routes, with those to `control_plane`.
+    /// Returns the routes for the peers of the settings. Only these peers get routes to `control_plane`.
     pub(crate) fn with_control_plane(
         &self,
         control_plane: &[Vip],
         config: &Config,
     ) -> AdvertisedRoutes {
-        let mut advertised = self.advertised.clone();
-        let Some(bgp) = &config.bgp else { return advertised };
+        let Some(bgp) = &config.bgp else { return AdvertisedRoutes::default() };
+        let empty = RouteTable::default();
+        let table = self.tables.get(&Recipients::Settings).unwrap_or(&empty);
+        let mut advertised = table.advertised.clone();
         for prefix in control_plane.iter().map(|vip| bgp.aggregates.prefix_for(*vip)) {
-            let mut inside = self.routes_in_prefix(prefix, bgp);
+            let mut inside = table.routes_in_prefix(prefix);
             let more =
                 control_plane.iter().filter(|vip| bgp.aggregates.prefix_for(**vip) == prefix);
-            inside.extend(more.map(|vip| (*vip, PlannedRoute::default())));
+            inside
+                .extend(more.map(|vip| (*vip, PlannedRoute { prefix, ..PlannedRoute::default() })));
             advertised.set_merged_route(prefix, inside);
         }
         advertised
     }
+
+    /// Gives the sessions of `peers` their routes.
+    pub(crate) fn add_to_named_peers(&self, peers: &mut NamedPeers) {
+        for session in peers.sessions.values_mut() {
+            for (recipients, table) in &self.tables {
+                if recipients.includes(&session.name) {
+                    session.advertised.routes.append(&mut table.advertised.routes.clone());
+                    session.advertised.draining.extend(&table.advertised.draining);
+                }
+            }
+        }
+    }
 }
 
-/// Returns the warnings about invalid annotations of `service` for its routes.
-pub(crate) fn contribution(service: &Service, config: &Config) -> Contribution {
-    let requested = service.options.bgp_attributes.iter().filter(|_| config.bgp.is_some());
+fn pool_of<'a>(eligible: &'a EligibleService<'_>) -> Option<&'a PoolAnnouncement> {
+    eligible.announcement().pool.as_ref().map(|pool| &pool.announcement)
+}
+
+/// Adds the addresses of `eligible` that this node serves to the `routes` for `recipients`.
+fn add_routes(
+    routes: &mut BTreeMap<Vip, PlannedRoute>,
+    eligible: &EligibleService<'_>,
+    recipients: &Recipients,
+    state: &State,
+    config: &Config,
+) {
+    let pool = pool_of(eligible);
+    let annotations = eligible.service.options.bgp_attributes.as_deref();
+    for vip in eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config)) {
+        let requested = annotations.map(|annotations| annotations.for_family(vip.family()));
+        let route = PlannedRoute {
+            prefix: advertised_prefix(vip, pool, recipients, config),
+            attributes: pool_rules::attributes(pool, requested.unwrap_or_default()),
+            namespace: Some(Arc::clone(&eligible.service.key.namespace)),
+            draining: eligible.should_drain(vip, state),
+        };
+        routes.entry(vip).and_modify(|known| known.merge_same_vip(&route)).or_insert(route);
+    }
+}
+
+fn advertised_prefix(
+    vip: Vip,
+    pool: Option<&PoolAnnouncement>,
+    recipients: &Recipients,
+    config: &Config,
+) -> IpNet {
+    if let Some(prefix) = pool.and_then(|pool| pool.aggregation.prefix_of(vip)) {
+        return prefix;
+    }
+    match (&config.bgp, recipients) {
+        // `bgp_aggregate` may cover the control plane and other pools, so peers of the ConfigMap do not get it.
+        (Some(bgp), Recipients::Settings) => bgp.aggregates.prefix_for(vip),
+        _ => IpNet::from(vip.ip()),
+    }
+}
+
+/// Routes with the same recipients.
+#[derive(Debug, Default)]
+struct RouteTable {
+    by_vip: BTreeMap<Vip, PlannedRoute>,
+    advertised: AdvertisedRoutes,
+}
+
+impl RouteTable {
+    /// Replaces the routes to `vips` by `new`.
+    fn replace(&mut self, vips: &BTreeSet<Vip>, new: BTreeMap<Vip, PlannedRoute>) {
+        let mut prefixes: BTreeSet<IpNet> = new.values().map(|route| route.prefix).collect();
+        for vip in vips {
+            if let Some(old) = self.by_vip.remove(vip) {
+                prefixes.insert(old.prefix);
+            }
+        }
+        self.by_vip.extend(new);
+        for prefix in prefixes {
+            let inside = self.routes_in_prefix(prefix);
+            self.advertised.set_merged_route(prefix, inside);
+        }
+    }
+
+    /// Returns the routes to VIPs that are advertised as `prefix`.
+    fn routes_in_prefix(&self, prefix: IpNet) -> BTreeMap<Vip, PlannedRoute> {
+        let is_host = prefix.prefix_len() == prefix.max_prefix_len();
+        let candidates = match Vip::new(prefix.addr()) {
+            Ok(vip) if is_host => self.by_vip.range(vip..=vip),
+            _ => self.by_vip.range::<Vip, _>(..),
+        };
+        let inside = candidates.filter(|(_, route)| route.prefix == prefix);
+        inside.map(|(vip, route)| (*vip, route.clone())).collect()
+    }
+}
+
+/// Returns the longest prefix in `routes` that contains `address`.
+#[must_use]
+pub fn longest_match(routes: &Routes, address: IpNet) -> Option<IpNet> {
+    std::iter::successors(Some(address), IpNet::supernet).find(|prefix| routes.contains_key(prefix))
+}
+
+/// Returns the warnings about invalid annotations of a Service for its routes.
+pub(crate) fn contribution(eligible: &EligibleService<'_>) -> Contribution {
+    let uses_bgp = eligible.announcement().bgp;
+    let requested = eligible.service.options.bgp_attributes.iter().filter(|_| uses_bgp);
     let warning = |error| ServiceWarning::OfFeature {
         reason: "RouteIgnored",
         message: format!("ignoring {error}"),
@@ -182,9 +262,11 @@ pub(crate) fn contribution(service: &Service, config: &Config) -> Contribution {
 }
 
 /// BGP routes, one for each prefix.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct AdvertisedRoutes {
-    pub(crate) routes: Routes,
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct AdvertisedRoutes {
+    /// The routes.
+    pub routes: Routes,
+    /// Those that are about to be withdrawn.
     pub(crate) draining: BTreeSet<IpNet>,
 }
 
@@ -227,4 +309,19 @@ pub fn with_peer_defaults<'a>(routes: &'a Routes, peer: &PeerConfig) -> Cow<'a, 
         .iter()
         .map(|(prefix, own)| (*prefix, Attributes::clone(own).with_defaults(defaults)));
     Cow::Owned(collect_routes(completed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn longest_match_is_the_route_that_leads_to_an_address() {
+        let net = |text: &str| text.parse::<IpNet>().unwrap();
+        let prefixes = ["192.0.2.0/24", "192.0.2.0/28", "192.0.2.7/32"];
+        let routes = collect_routes(prefixes.map(|prefix| (net(prefix), Attributes::default())));
+        assert_eq!(longest_match(&routes, net("192.0.2.7/32")), Some(net("192.0.2.7/32")));
+        assert_eq!(longest_match(&routes, net("192.0.2.9/32")), Some(net("192.0.2.0/28")));
+        assert_eq!(longest_match(&routes, net("2001:db8::7/128")), None);
+    }
 }

@@ -41,6 +41,8 @@ pub struct Config {
     pub routed_by_cloud: bool,
     /// Announces VIPs by BGP (`bgp_enable`).
     pub bgp: Option<BgpConfig>,
+    /// What the BGP peers of the ConfigMap get unless their keys say otherwise, also without `bgp_enable`.
+    pub bgp_defaults: BgpDefaults,
     /// Kernel routing table that gets a route for each VIP served by this node (`vip_routingtable`).
     pub routing_table: Option<RoutingTable>,
     /// Announces Services (`svc_enable`).
@@ -93,6 +95,7 @@ impl Config {
             unsupported_mode: None,
             routed_by_cloud: false,
             bgp: None,
+            bgp_defaults: BgpDefaults::default(),
             routing_table: None,
             services: true,
             control_plane: None,
@@ -260,6 +263,47 @@ pub struct BgpConfig {
     pub attach_vips: bool,
     /// Prefixes announced instead of the VIPs they contain.
     pub aggregates: Aggregates,
+}
+
+impl BgpConfig {
+    /// Returns the settings for this node's end of a session.
+    #[must_use]
+    pub fn defaults(&self) -> BgpDefaults {
+        BgpDefaults {
+            local_as: self.local_as,
+            router_id: self.router_id.clone(),
+            source: self.source.clone(),
+            hold_time: self.hold_time,
+            keepalive: self.keepalive,
+        }
+    }
+}
+
+/// Settings for this node's end of BGP sessions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BgpDefaults {
+    /// Local AS number.
+    pub local_as: AsNumber,
+    /// Source of the router ID.
+    pub router_id: RouterIdSource,
+    /// Local address or interface.
+    pub source: UpdateSource,
+    /// Hold time.
+    pub hold_time: Duration,
+    /// Keepalive interval.
+    pub keepalive: Duration,
+}
+
+impl Default for BgpDefaults {
+    fn default() -> Self {
+        Self {
+            local_as: AsNumber(65_000),
+            router_id: RouterIdSource::Auto,
+            source: UpdateSource::default(),
+            hold_time: Duration::from_secs(30),
+            keepalive: Duration::from_secs(10),
+        }
+    }
 }
 
 /// Source of the router ID.

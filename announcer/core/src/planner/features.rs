@@ -1,5 +1,6 @@
 //! The one place where the planner calls the features, in lists of plain calls whose order is a rule.
 
+use crate::bgp::named_peers::{PasswordFiles, Passwords};
 use crate::bgp::peers::DiscoveredPeers;
 use crate::bgp::routes::ServiceRoutes;
 use crate::cloud::planning::CloudState;
@@ -57,6 +58,8 @@ pub enum FeatureEvent {
     Cloud(CloudState),
     /// BGP peers in the annotations of this Node or in the API of its cloud, or why there are no valid ones.
     BgpPeers(Result<NodePeers, String>),
+    /// The password files that BGP peers of the ConfigMap name.
+    BgpPasswords(PasswordFiles),
 }
 
 /// The state of each feature.
@@ -69,6 +72,7 @@ pub(super) struct Features {
     egress: EgressState,
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
+    bgp_passwords: Passwords,
 }
 
 impl Features {
@@ -92,6 +96,7 @@ impl Features {
             FeatureEvent::Egress(report) => self.egress.apply(report),
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
+            FeatureEvent::BgpPasswords(files) => self.bgp_passwords.apply(files),
         }
     }
 
@@ -218,7 +223,8 @@ impl Features {
                 state,
                 config,
             ))
-            .and(bgp::routes::contribution(eligible.service, config))
+            .and(bgp::routes::contribution(eligible))
+            .and(bgp::pool_rules::contribution(eligible, state, config))
             .and(self.cloud.contribution(eligible))
     }
 
@@ -241,6 +247,8 @@ impl Features {
     /// Adds what depends on this host alone to `plan`.
     pub(super) fn plan_bgp_peers(&self, plan: &mut Plan, state: &State, config: &Config) {
         plan.peers = bgp::peers::plan_peers(&self.bgp_peers, state, config, &mut plan.node_errors);
+        plan.named_peers =
+            bgp::named_peers::plan_sessions(&mut plan.peers, &self.bgp_passwords, state, config);
     }
 
     /// Returns whether the cloud, if there is one, moves addresses to this node.
@@ -265,6 +273,7 @@ impl Features {
         plan.egress = egress::planning::complete(&services.features.egress, state);
         let advertised = services.features.routes.with_control_plane(routed, config);
         (plan.routes, plan.draining_routes) = (advertised.routes, advertised.draining);
+        services.features.routes.add_to_named_peers(&mut plan.named_peers);
         if !state.shutting_down {
             for (service, contribution) in
                 egress::planning::holder_contributions(&services.features.egress, state)

@@ -32,6 +32,9 @@ impl FirstRouteDelay {
             (self.earlier, self.ends_at) = ((plan.routes.clone(), plan.table_routes.clone()), None);
         } else if has_rings && now < *self.ends_at.get_or_insert(now + delay) {
             (plan.routes, plan.table_routes) = self.earlier.clone();
+            for session in plan.named_peers.sessions.values_mut() {
+                session.advertised.routes.clear();
+            }
         } else {
             *self = Self::default();
         }

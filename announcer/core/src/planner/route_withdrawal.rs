@@ -1,9 +1,10 @@
 //! Delays before routes are withdrawn: routers get time to switch to another path, and the routes of a previous process
 //! stay until it is known which of them are still wanted.
 
+use crate::bgp::routes::Routes;
 use crate::planner::Plan;
 use ipnet::IpNet;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use types::state_machine::Time;
 
@@ -22,11 +23,22 @@ impl RouteDrain {
     /// Removes the routes from `plan`, made at `now`, that have drained for long enough.
     pub(super) fn withdraw_drained(&mut self, plan: &mut Plan, now: Time) {
         self.planned_at = now;
-        self.since.retain(|prefix, _| plan.draining_routes.contains(prefix));
-        for prefix in &plan.draining_routes {
+        let sessions = &mut plan.named_peers.sessions;
+        self.since.retain(|prefix, _| {
+            plan.draining_routes.contains(prefix)
+                || sessions.values().any(|session| session.advertised.draining.contains(prefix))
+        });
+        self.remove_drained(&mut plan.routes, &plan.draining_routes, now);
+        for session in sessions.values_mut() {
+            self.remove_drained(&mut session.advertised.routes, &session.advertised.draining, now);
+        }
+    }
+
+    fn remove_drained(&mut self, routes: &mut Routes, draining: &BTreeSet<IpNet>, now: Time) {
+        for prefix in draining {
             let since = *self.since.entry(*prefix).or_insert(now);
             if since + DRAIN_TIME <= now {
-                plan.routes.remove(prefix);
+                routes.remove(prefix);
             }
         }
     }
@@ -81,7 +93,6 @@ impl StaleRouteHold {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeSet;
 
     fn at(seconds: u64) -> Time {
         Time::at(Duration::from_secs(seconds))

@@ -126,7 +126,7 @@ pub(crate) fn subject(event: &Event) -> Subject {
             FeatureEvent::Dsr(_) => Subject::DsrProblems,
             FeatureEvent::Egress(_) => Subject::Egress,
             FeatureEvent::Cloud(_) => Subject::CloudAssignments,
-            FeatureEvent::BgpPeers(_) => Subject::Peers,
+            FeatureEvent::BgpPeers(_) | FeatureEvent::BgpPasswords(_) => Subject::Peers,
         },
         Event::ControlPlaneAddressesResolved(_) => Subject::ControlPlane,
         Event::ControlPlaneConfigured(_) => Subject::ControlPlaneConfig,

@@ -1,0 +1,101 @@
+//! What a pool means for BGP routes: which peers get them, and with which attributes.
+
+use crate::bgp::named_peers::is_for_this_node;
+use crate::model::config::Config;
+use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::problems::ServiceWarning;
+use crate::model::state::State;
+use types::bgp::Attributes;
+use types::pools::{NamedPeer, PoolAnnouncement};
+
+/// Peers that get a route.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Recipients {
+    /// The peers of the settings (`bgp_enable`).
+    Settings,
+    /// The peers of all keys `peer-NAME`.
+    AllNamed,
+    /// The peer with this NAME.
+    Named(String),
+}
+
+impl Recipients {
+    pub(super) fn includes(&self, peer_name: &str) -> bool {
+        match self {
+            Self::Settings => false,
+            Self::AllNamed => true,
+            Self::Named(name) => name == peer_name,
+        }
+    }
+}
+
+/// Returns who gets the route to an address that is announced by BGP.
+pub(super) fn recipients(pool: Option<&PoolAnnouncement>, config: &Config) -> Vec<Recipients> {
+    if let Some(pool) = pool
+        && !pool.peers.is_empty()
+    {
+        return pool.peers.iter().cloned().map(Recipients::Named).collect();
+    }
+    let mut all = Vec::new();
+    if config.bgp.is_some() {
+        all.push(Recipients::Settings);
+    }
+    // Only if the pool itself asks for BGP: a new key must not get all that the process announces already.
+    if pool.is_some_and(|pool| pool.announce.is_some()) {
+        all.push(Recipients::AllNamed);
+    }
+    all
+}
+
+/// Returns the attributes of a route. What the pool sets replaces what the Service has `requested`, because tenants write that.
+pub(super) fn attributes(pool: Option<&PoolAnnouncement>, mut requested: Attributes) -> Attributes {
+    let Some(pool) = pool else { return requested };
+    let of_pool = &pool.attributes;
+    if !of_pool.communities.is_empty()
+        || !of_pool.extended_communities.is_empty()
+        || !of_pool.large_communities.is_empty()
+    {
+        requested.communities.clear();
+        requested.extended_communities.clear();
+        requested.large_communities.clear();
+    }
+    of_pool.clone().with_defaults(&requested)
+}
+
+/// Returns the warning for a Service whose pool lacks a peer.
+pub(crate) fn contribution(
+    eligible: &EligibleService<'_>,
+    state: &State,
+    config: &Config,
+) -> Contribution {
+    let mut contribution = Contribution::default();
+    let announcement = eligible.announcement();
+    let Some(pool) = &announcement.pool else { return contribution };
+    let recipients = recipients(Some(&pool.announcement), config);
+    if !announcement.bgp || recipients.contains(&Recipients::Settings) {
+        return contribution;
+    }
+    let mut peers: Vec<&NamedPeer> = state.cluster.pools.peers().collect();
+    peers.retain(|peer| recipients.iter().any(|some| some.includes(&peer.name)));
+    let is_missing = |name: &&String| peers.iter().all(|peer| peer.name != **name);
+    let warning = |message| ServiceWarning::OfFeature { reason: "NoBGPPeer", message };
+    let name = &pool.name;
+    if let Some(missing) = pool.announcement.peers.iter().find(is_missing) {
+        contribution.request_warnings.push(warning(format!(
+            "pool {name} names the BGP peer {missing}, but the ConfigMap has no valid key peer-{missing}: add or correct that key"
+        )));
+    } else if peers.is_empty() {
+        contribution.request_warnings.push(warning(format!(
+            "pool {name} is announced by BGP, but there is no peer: add a key peer-NAME to the ConfigMap"
+        )));
+    } else if eligible.has_owner()
+        && eligible.is_served_here(state, config)
+        && !peers.iter().any(|peer| is_for_this_node(peer, state, config))
+    {
+        contribution.local_warnings.push(warning(format!(
+            "node {} owns the address, but no BGP peer of pool {name} selects that node: give the pool and its peers the same nodes",
+            config.node
+        )));
+    }
+    contribution
+}
