@@ -11,6 +11,7 @@ mod interop_matrix;
 mod leader_election;
 mod malformed_peer;
 mod mixed_modes;
+mod named_peers;
 mod node_annotations;
 mod routing_table_mode;
 mod two_uplinks;

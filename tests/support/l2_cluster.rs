@@ -197,6 +197,18 @@ impl BareSegment {
         Ok(())
     }
 
+    /// Has announcers that are started from now on find `folder` at `path`, which is directly in `/etc`, like a mounted Secret.
+    ///
+    /// # Errors
+    /// A link cannot be made.
+    pub fn link_into_etc(&self, folder: &ScratchFolder, path: &str) -> Result<()> {
+        for seat in self.seats.values() {
+            std::fs::create_dir_all(seat.run.join("etc"))?;
+            std::os::unix::fs::symlink(folder.path(), seat.run.join(path.trim_start_matches('/')))?;
+        }
+        Ok(())
+    }
+
     /// Starts the announcer on every node.
     ///
     /// # Errors
