@@ -10,7 +10,7 @@ use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
     address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    free_memory, health, leases, port_mapping, raft, routing_table, standalone, vip,
+    free_memory, health, leases, port_mapping, raft, routing_table, standalone, subnets, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -48,6 +48,8 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     let election_requests_tx = election::start(context, daemon, inherited)?;
     leases::start(context, daemon);
     raft::start(context, daemon)?;
+    // Before the watches: the planner has to know that it waits for subnets before any list is complete.
+    subnets::start(context, daemon);
     cluster::start(context, daemon);
     standalone::start(context, daemon);
     dns::start(context, daemon);

@@ -6,7 +6,7 @@ use crate::daemon::Daemon;
 use crate::k8s::cluster_id::ClusterIdTask;
 use crate::k8s::node_labels::run_node_labeler;
 use crate::k8s::node_name::correct_node_name;
-use crate::k8s::nodes::NodeScope;
+use crate::k8s::nodes::{NodeNeeds, NodeScope};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::cluster_watches;
 use announcer_core::model::state::cluster::ClusterEvent;
@@ -46,7 +46,11 @@ pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
         context.cluster_id.clone(),
     );
     let unwatched = UnwatchedAddresses::new(client, config, context.installed.subscribe());
-    let nodes = NodeScope::for_config(config);
+    let nodes = NodeNeeds {
+        scope: NodeScope::for_config(config),
+        this_node: config.node.clone(),
+        labels_rx: daemon.watch_plan_part(|_, state| state.common.cluster.needs_node_labels()),
+    };
     for (name, watch) in cluster_watches(
         connection,
         &context.config,

@@ -37,6 +37,7 @@ pub mod receive_time;
 pub mod reload;
 pub mod routing_table;
 pub(crate) mod standalone;
+mod subnets;
 mod subprocess;
 pub mod timer;
 pub mod vip;

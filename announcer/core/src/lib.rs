@@ -29,5 +29,6 @@ pub mod port_filter;
 pub mod port_mapping;
 pub mod raft;
 pub mod status;
+pub mod subnets;
 pub mod vip;
 pub mod wire;

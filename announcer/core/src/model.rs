@@ -25,6 +25,7 @@ pub mod problems;
 pub mod recorded_owners;
 pub mod reserved_addresses;
 pub mod state;
+pub mod subnets;
 pub mod tenants;
 pub mod traffic_rules;
 pub mod vip_groups;

@@ -17,7 +17,7 @@ use shared::kube_client::REQUEST_TIMEOUT;
 use shared::retry::RequestBackoff;
 use shared::watch::{WatchUpdate, watch_objects};
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use types::kubernetes::{Node, NodeHealth, NodeName};
 use types::labels::Labels;
@@ -48,14 +48,53 @@ impl NodeScope {
     }
 }
 
+/// What the planner needs to know of Nodes.
+pub struct NodeNeeds {
+    /// The Nodes that are watched until labels are needed.
+    pub scope: NodeScope,
+    /// The Node whose labels are always needed.
+    pub this_node: NodeName,
+    /// Whether a pool or a peer selects nodes. From then on all Nodes are watched, with their labels.
+    pub labels_rx: watch::Receiver<bool>,
+}
+
+/// The Nodes as the planner knows them.
+type ReportedNodes = BTreeMap<NodeName, Node>;
+
 /// Reports Nodes, their addresses and their changes as events. Nothing is announced before the Nodes are complete, so the
 /// `unwatched` addresses are read first.
 pub async fn watch_nodes(
-    scope: NodeScope,
+    needs: NodeNeeds,
     unwatched: UnwatchedAddresses,
     events_tx: mpsc::Sender<Event>,
 ) {
+    let NodeNeeds { scope, this_node, mut labels_rx } = needs;
+    let mut reported = ReportedNodes::new();
+    let labels_needed = async move {
+        let is_closed = labels_rx.wait_for(|is_needed| *is_needed).await.is_err();
+        if is_closed {
+            std::future::pending::<()>().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = labels_needed => {}
+        () = watch_scope(scope, Some(&this_node), unwatched.clone(), &mut reported, events_tx.clone()) => return,
+    }
+    watch_scope(NodeScope::All, None, unwatched, &mut reported, events_tx).await;
+}
+
+/// Watches the Nodes of `scope`. With `only_labels_of`, the labels of all other Nodes are dropped.
+async fn watch_scope(
+    scope: NodeScope,
+    only_labels_of: Option<&NodeName>,
+    unwatched: UnwatchedAddresses,
+    reported: &mut ReportedNodes,
+    events_tx: mpsc::Sender<Event>,
+) {
     let (client, mut selector) = (unwatched.client.clone(), watcher::Config::default());
+    // The watch before this one may have ended with an event unsent, so all Nodes are reported again.
+    let former = std::mem::take(reported).into_keys().collect();
     if let NodeScope::OwnOfMany(own) = scope
         && let Some(name) = other_node_if_many(&client, &own, &events_tx).await
     {
@@ -67,6 +106,7 @@ pub async fn watch_nodes(
             labels: Labels::default(),
             addresses: Vec::new(),
         };
+        reported.insert(other.name.clone(), other.clone());
         // The receiver is dropped at shutdown.
         let _ = events_tx.send(Event::Cluster(ClusterEvent::NodeUpdated(other))).await;
         selector = selector.fields(&format!("metadata.name={own}"));
@@ -74,7 +114,7 @@ pub async fn watch_nodes(
     let is_partial = selector.field_selector.is_some();
     let has_worked = unwatched.read_and_report(is_partial, &events_tx).await;
     tokio::select! {
-        () = watch_selected(client, selector, events_tx.clone()) => {}
+        () = watch_selected(client, selector, only_labels_of, former, reported, events_tx.clone()) => {}
         () = unwatched.reread_on_new_addresses(is_partial, has_worked, &events_tx) => {}
     }
 }
@@ -106,16 +146,30 @@ async fn other_node_if_many(
     None
 }
 
-async fn watch_selected(client: Client, selector: watcher::Config, events_tx: mpsc::Sender<Event>) {
+/// Watches the Nodes of `selector`. Those of a `former` watch that it does not list were deleted in between.
+async fn watch_selected(
+    client: Client,
+    selector: watcher::Config,
+    only_labels_of: Option<&NodeName>,
+    mut former: BTreeSet<NodeName>,
+    reported: &mut ReportedNodes,
+    events_tx: mpsc::Sender<Event>,
+) {
     let api: Api<NodeObject> = Api::all(client);
-    let (mut reported, mut by_node) = (BTreeMap::new(), AddressesByNode::default());
+    let mut by_node = AddressesByNode::default();
     let (has_all, mut is_synced) = (selector.field_selector.is_none(), false);
     let to_event = move |observed: WatchUpdate<(Node, NodeAddresses)>| {
+        let mut before_synced = Vec::new();
+        if matches!(observed, WatchUpdate::Synced) && !is_synced {
+            former.retain(|name| !reported.contains_key(name));
+            before_synced.extend(former.iter().cloned().map(ClusterEvent::NodeDeleted));
+            before_synced.push(ClusterEvent::NodeLabelsOmitted(only_labels_of.is_some()));
+        }
         let (event, has_other_addresses) = match observed {
             WatchUpdate::Applied((node, addresses)) => {
                 let before = by_node.0.insert(node.name.0.clone(), addresses.clone());
                 (
-                    record_if_changed(node, &mut reported)
+                    record_if_changed(node, reported)
                         .map(ClusterEvent::NodeUpdated)
                         .map(Event::Cluster),
                     before != Some(addresses),
@@ -140,11 +194,15 @@ async fn watch_selected(client: Client, selector: watcher::Config, events_tx: mp
                 by_node.all(),
             )))
         });
-        addresses.into_iter().chain(event)
+        addresses.into_iter().chain(before_synced.into_iter().map(Event::Cluster)).chain(event)
     };
     let trim = |object| {
         let addresses = node_addresses(&object);
-        Some((convert::convert_node(object), addresses))
+        let mut node = convert::convert_node(object);
+        if only_labels_of.is_some_and(|name| *name != node.name) {
+            node.labels = Labels::default();
+        }
+        Some((node, addresses))
     };
     watch_objects(api, selector, trim, to_event, events_tx).await;
 }
@@ -231,12 +289,19 @@ mod tests {
     }
 
     fn watch() -> (MockApiServer, mpsc::Receiver<Event>, AbortOnDrop<()>) {
+        watch_with(watch::channel(false).1)
+    }
+
+    fn watch_with(
+        labels_rx: watch::Receiver<bool>,
+    ) -> (MockApiServer, mpsc::Receiver<Event>, AbortOnDrop<()>) {
         let (client, server) = mock_client();
         let (events_tx, events_rx) = mpsc::channel(16);
         let scope = NodeScope::OwnOfMany(name("n1"));
-        let installed_rx = tokio::sync::watch::channel(Default::default()).1;
+        let installed_rx = watch::channel(Default::default()).1;
         let unwatched = UnwatchedAddresses { client, control_plane_lease: None, installed_rx };
-        let task = AbortOnDrop::spawn("test", watch_nodes(scope, unwatched, events_tx));
+        let needs = NodeNeeds { scope, this_node: name("n1"), labels_rx };
+        let task = AbortOnDrop::spawn("test", watch_nodes(needs, unwatched, events_tx));
         (server, events_rx, task)
     }
 
@@ -293,7 +358,43 @@ mod tests {
                 ReservedAddressEvent::NodeAddressesChanged(NodeAddresses::new())
             )))
         );
-        assert_eq!(events_rx.recv().await, Some(Event::Cluster(ClusterEvent::NodesSynced)));
+        assert_eq!(
+            events_until_synced(&mut events_rx).await,
+            [ClusterEvent::NodeLabelsOmitted(true)]
+        );
+    }
+
+    async fn events_until_synced(events_rx: &mut mpsc::Receiver<Event>) -> Vec<ClusterEvent> {
+        let mut events = Vec::new();
+        loop {
+            match events_rx.recv().await {
+                Some(Event::Cluster(ClusterEvent::NodesSynced)) => return events,
+                Some(Event::Cluster(event)) => events.push(event),
+                other => panic!("unexpected {other:?}"),
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn selectors_have_all_nodes_of_a_large_cluster_watched() {
+        let (labels_tx, labels_rx) = watch::channel(false);
+        let (mut server, mut events_rx, _task) = watch_with(labels_rx);
+        server.next_request().await.respond(200, &list(&["n1", "n2"], "more"));
+        server.next_request().await.respond(200, &list(&["n1", "n2"], ""));
+        let _list_of_own_node = server.next_request().await;
+        labels_tx.send_replace(true);
+        let request = server.next_request().await;
+        assert!(!request.uri.contains("fieldSelector"), "{}", request.uri);
+        let mut all = list(&["n1", "n3"], "");
+        all["items"][1]["metadata"]["labels"] = json!({"rack": "a"});
+        request.respond(200, &all);
+        let events = events_until_synced(&mut events_rx).await;
+        let n3 = Node { labels: Labels::new([("rack", "a")]), ..node("n3", NodeHealth::HEALTHY) };
+        assert!(events.contains(&ClusterEvent::NodeUpdated(n3)));
+        assert!(events.ends_with(&[
+            ClusterEvent::NodeDeleted(name("n2")),
+            ClusterEvent::NodeLabelsOmitted(false)
+        ]));
     }
 
     #[tokio::test(start_paused = true)]

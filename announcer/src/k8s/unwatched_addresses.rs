@@ -29,6 +29,7 @@ const LEASE_INTERVAL: Duration = Duration::from_secs(5);
 const NODE_LIST_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Reader of these addresses.
+#[derive(Clone)]
 pub struct UnwatchedAddresses {
     /// Client of the API server.
     pub(super) client: Client,

@@ -2,7 +2,7 @@
 
 use crate::config::DaemonConfig;
 use crate::k8s::cluster_id::{self, ClusterIdTask};
-use crate::k8s::nodes::{NodeScope, watch_nodes};
+use crate::k8s::nodes::{NodeNeeds, watch_nodes};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
@@ -32,7 +32,7 @@ use types::labels::Labels;
 pub fn cluster_watches(
     connection: &KubeConnection,
     config: &DaemonConfig,
-    nodes: NodeScope,
+    nodes: NodeNeeds,
     unwatched: UnwatchedAddresses,
     cluster_id: ClusterIdTask,
     events_tx: &mpsc::Sender<Event>,

@@ -124,6 +124,8 @@ pub const LEASE_UID: &str = "kube-vip.io/lease-uid";
 /// On the Lease of a node: the VIP groups it owns that have no Lease of their own, with their epochs, such as
 /// `vip:198.51.100.8=3 vip:2001:db8::8=1`.
 pub const OWNED: &str = "kube-vip.io/owned";
+/// On the subnet Lease of a node: its subnets as JSON. Such Leases also have a label of this name.
+pub const SUBNETS: &str = "kube-vip.io/subnets";
 /// On a Lease: the last `renewTime` written by a process that sends hellos. If `renewTime` differs, a legacy
 /// kube-vip has written the Lease since.
 pub const RENEWED: &str = "kube-vip.io/renewed";

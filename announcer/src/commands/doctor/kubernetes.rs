@@ -4,7 +4,7 @@ use crate::commands::manifest::rbac_options;
 use crate::config::DaemonConfig;
 use crate::dns;
 use crate::k8s::cluster_id::ClusterIdTask;
-use crate::k8s::nodes::NodeScope;
+use crate::k8s::nodes::{NodeNeeds, NodeScope};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use crate::k8s::watch::cluster_watches;
 use crate::net::addresses::AddressMark;
@@ -95,7 +95,11 @@ pub(super) async fn read_cluster(
         tasks.extend(cluster_watches(
             connection,
             daemon_config,
-            NodeScope::All,
+            NodeNeeds {
+                scope: NodeScope::All,
+                this_node: config.node.clone(),
+                labels_rx: watch::channel(true).1,
+            },
             unwatched,
             cluster_id,
             &events_tx,

@@ -6,6 +6,7 @@ use crate::model::hello::Epoch;
 use crate::model::pools::KnownPools;
 use crate::model::reserved_addresses::{ClusterAddresses, ReservedAddressEvent};
 use crate::model::state::endpoint_slices::EndpointSliceIndex;
+use crate::model::subnets::KnownSubnets;
 use crate::model::tenants::TenantRules;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -50,6 +51,12 @@ pub enum ClusterEvent {
     NodesSynced,
     /// RBAC forbids access to Nodes.
     NodesForbidden,
+    /// Whether other Nodes come without labels, or not at all. That saves memory until a pool selects nodes.
+    NodeLabelsOmitted(bool),
+    /// Services have to wait for [`Self::SubnetsChanged`]: without it, a restart would regroup their addresses.
+    SubnetsAwaited,
+    /// Complete set of the subnets that nodes have published.
+    SubnetsChanged(KnownSubnets),
     /// Complete set of the other nodes whose hellos arrive, and that announce Services of this cluster.
     HeardNodesChanged(BTreeSet<NodeName>),
     /// Whether one of them is of a version without egress, which would announce such a Service in another group.
@@ -110,6 +117,10 @@ pub struct Cluster {
     endpoints_forbidden: bool,
     nodes: BTreeMap<NodeName, Node>,
     nodes_synced: bool,
+    /// [`ClusterEvent::NodeLabelsOmitted`].
+    omits_node_labels: bool,
+    pub(crate) subnets: KnownSubnets,
+    awaits_subnets: bool,
     /// Other nodes whose hellos arrive.
     heard_nodes: BTreeSet<NodeName>,
     /// Those, and Nodes whose hellos have arrived earlier. A node whose process restarts is silent, and goes on serving.
@@ -146,6 +157,9 @@ impl Default for Cluster {
             endpoints_forbidden: false,
             nodes: BTreeMap::new(),
             nodes_synced: false,
+            omits_node_labels: false,
+            subnets: KnownSubnets::default(),
+            awaits_subnets: false,
             heard_nodes: BTreeSet::new(),
             once_heard_nodes: BTreeSet::new(),
             has_node_without_egress: false,
@@ -219,13 +233,16 @@ impl Cluster {
                     self.pending_lists.contains(&InitialList::EndpointSlices);
                 self.mark_list_synced(InitialList::EndpointSlices)
             }
-            ClusterEvent::NodeUpdated(node) => {
-                match self.nodes.insert(node.name.clone(), node.clone()) {
-                    Some(known) if known == node => Affected::Nothing,
-                    Some(known) if known.addresses == node.addresses => Affected::NODE,
-                    _ => Affected::Everything,
-                }
+            ClusterEvent::NodeUpdated(node) => self.update_node(&node),
+            ClusterEvent::NodeLabelsOmitted(are_omitted) => {
+                self.omits_node_labels = are_omitted;
+                Affected::Everything
             }
+            ClusterEvent::SubnetsAwaited => {
+                self.awaits_subnets = true;
+                Affected::NODE
+            }
+            ClusterEvent::SubnetsChanged(subnets) => self.update_subnets(subnets),
             ClusterEvent::NodeDeleted(name) => {
                 self.nodes.remove(&name).map_or(Affected::Nothing, |_| Affected::Everything)
             }
@@ -250,19 +267,7 @@ impl Cluster {
                 self.mark_list_synced(InitialList::Nodes)
             }
             ClusterEvent::NodesForbidden => self.mark_list_synced(InitialList::Nodes),
-            ClusterEvent::HeardNodesChanged(nodes) => {
-                self.once_heard_nodes.retain(|name| self.nodes.contains_key(name));
-                self.once_heard_nodes.extend(nodes.iter().cloned());
-                let needs_node = |service: &Service| {
-                    service.traffic_policy == TrafficPolicy::Local
-                        || service.interface.is_some()
-                        || service.wants_egress()
-                };
-                let affected = self.services.iter().filter(|(_, service)| needs_node(service));
-                Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
-                    Affected::services(affected.map(|(key, _)| key.clone()))
-                })
-            }
+            ClusterEvent::HeardNodesChanged(nodes) => self.update_heard_nodes(nodes),
             ClusterEvent::NodeWithoutEgressHeard(is_heard) => {
                 let affected = self.services.values().filter(|service| service.wants_egress());
                 Affected::by_replacing(&mut self.has_node_without_egress, is_heard, |_, _| {
@@ -302,6 +307,53 @@ impl Cluster {
             return Affected::NODE;
         }
         self.mark_list_synced(InitialList::Pools)
+    }
+
+    fn update_node(&mut self, node: &Node) -> Affected {
+        let Some(known) = self.nodes.insert(node.name.clone(), node.clone()) else {
+            return Affected::Everything;
+        };
+        if known == *node {
+            return Affected::Nothing;
+        }
+        let is_selected_alike = self
+            .pools
+            .node_selectors()
+            .all(|selector| selector.matches(&known.labels) == selector.matches(&node.labels));
+        if is_selected_alike && known.addresses == node.addresses {
+            Affected::NODE
+        } else {
+            Affected::Everything
+        }
+    }
+
+    fn update_subnets(&mut self, subnets: KnownSubnets) -> Affected {
+        if !self.awaits_subnets && self.subnets == subnets {
+            return Affected::Nothing;
+        }
+        self.awaits_subnets = false;
+        self.subnets = subnets;
+        Affected::Everything
+    }
+
+    fn update_heard_nodes(&mut self, nodes: BTreeSet<NodeName>) -> Affected {
+        self.once_heard_nodes.retain(|name| self.nodes.contains_key(name));
+        self.once_heard_nodes.extend(nodes.iter().cloned());
+        // Candidates, and the Events about them, depend on who is heard.
+        if !self.subnets.is_empty() || self.needs_node_labels() {
+            return Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
+                Affected::Everything
+            });
+        }
+        let needs_node = |service: &Service| {
+            service.traffic_policy == TrafficPolicy::Local
+                || service.interface.is_some()
+                || service.wants_egress()
+        };
+        let affected = self.services.iter().filter(|(_, service)| needs_node(service));
+        Affected::by_replacing(&mut self.heard_nodes, nodes, |_, _| {
+            Affected::services(affected.map(|(key, _)| key.clone()))
+        })
     }
 
     fn update_service(&mut self, service: Service) -> Affected {
@@ -488,13 +540,32 @@ impl Cluster {
         &self.once_heard_nodes
     }
 
+    /// Returns whether a pool or a peer selects nodes by their labels.
+    #[must_use]
+    pub fn needs_node_labels(&self) -> bool {
+        self.pools.node_selectors().next().is_some()
+    }
+
+    /// Returns whether Nodes can be read, and the labels of the others have not arrived yet.
+    pub(crate) const fn awaits_node_labels(&self) -> bool {
+        self.nodes_synced && self.omits_node_labels
+    }
+
+    /// Returns whether all initial lists but the subnets of nodes are complete.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.pending_lists.is_empty()
+    }
+
     /// Returns the names of the initial lists that are not complete yet.
     pub(super) fn pending_lists(&self) -> impl Iterator<Item = &'static str> {
-        self.pending_lists.iter().map(|list| match list {
+        let lists = self.pending_lists.iter().map(|list| match list {
             InitialList::Services => "Services",
             InitialList::EndpointSlices => "EndpointSlices",
             InitialList::Nodes => "Nodes",
             InitialList::Pools => "address pools",
-        })
+        });
+        // The other lists decide whether these are read at all.
+        let awaits_subnets = self.awaits_subnets && self.is_listed();
+        lists.chain(awaits_subnets.then_some("subnets of nodes"))
     }
 }

@@ -163,6 +163,9 @@ fn cluster_subject(event: &ClusterEvent) -> Option<Subject> {
         | ClusterEvent::EndpointSlicesForbidden
         | ClusterEvent::NodesSynced
         | ClusterEvent::NodesForbidden
+        | ClusterEvent::NodeLabelsOmitted(_)
+        | ClusterEvent::SubnetsAwaited
+        | ClusterEvent::SubnetsChanged(_)
         | ClusterEvent::PeersConfigured(_) => return None,
     })
 }

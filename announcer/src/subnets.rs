@@ -1,0 +1,227 @@
+//! Writes the subnets of this node to a Lease, and watches those of the other nodes, where nodes are in several subnets.
+
+use crate::context::Context;
+use crate::daemon::Daemon;
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::model::subnets::{KnownSubnets, NodeSubnets};
+use announcer_core::planner::state::Event;
+use announcer_core::subnets::planning::{MAX_SUBNETS, SubnetPlan, plan_subnets};
+use announcer_core::subnets::{SubnetLease, SubnetLeases};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use k8s_openapi::jiff::Timestamp;
+use kube::Api;
+use kube::api::PostParams;
+use kube::runtime::watcher;
+use shared::clock::{Clock, sleep_until};
+use shared::kube_client::{REQUEST_TIMEOUT, explain};
+use shared::tasks::AbortOnDrop;
+use shared::watch::{WatchUpdate, watch_objects};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
+use types::annotations::SUBNETS;
+use types::kubernetes::NodeName;
+use types::log_once::LogOnce;
+
+/// Longest time for which Services wait for the list of the Leases.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Capacity of the queue of updates; the watch waits while it is full.
+const UPDATE_QUEUE: usize = 256;
+/// Bytes of the annotation. A Lease with more is ignored.
+const MAX_ANNOTATION_LEN: usize = 128 * MAX_SUBNETS;
+
+/// A change of a subnet Lease, with its name.
+type Update = WatchUpdate<(String, SubnetLease)>;
+
+/// Starts the task, in a cluster whose Services are elected by hellos.
+pub(crate) fn start(context: &Context, daemon: &mut Daemon) {
+    let config = context.config.planner.clone();
+    let Some(cluster) = &context.cluster else { return };
+    if !config.services || !config.hellos {
+        return;
+    }
+    let task = SubnetTask {
+        api: Api::namespaced(cluster.client.clone(), &config.services_lease.namespace),
+        // With a hyphen it would be taken for the Lease that lists the groups of a node.
+        name_prefix: format!("{}.subnets.", config.services_lease.name),
+        node: config.node.clone(),
+        clock: context.clock,
+        events_tx: context.events_tx.clone(),
+        write_errors: LogOnce::new(),
+    };
+    let plan_rx = daemon.watch_plan_part(move |plan, state| {
+        let in_use: Vec<_> = plan.vip_groups.keys().collect();
+        plan_subnets(&in_use, &state.common, &config)
+    });
+    // No watch runs yet, so the queue has room.
+    let _ = context.events_tx.try_send(Event::Cluster(ClusterEvent::SubnetsAwaited));
+    daemon.spawn("subnets", task.run(plan_rx));
+}
+
+struct SubnetTask {
+    api: Api<Lease>,
+    /// The name of a Lease is this and the name of its node.
+    name_prefix: String,
+    node: NodeName,
+    clock: Clock,
+    events_tx: mpsc::Sender<Event>,
+    write_errors: LogOnce<String>,
+}
+
+impl SubnetTask {
+    async fn run(mut self, mut plan_rx: watch::Receiver<SubnetPlan>) {
+        loop {
+            let plan = plan_rx.borrow_and_update().clone();
+            match plan {
+                SubnetPlan::Undecided => {}
+                SubnetPlan::Off => self.report(KnownSubnets::default()).await,
+                SubnetPlan::Exchange(_) => {
+                    self.exchange(&mut plan_rx).await;
+                    continue;
+                }
+            }
+            if plan_rx.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Writes and watches Leases for as long as the plan says so.
+    async fn exchange(&mut self, plan_rx: &mut watch::Receiver<SubnetPlan>) {
+        let (updates_tx, mut updates_rx) = mpsc::channel(UPDATE_QUEUE);
+        let _watch = AbortOnDrop::spawn("subnet watch", watch_leases(self.api.clone(), updates_tx));
+        let mut leases = SubnetLeases::new(self.node.clone(), self.clock.now());
+        let mut list_deadline = Some(Instant::now() + LIST_TIMEOUT);
+        loop {
+            let plan = plan_rx.borrow_and_update().clone();
+            let SubnetPlan::Exchange(own) = plan else { return };
+            if let Some(known) = leases.known_subnets(&own) {
+                list_deadline = None;
+                self.report(known).await;
+            }
+            let next_write = leases.next_write(&own).map(|time| self.clock.instant(time));
+            tokio::select! {
+                Some(update) = updates_rx.recv() => {
+                    self.apply(update, &mut leases);
+                    while let Ok(update) = updates_rx.try_recv() {
+                        self.apply(update, &mut leases);
+                    }
+                }
+                Ok(()) = plan_rx.changed() => {}
+                () = sleep_until(next_write) => {
+                    self.publish(&own.published).await;
+                    leases.on_write(self.clock.now());
+                }
+                () = sleep_until(list_deadline) => {
+                    list_deadline = None;
+                    tracing::warn!("cannot list the subnets of other nodes, so this node may announce their addresses: allow list and watch on leases");
+                    self.report(KnownSubnets::default()).await;
+                }
+            }
+        }
+    }
+
+    fn apply(&self, update: Update, leases: &mut SubnetLeases) {
+        match update {
+            WatchUpdate::Applied((name, lease)) => {
+                if let Some(node) = self.node_of(&name) {
+                    leases.on_lease(self.clock.now(), node, lease);
+                }
+            }
+            WatchUpdate::Deleted(key) => {
+                if let Some(node) = self.node_of(&key.name) {
+                    leases.on_deleted(&node);
+                }
+            }
+            WatchUpdate::Synced => leases.on_synced(),
+            WatchUpdate::Forbidden => {}
+        }
+    }
+
+    /// Returns the node of a Lease; `None` if it belongs to another installation of kube-vip.
+    fn node_of(&self, lease_name: &str) -> Option<NodeName> {
+        let node = lease_name.strip_prefix(self.name_prefix.as_str())?;
+        Some(NodeName(node.to_owned()))
+    }
+
+    async fn report(&self, known: KnownSubnets) {
+        // The receiver is dropped at shutdown.
+        let _ = self.events_tx.send(Event::Cluster(ClusterEvent::SubnetsChanged(known))).await;
+    }
+
+    async fn publish(&mut self, subnets: &NodeSubnets) {
+        let name = format!("{}{}", self.name_prefix, self.node);
+        let error = self.write(&name, subnets).await.err().map(|error| explain(&*error));
+        for error in self.write_errors.update(error) {
+            tracing::warn!(lease = %name, %error, "failed to publish the subnets of this node, trying again");
+        }
+    }
+
+    async fn write(&self, name: &str, subnets: &NodeSubnets) -> anyhow::Result<()> {
+        let known = timeout(REQUEST_TIMEOUT, self.api.get_opt(name)).await??;
+        let exists = known.is_some();
+        let mut lease = known.unwrap_or_default();
+        lease.metadata.name = Some(name.to_owned());
+        renew(&mut lease, &self.node, subnets)?;
+        let params = PostParams::default();
+        if exists {
+            timeout(REQUEST_TIMEOUT, self.api.replace(name, &params, &lease)).await??;
+        } else {
+            timeout(REQUEST_TIMEOUT, self.api.create(&params, &lease)).await??;
+        }
+        Ok(())
+    }
+}
+
+async fn watch_leases(api: Api<Lease>, updates_tx: mpsc::Sender<Update>) {
+    let selector = watcher::Config::default().labels(SUBNETS);
+    watch_objects(api, selector, parse, Some, updates_tx).await;
+}
+
+fn renew(lease: &mut Lease, node: &NodeName, subnets: &NodeSubnets) -> serde_json::Result<()> {
+    let text = serde_json::to_string(subnets)?;
+    lease.metadata.annotations.get_or_insert_default().insert(SUBNETS.to_owned(), text);
+    lease.metadata.labels.get_or_insert_default().insert(SUBNETS.to_owned(), "true".to_owned());
+    let spec = lease.spec.get_or_insert_default();
+    spec.holder_identity = Some(node.0.clone());
+    spec.renew_time = Some(MicroTime(Timestamp::now()));
+    Ok(())
+}
+
+fn parse(lease: Lease) -> Option<(String, SubnetLease)> {
+    let text = lease.metadata.annotations.as_ref()?.get(SUBNETS)?;
+    if text.len() > MAX_ANNOTATION_LEN {
+        return None;
+    }
+    let subnets: NodeSubnets = serde_json::from_str(text).ok()?;
+    let renewed = lease.spec?.renew_time?.0;
+    // A renewal in the future comes from a clock that is ahead.
+    let seconds = u64::try_from(Timestamp::now().as_second() - renewed.as_second()).unwrap_or(0);
+    let parsed = SubnetLease {
+        subnets: Arc::new(subnets),
+        version: lease.metadata.resource_version.unwrap_or_default(),
+        age: Duration::from_secs(seconds),
+    };
+    Some((lease.metadata.name?, parsed))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use announcer_core::model::interface::InterfaceName;
+
+    #[test]
+    fn written_lease_is_read_back_and_an_invalid_one_is_ignored() {
+        let subnet = (InterfaceName("eth0".to_owned()), "192.0.2.0/24".parse().unwrap());
+        let subnets = NodeSubnets { default: None, subnets: vec![subnet] };
+        let mut lease = Lease::default();
+        lease.metadata.name = Some("lock.subnets.n1".to_owned());
+        renew(&mut lease, &NodeName("n1".to_owned()), &subnets).unwrap();
+        assert_eq!(*parse(lease.clone()).unwrap().1.subnets, subnets);
+        let annotations = lease.metadata.annotations.as_mut().unwrap();
+        annotations.insert(SUBNETS.to_owned(), "{".to_owned());
+        assert!(parse(lease).is_none());
+    }
+}
