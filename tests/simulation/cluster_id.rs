@@ -497,6 +497,7 @@ impl Run {
                 present: installed,
                 unfenced: false,
                 must_hand_over: false,
+                answers_for_all_services: false,
             };
             let input = Rc::new(election::Input::InstalledGroups(groups));
             let life = node.life;

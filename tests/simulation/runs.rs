@@ -14,6 +14,7 @@ use simulation::dsr;
 use simulation::edits;
 use simulation::election::run;
 use simulation::forwarding::{self, Ending};
+use simulation::regrouping::{self, OldNodes};
 use simulation::segment;
 use std::collections::BTreeSet;
 
@@ -287,6 +288,24 @@ fn connections_survive_moves_and_restarts() -> Result<()> {
         assert!(forwarding::run(seed, ending)? > 0, "seed {seed}: nothing was forwarded");
     }
     Ok(())
+}
+
+/// Of so many seeds one is played with addresses that change their group.
+const REGROUPING_SHARE: u64 = 40;
+
+#[test]
+fn address_has_one_owner_however_nodes_group_it() -> Result<()> {
+    let runs = number("SIMULATION_SEEDS")?.unwrap_or(RUNS) / REGROUPING_SHARE;
+    for seed in number("SEED")?.map_or(0..runs, |seed| seed..seed + 1) {
+        regrouping::run(seed, OldNodes::Upgraded)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn checker_notices_an_owner_for_each_grouping() {
+    let mut violations = (0..50).filter_map(|seed| regrouping::run(seed, OldNodes::All).err());
+    assert!(violations.any(|violation| violation.sentence.contains("has 2 owners")));
 }
 
 /// Of so many seeds one is played with direct server return.

@@ -9,7 +9,7 @@
 #![allow(clippy::print_stdout, reason = "it reports its progress")]
 
 use anyhow::{Context, Result, anyhow, ensure};
-use simulation::{Violation, allocation, cloud, dsr, edits, election, segment};
+use simulation::{Violation, allocation, cloud, dsr, edits, election, regrouping, segment};
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZero;
@@ -28,13 +28,14 @@ const NAMED_POOLS: allocation::Circumstances =
 const OTHER_PROGRAMS: allocation::Circumstances =
     allocation::Circumstances { has_other_programs: true, ..allocation::Circumstances::USUAL };
 
-const SIMULATIONS: [(&str, Simulation); 12] = [
+const SIMULATIONS: [(&str, Simulation); 13] = [
     ("election", |seed| election::run(seed).map(drop)),
     ("segment", |seed| segment::run(seed, segment::Circumstances::USUAL).map(drop)),
     ("restarts", |seed| segment::run(seed, segment::Circumstances::RESTARTS).map(drop)),
     ("raft", |seed| segment::run(seed, segment::Circumstances::STANDALONE).map(drop)),
     ("standby", |seed| segment::run(seed, segment::Circumstances::standby_cut(seed)).map(drop)),
     ("harmless", |seed| segment::run(seed, segment::Circumstances::HARMLESS).map(drop)),
+    ("regrouping", |seed| regrouping::run(seed, regrouping::OldNodes::Upgraded)),
     ("cloud", |seed| cloud::run(seed, cloud::Circumstances::USUAL).map(drop)),
     ("dsr", |seed| dsr::run(seed, None).map(drop)),
     ("edits", |seed| edits::run(seed, edits::Circumstances::default())),

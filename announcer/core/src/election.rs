@@ -25,12 +25,14 @@ mod node_macs;
 pub mod options;
 mod owner;
 mod peer_vips;
+mod preferred_nodes;
 mod provisional;
 mod ranking;
 mod rebalance;
 mod receive;
 pub mod report;
 mod restart;
+mod rivals;
 mod takeover;
 mod timers;
 mod transmit;
@@ -48,6 +50,7 @@ use crate::election::peer_vips::{FIRST_CLAIM_DELAY, Successors};
 use crate::election::provisional::Provisional;
 use crate::election::receive::ObservedOwner;
 use crate::election::restart::Restart;
+use crate::election::rivals::Duplicates;
 use crate::election::timers::{Timer, TimerTable};
 use crate::election::transmit::HelloQueue;
 use crate::election::unheard::UnheardMembers;
@@ -86,6 +89,7 @@ pub struct HelloElection {
     node_macs: NodeMacs,
     kernel_probes: BTreeMap<SenderId, KernelProbe>,
     address_probes: AddressProbes,
+    duplicates: Duplicates,
     unheard: UnheardMembers,
     hello_queue: HelloQueue,
     restart: Restart,
@@ -157,6 +161,7 @@ impl HelloElection {
             node_macs: NodeMacs::default(),
             kernel_probes: BTreeMap::new(),
             address_probes: AddressProbes::default(),
+            duplicates: Duplicates::new(),
             unheard: UnheardMembers::default(),
             hello_queue: HelloQueue::default(),
             heard_members: Arc::default(),
@@ -329,7 +334,7 @@ impl HelloElection {
         }
         let is_settled = self.is_settled(now);
         let next_timer = self.timers.next(|timer| match timer {
-            Timer::Evaluation | Timer::Handover | Timer::Announce => is_settled,
+            Timer::Evaluation | Timer::Handover | Timer::Announce | Timer::Yield => is_settled,
             Timer::Rebalance => is_settled && self.options.rebalance && !self.desired.shutting_down,
             Timer::IsolationProbe => self.may_be_isolated(now),
             // The first is handled above, and nothing is due at the end of the second.
@@ -391,6 +396,7 @@ impl StateMachine for HelloElection {
         self.check_one_way_loss(now);
         if !self.is_catching_up(now) {
             self.finish_releases(now);
+            self.yield_duplicates(now);
             self.probe_suspects(now, &mut outputs);
             if !self.take_back_groups(now) {
                 self.evaluate_groups(now);
@@ -583,6 +589,13 @@ pub enum ElectionEvent {
     NetworkSplit(GroupId),
     /// Number of hellos of a member that were lost.
     HellosLost(u64),
+    /// A member has a wanted address in another group. The address is not installed until that member removes it.
+    AddressInOtherGroup {
+        /// The address.
+        ip: IpAddr,
+        /// Hardware address of that member.
+        mac: MacAddress,
+    },
 }
 
 /// Reason why this node stopped owning a group.
@@ -706,6 +719,8 @@ struct OwnerState {
     all_installed: bool,
     /// Incremented when all addresses have to be announced again.
     announce_generation: u32,
+    /// They have to be when the next address is found free.
+    announces_when_free: bool,
     /// Epoch of the last release by another member.
     last_release_epoch: Epoch,
     handover: Option<Handover>,
@@ -719,7 +734,7 @@ struct OwnerState {
     provisional: Option<Provisional>,
     /// Time until which the addresses wait for a record that names this node.
     awaits_record_until: Option<Time>,
-    /// Peers that should have the group instead of this one.
+    /// Peers or preferred nodes that should have the group instead of this one.
     successors: Successors,
 }
 

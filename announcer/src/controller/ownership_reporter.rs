@@ -36,6 +36,7 @@ pub(crate) struct OwnershipReporter {
 enum LogKind {
     NameConflict(InterfaceName, MacAddress),
     AddressConflict(InterfaceName, MacAddress),
+    AddressInOtherGroup(InterfaceName, MacAddress),
     ControlPlaneConflict(InterfaceName, MacAddress),
     TakenOver(InterfaceName, TakeoverReason),
     Released(InterfaceName, ReleaseReason),
@@ -85,6 +86,10 @@ impl OwnershipReporter {
             }
             ElectionEvent::NetworkSplit(group_id) => {
                 let Some(group) = group(group_id) else { return };
+                // With nodes in several subnets the default group has an owner in each, and usually no address.
+                if group.vips.is_empty() {
+                    return;
+                }
                 self.add_group_to_log_batch(
                     LogKind::SplitSegment(interface),
                     &group,
@@ -93,6 +98,9 @@ impl OwnershipReporter {
             }
             ElectionEvent::AddressConflict { ip, mac, .. } => {
                 self.report_conflict(interface, *ip, *mac, state)
+            }
+            ElectionEvent::AddressInOtherGroup { ip, mac } => {
+                self.add_to_log_batch(LogKind::AddressInOtherGroup(interface, *mac), ip);
             }
             ElectionEvent::DuplicateNodeName(mac) => {
                 self.add_to_log_batch(LogKind::NameConflict(interface, *mac), mac)
@@ -219,6 +227,14 @@ fn log_line(node: &NodeName, line: &LogLine<LogKind>) {
                 %interface, %mac, addresses = %names,
                 "address conflict: a host outside this cluster uses addresses of Services; remove \
                  them from the host with this MAC address, or give the Services other addresses"
+            );
+        }
+        LogKind::AddressInOtherGroup(interface, mac) => {
+            tracing::warn!(
+                %interface, %mac, addresses = %names,
+                "the node with this MAC address has these addresses in another VIP group, and keeps \
+                 them for now; unless a rollout is in progress, check that all nodes have the same \
+                 version and settings, and reach the API server"
             );
         }
         LogKind::ControlPlaneConflict(interface, mac) => {

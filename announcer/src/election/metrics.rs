@@ -166,6 +166,7 @@ impl HelloMetrics {
             ElectionEvent::HellosLost(count) => drop(self.missed.inc_by(*count)),
             ElectionEvent::AddressConflict { .. } => drop(self.conflicts.inc()),
             ElectionEvent::DuplicateNodeName(_)
+            | ElectionEvent::AddressInOtherGroup { .. }
             | ElectionEvent::HelloIntervalRaised(_)
             | ElectionEvent::NetworkSplit(_) => {}
         }

@@ -56,6 +56,14 @@ pub(crate) fn has_ipvs_with_strict_arp(interface: &InterfaceName, network: &Host
     has_ipvs(network) && matches!(read_effective_sysctl(interface, "arp_ignore"), Some(1 | 2))
 }
 
+/// Returns whether kube-proxy runs in mode ipvs, and `interface` answers ARP for the addresses of all Services.
+pub(crate) fn has_ipvs_without_strict_arp(
+    interface: &InterfaceName,
+    network: &HostNetwork,
+) -> bool {
+    has_ipvs(network) && !has_ipvs_with_strict_arp(interface, network)
+}
+
 /// Returns the value that applies to `interface`: the higher one of its own and that of `all`.
 fn read_effective_sysctl(interface: &InterfaceName, parameter: &str) -> Option<u8> {
     let read = |name: &str| {

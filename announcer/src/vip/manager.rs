@@ -10,7 +10,7 @@ use crate::forwarding::{ForwardingTables, RulesByInterface};
 use crate::heartbeat::Heartbeat;
 use crate::net::addresses::{AddressClient, AddressMark, ChangeAddressError};
 use crate::net::link_monitor::{self, LinkMonitorMetrics};
-use crate::net::strict_arp::StrictArpCheck;
+use crate::net::strict_arp::{StrictArpCheck, has_ipvs_without_strict_arp};
 use crate::port_filter::PortFilterManager;
 use crate::vip::gratuitous_arp::{AnnounceMetrics, Announcer};
 use crate::vip::host_addresses::HostAddresses;
@@ -781,6 +781,8 @@ impl VipManager {
         let unfenced = self.unfenced_interfaces();
         for (interface, vips) in &mut installed {
             vips.groups.unfenced = unfenced.contains(interface);
+            vips.groups.answers_for_all_services =
+                has_ipvs_without_strict_arp(interface, self.host.network());
             vips.groups.must_hand_over = self.needs_fence && !self.tables.can_restart;
         }
         self.installed_state.prune(ownership, &installed);

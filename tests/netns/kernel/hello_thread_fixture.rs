@@ -165,6 +165,7 @@ impl HelloNode {
             complete: whole,
             unfenced: false,
             must_hand_over: false,
+            answers_for_all_services: false,
         };
         let here = InstalledVips { groups: placed, vips: BTreeSet::new() };
         self.placed_tx.send_replace(Arc::new(BTreeMap::from([(eth0(), here)])));

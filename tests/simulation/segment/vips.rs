@@ -197,6 +197,7 @@ impl Run {
             present: any.collect(),
             unfenced: false,
             must_hand_over: false,
+            answers_for_all_services: false,
         };
         if placed != process.placed {
             process.placed = placed.clone();

@@ -15,6 +15,7 @@
 //! them on every node, and a kernel with `arp_ignore=0` answers for them. The exception is the address of a node itself, which a
 //! Service may ask for by mistake. Nothing does that with the control-plane address, so a member that answers for it keeps
 //! it, whether it owns it or another manifest configured it.
+//! So does a rival: a member that has the address of a Service in another group.
 //!
 //! Addresses of a previous owner are installed at once, and probed then: the owner may have left one to another host.
 
@@ -74,6 +75,9 @@ impl HelloElection {
         for (group_id, vip) in self.address_probes.poll(now, context, outputs) {
             if let Some(held) = self.held_mut(group_id) {
                 held.free_vips.insert(vip);
+                if std::mem::take(&mut held.announces_when_free) {
+                    held.announce_generation = held.announce_generation.saturating_add(1);
+                }
                 self.times.found_free_at.get_or_insert(now);
                 let group = self.desired.groups.get(&group_id);
                 self.flags.vips_changed |=
@@ -96,6 +100,14 @@ struct ProbeContext<'a> {
     nodes: &'a BTreeSet<IpAddr>,
     ping_sources: NodeAddresses,
     budget: &'a ArpBudget,
+}
+
+/// The addresses that are in use, whose probes share the budget.
+#[derive(Debug)]
+struct Conflicts {
+    count: usize,
+    /// Latest time at which one that was left to a member is probed again.
+    last_turn: Time,
 }
 
 /// Who is asked in a round of probes.
@@ -136,6 +148,8 @@ struct AddressProbe {
 pub(super) enum Responder {
     /// A member that had the address, and whose kernel still answers; or another node of the cluster.
     Member(MacAddress),
+    /// A member that has the address in another group.
+    Rival(MacAddress),
     /// A gateway, for an address that is not known to be its own.
     Router(MacAddress),
     /// Any other host.
@@ -145,7 +159,9 @@ pub(super) enum Responder {
 impl Responder {
     const fn mac(self) -> MacAddress {
         match self {
-            Self::Member(mac) | Self::Router(mac) | Self::UnknownHost(mac) => mac,
+            Self::Member(mac) | Self::Rival(mac) | Self::Router(mac) | Self::UnknownHost(mac) => {
+                mac
+            }
         }
     }
 }
@@ -193,10 +209,15 @@ impl AddressProbes {
         self.last_move = (now, self.unprobed.len());
     }
 
+    /// Returns whether an answer for an installed address still counts as one to its last probe.
+    pub(super) fn was_just_probed(&self, now: Time, vip: Vip) -> bool {
+        self.free.get(&vip).is_some_and(|(.., at)| now.since(*at) < LATE_ANSWER_TIME)
+    }
+
     /// Has an installed address pinged if a router has answered its last probe. Returns whether it will be.
     pub(super) fn verify_late_answer(&mut self, now: Time, vip: Vip, responder: Responder) -> bool {
         let Responder::Router(mac) = responder else { return false };
-        let is_late = self.free.get(&vip).is_some_and(|(.., at)| now.since(*at) < LATE_ANSWER_TIME);
+        let is_late = self.was_just_probed(now, vip);
         if is_late {
             self.to_ping.insert(vip, mac);
         }
@@ -291,10 +312,10 @@ impl AddressProbes {
         outputs.extend(to_ping.into_iter().filter_map(|(vip, mac)| context.ping(vip, mac)));
         let mut free_vips = Vec::new();
         let mut sent_now = self.start_waiting_probes(now, context.budget, outputs);
-        let conflicts = self.probes.values().filter(|probe| probe.is_reported).count();
+        let mut conflicts = self.conflicts(now);
         for (vip, probe) in self.probes.iter_mut().filter(|(_, probe)| probe.next_probe_at <= now) {
             if probe.is_round_over() {
-                if probe.end_round(now, *vip, context, conflicts, outputs) {
+                if probe.end_round(now, *vip, context, &mut conflicts, outputs) {
                     free_vips.push((probe.group_id, *vip));
                 }
             } else if sent_now == MAX_PROBES_AT_ONCE {
@@ -315,6 +336,17 @@ impl AddressProbes {
             self.probe_as_new_hosts(&silent_hosts, now);
         }
         free_vips
+    }
+
+    fn conflicts(&self, now: Time) -> Conflicts {
+        let mut conflicts = Conflicts { count: 0, last_turn: now };
+        for probe in self.probes.values().filter(|probe| probe.is_reported) {
+            conflicts.count += 1;
+            if probe.left_to_member.is_some() {
+                conflicts.last_turn = conflicts.last_turn.max(probe.next_probe_at);
+            }
+        }
+        conflicts
     }
 
     /// Probes installed addresses, and begins with queued ones, as far as the probes that are due leave room. Returns the number
@@ -469,7 +501,7 @@ impl AddressProbe {
         now: Time,
         vip: Vip,
         context: ProbeContext<'_>,
-        conflicts: usize,
+        conflicts: &mut Conflicts,
         outputs: &mut Vec<Output>,
     ) -> bool {
         let may_be_former_owner = self.may_have_former_owner(now, context);
@@ -481,7 +513,9 @@ impl AddressProbe {
             (Round::Host(_), Some(router @ Responder::Router(_))) => {
                 self.begin(Round::Ping(router), now)
             }
-            (Round::Host(_), Some(Responder::Member(_))) if may_be_former_owner => {
+            (Round::Host(_), Some(Responder::Member(_) | Responder::Rival(_)))
+                if may_be_former_owner =>
+            {
                 // If it has not removed the address at once, its fence has to close.
                 let is_first = now.since(self.started_at) < MEMBER_RETRY_DELAY;
                 let delay = if is_first { MEMBER_RETRY_DELAY } else { NEW_HOST_RETRY_DELAY };
@@ -497,6 +531,14 @@ impl AddressProbe {
             {
                 return true;
             }
+            // A switch may be answering in its name (E56).
+            (Round::Host(_), Some(rival @ Responder::Rival(_))) => {
+                self.begin(Round::Nobody(rival), now);
+            }
+            // A switch is, and nothing else can show whether the member has the address.
+            (Round::Nobody(Responder::Rival(mac)), Some(_)) if context.ping(vip, mac).is_none() => {
+                return true;
+            }
             (Round::Host(_), Some(responder))
                 if !is_of_node && context.ping(vip, responder.mac()).is_some() =>
             {
@@ -506,7 +548,7 @@ impl AddressProbe {
             (Round::Ping(responder), None) => self.refute(now, responder.mac()),
             (Round::Host(_) | Round::Ping(_), Some(responder))
             | (Round::Nobody(responder), None) => {
-                outputs.extend(self.report_conflict(vip, responder.mac()));
+                outputs.extend(self.report_conflict(vip, responder));
                 self.leave_to(now, responder, conflicts);
             }
         }
@@ -519,8 +561,14 @@ impl AddressProbe {
         self.begin(Round::All, now);
     }
 
-    /// Waits before an address that is in use is probed again. There are so many `conflicts`.
-    fn leave_to(&mut self, now: Time, responder: Responder, conflicts: usize) {
+    /// Waits before an address that is in use is probed again.
+    fn leave_to(&mut self, now: Time, responder: Responder, conflicts: &mut Conflicts) {
+        if let Responder::Rival(mac) = responder {
+            // Evenly spaced, because the first address that is found free has all others of that rival probed.
+            conflicts.last_turn = conflicts.last_turn + RETRY_DELAY_PER_CONFLICT;
+            self.left_to_member = Some(mac);
+            return self.begin(Round::All, conflicts.last_turn);
+        }
         if let Responder::Member(mac) = responder {
             self.left_to_member = Some(mac);
             return self.begin(Round::All, now + NEW_HOST_RETRY_DELAY);
@@ -529,17 +577,23 @@ impl AddressProbe {
         // The slow rounds before and after the delay count as a part of it, and so does a wait for the budget.
         let slower_by = self.spacing.saturating_sub(ADDRESS_PROBE_SPACING);
         let rounds = slower_by * u32::from(ADDRESS_PROBE_COUNT) * 2 + BUDGET_WINDOW;
-        let for_all =
-            RETRY_DELAY_PER_CONFLICT.saturating_mul(u32::try_from(conflicts).unwrap_or(u32::MAX));
+        let for_all = RETRY_DELAY_PER_CONFLICT
+            .saturating_mul(u32::try_from(conflicts.count).unwrap_or(u32::MAX));
         self.begin(Round::All, now + UNKNOWN_HOST_RETRY_DELAY.saturating_sub(rounds).max(for_all));
     }
 
     /// Returns the report of a conflict; once for each address.
-    fn report_conflict(&mut self, vip: Vip, mac: MacAddress) -> Option<Output> {
+    fn report_conflict(&mut self, vip: Vip, responder: Responder) -> Option<Output> {
         let was_reported = std::mem::replace(&mut self.is_reported, true);
-        (!was_reported).then(|| {
-            Output::Report(ElectionEvent::AddressConflict { ip: vip.ip(), mac, is_confirmed: true })
-        })
+        if was_reported {
+            return None;
+        }
+        let ip = vip.ip();
+        Some(Output::Report(match responder {
+            // The rival serves the address, so its Service keeps it.
+            Responder::Rival(mac) => ElectionEvent::AddressInOtherGroup { ip, mac },
+            _ => ElectionEvent::AddressConflict { ip, mac: responder.mac(), is_confirmed: true },
+        }))
     }
 }
 

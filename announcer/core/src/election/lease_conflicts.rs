@@ -120,10 +120,21 @@ impl HelloElection {
             if mismatch_time.is_zero() {
                 self.events.push(ElectionEvent::NetworkSplit(group_id));
             }
-        } else if live_holder.is_none() {
+        } else if live_holder.is_none() && !self.is_in_wrong_segment(group_id, node) {
             self.release(now, group_id, ReleaseReason::LeaseHeldElsewhere);
             self.group_mut(group_id).yielded_to_lease = true;
         }
+    }
+
+    /// Returns whether `node`, the Lease holder of an owned layer 2 group, is on another segment and may not have the group. Up to version
+    /// 0.3.0 nodes take the addresses of other subnets, too, where no client reaches them (E38).
+    fn is_in_wrong_segment(&self, group_id: GroupId, node: &NodeName) -> bool {
+        let Some(group) = self.desired.groups.get(&group_id) else { return false };
+        group.role == Role::Services
+            && !group.routed
+            && !self.options.policy.record_takes_precedence
+            && group.nodes.health_of(node).is_none()
+            && self.members.is_on_other_segment(&self.options.sender, node)
     }
 
     /// Returns whether `node`, the Lease holder of an owned group, was on this segment and is gone from it, while other hosts are

@@ -16,7 +16,7 @@ use types::kubernetes::Role;
 use types::state_machine::Time;
 
 /// Longest time for addresses to leave the interface, and for routers to choose another path.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest time for the probes and for the record to name one of the peers that have taken a group at once.
 const RECORD_DECISION_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -233,6 +233,7 @@ impl OwnerState {
             free_vips,
             all_installed: false,
             announce_generation: 0,
+            announces_when_free: false,
             last_release_epoch: Epoch::default(),
             handover: None,
             next_handover_at: Time::START,

@@ -69,7 +69,11 @@ impl HelloElection {
     /// Returns the first owned group of Services that `to` is eligible for, and that is not being handed over.
     fn movable_group(&self, to: &Sender) -> Option<GroupId> {
         let is_eligible = |group: &VipGroup| {
+            // It would come back a minute later (E58).
+            let leaves_preferred_nodes = group.preferred_nodes.contains(&self.options.sender.node)
+                && !group.preferred_nodes.contains(&to.node);
             group.role == Role::Services
+                && !leaves_preferred_nodes
                 && group.nodes.health_of(&to.node) == Some(NodeHealth::HEALTHY)
         };
         let found = self.groups.iter().find(|(group_id, state)| {

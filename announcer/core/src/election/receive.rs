@@ -207,6 +207,9 @@ impl HelloElection {
         mac: MacAddress,
         statement: &Statement,
     ) {
+        if statement.state != ReportedState::NotOwned {
+            self.forget_duplicates(statement.group, id);
+        }
         // Statements about other groups are stored with the member only.
         if self.desired.groups.contains_key(&statement.group) {
             self.group_mut(statement.group);
@@ -394,7 +397,7 @@ impl HelloElection {
             self.witnesses.stop_probing();
             self.on_frame(now, mac);
         }
-        let responder = self.responder(ip, mac);
+        let responder = self.responder(now, ip, mac);
         let is_member = self.is_member(mac);
         // For a VIP a switch may answer in the name of an owner that is gone (RFC 9161).
         let may_be_switch = is_member && self.is_wanted_vip(ip);
@@ -414,10 +417,16 @@ impl HelloElection {
         if !is_member && self.interface.leased.contains(&(vip, mac)) {
             return;
         }
+        // Other frames prove nothing: a former owner that keeps connections may send ARP requests from the address.
+        if matches!(responder, Responder::Rival(_))
+            && (gratuitous || self.address_probes.was_just_probed(now, vip))
+        {
+            self.note_duplicate(now, vip, mac);
+        }
         match responder {
             _ if self.address_probes.verify_late_answer(now, vip, responder) => {}
             _ if gratuitous => self.on_announcement(now, vip, mac, is_member),
-            Responder::Member(_) => {}
+            Responder::Member(_) | Responder::Rival(_) => {}
             Responder::Router(_) | Responder::UnknownHost(_) => self.on_late_answer(now, vip, mac),
         }
     }
@@ -427,10 +436,12 @@ impl HelloElection {
     }
 
     /// Returns what kind of host answers for `ip` from `mac`.
-    fn responder(&self, ip: IpAddr, mac: MacAddress) -> Responder {
+    fn responder(&self, now: Time, ip: IpAddr, mac: MacAddress) -> Responder {
         // Only a ping tells an address that a router has from one that it answers for by proxy.
         let can_ping = self.interface.ping_sources.of_family(Family::of(ip)).is_some();
-        if self.is_member(mac) || self.node_macs.is_node(mac) {
+        if Vip::new(ip).is_ok_and(|vip| self.rival(now, vip, mac).is_some()) {
+            Responder::Rival(mac)
+        } else if self.is_member(mac) || self.node_macs.is_node(mac) {
             Responder::Member(mac)
         } else if self.node_macs.is_gateway(mac)
             && can_ping

@@ -94,6 +94,10 @@ impl HelloElection {
             let Evaluation { decision, unowned_since } = self.evaluate_group(now, *group_id, group);
             self.group_mut(*group_id).unowned_since = unowned_since;
             self.apply_decision(now, *group_id, group, decision);
+            // A preferred node may have come or gone, or changed its health (E58).
+            if self.prefers_other_nodes(group) && self.index.owned.contains(group_id) {
+                self.flags.may_hand_over = true;
+            }
         }
     }
 

@@ -5,9 +5,11 @@ mod control_plane;
 mod lost_hellos;
 mod network;
 mod peer_vips;
+mod preferred_nodes;
 mod process_pairs;
 mod report;
 mod restart;
+mod rivals;
 mod routed_groups;
 mod split;
 
@@ -17,7 +19,7 @@ use crate::election::ranking::rendezvous_hash;
 use crate::election::tests::network::{MS, SimulatedNetwork, default_group_id};
 use crate::model::hello::{Epoch, GroupId};
 use crate::model::recorded_owners::{GroupHolder, RecordedOwner, RecordedOwners};
-use crate::model::vip_groups::{ShutdownProgress, TakeoverReason, VipGroup};
+use crate::model::vip_groups::{EligibleNodes, ShutdownProgress, TakeoverReason, VipGroup};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +64,28 @@ fn single_node_takes_over_at_once() {
     network.set_desired(0, |desired| desired.is_single_node = true);
     network.run(SECOND * 2);
     assert_eq!(network.owners(), [0]);
+}
+
+#[test]
+fn last_node_of_a_subnet_yields_only_to_a_lease_holder_that_may_have_the_group() {
+    let only_us = EligibleNodes::Only([(NodeName("n0".to_owned()), NodeHealth::HEALTHY)].into());
+    for (nodes, owners) in [(only_us, 1), (EligibleNodes::All, 0)] {
+        let mut network = SimulatedNetwork::with_nodes(1);
+        network.set_desired(0, |desired| {
+            // There is no router here that could be its witness.
+            desired.is_single_node = true;
+            let group = Arc::make_mut(&mut desired.groups).get_mut(&default_group_id()).unwrap();
+            Arc::make_mut(group).nodes = nodes;
+        });
+        network.run(SECOND * 2);
+        let now = network.now;
+        let holder = GroupHolder::HelloNode { node: NodeName("far".to_owned()), epoch: Epoch(9) };
+        let record = RecordedOwner { holder, expires_at: now + SECOND * 5 };
+        let records = Arc::new(RecordedOwners::from([(default_group_id(), record)]));
+        network.nodes[0].election.handle_input(now, Input::LeasesChanged(records));
+        network.run(SECOND);
+        assert_eq!(network.owners().len(), owners);
+    }
 }
 
 #[test]

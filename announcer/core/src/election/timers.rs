@@ -19,10 +19,12 @@ pub(super) enum Timer {
     Grace,
     /// Next announcement of all owned groups, because the network may not know of them (E55).
     Announce,
+    /// Next removal of an address that a rival has, too (E57).
+    Yield,
 }
 
 impl Timer {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Evaluation,
         Self::Handover,
         Self::Rebalance,
@@ -30,6 +32,7 @@ impl Timer {
         Self::CatchUp,
         Self::Grace,
         Self::Announce,
+        Self::Yield,
     ];
 }
 

@@ -174,4 +174,6 @@ pub struct InstalledGroups {
     pub unfenced: bool,
     /// The kernel cannot fall silent by itself when it hears another owner, so nothing may be left to it during a restart.
     pub must_hand_over: bool,
+    /// The kernel answers for addresses of Services that are not installed, too: kube-proxy runs in mode ipvs without strictARP.
+    pub answers_for_all_services: bool,
 }

@@ -244,6 +244,7 @@ impl SimulatedNetwork {
             present: installed_groups,
             unfenced,
             must_hand_over: false,
+            answers_for_all_services: false,
         };
         if installed_groups != node.installed_groups {
             node.installed_groups = installed_groups.clone();

@@ -1,0 +1,288 @@
+//! The real election on nodes that see an edit seconds apart. The edit moves all addresses to groups of other names.
+//!
+//! Some nodes behave like version 0.3.0 until they see it, as in a rolling upgrade, and one node may lose its power meanwhile. The
+//! segment loses nothing, and a frame takes one step.
+
+use super::Violation;
+use super::rng::Rng;
+use announcer_core::election::{ElectionOptions, ElectionPolicy, HelloElection, Input, Output};
+use announcer_core::model::hello::{BootId, CandidateGroups, GroupId, GroupName, Sender};
+use announcer_core::model::interface_input::{DesiredState, InstalledGroups, InterfaceState};
+use announcer_core::model::vip_groups::{EligibleNodes, VipGroup, VipGroups};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use types::address::{MacAddress, Vip};
+use types::kubernetes::{NodeName, Role};
+use types::state_machine::{StateMachine, Time};
+
+const STEP: Duration = Duration::from_millis(2);
+/// All addresses have an owner by then.
+const EDIT_AT: Duration = Duration::from_secs(4);
+/// Time within which all nodes see the edit.
+const EDIT_SPREAD: Duration = Duration::from_secs(12);
+const END: Duration = Duration::from_secs(22);
+/// Times after its installation at which an address is announced.
+const ANNOUNCEMENT_MILLIS: [u128; 4] = [0, 50, 1_000, 5_000];
+/// A probe that waits for the ARP budget, and the longer delay before a node yields.
+const LONGEST_OVERLAP: Duration = Duration::from_secs(2);
+/// The turns of three addresses to be probed, and two waits for the ARP budget.
+const LONGEST_GAP: Duration = Duration::from_secs(4);
+const DEFAULT_GROUP: &str = "lease:kube-system/plndr-svcs-lock";
+
+/// Which nodes behave like version 0.3.0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OldNodes {
+    /// Some, until they see the edit.
+    Upgraded,
+    /// All, to the end. The checks have to fail then.
+    All,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Grouping {
+    Default,
+    Pool,
+    ByAddress,
+}
+
+impl Grouping {
+    fn draw(rng: &mut Rng) -> Self {
+        match rng.between(0, 2) {
+            0 => Self::Default,
+            1 => Self::Pool,
+            _ => Self::ByAddress,
+        }
+    }
+
+    fn desired_state(self, vips: &[Vip]) -> DesiredState {
+        let default = empty_group(DEFAULT_GROUP.to_owned());
+        let default_id = GroupId::from(&default.name);
+        let mut groups = VipGroups::from([(default_id, default)]);
+        for vip in vips {
+            let empty = empty_group(match self {
+                Self::Default => DEFAULT_GROUP.to_owned(),
+                Self::Pool => format!("{DEFAULT_GROUP}/pool/dmz"),
+                Self::ByAddress => format!("vip:{vip}"),
+            });
+            let group = groups.entry(GroupId::from(&empty.name)).or_insert(empty);
+            Arc::make_mut(group).vips.insert(*vip);
+        }
+        DesiredState {
+            groups: Arc::new(groups),
+            candidate_groups: CandidateGroups { services: Some(default_id), control_plane: None },
+            ..DesiredState::default()
+        }
+    }
+}
+
+fn empty_group(name: String) -> Arc<VipGroup> {
+    Arc::new(VipGroup {
+        name: GroupName(name),
+        vips: BTreeSet::new(),
+        nodes: EligibleNodes::All,
+        preferred_nodes: BTreeSet::new(),
+        services: BTreeSet::new(),
+        role: Role::Services,
+        routed: false,
+    })
+}
+
+struct Frame {
+    from: MacAddress,
+    /// `None` for all nodes.
+    to: Option<MacAddress>,
+    payload: Payload,
+}
+
+enum Payload {
+    ForElection(Box<Input>),
+    Probe(IpAddr),
+}
+
+struct Node {
+    election: HelloElection,
+    mac: MacAddress,
+    is_old: bool,
+    /// `None` once it has seen the edit.
+    sees_edit_at: Option<Duration>,
+    /// Addresses on the interface, and since when.
+    vips: BTreeMap<Vip, Time>,
+    installed: InstalledGroups,
+}
+
+impl Node {
+    fn new(number: u8, desired: DesiredState, old_nodes: OldNodes, rng: &mut Rng) -> Self {
+        let mac = MacAddress::new([2, 0, 0, 0, 0, number]);
+        // The name decides the ranks, which should differ from run to run.
+        let node = NodeName(format!("n{number}-{}", rng.next()));
+        let mut election = HelloElection::new(ElectionOptions {
+            sender: Sender { node, instance: "svc".to_owned() },
+            process_start: BootId(rng.next()),
+            interval: Duration::from_millis(50),
+            fence_time: Duration::from_millis(500),
+            rebalance: false,
+            left_to_kernel: BTreeSet::new(),
+            policy: ElectionPolicy::default(),
+        });
+        let state = InterfaceState { carrier: true, mac: Some(mac), ..InterfaceState::default() };
+        election.handle_input(Time::START, Input::InterfaceChanged(state));
+        election.handle_input(Time::START, Input::DesiredState(desired));
+        election.handle_input(Time::START, Input::LeasesChanged(Arc::default()));
+        Self {
+            election,
+            mac,
+            is_old: rng.one_in(2) || old_nodes == OldNodes::All,
+            sees_edit_at: Some(EDIT_AT + rng.time(EDIT_SPREAD)),
+            vips: BTreeMap::new(),
+            installed: InstalledGroups::default(),
+        }
+    }
+
+    fn frame(&self, to: Option<MacAddress>, input: Input) -> Frame {
+        Frame { from: self.mac, to, payload: Payload::ForElection(Box::new(input)) }
+    }
+
+    fn receive(&mut self, now: Time, frame: &Frame, sent: &mut Vec<Frame>) {
+        if frame.from == self.mac || frame.to.is_some_and(|to| to != self.mac) {
+            return;
+        }
+        match &frame.payload {
+            Payload::ForElection(input) => {
+                self.election.handle_input(now, Input::clone(input));
+            }
+            Payload::Probe(ip) if self.vips.keys().any(|vip| vip.ip() == *ip) => {
+                let answer = Input::NeighborReceived { ip: *ip, mac: self.mac, gratuitous: false };
+                sent.push(self.frame(Some(frame.from), answer));
+            }
+            Payload::Probe(_) => {}
+        }
+    }
+
+    fn run_election(&mut self, now: Time, sent: &mut Vec<Frame>) {
+        if self.election.next_timeout().is_none_or(|at| at > now) {
+            return;
+        }
+        for output in self.election.handle_timeout(now) {
+            match output {
+                Output::SendHello { hello, to } => {
+                    sent.push(self.frame(to, Input::HelloReceived { hello, mac: self.mac }));
+                }
+                Output::SendProbe { ip, to } => {
+                    sent.push(Frame { from: self.mac, to, payload: Payload::Probe(ip) });
+                }
+                Output::SendPing { .. } | Output::Report(_) => {}
+            }
+        }
+        self.install(now);
+    }
+
+    fn install(&mut self, now: Time) {
+        let before = std::mem::take(&mut self.vips);
+        // Version 0.3.0 assumes on every node that kube-proxy may be what answers, and so knows no rivals.
+        let mut installed =
+            InstalledGroups { answers_for_all_services: self.is_old, ..InstalledGroups::default() };
+        for (id, group) in &self.election.ownership().groups {
+            for vip in &group.vips {
+                self.vips.insert(*vip, before.get(vip).copied().unwrap_or(now));
+                installed.complete.insert(*id);
+                installed.present.insert(*id);
+            }
+        }
+        if installed != self.installed {
+            self.installed = installed.clone();
+            self.election.handle_input(now, Input::InstalledGroups(installed));
+        }
+    }
+
+    fn announce(&self, now: Time, sent: &mut Vec<Frame>) {
+        for (vip, since) in &self.vips {
+            if ANNOUNCEMENT_MILLIS.contains(&now.since(*since).as_millis()) {
+                let input =
+                    Input::NeighborReceived { ip: vip.ip(), mac: self.mac, gratuitous: true };
+                sent.push(self.frame(None, input));
+            }
+        }
+    }
+}
+
+/// Measures for how long each address is on no node, or on several.
+struct Checker {
+    seed: u64,
+    longest_overlap: Duration,
+    /// Last time that each address was on exactly one node.
+    correct_at: BTreeMap<Vip, Duration>,
+}
+
+impl Checker {
+    fn check(&mut self, at: Duration, nodes: &[Node]) -> Result<(), Violation> {
+        for (vip, correct_at) in &mut self.correct_at {
+            let owners = nodes.iter().filter(|node| node.vips.contains_key(vip)).count();
+            if owners == 1 {
+                *correct_at = at;
+                continue;
+            }
+            let limit = if owners == 0 { LONGEST_GAP } else { self.longest_overlap };
+            if at > *correct_at + limit || at >= END {
+                let sentence = format!("{vip} has {owners} owners, and had one at {correct_at:?}");
+                return Err(Violation { seed: self.seed, at, sentence });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Plays one run.
+///
+/// # Errors
+/// An address had no owner or several for too long, or at the end.
+pub fn run(seed: u64, old_nodes: OldNodes) -> Result<(), Violation> {
+    let mut rng = Rng::new(seed);
+    let addresses = (1..=3_u8).filter_map(|host| Vip::new(IpAddr::from([192, 0, 2, host])).ok());
+    let vips: Vec<Vip> = addresses.take(rng.between(1, 3)).collect();
+    let before = Grouping::draw(&mut rng);
+    let mut after = before;
+    while after == before {
+        after = Grouping::draw(&mut rng);
+    }
+    let mut nodes = Vec::new();
+    for number in (1..=5_u8).take(rng.between(3, 5)) {
+        nodes.push(Node::new(number, before.desired_state(&vips), old_nodes, &mut rng));
+    }
+    let mut power_loss_at =
+        if rng.one_in(2) { Some(EDIT_AT + rng.time(EDIT_SPREAD)) } else { None };
+    // Only the successor of a lost or releasing owner installs addresses without probes, and the default group is never released.
+    let has_successors = power_loss_at.is_some() || before != Grouping::Default;
+    let mut checker = Checker {
+        seed,
+        longest_overlap: if has_successors { LONGEST_OVERLAP } else { Duration::ZERO },
+        correct_at: vips.iter().map(|vip| (*vip, EDIT_AT)).collect(),
+    };
+
+    let mut sent: Vec<Frame> = Vec::new();
+    let mut at = Duration::ZERO;
+    while at < END {
+        at += STEP;
+        let now = Time::at(at);
+        if power_loss_at.take_if(|due| *due <= at).is_some() {
+            nodes.pop();
+        }
+        let arrived = std::mem::take(&mut sent);
+        for node in &mut nodes {
+            if node.sees_edit_at.take_if(|due| *due <= at).is_some() {
+                node.is_old = old_nodes == OldNodes::All;
+                node.election.handle_input(now, Input::DesiredState(after.desired_state(&vips)));
+            }
+            for frame in &arrived {
+                node.receive(now, frame, &mut sent);
+            }
+            node.run_election(now, &mut sent);
+            node.announce(now, &mut sent);
+        }
+        if at >= EDIT_AT {
+            checker.check(at, &nodes)?;
+        }
+    }
+    Ok(())
+}
