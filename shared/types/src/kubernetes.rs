@@ -616,7 +616,7 @@ pub struct NodeHealthByRole {
     /// Access to what the control plane needs.
     #[serde(default, skip_serializing_if = "Access::is_unsure")]
     pub control_plane_access: Access,
-    /// Only the BGP sessions keep `services_access` from being confirmed, and a pool has layer 2 addresses, which do not need them.
+    /// Only the BGP sessions keep `services_access` from being confirmed, and the addresses of some pool do not move for that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_only_bgp: bool,
 }
@@ -634,9 +634,9 @@ impl NodeHealthByRole {
         }
     }
 
-    /// Health for addresses that are announced on the segment.
+    /// Health for addresses that stay on a node without BGP sessions: layer 2 ones, and those that all nodes announce.
     #[must_use]
-    pub const fn for_layer2(self) -> Self {
+    pub const fn ignoring_bgp(self) -> Self {
         if self.lacks_only_bgp { Self { services_access: Access::Confirmed, ..self } } else { self }
     }
 

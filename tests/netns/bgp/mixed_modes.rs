@@ -121,7 +121,8 @@ async fn layer2_pool_of_a_bgp_process_is_fenced_and_outlives_a_restart() -> Resu
     let peers = format!("198.18.0.1:{THEIRS}");
     let own_as = OURS.to_string();
     let settings = [
-        HELLOS,
+        // The three hellos that announce a restart have to fit into the shutdown.
+        ("vip_hello_interval", "450ms"),
         ("vip_arp", "false"),
         ("vip_leaderelection", "false"),
         // Then the fence is the only table.

@@ -177,7 +177,7 @@ impl HelloElection {
         self.members.live(now).filter(move |member| {
             let ours = self.desired.health;
             let lacks_access = ours.lacks_access_of(member.health, role)
-                || ours.for_layer2().lacks_access_of(member.health.for_layer2(), role);
+                || ours.ignoring_bgp().lacks_access_of(member.health.ignoring_bgp(), role);
             lacks_access && self.is_candidate(member, role) && !member.shutting_down
         })
     }

@@ -184,7 +184,8 @@ impl HelloElection {
     /// Returns the nodes, by role, that are so much healthier than this one that it hands its groups over to them.
     pub(super) fn healthier_nodes(&self, now: Time) -> BTreeMap<Role, BTreeSet<NodeName>> {
         let healthier = |role: Role| {
-            let our_health = self.desired.health;
+            // Routes without an owner have to be there when a session comes back, and may be for other peers.
+            let our_health = self.desired.health.ignoring_bgp();
             if our_health.for_role(role).is_healthy() && our_health.access(role) != Access::Lost {
                 return BTreeSet::new();
             }
@@ -193,8 +194,9 @@ impl HelloElection {
                 .filter(|_| role == Role::Services)
                 .map(|(node, health)| (node, NodeHealthByRole::services(health)));
             let all_nodes = self.live_members_in_role(now, role).chain(known_by_lease);
-            let healthier =
-                all_nodes.filter(|(_, their_health)| our_health.yields_to(*their_health, role));
+            let healthier = all_nodes.filter(|(_, their_health)| {
+                our_health.yields_to(their_health.ignoring_bgp(), role)
+            });
             healthier.map(|(node, _)| node.clone()).collect()
         };
         let roles = [Role::Services, Role::ControlPlane].map(|role| (role, healthier(role)));

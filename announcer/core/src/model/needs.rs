@@ -74,11 +74,11 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
     health.services_access = worse(access_to(Need::Api), bgp_session(is_elected));
     let api = access_to(Need::Api).unwrap_or_default();
-    if health.services_access > api && has_layer2_pool(state) {
+    if health.services_access > api && has_pool_with_own_mode(state) {
         if api == Access::Confirmed {
             health.lacks_only_bgp = true;
         } else {
-            // Without that flag a lost session would move the layer 2 addresses, too.
+            // Without that flag a lost session would move the addresses of the pool, too.
             health.services_access = api;
         }
     }
@@ -122,9 +122,9 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
     Assessment { health, failed_checks }
 }
 
-fn has_layer2_pool(state: &State) -> bool {
-    let mut modes = state.cluster.pools.announced().filter_map(|pool| pool.announcement.announce);
-    modes.any(|mode| mode.has_layer2())
+/// Returns whether a pool sets `announce`. Its addresses are on the segment or on all nodes, so a lost session must not move them.
+fn has_pool_with_own_mode(state: &State) -> bool {
+    state.cluster.pools.announced().any(|pool| pool.announcement.announce.is_some())
 }
 
 /// Returns the worse access of those that are checked.

@@ -42,7 +42,7 @@ impl VipGroup {
 
     /// Returns what counts of the `health` of a node for this group.
     pub(crate) const fn relevant_health(&self, health: NodeHealthByRole) -> NodeHealthByRole {
-        if self.routed { health } else { health.for_layer2() }
+        if self.routed { health } else { health.ignoring_bgp() }
     }
 }
 

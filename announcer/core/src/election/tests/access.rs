@@ -113,16 +113,15 @@ fn lose_bgp_session(network: &mut SimulatedNetwork, node: usize) {
 #[test]
 fn lost_bgp_session_moves_only_a_routed_group() {
     for is_routed in [false, true] {
-        let mut network = SimulatedNetwork::with_nodes(3);
+        let (mut network, owner) = three_nodes_with_owner();
         if is_routed {
             (0..3).for_each(|node| network.set_routed(node));
         }
-        network.run(SECOND * 3);
-        let owner = network.owner();
         set_access(&mut network, (owner + 1) % 3, Access::Confirmed);
         lose_bgp_session(&mut network, owner);
         network.run(SECOND * 3);
         assert_eq!(network.owner() != owner, is_routed);
+        assert!(!withdraws_routes(&network, owner), "routes without an owner stay");
     }
 }
 

@@ -92,6 +92,6 @@ fn lost_bgp_session_does_not_count_for_a_layer2_pool() {
             KnownPools::from_data(&[("pool-lan".to_owned(), pool.to_owned())].into());
         let health = assess(&state.common, &config, CloudAccess::Works).health;
         assert_eq!(health.services_access, for_routes);
-        assert_eq!(health.for_layer2().services_access, api);
+        assert_eq!(health.ignoring_bgp().services_access, api);
     }
 }
