@@ -3,8 +3,11 @@
 use crate::bgp::named_peers::is_for_this_node;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::pools::AnnouncedPool;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
+use ipnet::IpNet;
+use types::address::Vip;
 use types::bgp::Attributes;
 use types::pools::{NamedPeer, PoolAnnouncement};
 
@@ -60,6 +63,14 @@ pub(super) fn attributes(pool: Option<&PoolAnnouncement>, mut requested: Attribu
         requested.large_communities.clear();
     }
     of_pool.clone().with_defaults(&requested)
+}
+
+/// Returns the aggregate to advertise for `vip`, if its pool has one. It never reaches beyond the pool, where it would attract
+/// the traffic of other pools or of the control plane.
+pub(super) fn aggregate(pool: &AnnouncedPool, vip: Vip) -> Option<IpNet> {
+    let wanted = pool.announcement.aggregation.prefix_of(vip)?;
+    let widest = pool.prefixes.iter().find(|prefix| prefix.contains(&vip.ip()))?;
+    if widest.contains(&wanted) { Some(wanted) } else { Some(*widest) }
 }
 
 /// Returns the warning for a Service whose pool lacks a peer.

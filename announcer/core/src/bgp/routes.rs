@@ -8,6 +8,7 @@ use crate::bgp::pool_rules::{self, Recipients};
 use crate::model::bgp_peer::PeerConfig;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
+use crate::model::pools::AnnouncedPool;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
 use ipnet::IpNet;
@@ -173,13 +174,13 @@ fn add_routes(
     state: &State,
     config: &Config,
 ) {
-    let pool = pool_of(eligible);
+    let pool = eligible.announcement().pool.as_deref();
     let annotations = eligible.service.options.bgp_attributes.as_deref();
     for vip in eligible.own_vips().filter(|vip| eligible.is_routed_here(*vip, state, config)) {
         let requested = annotations.map(|annotations| annotations.for_family(vip.family()));
         let route = PlannedRoute {
             prefix: advertised_prefix(vip, pool, recipients, config),
-            attributes: pool_rules::attributes(pool, requested.unwrap_or_default()),
+            attributes: pool_rules::attributes(pool_of(eligible), requested.unwrap_or_default()),
             namespace: Some(Arc::clone(&eligible.service.key.namespace)),
             draining: eligible.should_drain(vip, state),
         };
@@ -189,11 +190,11 @@ fn add_routes(
 
 fn advertised_prefix(
     vip: Vip,
-    pool: Option<&PoolAnnouncement>,
+    pool: Option<&AnnouncedPool>,
     recipients: &Recipients,
     config: &Config,
 ) -> IpNet {
-    if let Some(prefix) = pool.and_then(|pool| pool.aggregation.prefix_of(vip)) {
+    if let Some(prefix) = pool.and_then(|pool| pool_rules::aggregate(pool, vip)) {
         return prefix;
     }
     match (&config.bgp, recipients) {

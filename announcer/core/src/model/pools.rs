@@ -242,6 +242,8 @@ impl KnownPools {
         self.is_withheld(service, vip)
             || before.is_withheld(service, vip)
             || self.of(vip) != before.of(vip)
+            // A pool may have gained or lost its BGP peer.
+            || (self.of(vip).is_some() && self.peers != before.peers)
             || self.refusing_pool(service, vip) != before.refusing_pool(service, vip)
     }
 
