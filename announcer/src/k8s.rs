@@ -5,6 +5,7 @@ pub mod node_labels;
 pub mod node_name;
 pub mod nodes;
 pub(crate) mod partial_object;
+mod pools;
 pub mod provider_id;
 pub mod service_status;
 pub mod unwatched_addresses;

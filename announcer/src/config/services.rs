@@ -68,13 +68,13 @@ define_settings! {
             flag: "poolsNamespace", variable: "KUBEVIP_NAMESPACE",
             default: "kube-system", since: "0.3.0", parser: parse_text,
             value_name: "NAMESPACE",
-            help: "Namespace of the ConfigMap with the address pools, for tenant_isolation.",
+            help: "Namespace of the ConfigMap with the address pools and BGP peers.",
         }
         POOLS_CONFIG_MAP: String {
             flag: "poolsConfigMap", variable: "KUBEVIP_CONFIG_MAP",
             default: "kubevip", since: "0.3.0", parser: parse_text,
             value_name: "NAME",
-            help: "Name of the ConfigMap with the address pools, for tenant_isolation.",
+            help: "Name of the ConfigMap with the address pools and BGP peers.",
         }
     ];
 }

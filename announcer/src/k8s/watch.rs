@@ -3,6 +3,7 @@
 use crate::config::DaemonConfig;
 use crate::k8s::cluster_id::{self, ClusterIdTask};
 use crate::k8s::nodes::{NodeNeeds, watch_nodes};
+use crate::k8s::pools::{SeenServices, watch_pools};
 use crate::k8s::unwatched_addresses::UnwatchedAddresses;
 use announcer_core::bgp::node_peers::read;
 use announcer_core::model::bgp_peer::NodePeers;
@@ -19,11 +20,10 @@ use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
 use shared::kube_client::KubeConnection;
 use shared::kube_client::connector::ApiServers;
-use shared::watch::config_map::{ConfigMapUpdate, watch_config_map};
 use shared::watch::{WatchUpdate, watch_objects};
 use std::net::{IpAddr, SocketAddr};
-use tokio::sync::mpsc;
-use types::kubernetes::{NodeName, ObjectKey, Service};
+use tokio::sync::{mpsc, watch};
+use types::kubernetes::{NodeName, Service};
 use types::labels::Labels;
 
 /// Returns the watches that the controller needs, with their names. Services and EndpointSlices are those of the configured
@@ -44,12 +44,20 @@ pub fn cluster_watches(
             |servers| watch_api_server_endpoints(client(), Some(servers), events_tx()).boxed();
         return servers.map(|servers| ("API server watch", watch(servers))).into_iter().collect();
     }
-    let needs_labels = config.planner.tenant_pools.is_some();
+    let isolates_tenants = config.planner.tenant_pools.is_some();
+    let (seen_tx, seen_rx) = watch::channel(SeenServices::default());
     let mut watches = vec![
         (
             "Service watch",
-            watch_services(client(), namespace.clone(), needs_labels, cluster_id, events_tx())
-                .boxed(),
+            watch_services(
+                client(),
+                namespace.clone(),
+                isolates_tenants,
+                seen_tx,
+                cluster_id,
+                events_tx(),
+            )
+            .boxed(),
         ),
         (
             "EndpointSlice watch",
@@ -57,20 +65,10 @@ pub fn cluster_watches(
         ),
         ("Node watch", watch_nodes(nodes, unwatched, events_tx()).boxed()),
     ];
-    if let Some(key) = config.planner.tenant_pools.clone() {
-        watches.push(("ConfigMap watch", watch_tenant_pools(client(), key, events_tx()).boxed()));
-    }
+    let key = config.planner.pools_config_map.clone();
+    let pools = watch_pools(client(), key, isolates_tenants, seen_rx, events_tx());
+    watches.push(("ConfigMap watch", pools.boxed()));
     watches
-}
-
-async fn watch_tenant_pools(client: Client, key: ObjectKey, events_tx: mpsc::Sender<Event>) {
-    let to_event = |update| {
-        Some(match update {
-            ConfigMapUpdate::Data(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),
-            ConfigMapUpdate::Forbidden => Event::Cluster(ClusterEvent::PoolsForbidden),
-        })
-    };
-    watch_config_map(client, key, to_event, events_tx).await;
 }
 
 /// Watches Services, in `namespace` or in all, once the cluster is identified. Of those of another type than LoadBalancer only
@@ -79,13 +77,15 @@ async fn watch_services(
     client: Client,
     namespace: Option<String>,
     needs_labels: bool,
+    seen_tx: watch::Sender<SeenServices>,
     cluster_id: ClusterIdTask,
     events_tx: mpsc::Sender<Event>,
 ) {
     let state_rx = cluster_id.subscribe();
     let load_balancer_services = async {
         cluster_id::wait_until_known(state_rx).await;
-        watch_load_balancer_services(client, namespace, needs_labels, events_tx.clone()).await;
+        watch_load_balancer_services(client, namespace, needs_labels, seen_tx, events_tx.clone())
+            .await;
     };
     tokio::join!(cluster_id.run(events_tx.clone()), load_balancer_services);
 }
@@ -94,6 +94,7 @@ async fn watch_load_balancer_services(
     client: Client,
     namespace: Option<String>,
     needs_labels: bool,
+    seen_tx: watch::Sender<SeenServices>,
     events_tx: mpsc::Sender<Event>,
 ) {
     let api: Api<ServiceObject> = match &namespace {
@@ -103,12 +104,21 @@ async fn watch_load_balancer_services(
     let to_events = |observed: WatchUpdate<(Service, Box<[IpAddr]>)>| {
         let (key, ips, event) = match observed {
             WatchUpdate::Applied((service, ips)) => {
+                if service.pool_mark().is_some() {
+                    seen_tx.send_modify(|seen| seen.has_mark = true);
+                }
                 (service.key.clone(), ips, Event::Cluster(ClusterEvent::for_service(service)))
             }
             WatchUpdate::Deleted(key) => {
                 (key.clone(), Box::default(), Event::Cluster(ClusterEvent::ServiceDeleted(key)))
             }
-            WatchUpdate::Synced => return vec![Event::Cluster(ClusterEvent::ServicesSynced)],
+            WatchUpdate::Synced => {
+                seen_tx.send_modify(|seen| seen.is_listed = true);
+                return vec![
+                    Event::Cluster(ClusterEvent::PoolsRequested),
+                    Event::Cluster(ClusterEvent::ServicesSynced),
+                ];
+            }
             WatchUpdate::Forbidden => return Vec::new(),
         };
         vec![
@@ -121,7 +131,7 @@ async fn watch_load_balancer_services(
     let trim = move |object| {
         let ips = convert::cluster_ips(&object);
         let mut service = convert::convert_service(object);
-        // Only the selectors of pools read labels. Without pools they would cost memory on every node for nothing.
+        // Only the selectors of pools read labels. Without tenants they would cost memory on every node for nothing.
         if !needs_labels {
             service.options.labels = Labels::default();
         }

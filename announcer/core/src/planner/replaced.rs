@@ -84,6 +84,11 @@ impl ReplacedServices {
             service.load_balancer_ip.clone_from(&known.load_balancer_ip);
             // The pool may name one.
             service.interface = service.interface.take().or_else(|| known.interface.clone());
+            // Without its mark, the default settings would announce an address that was withheld.
+            if let Some(mark) = known.pool_mark() {
+                let options = service.options.allocation.get_or_insert_default();
+                options.announced_by_pool = Some(mark.to_owned());
+            }
         }
     }
 

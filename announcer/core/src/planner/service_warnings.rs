@@ -124,6 +124,8 @@ fn not_announced_warning(
         Reason::LimitExceeded(_) => ServiceWarning::LimitExceeded(detail()),
         Reason::InterfaceInvalid(_) => ServiceWarning::InterfaceInvalid(detail()),
         Reason::NotAllowed(_) | Reason::PoolsUnreadable(_) => ServiceWarning::NotAllowed(detail()),
+        // Usual for a moment after an edit of a pool, so the warning is a delayed one.
+        Reason::PoolUnknown(_) => ServiceWarning::NotAnnounced(detail()),
         Reason::ModeUnsupported(mode) => ServiceWarning::ModeUnsupported(*mode),
     })
 }

@@ -1,0 +1,101 @@
+//! Watches the ConfigMap with the pools and BGP peers. Older roles do not allow that, which is no error until a Service needs it.
+
+use announcer_core::model::state::cluster::ClusterEvent;
+use announcer_core::planner::state::Event;
+use kube::Client;
+use shared::watch::config_map::{ConfigMapUpdate, read_config_map, watch_config_map};
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+use types::kubernetes::ObjectKey;
+
+/// Time between reads while RBAC denies them and no Service needs them. A watch is renewed about as often.
+const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(300);
+
+/// What the watch of Services has seen so far.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct SeenServices {
+    /// The initial list is complete.
+    pub(super) is_listed: bool,
+    /// A Service had the mark of a pool that says where or how it is announced.
+    pub(super) has_mark: bool,
+}
+
+/// Sends each version of the ConfigMap `key`. With `is_required`, a missing right is an error from the start.
+pub(super) async fn watch_pools(
+    client: Client,
+    key: ObjectKey,
+    is_required: bool,
+    services_rx: watch::Receiver<SeenServices>,
+    events_tx: mpsc::Sender<Event>,
+) {
+    if !is_required {
+        wait_until_allowed_or_needed(
+            || read_config_map(client.clone(), &key),
+            services_rx,
+            &events_tx,
+        )
+        .await;
+    }
+    watch_config_map(client, key, |update| Some(pools_event(update)), events_tx).await;
+}
+
+/// Sends what `read` returns. Unlike a watch, it neither warns nor retries quickly when RBAC denies access.
+async fn wait_until_allowed_or_needed<F: Future<Output = Option<ConfigMapUpdate>>>(
+    read: impl Fn() -> F,
+    mut services_rx: watch::Receiver<SeenServices>,
+    events_tx: &mpsc::Sender<Event>,
+) {
+    // In this order the ConfigMap is at least as new as the marks on the Services. And a refusal is real: an API server that
+    // has just started refuses everything, including that list.
+    if services_rx.wait_for(|seen| seen.is_listed).await.is_err() {
+        return;
+    }
+    let mut was_forbidden = false;
+    loop {
+        if let Some(update) = read().await {
+            was_forbidden = update == ConfigMapUpdate::Forbidden;
+            if events_tx.send(pools_event(update)).await.is_err() {
+                return;
+            }
+        }
+        if !was_forbidden {
+            return;
+        }
+        if timeout(FORBIDDEN_RETRY_DELAY, services_rx.wait_for(|seen| seen.has_mark)).await.is_ok()
+        {
+            return;
+        }
+    }
+}
+
+fn pools_event(update: ConfigMapUpdate) -> Event {
+    Event::Cluster(match update {
+        ConfigMapUpdate::Data(data) => ClusterEvent::PoolsChanged(data),
+        ConfigMapUpdate::Forbidden => ClusterEvent::PoolsForbidden,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+
+    #[tokio::test]
+    async fn forbidden_config_map_is_read_once_until_a_service_needs_it() {
+        let (services_tx, services_rx) = watch::channel(SeenServices::default());
+        let (events_tx, mut events_rx) = mpsc::channel(8);
+        let read = || std::future::ready(Some(ConfigMapUpdate::Forbidden));
+        let mut waiting = Box::pin(wait_until_allowed_or_needed(read, services_rx, &events_tx));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(events_rx.try_recv().is_err(), "read before the Services");
+
+        services_tx.send_modify(|seen| seen.is_listed = true);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert_eq!(events_rx.try_recv(), Ok(Event::Cluster(ClusterEvent::PoolsForbidden)));
+        assert!(events_rx.try_recv().is_err(), "read again");
+
+        services_tx.send_modify(|seen| seen.has_mark = true);
+        assert!(waiting.now_or_never().is_some());
+    }
+}
