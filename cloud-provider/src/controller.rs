@@ -41,8 +41,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use types::annotations::{
-    ALLOCATED_FOR, ALLOCATED_FROM, CLEANUP_FINALIZER, FENCE, IMPLEMENTATION_LABEL,
-    LOADBALANCER_IPS, REFUSED_ADDRESSES, SERVICE_INTERFACE,
+    ALLOCATED_FOR, ALLOCATED_FROM, ANNOUNCED_BY_POOL, CLEANUP_FINALIZER, FENCE,
+    IMPLEMENTATION_LABEL, LOADBALANCER_IPS, REFUSED_ADDRESSES, SERVICE_INTERFACE,
 };
 use types::kubernetes::{ObjectKey, ResourceVersion, ServiceKey};
 use types::state_machine::Time;
@@ -388,6 +388,7 @@ impl VersionedPatch for AddressPatch {
             field_edit(ALLOCATED_FROM, &write.allocated_from),
             field_edit(ALLOCATED_FOR, &write.allocated_for),
             field_edit(REFUSED_ADDRESSES, &write.refused_addresses),
+            field_edit(ANNOUNCED_BY_POOL, &write.pool_mark),
         ];
         let annotations: Map<_, _> = annotations.into_iter().flatten().collect();
         if !annotations.is_empty() {
@@ -435,6 +436,9 @@ impl Display for AddressPatch {
             }
             (Edit::Keep, None) if self.write.refused_addresses != Edit::Keep => {
                 f.write_str("updated refused addresses")
+            }
+            (Edit::Keep, None) if self.write.pool_mark != Edit::Keep => {
+                write!(f, "updated {ANNOUNCED_BY_POOL}")
             }
             (Edit::Keep, _) => f.write_str("added label and finalizer"),
         }

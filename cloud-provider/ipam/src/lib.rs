@@ -23,6 +23,7 @@ pub mod free_addresses;
 mod moves;
 pub mod plan;
 mod pool_choice;
+mod pool_marks;
 pub mod pools_report;
 mod port_ranges;
 pub mod reconcile;

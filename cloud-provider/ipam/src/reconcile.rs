@@ -311,6 +311,7 @@ impl IpamState {
             self.plan_fencing_update(key);
         }
         self.plan_refused_addresses(key);
+        self.plan_pool_mark(key);
         self.update_outside_pool_warning(key);
         let next = self.waiting.set_shortage(key, shortage);
         self.to_reconcile.extend(next);

@@ -1,6 +1,6 @@
 //! Writes to a Service which of its fixed addresses a named pool does not admit it to.
 //!
-//! Unless tenants are isolated, nodes do not read the pools and would announce these addresses. And the next leader would take
+//! Unless tenants are isolated, nodes do not check most pools and would announce these addresses. And the next leader would take
 //! them for assigned if the Service has our label from an earlier address.
 
 use crate::refusal::RefusalReason;

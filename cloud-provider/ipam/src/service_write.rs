@@ -63,6 +63,9 @@ pub struct ServiceWrite {
     /// The annotation [`types::annotations::REFUSED_ADDRESSES`].
     #[serde(default)]
     pub refused_addresses: Edit<String>,
+    /// The annotation [`types::annotations::ANNOUNCED_BY_POOL`].
+    #[serde(default)]
+    pub pool_mark: Edit<String>,
     /// The complete new list of finalizers; `None`: unchanged.
     pub finalizers: Option<Vec<String>>,
     /// The ConfigMap key of the pool that addresses were taken from, for the Event; it is not written to the Service.
@@ -85,6 +88,7 @@ impl ServiceWrite {
             allocated_from: Edit::Keep,
             allocated_for: Edit::Keep,
             refused_addresses: Edit::Keep,
+            pool_mark: Edit::Keep,
             finalizers: None,
             pool: None,
         }
@@ -157,6 +161,7 @@ impl ServiceWrite {
             allocated_from: Edit::remove_if(allocated_from(service).is_some()),
             allocated_for: Edit::remove_if(allocated_for(service).is_some()),
             refused_addresses: Edit::remove_if(service.refused_addresses().is_some()),
+            pool_mark: Edit::remove_if(service.pool_mark().is_some()),
             ..Self::remove_finalizer(service)
         }
     }
@@ -175,6 +180,7 @@ impl ServiceWrite {
             ("allocatedFrom", &self.allocated_from),
             ("allocatedFor", &self.allocated_for),
             ("refusedAddresses", &self.refused_addresses),
+            ("poolMark", &self.pool_mark),
         ];
         for (name, edit) in edits {
             if !edit.is_keep() {
@@ -202,6 +208,7 @@ impl ServiceWrite {
             &self.allocated_from,
             &self.allocated_for,
             &self.refused_addresses,
+            &self.pool_mark,
         ];
         !texts.iter().all(|text| text.is_keep()) || self.finalizers.is_some()
     }

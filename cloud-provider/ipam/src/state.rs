@@ -164,9 +164,9 @@ impl IpamState {
         &self.plan
     }
 
-    /// Returns the errors of the pools, one for each invalid key.
+    /// Returns the errors of the pools and peers, one for each invalid key.
     pub fn pool_faults(&self) -> impl Iterator<Item = &ParsePoolsError> {
-        self.pools.iter().flat_map(Pools::faults)
+        self.pools.iter().flat_map(|pools| pools.faults().chain(pools.peer_faults()))
     }
 
     /// Returns the usage of each valid pool, one entry per address family.
@@ -298,6 +298,7 @@ impl IpamState {
         self.update_port_tracking();
         self.to_reconcile.extend(self.plan.refusals.keys().cloned());
         self.to_reconcile.append(&mut self.waiting_for_pools);
+        self.requeue_wrong_marks();
         if let Some(before) = before {
             self.update_outside_pool_addresses(&before);
         }

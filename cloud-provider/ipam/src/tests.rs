@@ -12,6 +12,7 @@ mod metallb;
 mod naive;
 mod named_pools;
 mod ownership;
+mod pool_marks;
 mod random;
 mod random_named_pools;
 mod release;

@@ -63,6 +63,10 @@ pub(super) fn apply_write(write: &ServiceWrite, service: &mut Service) {
         edit_text(&write.allocated_from, &mut options.allocated_from);
         edit_text(&write.allocated_for, &mut options.allocated_for);
     }
+    if write.pool_mark != Edit::Keep {
+        let options = service.options.allocation.get_or_insert_default();
+        edit_text(&write.pool_mark, &mut options.announced_by_pool);
+    }
     if write.refused_addresses != Edit::Keep {
         let options = service.options.allocation.get_or_insert_default();
         edit_text(&write.refused_addresses, &mut options.refused_addresses);

@@ -13,6 +13,7 @@ fn one_patch_has_all_changes_and_nothing_else() {
         allocated_from: Edit::Set("dmz".to_owned()),
         allocated_for: Edit::Remove,
         refused_addresses: Edit::Keep,
+        pool_mark: Edit::Keep,
         finalizers: Some(vec!["f".to_owned()]),
         pool: None,
     };
