@@ -97,7 +97,13 @@ spec:
   - name: withoutAddresses   # CEL has no YAML parser, so this is all that is checked of a named pool
     expression: >-
       variables.changed.filter(key, key.startsWith('pool-') && key != 'pool-' && !object.data[key].matches(r'(?i)addresses\W*:'))
+  - name: peersWithoutAddress
+    expression: >-
+      variables.changed.filter(key, key.startsWith('peer-') && key != 'peer-' && !object.data[key].matches(r'(?i)(address|interface)\W*:'))
   validations:
+  - expression: size(variables.peersWithoutAddress) == 0
+    messageExpression: >-
+      variables.peersWithoutAddress.join(', ') + ' has no field address; write for example address: 192.0.2.1'
   - expression: size(variables.withoutAddresses) == 0
     messageExpression: >-
       variables.withoutAddresses.join(', ') + ' has no field addresses; write for example addresses: 192.0.2.0/24'

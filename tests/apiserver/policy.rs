@@ -102,6 +102,13 @@ async fn policy_refuses_exactly_what_the_parser_refuses() -> Result<()> {
         assert_eq!(guarded.says(&named).await?.is_none(), is_valid, "{value:?}");
         assert_eq!(parser(named).is_ok(), is_valid, "{value:?}");
     }
+    for (value, is_valid) in [
+        ("{address: gateway, as: 64501}", true),
+        ("interface: eth1", true),
+        ("192.0.2.1:64501", false),
+    ] {
+        assert_eq!(guarded.says(&data("peer-a", value)).await?.is_none(), is_valid, "{value:?}");
+    }
     let (mut accepted, mut refused) = (0, 0);
     for seed in 0..500 {
         let value = by_chance(seed);

@@ -10,8 +10,8 @@ use types::address::Family;
 use types::kubernetes::ServiceKey;
 use types::pools::{
     ALLOW_FEATURES_PREFIX, ALLOW_SHARE_PREFIX, Feature, GLOBAL_SCOPE, INTERFACE_PREFIX,
-    NAMED_POOL_PREFIX, ParsePoolsError, PoolEntry, Pools, SEARCH_ORDER_KEY, SKIP_ENDS_KEY,
-    elements, is_pool_key, parse_pool_entry, pool_name, shadowed_by,
+    NAMED_POOL_PREFIX, PEER_PREFIX, ParsePoolsError, PoolEntry, Pools, SEARCH_ORDER_KEY,
+    SKIP_ENDS_KEY, elements, is_pool_key, parse_pool_entry, peer_name, pool_name, shadowed_by,
 };
 use types::settings::parse_go_bool;
 use types::spelling::most_similar;
@@ -58,6 +58,7 @@ pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> 
     let mut findings = check_keys(data, namespaces);
     let pools = Pools::parse(data);
     findings.extend(check_named_pools(&pools, namespaces));
+    findings.extend(check_peers(&pools));
     let has_cloud = snapshot.as_ref().is_some_and(|snapshot| snapshot.has_cloud);
     if !has_cloud && !pools.has_named() && !data.keys().any(|key| is_pool_key(key)) {
         let message = "the ConfigMap has no address pool, so no Service would get an address: add one, for example cidr-global";
@@ -260,7 +261,10 @@ fn check_keys(
 
 fn check_unknown_key(key: &str) -> Option<Finding> {
     let finding = |message: String| Some(Finding::for_key(key, Rule::KeyUnknown, message));
-    if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key) || pool_name(key).is_some() {
+    if [SEARCH_ORDER_KEY, SKIP_ENDS_KEY].contains(&key)
+        || pool_name(key).is_some()
+        || peer_name(key).is_some()
+    {
         return None;
     }
     if key == LEGACY_KEY {
@@ -277,7 +281,7 @@ fn check_unknown_key(key: &str) -> Option<Finding> {
         None => finding(match suggest_key(key) {
             Some(suggestion) => format!("unknown key, did you mean {suggestion}?"),
             None => format!(
-                "unknown key, valid keys are {NAMED_POOL_PREFIX}<name>, {}<namespace>, {SEARCH_ORDER_KEY} and {SKIP_ENDS_KEY}",
+                "unknown key, valid keys are {NAMED_POOL_PREFIX}<name>, {PEER_PREFIX}<name>, {}<namespace>, {SEARCH_ORDER_KEY} and {SKIP_ENDS_KEY}",
                 NAMESPACED_PREFIXES.join("<namespace>, ")
             ),
         }),
@@ -307,8 +311,11 @@ fn suggest_key(key: &str) -> Option<String> {
     let splits =
         plain.match_indices('-').filter_map(|(at, _)| plain.split_at_checked(at.saturating_add(1)));
     let mut suggestion = splits.filter_map(|(head, scope)| {
-        let prefix = most_similar(head, NAMESPACED_PREFIXES.into_iter().chain([NAMED_POOL_PREFIX]))
-            .filter(|_| is_namespace(scope))?;
+        let prefix = most_similar(
+            head,
+            NAMESPACED_PREFIXES.into_iter().chain([NAMED_POOL_PREFIX, PEER_PREFIX]),
+        )
+        .filter(|_| is_namespace(scope))?;
         Some(format!("{prefix}{scope}"))
     });
     suggestion.next_back()
@@ -377,6 +384,10 @@ pub enum Rule {
     PoolTooSmall,
     /// The value of an option is invalid.
     OptionValue,
+    /// A BGP peer is invalid.
+    PeerSyntax,
+    /// A pool names a BGP peer that has no key.
+    PeerUnknown,
     /// The object has no namespace.
     NamespaceMissing,
     /// A part of the object is ignored.
@@ -403,7 +414,7 @@ pub enum Rule {
 
 impl Rule {
     /// All rules, errors first.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 22] = [
         Self::NotYaml,
         Self::NoConfigMap,
         Self::Repeated,
@@ -413,6 +424,8 @@ impl Rule {
         Self::PoolGivesNothing,
         Self::PoolTooSmall,
         Self::OptionValue,
+        Self::PeerSyntax,
+        Self::PeerUnknown,
         Self::NamespaceMissing,
         Self::NotRead,
         Self::NoPools,
@@ -438,7 +451,9 @@ impl Rule {
             | Self::PoolEmpty
             | Self::PoolGivesNothing
             | Self::PoolTooSmall
-            | Self::OptionValue => Severity::Error,
+            | Self::OptionValue
+            | Self::PeerSyntax
+            | Self::PeerUnknown => Severity::Error,
             Self::NamespaceMissing
             | Self::NotRead
             | Self::NoPools
@@ -483,6 +498,26 @@ fn check_named_pools(pools: &Pools, namespaces: Option<&BTreeSet<String>>) -> Ve
                 None => format!("namespaces: namespace {name} does not exist yet"),
             };
             findings.push(Finding::for_key(&pool.key, Rule::NamespaceUnknown, message));
+        }
+    }
+    findings
+}
+
+/// Returns the errors of BGP peers, and of pools that name a peer without a key.
+fn check_peers(pools: &Pools) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for error in pools.peer_faults() {
+        if let ParsePoolsError::Named { key, fault } = error {
+            findings.push(Finding::for_key(key, Rule::PeerSyntax, fault));
+        }
+    }
+    let known: BTreeSet<&str> = pools.peers().map(|(name, _)| name).collect();
+    for pool in pools.valid_named() {
+        let Some(announcement) = &pool.announcement else { continue };
+        for name in announcement.peers.iter().filter(|name| !known.contains(name.as_str())) {
+            let message =
+                format!("peers: there is no key {PEER_PREFIX}{name}; add it, or correct the name");
+            findings.push(Finding::for_key(&pool.key, Rule::PeerUnknown, message));
         }
     }
     findings

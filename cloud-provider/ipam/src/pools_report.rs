@@ -56,6 +56,9 @@ pub struct PoolCount {
     pub shadowed_by: Option<String>,
     /// Whether a DHCP server assigns the addresses. Then there are no counts.
     pub dhcp: bool,
+    /// The fields that say where and how it is announced.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub announcement: Option<String>,
     /// The usage.
     #[serde(flatten)]
     pub counts: Option<PoolUsage>,
@@ -184,6 +187,7 @@ impl IpamState {
             pool: pool.to_owned(),
             family,
             dhcp: counts.is_none(),
+            announcement: describe_announcement(pools, pool),
             counts,
         };
         let counted =
@@ -253,6 +257,11 @@ impl IpamState {
         all.sort_by(|one, other| (&one.namespace, &one.name).cmp(&(&other.namespace, &other.name)));
         all
     }
+}
+
+fn describe_announcement(pools: &Pools, key: &str) -> Option<String> {
+    let pool = pools.get(key)?.as_ref().ok()?;
+    Some(pool.announcement.as_ref()?.describe())
 }
 
 fn waiting_service(key: &ServiceKey, reason: String, message: String) -> WaitingService {

@@ -9,7 +9,7 @@ use crate::config::ClusterOptions;
 use anyhow::{Context, ensure};
 use ipam::check_config_map::{Finding, Rule, Severity, validate};
 use ipam::state::Snapshot;
-use parsed_pools::{ParsedPool, parse_pools, pool_table};
+use parsed_pools::{ParsedPool, announcement_table, parse_pools, pool_table};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use serde_saphyr::UserMessageFormatter;
@@ -201,6 +201,7 @@ impl CheckResult {
         let has_named_pool = self.pools.iter().any(|parsed| pool_name(&parsed.pool).is_some());
         if has_named_pool || (!self.pools.is_empty() && !self.services.is_empty()) {
             parts.push(pool_table(&self.pools));
+            parts.extend(announcement_table(&self.pools));
         }
         if !self.services.is_empty() {
             parts.push(service_table(&self.services));

@@ -134,7 +134,9 @@ fn pool_row(count: &PoolCount) -> [String; 6] {
     };
     let shadowed =
         count.shadowed_by.iter().map(|first| format!("unused, {first} takes precedence"));
-    let notes: Vec<_> = count.dhcp.then(|| "DHCP".to_owned()).into_iter().chain(shadowed).collect();
+    let mut notes: Vec<_> =
+        count.dhcp.then(|| "DHCP".to_owned()).into_iter().chain(shadowed).collect();
+    notes.extend(count.announcement.clone());
     [count.pool.clone(), count.family.to_string(), size, used, free, notes.join("; ")]
 }
 

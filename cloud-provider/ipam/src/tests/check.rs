@@ -144,7 +144,7 @@ fn unknown_key_without_a_suggestion_lists_the_valid_keys() {
             expected(
                 Rule::KeyUnknown,
                 &format!(
-                    "{key}: unknown key, valid keys are pool-<name>, cidr-<namespace>, range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
+                    "{key}: unknown key, valid keys are pool-<name>, peer-<name>, cidr-<namespace>, range-<namespace>, allow-share-<namespace>, allow-features-<namespace>, interface-<namespace>, search-order and skip-end-ips-in-cidr"
                 )
             )
         );
@@ -208,6 +208,22 @@ fn overlapping_pools_are_reported_once() {
             "cidr-global: overlaps with cidr-shop (from 192.0.2.5) and cidr-lab (from 192.0.2.64): the common addresses are assigned only once, but count in both pools"
         )
     );
+}
+
+#[test]
+fn invalid_and_missing_peers_are_errors() {
+    let found = findings_without_cluster(&[
+        ("peer-a", "{address: gateway, as: 64501}"),
+        ("peer-b", "{address: gateway, as: 0}"),
+        ("pool-public", "{addresses: 192.0.2.1, announce: bgp, peers: [a, b, c]}"),
+    ]);
+    let invalid =
+        expected(Rule::PeerSyntax, "peer-b: as: 0 is not a whole number from 1 to 4294967295");
+    let missing = expected(
+        Rule::PeerUnknown,
+        "pool-public: peers: there is no key peer-c; add it, or correct the name",
+    );
+    assert_eq!(found, [invalid, missing].concat());
 }
 
 #[test]

@@ -4,7 +4,7 @@ use serde::Serialize;
 use shared::cli::format_table;
 use std::collections::BTreeMap;
 use types::address::Family;
-use types::pools::{Pool, Pools, Supply, vip_from_number};
+use types::pools::{Pool, PoolAnnouncement, Pools, Supply, vip_from_number};
 
 /// A valid pool. The JSON form is documented in docs/reference/cli.md.
 #[derive(Debug, Serialize)]
@@ -17,6 +17,8 @@ pub(super) struct ParsedPool {
     namespaces: Vec<String>,
     services: Vec<String>,
     priority: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    announcement: Option<String>,
 }
 
 /// Returns the valid pools, ordered by key.
@@ -31,6 +33,7 @@ pub(super) fn parse_pools(data: &BTreeMap<String, String>) -> Vec<ParsedPool> {
             namespaces: namespaces(pool),
             services: pool.rules.services.iter().map(ToString::to_string).collect(),
             priority: pool.rules.priority,
+            announcement: pool.announcement.as_ref().map(PoolAnnouncement::describe),
         });
     }
     parsed
@@ -68,6 +71,18 @@ fn ranges(pool: &Pool, family: Family) -> Vec<String> {
 pub(super) fn pool_table(pools: &[ParsedPool]) -> String {
     let rows: Vec<_> = pools.iter().map(pool_row).collect();
     format_table(["POOL", "AUTO-ASSIGN", "PRIORITY", "NAMESPACES", "SERVICES", "ADDRESSES"], &rows)
+}
+
+/// Returns the table of the pools that say where or how they are announced, if there are any.
+pub(super) fn announcement_table(pools: &[ParsedPool]) -> Option<String> {
+    let rows: Vec<_> = pools
+        .iter()
+        .filter_map(|pool| Some([pool.pool.clone(), pool.announcement.clone()?]))
+        .collect();
+    if rows.is_empty() {
+        return None;
+    }
+    Some(format_table(["POOL", "ANNOUNCEMENT"], &rows))
 }
 
 fn pool_row(pool: &ParsedPool) -> [String; 6] {

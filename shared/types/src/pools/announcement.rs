@@ -144,9 +144,9 @@ impl PoolAnnouncement {
         Ok(Some(announcement))
     }
 
-    /// Returns the fields that are set, each with its value, for reports.
+    /// Returns the fields that are set, for reports: `announce: bgp; peers: a, b`.
     #[must_use]
-    pub fn describe(&self) -> Vec<(&'static str, String)> {
+    pub fn describe(&self) -> String {
         let interface = match &self.interface {
             Some(PoolInterface::Auto) => "auto".to_owned(),
             Some(PoolInterface::FirstOf(names)) => names.join(" or "),
@@ -155,7 +155,7 @@ impl PoolAnnouncement {
         let mut communities = texts(&self.attributes.communities);
         communities.extend(texts(&self.attributes.large_communities));
         communities.extend(texts(&self.attributes.extended_communities));
-        let mut fields = vec![
+        let fields = [
             ("announce", texts(self.announce).concat()),
             ("nodes", texts(&self.nodes).join(" or ")),
             ("preferred-nodes", texts(&self.preferred_nodes).join(" or ")),
@@ -168,8 +168,8 @@ impl PoolAnnouncement {
             ("aggregation", texts(self.aggregation.v4).concat()),
             ("aggregation-v6", texts(self.aggregation.v6).concat()),
         ];
-        fields.retain(|(_, value)| !value.is_empty());
-        fields
+        let set = fields.iter().filter(|(_, value)| !value.is_empty());
+        set.map(|(name, value)| format!("{name}: {value}")).collect::<Vec<_>>().join("; ")
     }
 }
 
