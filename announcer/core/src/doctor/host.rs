@@ -92,6 +92,9 @@ fn node_error_finding(error: &NodeError) -> Finding {
         NodeError::RequestedInterfaceMissing(name) => {
             format!("correct the annotation of the Services, or give this node an interface {name}")
         }
+        NodeError::PoolInterfaceMissing { pool, .. } => {
+            format!("compare the key pool-{pool} with what \"ip link\" shows")
+        }
         NodeError::InterfaceWithoutMac(_) => {
             "announce on an Ethernet interface (vip_interface), or by BGP".to_owned()
         }

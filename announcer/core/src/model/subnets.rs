@@ -96,6 +96,17 @@ impl KnownSubnets {
             .any(|subnet| self.live.contains(&subnet) && !self.nodes_with(subnet, scope).is_empty())
     }
 
+    /// Returns whether `vip` is the first or last address of a published IPv4 subnet. A /31 has no such addresses (RFC 3021).
+    pub(crate) fn is_network_or_broadcast(&self, vip: Vip) -> bool {
+        let ip = vip.ip();
+        if self.is_empty() || ip.is_ipv6() {
+            return false;
+        }
+        with_supernets(IpNet::from(ip))
+            .filter(|subnet| subnet.prefix_len() < 31 && self.by_subnet.contains_key(subnet))
+            .any(|subnet| subnet.network() == ip || subnet.broadcast() == ip)
+    }
+
     fn nodes_with(&self, subnet: IpNet, scope: &SubnetScope) -> Vec<&NodeName> {
         let mut nodes = Vec::new();
         for node in self.by_subnet.get(&subnet).into_iter().flatten() {

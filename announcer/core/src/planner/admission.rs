@@ -1,5 +1,6 @@
 //! Decides whether a Service may have what it requests, whatever other Services request.
 
+use crate::model::announcement::Announcement;
 use crate::model::config::Config;
 use crate::model::interface::{AddressOwner, InterfaceName};
 use crate::model::problems::NotAnnouncedReason;
@@ -48,15 +49,12 @@ pub(super) fn admitted_vips(
     let PlannerState { common: state, features } = all;
     check_scope(service, config)?;
     state.cluster.tenant_rules.check_features(service)?;
-    let interface =
-        service.interface.as_deref().map(str::trim).filter(|name| config.arp && !name.is_empty());
-    if let Some(Err(error)) = interface.map(str::parse::<InterfaceName>) {
-        return Err(NotAnnouncedReason::InterfaceInvalid(format!("{SERVICE_INTERFACE}: {error}")));
-    }
     let requests = features
         .addresses_of(service, &state.cluster)
         .map_err(NotAnnouncedReason::AddressInvalid)?;
     let vips: Vec<Vip> = requests.iter().filter_map(|request| request.vip()).collect();
+    let pool = vips.first().and_then(|vip| state.cluster.pools.of(*vip));
+    check_interface_name(service, &Announcement::resolve(config, pool, false))?;
     if vips.is_empty() {
         let missing = features.missing_address(service, &requests).map(Box::new);
         return Err(
@@ -68,6 +66,21 @@ pub(super) fn admitted_vips(
     }
     state.cluster.pools.check(service, &vips, &config.pools_config_map)?;
     Ok(vips)
+}
+
+fn check_interface_name(
+    service: &Service,
+    announcement: &Announcement,
+) -> Result<(), NotAnnouncedReason> {
+    // An annotation without effect must not cost a Service its address.
+    if !announcement.layer2 || announcement.pool_with_interface().is_some() {
+        return Ok(());
+    }
+    let interface = service.interface.as_deref().map(str::trim).filter(|name| !name.is_empty());
+    if let Some(Err(error)) = interface.map(str::parse::<InterfaceName>) {
+        return Err(NotAnnouncedReason::InterfaceInvalid(format!("{SERVICE_INTERFACE}: {error}")));
+    }
+    Ok(())
 }
 
 fn check_address(
@@ -91,8 +104,15 @@ fn check_address(
             "the cloud provider has refused {vip}, because its pool does not admit the Service: request another address, or none"
         )));
     }
-    host.reserved_purpose(vip, service)
-        .map_or(Ok(()), |purpose| Err(NotAnnouncedReason::HostAddress(detail(purpose))))
+    if let Some(purpose) = host.reserved_purpose(vip, service) {
+        return Err(NotAnnouncedReason::HostAddress(detail(purpose)));
+    }
+    // The nodes of that subnet remove it from the status, so this node must not write it again.
+    if state.cluster.subnets.is_network_or_broadcast(vip) && !service.has_in_status(vip) {
+        let purpose = "the network or broadcast address of the subnet of other nodes";
+        return Err(NotAnnouncedReason::HostAddress(detail(purpose)));
+    }
+    Ok(())
 }
 
 /// Addresses that have another purpose on this host or its networks. Other nodes may not know them.

@@ -28,6 +28,9 @@ pub(super) fn status_updates(
     let (mut updates, mut probes) = (BTreeMap::new(), WantedProbes::new());
     let rule = ProbeRule::new(classified, resolver, planner_state);
     let mut after_probes = |eligible: &EligibleService<'_>| {
+        if rule.is_left_to_other_segment(eligible, config) {
+            return None;
+        }
         let wanted = rule.wanted_probes(eligible);
         let is_free = wanted.keys().all(|vip| state.ownership.probe_result(*vip) == Some(false));
         let is_in_use = wanted.keys().any(|vip| state.ownership.probe_result(*vip) == Some(true));
