@@ -41,6 +41,7 @@
 //! | `apiServerAddresses: [192.0.2.1]` | the addresses of all API servers |
 //! | `clusterIps: {default/kubernetes: [10.96.0.1]}` | cluster IPs of Services of any type |
 //! | `heard: [n2]` | other nodes whose hellos arrive |
+//! | `subnets: {nodes: {n1: 192.0.2.0/24}, expired: []}` | subnets that nodes have published for their `eth0`, and those that nobody renews |
 //! | `conflict: 192.0.2.10` | another host keeps answering for this address |
 //! | `probed: {192.0.2.10: true}` | whether a host answers for addresses that no node announces |
 //! | `pools: {cidr-shop: 192.0.2.8/29}` | the ConfigMap, with `tenant_isolation`; `null`: it does not exist |

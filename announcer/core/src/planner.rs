@@ -6,6 +6,7 @@
 //! ```
 
 mod admission;
+mod candidates;
 pub mod control_plane;
 pub mod features;
 pub mod groups;

@@ -1,6 +1,7 @@
 //! Status document for `kube-vip status` and, as JSON, for other programs. Fields may be added, but existing ones never
 //! change their meaning (docs/reference/cli.md).
 
+pub mod candidates;
 pub mod drain;
 mod former_names;
 
@@ -14,6 +15,7 @@ use crate::model::interface::InterfaceName;
 use crate::model::vip_groups::TakeoverReason;
 use crate::port_mapping::plan::PortMappingStatus;
 use crate::raft::RaftStatus;
+use crate::status::candidates::CandidatesStatus;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -43,6 +45,9 @@ pub struct Status {
     /// Addresses that every node which can serve them announces by routes, without an owner.
     #[serde(default)]
     pub routed: Vec<RoutedAddressStatus>,
+    /// Addresses of named pools and of subnets that only some nodes have, with their candidates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<CandidatesStatus>,
     /// Connections that are still served through former owners of their VIPs.
     #[serde(default)]
     pub kept_connections: Vec<KeptConnections>,
@@ -244,6 +249,8 @@ pub struct ServiceReport {
     pub services: Vec<ServiceStatus>,
     /// Addresses that several nodes announce at the same time.
     pub routed: Vec<RoutedAddressStatus>,
+    /// Pools and candidates of addresses.
+    pub candidates: Vec<CandidatesStatus>,
     /// DHCP leases.
     pub dhcp_leases: Vec<DhcpLeaseStatus>,
     /// Problems of this node that keep it from announcing some Services.
@@ -311,6 +318,7 @@ impl Status {
             services: context.services.services,
             routed: context.services.routed,
             kept_connections: kept.collect(),
+            candidates: context.services.candidates,
             dhcp_leases: context.services.dhcp_leases,
             dsr: Vec::new(),
             egress: Vec::new(),

@@ -118,6 +118,7 @@ fn services() -> ServiceReport {
         ..announced("default/db")
     };
     ServiceReport {
+        candidates: Vec::new(),
         dhcp_leases: Vec::new(),
         by_vip: BTreeMap::from([(vip(1), BTreeSet::from(keys))]),
         services: vec![announced("default/api"), waiting, announced("default/web")],

@@ -6,6 +6,7 @@ use crate::config::process::HTTP_ADDRESS;
 use crate::config::{self, Environment, http_address};
 use crate::{balancer, dhcp, dsr, egress, port_mapping, raft};
 use announcer_core::manifest::CONFIG_PATH;
+use announcer_core::status::candidates::CandidatesStatus;
 use announcer_core::status::drain::{DrainedAddress, SimulatedDrain};
 use announcer_core::status::{
     AddressStatus, InterfaceStatus, KeptConnections, MemberStatus, ServiceStatus, Status,
@@ -223,6 +224,10 @@ pub(crate) fn render_status(status: &Status) -> String {
     if !rows.is_empty() {
         parts.push(format_table(["FORMER OWNER", "INTERFACE", "ADDRESS", "CONNECTIONS"], &rows));
     }
+    let rows: Vec<_> = status.candidates.iter().flat_map(candidate_rows).collect();
+    if !rows.is_empty() {
+        parts.push(format_table(["ADDRESS", "POOL", "CANDIDATES", "OTHER NODES"], &rows));
+    }
     parts.extend(dsr::status::render(&status.dsr));
     parts.extend(egress::status::render(&status.egress));
     parts.extend(dhcp::status::render(&status.dhcp_leases));
@@ -284,6 +289,17 @@ fn group_row(group: &VipGroupStatus, address: Option<&AddressStatus>) -> [String
 fn not_announced_row(status: &ServiceStatus) -> Option<[String; 2]> {
     let why = || status.why.clone().unwrap_or_default();
     (!status.announced).then(|| [status.service.clone(), why()])
+}
+
+fn candidate_rows(status: &CandidatesStatus) -> Vec<[String; 4]> {
+    let pool = status.pool.as_deref().unwrap_or("-");
+    let nodes = status.nodes_text();
+    let others = status.lacking_text();
+    status
+        .addresses
+        .iter()
+        .map(|ip| [ip.to_string(), pool.to_owned(), nodes.clone(), others.clone()])
+        .collect()
 }
 
 fn kept_connections_row(status: &Status, kept: &KeptConnections) -> [String; 4] {

@@ -14,6 +14,7 @@ use announcer_core::model::reserved_addresses::{NodeAddressKind, ReservedAddress
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::model::state::health::{HealthEvent, ServerHealth};
 use announcer_core::model::state::ownership::OwnershipEvent;
+use announcer_core::model::subnets::{KnownSubnets, NodeSubnets};
 use announcer_core::model::vip_groups::{OwnedGroup, Ownership, TakeoverReason};
 use announcer_core::planner::features::FeatureEvent;
 use announcer_core::planner::state::Event;
@@ -28,6 +29,7 @@ use shared::convert::service_without_managed_fields::ServiceObject;
 use shared::convert::{self, NodeObject};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::{NodeName, ObjectKey, Role};
 use types::state_machine::{StateMachine, Time};
@@ -57,6 +59,7 @@ enum Fact {
     ApiServerAddresses(BTreeSet<IpAddr>),
     ClusterIps(BTreeMap<String, Box<[IpAddr]>>),
     Heard(BTreeSet<NodeName>),
+    Subnets(SubnetsFact),
     Conflict(Vip),
     Probed(BTreeMap<Vip, bool>),
     Pools(Option<BTreeMap<String, String>>),
@@ -103,6 +106,25 @@ struct LinkFact {
     up: bool,
     #[serde(default = "yes")]
     ethernet: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SubnetsFact {
+    nodes: BTreeMap<NodeName, IpNet>,
+    #[serde(default)]
+    expired: BTreeSet<IpNet>,
+}
+
+fn subnets_event(SubnetsFact { nodes, expired }: SubnetsFact) -> Event {
+    let eth0 = InterfaceName("eth0".to_owned());
+    let live = nodes.values().copied().filter(|subnet| !expired.contains(subnet)).collect();
+    let mut by_node = BTreeMap::new();
+    for (node, subnet) in nodes {
+        let subnets = vec![(eth0.clone(), subnet)];
+        by_node.insert(node, Arc::new(NodeSubnets { default: Some(eth0.clone()), subnets }));
+    }
+    Event::Cluster(ClusterEvent::SubnetsChanged(KnownSubnets::new(by_node, live)))
 }
 
 fn assignment(state: String) -> Assignment {
@@ -323,6 +345,7 @@ impl<'a> Given<'a> {
                 return all.into_iter().map(event).collect();
             }
             Fact::Heard(nodes) => Event::Cluster(ClusterEvent::HeardNodesChanged(nodes)),
+            Fact::Subnets(subnets) => subnets_event(subnets),
             Fact::Probed(results) => Event::Ownership(OwnershipEvent::AddressesProbed(results)),
             Fact::Conflict(vip) => Event::Ownership(OwnershipEvent::AddressConflictConfirmed(vip)),
             Fact::Pools(data) => Event::Cluster(ClusterEvent::PoolsChanged(data)),

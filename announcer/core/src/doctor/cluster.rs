@@ -2,6 +2,7 @@
 
 use super::{ApiFacts, Facts, Finding};
 use crate::model::problems::NotAnnouncedReason;
+use crate::status::candidates::CandidatesStatus;
 use std::collections::BTreeMap;
 use types::kubernetes::NodeHealth;
 use types::text::short_list;
@@ -27,6 +28,7 @@ pub(super) fn findings(facts: &Facts, api: &ApiFacts) -> Vec<Finding> {
     }
     findings.extend(check_node(facts));
     findings.extend(check_services(facts));
+    findings.extend(candidates(facts).iter().map(|entry| candidates_finding(entry, facts)));
     findings
 }
 
@@ -94,6 +96,24 @@ fn check_node(facts: &Facts) -> Option<Finding> {
         "this node owns addresses only if no healthier node can take them",
         remedy,
     ))
+}
+
+/// Returns the candidates of addresses. Only the running process knows the subnets of other nodes.
+pub(super) fn candidates(facts: &Facts) -> Vec<CandidatesStatus> {
+    match &facts.status {
+        Some(status) => status.candidates.clone(),
+        None => facts.planner.service_report().candidates,
+    }
+}
+
+fn candidates_finding(entry: &CandidatesStatus, facts: &Facts) -> Finding {
+    let pool = entry.pool.as_ref().map(|pool| format!(" of the pool {pool}")).unwrap_or_default();
+    let mut message =
+        format!("candidates for {}{pool}: {}", short_list(&entry.addresses), entry.nodes_text());
+    if let Some(what) = entry.lacked_by(&facts.config.node.0) {
+        message = format!("{message}; this node lacks {what}");
+    }
+    Finding::ok("candidates", message)
 }
 
 /// Names the Services that no node announces although somebody wants them to be.

@@ -98,6 +98,13 @@ impl Announcement {
         self.bgp || self.routing_table
     }
 
+    /// Returns whether they belong on nodes that have their subnet. With a gateway or a cloud, nodes need no address there.
+    pub(crate) fn prefers_own_subnet(&self) -> bool {
+        let has_gateway =
+            self.pool.as_ref().is_some_and(|pool| !pool.announcement.gateways.is_empty());
+        self.layer2 && !self.cloud && !has_gateway
+    }
+
     /// Returns their pool if that decides the interface for ARP and NDP, so that annotations cannot.
     pub(crate) fn pool_with_interface(&self) -> Option<&AnnouncedPool> {
         let pool = self.pool.as_deref()?;

@@ -1,6 +1,7 @@
 //! A Service that has its addresses: where it is announced, whether by this node, and what features add to it.
 
 use crate::model::announcement::Announcement;
+use crate::model::candidates::Candidates;
 use crate::model::config::Config;
 use crate::model::hello::GroupId;
 use crate::model::interface::InterfaceName;
@@ -19,9 +20,11 @@ pub(crate) struct EligibleService<'a> {
     pub(crate) service: &'a Service,
     /// Its addresses, without those that are not leased yet; at least one.
     pub(crate) vips: Vec<Vip>,
-    /// Nodes that may announce it.
+    /// Nodes that may announce it as far as its pods are concerned.
     pub(crate) eligible_nodes: EligibleNodes,
-    /// Without an election, the nodes that serve all Services of a shared address. Only these have a route to it.
+    /// Nodes that its pool and its subnet allow; `None` if it has neither to say so.
+    pub(crate) candidates: Option<Arc<Candidates>>,
+    /// Without an election, the candidates that serve all Services of an address. Only these have a route to it.
     pub(crate) common_nodes: BTreeMap<Vip, Arc<EligibleNodes>>,
     pub(crate) placement: Placement,
     /// Its VIP group, if there is an election and an interface for it.

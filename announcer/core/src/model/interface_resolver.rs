@@ -8,6 +8,7 @@ use crate::model::interface::{Interface, InterfaceName};
 use crate::model::pools::AnnouncedPool;
 use crate::model::problems::NodeError;
 use crate::model::state::State;
+use crate::model::subnets::SubnetScope;
 use crate::model::vlan::vlan_interface_name;
 use ipnet::IpNet;
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ pub(crate) enum InterfaceChoice {
     Subnet(IpNet),
     /// The interface of a pool that says where or how. The inner selection counts as far as the pool leaves the interface open.
     Pool(Arc<AnnouncedPool>, Box<Self>),
+    /// The inner selection, for addresses in a subnet that only some nodes have on these interfaces.
+    InSubnet(Box<Self>, IpNet, SubnetScope),
 }
 
 impl InterfaceChoice {
@@ -35,7 +38,16 @@ impl InterfaceChoice {
     pub(crate) fn pool(&self) -> Option<&AnnouncedPool> {
         match self {
             Self::Pool(pool, _) => Some(pool.as_ref()),
+            Self::InSubnet(inner, ..) => inner.pool(),
             Self::Default | Self::Named(_) | Self::Subnet(_) => None,
+        }
+    }
+
+    /// Returns the subnet that candidates need, and on which of their interfaces.
+    pub(crate) const fn required_subnet(&self) -> Option<(IpNet, &SubnetScope)> {
+        match self {
+            Self::InSubnet(_, subnet, scope) => Some((*subnet, scope)),
+            _ => None,
         }
     }
 
@@ -43,7 +55,7 @@ impl InterfaceChoice {
     pub(crate) fn requested_name(&self) -> Option<&InterfaceName> {
         match self {
             Self::Named(name) => Some(name),
-            Self::Pool(_, inner) => inner.requested_name(),
+            Self::Pool(_, inner) | Self::InSubnet(inner, ..) => inner.requested_name(),
             Self::Default | Self::Subnet(_) => None,
         }
     }
@@ -58,6 +70,12 @@ impl fmt::Display for InterfaceChoice {
             Self::Subnet(subnet) => write!(f, "@{subnet}"),
             // Not its fields: nodes see an edit at different times, and must agree on the name meanwhile.
             Self::Pool(pool, inner) => write!(f, "@pool:{}{inner}", pool.name),
+            // With "auto", the inner selection differs between nodes with and without the subnet.
+            Self::InSubnet(inner, subnet, SubnetScope::Any) => match inner.pool() {
+                Some(pool) => write!(f, "@pool:{}@auto:{subnet}", pool.name),
+                None => write!(f, "@auto:{subnet}"),
+            },
+            Self::InSubnet(inner, subnet, _) => write!(f, "{inner}@in:{subnet}"),
         }
     }
 }
@@ -102,6 +120,55 @@ impl<'a> InterfaceResolver<'a> {
         match &announcement.pool {
             Some(pool) => InterfaceChoice::Pool(Arc::clone(pool), Box::new(choice)),
             None => choice,
+        }
+    }
+
+    /// Like [`Self::requested_interface`], and keeps addresses apart whose subnet only some nodes have: they need another owner
+    /// than the rest. The first such address decides for all.
+    pub(crate) fn choice_for_group(
+        &self,
+        announcement: &Announcement,
+        annotation: Option<&str>,
+        vips: &[Vip],
+    ) -> InterfaceChoice {
+        let choice = self.requested_interface(announcement, annotation, vips);
+        let known = &self.state.cluster.subnets;
+        if known.is_empty() || !announcement.prefers_own_subnet() {
+            return choice;
+        }
+        let scope = self.subnet_scope(announcement, annotation, &choice);
+        for vip in vips {
+            if let Some(subnet) = known.subnet_of_some_nodes(*vip, &scope) {
+                let inner = self.requested_interface(announcement, annotation, &[*vip]);
+                return InterfaceChoice::InSubnet(Box::new(inner), subnet, scope);
+            }
+        }
+        choice
+    }
+
+    /// Returns the interfaces that other nodes would use where this one has made `choice`.
+    fn subnet_scope(
+        &self,
+        announcement: &Announcement,
+        annotation: Option<&str>,
+        choice: &InterfaceChoice,
+    ) -> SubnetScope {
+        if let Some(pool) = announcement.pool_with_interface() {
+            return match (&pool.announcement.interface, pool.announcement.vlan) {
+                (Some(PoolInterface::FirstOf(names)), None) => {
+                    SubnetScope::Named(names.iter().cloned().map(InterfaceName).collect())
+                }
+                // The name of a VLAN interface differs from node to node.
+                _ => SubnetScope::Any,
+            };
+        }
+        if let Some(name) = choice.requested_name() {
+            return SubnetScope::Named(vec![name.clone()]);
+        }
+        match annotation.map(str::trim) {
+            Some("auto") => SubnetScope::Any,
+            None | Some("") if self.config.interface_by_subnet => SubnetScope::Any,
+            _ => SubnetScope::Default,
         }
     }
 
@@ -155,6 +222,7 @@ impl<'a> InterfaceResolver<'a> {
                     .or(self.state.network.default_interface());
                 (name.ok_or(NodeError::NoDefaultRoute)?, NodeError::InterfaceMissing)
             }
+            InterfaceChoice::InSubnet(inner, ..) => return self.interface(inner),
             InterfaceChoice::Pool(pool, inner) => return self.interface_in_pool(pool, inner),
             InterfaceChoice::Named(name) => (name, NodeError::RequestedInterfaceMissing),
             InterfaceChoice::Subnet(subnet) => {

@@ -3,6 +3,7 @@
 use crate::cluster_id::group_name_suffix;
 use crate::dhcp::planning::HolderGroup;
 use crate::model::announcement::Announcement;
+use crate::model::candidates::Candidates;
 use crate::model::config::Config;
 use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::hello::{GroupId, GroupName};
@@ -155,6 +156,8 @@ pub(super) struct ServiceGroups {
     members: BTreeMap<ServiceKey, Member>,
     /// Members that only some nodes may announce.
     restricted: BTreeSet<(GroupId, ServiceKey)>,
+    /// Candidates for the groups of pools and subnets. When they change, all Services are planned again.
+    candidates: BTreeMap<InterfaceChoice, Arc<Candidates>>,
 }
 
 /// Membership of a Service in a group.
@@ -211,6 +214,9 @@ impl ServiceGroups {
             let group = placed_groups.entry(key).or_insert_with_key(new).clone();
             let interface = resolver.interface(&group.choice).ok();
             eligible.group = interface.map(|interface| (interface.name.clone(), group.id));
+            if let Some(candidates) = &eligible.candidates {
+                self.candidates.insert(group.choice.clone(), Arc::clone(candidates));
+            }
             // A Service that follows another namespace has no say in the owner.
             let is_restricted =
                 eligible.placement.restricts_nodes && eligible.eligible_nodes != EligibleNodes::All;
@@ -256,6 +262,10 @@ impl ServiceGroups {
                 vip_group.vips.extend(&member.vips);
                 vip_group.services.insert(key.clone());
             }
+            // Its group may be new, and then allows all nodes so far.
+            if !is_known && self.candidates.contains_key(&member.group.choice) {
+                changed_groups.insert(Arc::clone(&member.group));
+            }
             if !is_known {
                 self.members.insert(key, member);
             }
@@ -279,13 +289,21 @@ impl ServiceGroups {
         let first = (group.id, ServiceKey::new("", ""));
         let restricted = self.restricted.range(first..).take_while(|(id, _)| *id == group.id);
         let services = restricted.filter_map(|(_, key)| state.cluster.service(key));
-        let nodes = common_nodes(services.filter_map(|service| eligible_nodes(service, state)));
+        let of_members = services.filter_map(|service| eligible_nodes(service, state));
+        let (nodes, preferred_nodes) = match self.candidates.get(&group.choice) {
+            Some(candidates) => {
+                (common_candidates(of_members, candidates), candidates.preferred.clone())
+            }
+            None => (common_nodes(of_members), BTreeSet::new()),
+        };
         let groups = self.by_choice.get(&group.choice);
         let Some(known) = groups.and_then(|groups| groups.get(&group.id)) else { return };
         if !known.services.is_empty() || group == default_group {
             // Changing a group copies it.
-            if known.nodes != nodes {
-                self.group_mut(group).nodes = nodes;
+            if known.nodes != nodes || known.preferred_nodes != preferred_nodes {
+                let vip_group = self.group_mut(group);
+                vip_group.nodes = nodes;
+                vip_group.preferred_nodes = preferred_nodes;
             }
             return;
         }
@@ -293,6 +311,7 @@ impl ServiceGroups {
             Arc::make_mut(on_interface.get_mut()).remove(&group.id);
             if on_interface.get().is_empty() {
                 on_interface.remove();
+                self.candidates.remove(&group.choice);
             }
         }
     }
@@ -374,6 +393,19 @@ fn group_name(choice: &InterfaceChoice, identity: &GroupIdentity, state: &State)
         GroupIdentity::DnsName(name) => format!("dns:{name}"),
         GroupIdentity::Address(vip) => format!("vip:{vip}"),
     })
+}
+
+/// Like [`common_nodes`], among `candidates` alone. There may be none.
+fn common_candidates(
+    all: impl Iterator<Item = EligibleNodes>,
+    candidates: &Candidates,
+) -> EligibleNodes {
+    // A node that has pods of all members and is no candidate must not hide the candidates that have some.
+    let restricted = all.map(|nodes| match nodes {
+        EligibleNodes::Only(_) => candidates.restrict(nodes),
+        EligibleNodes::All | EligibleNodes::Preferred(_) => nodes,
+    });
+    candidates.restrict(common_nodes(restricted))
 }
 
 /// Returns the nodes that may own all members; if there is none, those that may own at least one.

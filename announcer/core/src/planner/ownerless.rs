@@ -6,6 +6,7 @@ use crate::model::eligible_service::{EligibleService, GroupIdentity, GroupKey};
 use crate::model::interface_resolver::{InterfaceResolver, describe_interface};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::candidates::no_candidate_reason;
 use std::collections::BTreeMap;
 use types::annotations::{LEASE_NAME, SERVICE_INTERFACE};
 use types::kubernetes::{NodeHealth, NodeName};
@@ -51,6 +52,12 @@ pub(super) fn reason(
 ) -> Option<String> {
     if !eligible.announcement().is_announced() {
         return None;
+    }
+    let is_absent = |node: &NodeName| has_no_process(node, eligible, resolver, state, config);
+    if owns_default_group
+        && let Some(reason) = no_candidate_reason(eligible, is_absent, state, config)
+    {
+        return Some(reason);
     }
     if owns_default_group
         && let Some(nodes) = required_nodes(eligible)

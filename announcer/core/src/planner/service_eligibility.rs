@@ -13,6 +13,7 @@ use crate::model::problems::{NotAnnouncedReason, ServiceWarning};
 use crate::model::state::State;
 use crate::model::vip_groups::EligibleNodes;
 use crate::planner::admission::{HostAddresses, admitted_vips};
+use crate::planner::candidates;
 use crate::planner::shared_routes;
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
@@ -75,6 +76,7 @@ pub(super) fn classify_services<'a>(
                     service,
                     vips,
                     eligible_nodes,
+                    candidates: None,
                     common_nodes: BTreeMap::new(),
                     placement,
                     group: None,
@@ -86,8 +88,10 @@ pub(super) fn classify_services<'a>(
             }
         }
     }
+    candidates::set_candidates(&mut classified.announced, state, config);
     classified.without_common_node =
         shared_routes::set_common_nodes(&mut classified.announced, resolver, state, config);
+    candidates::restrict_routes(&mut classified.announced);
     classified
 }
 

@@ -6,8 +6,10 @@ use crate::model::interface_resolver::InterfaceResolver;
 use crate::model::needs::assess;
 use crate::model::problems::{NodeError, NotAnnouncedReason};
 use crate::model::vip_groups::EligibleNodes;
+use crate::planner::candidates::{no_candidate_reason, set_candidates};
 use crate::planner::state::PlannerState;
 use crate::planner::{groups, service_eligibility};
+use crate::status::candidates::CandidatesStatus;
 use crate::status::{
     MAX_ROUTED_NODES, RoutedAddressStatus, RoutedNodeStatus, ServiceReport, ServiceStatus,
 };
@@ -39,6 +41,7 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
         by_vip: all.services_by_vip(),
         services: state.cluster.services().map(status).collect(),
         routed: routed_addresses(all, config),
+        candidates: candidates(all, config),
         notes: unknown_node.map(|error| error.to_string()).into_iter().collect(),
         ..ServiceReport::default()
     };
@@ -46,6 +49,23 @@ pub(super) fn service_report(all: &PlannerState, config: &Config) -> ServiceRepo
     report.notes.extend(failed_checks.iter().map(ToString::to_string));
     all.features.add_dhcp_leases_to_report(&mut report);
     report
+}
+
+fn candidates(all: &PlannerState, config: &Config) -> Vec<CandidatesStatus> {
+    let state = &all.common;
+    let has_pool = |service: &Service| {
+        all.vips_of(service).into_iter().any(|vip| state.cluster.pools.name_of(vip).is_some())
+    };
+    let has_any = !state.cluster.subnets.is_empty() || state.cluster.services().any(has_pool);
+    if !state.is_synced() || !has_any {
+        return Vec::new();
+    }
+    let resolver = InterfaceResolver::new(state, config);
+    let mut classified =
+        service_eligibility::classify_services(state.cluster.services(), &resolver, all, config);
+    set_candidates(&mut classified.without_endpoints, state, config);
+    classified.announced.append(&mut classified.without_endpoints);
+    CandidatesStatus::all(&classified.announced, state)
 }
 
 /// Returns the addresses that every node announces which can serve them; none where one owner is elected.
@@ -159,6 +179,10 @@ fn not_announced_reasons<'a>(
         });
     let mut reasons: BTreeMap<_, _> = not_announced.chain(without_interface).collect();
     for eligible in &classified.announced {
+        // Only what is certain: `doctor` makes this report without hearing any node.
+        if let Some(why) = no_candidate_reason(eligible, |_| false, state, config) {
+            reasons.insert(&eligible.service.key, ("noCandidate", why));
+        }
         if let Some(pool) = &eligible.announcement().pool
             && !eligible.announcement().is_announced()
         {

@@ -80,6 +80,9 @@ fn local_services_by_vip<'a>(
                 .or_insert_with(|| LocalServices { services: Vec::new(), nodes: nodes.clone() });
             local.services.push(eligible.service);
             local.nodes.retain(|node, _| nodes.get(node) == Some(&NodeHealth::HEALTHY));
+            if let Some(candidates) = &eligible.candidates {
+                local.nodes.retain(|node, _| candidates.contains(node));
+            }
         }
     }
     by_vip

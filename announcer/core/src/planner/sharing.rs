@@ -373,7 +373,7 @@ impl<'a, 'b> Sharing<'a, 'b> {
                 groups.insert(*key, UnitGroup { key: default_group_key(config), announcement });
                 continue;
             }
-            let interface = resolver.requested_interface(
+            let interface = resolver.choice_for_group(
                 &announcement,
                 unit.requested_interface(),
                 &unit.leader.vips,

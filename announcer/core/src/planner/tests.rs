@@ -1,6 +1,7 @@
 //! Properties of every plan, for random events. Single cases are in tests/unit/planner/cases.
 
 pub(super) mod bgp;
+mod candidates;
 pub(super) mod control_plane;
 mod isolation;
 mod memory;

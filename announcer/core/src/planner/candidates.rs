@@ -1,0 +1,87 @@
+//! Gives Services their candidates, and says why there is none.
+
+use crate::model::candidates::Candidates;
+use crate::model::config::Config;
+use crate::model::eligible_service::EligibleService;
+use crate::model::state::State;
+use crate::model::vip_groups::EligibleNodes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use types::kubernetes::NodeName;
+use types::text::short_list;
+
+/// Sets [`EligibleService::candidates`]. Services of one pool and subnet share them.
+pub(super) fn set_candidates(
+    announced: &mut [EligibleService<'_>],
+    state: &State,
+    config: &Config,
+) {
+    let mut known = BTreeMap::new();
+    for eligible in announced {
+        let announcement = &eligible.placement.announcement;
+        let subnet = eligible.placement.group.0.required_subnet();
+        let pool = announcement.pool.as_ref().map(|pool| &pool.name);
+        if (pool.is_none() && subnet.is_none()) || !announcement.is_announced() {
+            continue;
+        }
+        let candidates: &Arc<Candidates> = known
+            .entry((pool, subnet))
+            .or_insert_with(|| Arc::new(Candidates::new(announcement, subnet, state, config)));
+        eligible.candidates = Some(Arc::clone(candidates));
+    }
+}
+
+/// Leaves the routes of Services without an owner to their candidates.
+pub(super) fn restrict_routes(announced: &mut [EligibleService<'_>]) {
+    for eligible in announced.iter_mut().filter(|eligible| !eligible.has_owner()) {
+        let Some(candidates) = eligible.candidates.clone() else { continue };
+        for vip in eligible.vips.clone() {
+            let nodes = match eligible.nodes_for(vip) {
+                EligibleNodes::All | EligibleNodes::Preferred(_) => Arc::clone(&candidates.nodes),
+                of_pods @ EligibleNodes::Only(_) => Arc::new(candidates.restrict(of_pods.clone())),
+            };
+            eligible.common_nodes.insert(vip, nodes);
+        }
+    }
+}
+
+/// Returns why no candidate can announce a Service, and what to do. `has_no_process` tells the nodes that seem to run no kube-vip.
+pub(super) fn no_candidate_reason(
+    eligible: &EligibleService<'_>,
+    has_no_process: impl Fn(&NodeName) -> bool,
+    state: &State,
+    config: &Config,
+) -> Option<String> {
+    let candidates = eligible.candidates.as_ref()?;
+    let EligibleNodes::Only(nodes) = &*candidates.nodes else { return None };
+    if state.cluster.awaits_node_labels() && state.cluster.needs_node_labels() {
+        return None;
+    }
+    if nodes.is_empty() {
+        let remedy = match state.cluster.node(&config.node) {
+            Some(_) => "label a node, or correct the pool",
+            None => "allow kube-vip to list and watch nodes, and check vip_nodename",
+        };
+        return Some(format!("no node has {}: {remedy}", candidates.describe()));
+    }
+    if let EligibleNodes::Only(of_pods) = &eligible.eligible_nodes {
+        let mut usable = of_pods.keys().filter(|node| nodes.contains_key(*node));
+        if !eligible.placement.restricts_nodes || !usable.all(has_no_process) {
+            return None;
+        }
+        return Some(format!(
+            "externalTrafficPolicy Local needs a pod on a node that runs kube-vip and has {}, but its pods are on {}: move \
+             the pods, or use the policy Cluster",
+            candidates.describe(),
+            short_list(of_pods.keys())
+        ));
+    }
+    if nodes.keys().all(has_no_process) {
+        return Some(format!(
+            "none of the nodes that have {} announces it: check that kube-vip runs on {}",
+            candidates.describe(),
+            short_list(nodes.keys())
+        ));
+    }
+    None
+}

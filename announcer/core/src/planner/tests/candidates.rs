@@ -1,0 +1,93 @@
+//! Preferred nodes, the report of candidates, and when subnets are exchanged.
+
+use super::{config, endpoint, service, state_after};
+use crate::model::host_network::NetworkEvent;
+use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
+use crate::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
+use crate::model::state::cluster::ClusterEvent;
+use crate::model::subnets::KnownSubnets;
+use crate::planner::plan;
+use crate::planner::service_report::service_report;
+use crate::planner::state::tests::generators::start;
+use crate::planner::state::{Event, PlannerState};
+use crate::subnets::planning::{SubnetPlan, plan_subnets};
+use std::collections::{BTreeMap, BTreeSet};
+use types::kubernetes::{Node, NodeHealth, NodeName};
+use types::labels::Labels;
+
+fn apply(state: &mut PlannerState, event: ClusterEvent) {
+    state.apply(Event::Cluster(event));
+}
+
+/// Nodes n1 to n3 in the racks a to c, and in one subnet.
+fn three_racks() -> PlannerState {
+    let mut state = state_after(start());
+    for (number, rack) in [(1, "a"), (2, "b"), (3, "c")] {
+        let node = Node {
+            name: NodeName(format!("n{number}")),
+            health: NodeHealth::HEALTHY,
+            service_labels: BTreeMap::new(),
+            labels: Labels::new([("rack", rack)]),
+            addresses: vec![format!("192.0.2.{number}").parse().unwrap()],
+        };
+        apply(&mut state, ClusterEvent::NodeUpdated(node));
+    }
+    state.apply(Event::Network(NetworkEvent::AddressUpdated(HostAddress {
+        interface: InterfaceName("eth0".to_owned()),
+        ip: "192.0.2.1".parse().unwrap(),
+        prefix_len: 24,
+        owner: AddressOwner::OtherProgram,
+        is_temporary: false,
+    })));
+    state
+}
+
+#[test]
+fn group_and_report_have_the_preferred_candidates() {
+    let mut state = three_racks();
+    let pool =
+        "{addresses: 192.0.2.8/29, nodes: [rack=b, rack=c], preferred-nodes: [rack=a, rack=b]}";
+    let data = BTreeMap::from([("pool-edge".to_owned(), pool.to_owned())]);
+    apply(&mut state, ClusterEvent::PoolsChanged(Some(data)));
+    let web = service("web", "192.0.2.10");
+    state.apply(endpoint(&web));
+    apply(&mut state, ClusterEvent::ServiceUpdated(web));
+
+    let plan = plan(&state, &config());
+    let mut groups = plan.vip_groups.values().flat_map(|groups| groups.values());
+    let group = groups.find(|group| !group.vips.is_empty()).unwrap();
+    assert_eq!(group.preferred_nodes, BTreeSet::from([NodeName("n2".to_owned())]));
+
+    let report = service_report(&state, &config()).candidates;
+    assert_eq!(report[0].pool.as_deref(), Some("edge"));
+    assert_eq!(report[0].nodes_text(), "n2, n3 (preferred: n2)");
+    assert_eq!(report[0].lacked_by("n1"), Some("the labels for the pool edge (rack=b or rack=c)"));
+}
+
+#[test]
+fn subnets_are_exchanged_only_with_a_node_in_another_subnet() {
+    let mut state = three_racks();
+    for (ip, kind, is_off) in [
+        ("192.0.2.2", NodeAddressKind::Primary, true),
+        ("2001:db8::2", NodeAddressKind::Primary, true),
+        ("198.51.100.2", NodeAddressKind::Additional, true),
+        ("198.51.100.2", NodeAddressKind::Primary, false),
+    ] {
+        let addresses = BTreeMap::from([(ip.parse().unwrap(), kind)]);
+        apply(
+            &mut state,
+            ClusterEvent::Reserved(ReservedAddressEvent::NodeAddressesChanged(addresses)),
+        );
+        assert_eq!(plan_subnets(&[], &state.common, &config()) == SubnetPlan::Off, is_off, "{ip}");
+    }
+}
+
+#[test]
+fn services_wait_for_the_first_answer_about_subnets() {
+    let mut state = three_racks();
+    apply(&mut state, ClusterEvent::SubnetsAwaited);
+    assert!(plan(&state, &config()).incomplete);
+    assert_eq!(plan_subnets(&[], &state.common, &config()), SubnetPlan::Off);
+    apply(&mut state, ClusterEvent::SubnetsChanged(KnownSubnets::default()));
+    assert!(!plan(&state, &config()).incomplete);
+}
