@@ -73,6 +73,31 @@ subjects:
   name: kube-vip
   namespace: "kube-system"
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: kube-vip-pools
+  namespace: "kube-system"
+rules:
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: ["kubevip"]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: kube-vip-pools
+  namespace: "kube-system"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: kube-vip-pools
+subjects:
+- kind: ServiceAccount
+  name: kube-vip
+  namespace: "kube-system"
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -155,3 +180,13 @@ spec:
             drop: [ALL]
             add: [NET_ADMIN, NET_RAW]
           seccompProfile: {type: RuntimeDefault}
+        volumeMounts:
+        - name: bgp-passwords
+          mountPath: "/etc/kube-vip-bgp"
+          readOnly: true
+      volumes:
+      - name: bgp-passwords
+        secret:
+          secretName: kube-vip-bgp
+          defaultMode: 0400
+          optional: true

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use types::kubernetes::ObjectKey;
+use types::pools::{PASSWORD_DIRECTORY, PASSWORD_SECRET};
 
 /// Environment variable of the container: name and value.
 pub type Variable = (String, String);
@@ -95,7 +96,7 @@ pub struct PodOptions {
 }
 
 /// Name of the Secret with BGP passwords.
-pub const BGP_SECRET: &str = "kube-vip-bgp";
+pub const BGP_SECRET: &str = PASSWORD_SECRET;
 
 /// Directory with secret files: a hostPath volume for a static pod, otherwise a Secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -447,10 +448,24 @@ fn volumes(options: &PodOptions, secret_source: SecretSource) -> (Lines, Lines) 
         });
         mounted.push(path);
     }
+    // Peers in the ConfigMap may name passwords at any time. The Secret is optional, so that pods start without it.
+    if options.object_names == ObjectNames::Services
+        && secret_source == SecretSource::KubernetesSecret
+        && !is_password_directory_taken(&mounted)
+    {
+        mounts.push_str(&volume_mount("bgp-passwords", PASSWORD_DIRECTORY));
+        volumes.push_str(&format!("- name: bgp-passwords\n  secret:\n    secretName: {BGP_SECRET}\n    defaultMode: 0400\n    optional: true\n"));
+    }
     if mounts.is_empty() {
         return (mounts, volumes);
     }
     (format!("  volumeMounts:\n{mounts}"), format!("volumes:\n{volumes}"))
+}
+
+/// A path can be mounted once only, and not inside a read-only mount.
+fn is_password_directory_taken(mounted: &[&str]) -> bool {
+    let directory = Path::new(PASSWORD_DIRECTORY);
+    mounted.iter().any(|path| directory.starts_with(path) || Path::new(path).starts_with(directory))
 }
 
 fn volume_mount(name: &str, dir: &str) -> Lines {
@@ -506,8 +521,8 @@ pub struct RbacOptions {
     pub read_own_node: bool,
     /// Labels its Node.
     pub label_node: bool,
-    /// Reads this ConfigMap, to isolate tenants.
-    pub tenant_pools: Option<ObjectKey>,
+    /// Reads this ConfigMap with the pools and BGP peers.
+    pub pools: Option<ObjectKey>,
     /// Where the rights for Services hold.
     pub scope: RbacScope,
 }
@@ -566,7 +581,7 @@ metadata:
         .lease_namespaces
         .iter()
         .map(|namespace| role(object_names.lease_role(), namespace, &lease_rules));
-    let pools_role = options.tenant_pools.iter().map(|key| {
+    let pools_role = options.pools.iter().map(|key| {
         let name = yaml_string(&key.name);
         let rules = format!("- apiGroups: [\"\"]\n  resources: [configmaps]\n  resourceNames: [{name}]\n  verbs: [list, watch]\n");
         role("kube-vip-pools", &key.namespace, &rules)

@@ -349,10 +349,7 @@ fn render_manifest(
 ) -> String {
     let namespace = options.text(&NAMESPACE).unwrap_or("kube-system");
     if target.kind == ManifestKind::Rbac {
-        return rbac(
-            namespace,
-            &RbacOptions { scope: target.rbac_scope, ..rbac_options(daemon_config) },
-        );
+        return rbac(namespace, &rbac_options(daemon_config, target.rbac_scope));
     }
     let parent_dir =
         |path: &Path| path.parent().map(|parent| parent.to_string_lossy().into_owned());
@@ -389,20 +386,28 @@ fn render_manifest(
 }
 
 /// Returns the features of `daemon_config` that need rights.
-pub(super) fn rbac_options(daemon_config: &DaemonConfig) -> RbacOptions {
+pub(super) fn rbac_options(daemon_config: &DaemonConfig, scope: RbacScope) -> RbacOptions {
     let config = &daemon_config.planner;
     let services = Some(&config.services_lease).filter(|_| config.services);
     let control_plane = config.control_plane.as_ref().map(|control_plane| &control_plane.lease);
     let leases = services.into_iter().chain(control_plane).map(|lease| lease.namespace.to_string());
     let annotations = |bgp: &BgpConfig| matches!(bgp.peers, PeerSource::Annotations(_));
+    // Whoever installs into one namespace may be unable to grant a right in another.
+    let is_in_scope = match &scope {
+        RbacScope::Cluster => true,
+        RbacScope::Role(namespace) | RbacScope::RoleBinding(namespace) => {
+            namespace.as_str() == &*config.pools_config_map.namespace
+        }
+    };
+    let reads_pools = config.services && (is_in_scope || config.tenant_pools.is_some());
     RbacOptions {
         lease_namespaces: leases.collect(),
         services: config.services,
         read_own_node: config.bgp.as_ref().is_some_and(annotations)
             || daemon_config.cloud.may_read_node,
         label_node: config.label_node,
-        tenant_pools: config.tenant_pools.clone().filter(|_| config.services),
-        scope: RbacScope::Cluster,
+        pools: reads_pools.then(|| config.pools_config_map.clone()),
+        scope,
     }
 }
 

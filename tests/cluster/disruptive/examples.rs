@@ -99,18 +99,15 @@ fn copy_adapted(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes the role that the tenants example adds when it is dropped, and first the announcers that use it.
-struct RemoveTenantRole;
+/// Removes the announcers of the tenants example when it is dropped.
+struct RemoveAnnouncers;
 
-impl Drop for RemoveTenantRole {
+impl Drop for RemoveAnnouncers {
     fn drop(&mut self) {
         put_back(
             "kubectl",
             &["-n", SYSTEM, "delete", "--cascade=foreground", "daemonset", ANNOUNCER],
         );
-        let rights = "role/kube-vip-pools rolebinding/kube-vip-pools".split(' ');
-        let delete = ["-n", SYSTEM, "delete", "--ignore-not-found"].into_iter().chain(rights);
-        put_back("kubectl", &delete.collect::<Vec<_>>());
     }
 }
 
@@ -231,7 +228,7 @@ async fn bgp_example_is_reached_through_its_router() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenants_example_keeps_the_tenant_in_its_pool() -> Result<()> {
     let cluster = Cluster::without_programs().await?;
-    let _role = RemoveTenantRole;
+    let _announcers = RemoveAnnouncers;
     let example = Example::apply(&cluster, "tenants", "example-shop").await?;
     cluster.await_cloud_provider().await?;
     cluster.await_announcers().await?;

@@ -87,8 +87,16 @@ spec:
         - name: cloud-api
           mountPath: "/etc/kube-vip-cloud"
           readOnly: true
+        - name: bgp-passwords
+          mountPath: "/etc/kube-vip-bgp"
+          readOnly: true
       volumes:
       - name: cloud-api
         secret:
           secretName: kube-vip-cloud-api
           defaultMode: 0400
+      - name: bgp-passwords
+        secret:
+          secretName: kube-vip-bgp
+          defaultMode: 0400
+          optional: true

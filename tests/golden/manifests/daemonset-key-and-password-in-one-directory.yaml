@@ -91,6 +91,9 @@ spec:
         - name: hello-key
           mountPath: "/etc/kube-vip"
           readOnly: true
+        - name: bgp-passwords
+          mountPath: "/etc/kube-vip-bgp"
+          readOnly: true
       volumes:
       - name: hello-key
         projected:
@@ -100,3 +103,8 @@ spec:
               name: kube-vip-hello-key
           - secret:
               name: kube-vip-bgp
+      - name: bgp-passwords
+        secret:
+          secretName: kube-vip-bgp
+          defaultMode: 0400
+          optional: true

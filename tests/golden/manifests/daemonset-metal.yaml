@@ -91,8 +91,16 @@ spec:
         - name: cloud-sa
           mountPath: "/etc/cloud-sa"
           readOnly: true
+        - name: bgp-passwords
+          mountPath: "/etc/kube-vip-bgp"
+          readOnly: true
       volumes:
       - name: cloud-sa
         secret:
           secretName: metal-cloud-config
           defaultMode: 0400
+      - name: bgp-passwords
+        secret:
+          secretName: kube-vip-bgp
+          defaultMode: 0400
+          optional: true

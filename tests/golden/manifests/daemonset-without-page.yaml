@@ -67,3 +67,13 @@ spec:
             drop: [ALL]
             add: [NET_ADMIN, NET_RAW]
           seccompProfile: {type: RuntimeDefault}
+        volumeMounts:
+        - name: bgp-passwords
+          mountPath: "/etc/kube-vip-bgp"
+          readOnly: true
+      volumes:
+      - name: bgp-passwords
+        secret:
+          secretName: kube-vip-bgp
+          defaultMode: 0400
+          optional: true

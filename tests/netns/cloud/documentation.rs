@@ -38,10 +38,11 @@ async fn mount_secrets(api: &Bare, pod: &PodSpec, root: &Path) -> Result<()> {
         pod.containers.iter().flat_map(|container| container.volume_mounts.iter().flatten())
     {
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == mount.name);
-        let Some(name) = volume.and_then(|volume| volume.secret.as_ref()?.secret_name.as_ref())
-        else {
+        let Some(source) = volume.and_then(|volume| volume.secret.as_ref()) else { continue };
+        let name = source.secret_name.as_ref().context("a Secret without a name")?;
+        if source.optional == Some(true) && secrets.get_opt(name).await?.is_none() {
             continue;
-        };
+        }
         let directory = root.join(mount.mount_path.trim_start_matches('/'));
         fs::create_dir_all(&directory)?;
         for (file, contents) in secrets.get(name).await?.data.unwrap_or_default() {

@@ -12,7 +12,7 @@ use crate::net::link_monitor::{LinkMonitorMetrics, run_link_monitor};
 use crate::standalone::report_peers_and_vips;
 use announcer_core::dns::WantedNames;
 use announcer_core::doctor::{ApiFacts, Permission};
-use announcer_core::manifest::rbac;
+use announcer_core::manifest::{RbacScope, rbac};
 use announcer_core::model::host_network::NetworkEvent;
 use announcer_core::model::state::cluster::ClusterEvent;
 use announcer_core::planner::Planner;
@@ -216,7 +216,12 @@ struct RbacRule {
 
 /// Returns the rights in the rules that `kube-vip manifest rbac` prints with the same settings.
 pub(super) fn needed_permissions(daemon_config: &DaemonConfig) -> BTreeSet<Permission> {
-    let manifest = rbac(daemon_config.lease_namespace.name(), &rbac_options(daemon_config));
+    let mut options = rbac_options(daemon_config, RbacScope::Cluster);
+    // Without tenants only some pools need this right, and their Services say when it is missing.
+    if daemon_config.planner.tenant_pools.is_none() {
+        options.pools = None;
+    }
+    let manifest = rbac(daemon_config.lease_namespace.name(), &options);
     // By way of JSON values: each type that is read from YAML adds tens of kilobytes to the program.
     let values: Vec<serde_json::Value> = serde_saphyr::from_multiple(&manifest).unwrap_or_default();
     let objects = values.into_iter().filter_map(|value| serde_json::from_value(value).ok());

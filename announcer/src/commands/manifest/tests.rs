@@ -158,7 +158,11 @@ fn options_add_required_rights_and_volumes() {
     assert!(!plain.contains("verbs: [list, watch, patch]"));
     let labelling = print("manifest rbac --enableNodeLabeling").unwrap();
     assert!(labelling.contains("resources: [nodes]\n  verbs: [list, watch, patch]"));
-    assert!(!print("manifest daemonset").unwrap().contains("volumes:"));
+    assert!(plain.contains("resources: [configmaps]"));
+    assert!(!print("manifest rbac --role --namespace=edge").unwrap().contains("configmaps"));
+    let usual = print("manifest daemonset").unwrap();
+    assert_eq!(usual.matches("mountPath").count(), 1, "{usual}");
+    assert!(usual.contains("optional: true"), "{usual}");
     let signing = print("manifest daemonset --helloKeyFile=/etc/kube-vip/key").unwrap();
     assert!(signing.contains("mountPath: \"/etc/kube-vip\""), "{signing}");
     assert!(signing.contains("secretName: kube-vip-hello-key"), "{signing}");

@@ -11,7 +11,6 @@ some may come from a Secret, a ConfigMap or a file, which a chart cannot read.
   (list "svc_leasename" "servicesLeaseName")
   (list "vip_leasename" "leaseName")
   (list "enable_node_labeling" "enableNodeLabeling")
-  (list "tenant_isolation" "tenantIsolation")
   (list "KUBEVIP_NAMESPACE" "poolsNamespace")
   (list "KUBEVIP_CONFIG_MAP" "poolsConfigMap")
   (list "bgp_enable" "bgp")
@@ -86,7 +85,6 @@ some may come from a Secret, a ConfigMap or a file, which a chart cannot read.
   "leaseNamespaces" (uniq $leaseNamespaces)
   "readsNodes" (or $services $peersFromNode $providerIDFromNode $on.enable_node_labeling)
   "labelsNode" $on.enable_node_labeling
-  "readsPools" (and $services $on.tenant_isolation)
   "poolsNamespace" ($settings.KUBEVIP_NAMESPACE | default "kube-system")
   "poolsConfigMap" ($settings.KUBEVIP_CONFIG_MAP | default "kubevip")
   "loadBalancer" $loadBalancer

@@ -1,3 +1,13 @@
+{{- /* Peers in the ConfigMap may name passwords in this Secret. A mount of the values at the same path replaces it. */ -}}
+{{- $volumes := .Values.volumes | default list -}}
+{{- $mounts := .Values.volumeMounts | default list -}}
+{{- $mountsPasswords := (include "kube-vip.features" . | fromJson).services -}}
+{{- range $mounts }}{{ if eq (clean (toString .mountPath)) "/etc/kube-vip-bgp" }}{{ $mountsPasswords = false }}{{ end }}{{ end -}}
+{{- if $mountsPasswords -}}
+  {{- $secret := dict "secretName" "kube-vip-bgp" "defaultMode" 256 "optional" true -}}
+  {{- $volumes = append $volumes (dict "name" "kube-vip-bgp-passwords" "secret" $secret) -}}
+  {{- $mounts = append $mounts (dict "name" "kube-vip-bgp-passwords" "mountPath" "/etc/kube-vip-bgp" "readOnly" true) -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -92,11 +102,11 @@ spec:
           {{- include "kube-vip.resources" . | nindent 10 }}
         securityContext:
           {{- include "kube-vip.securityContext" . | nindent 10 }}
-        {{- with .Values.volumeMounts }}
+        {{- with $mounts }}
         volumeMounts:
           {{- toYaml . | nindent 10 }}
         {{- end }}
-      {{- with .Values.volumes }}
+      {{- with $volumes }}
       volumes:
         {{- toYaml . | nindent 8 }}
       {{- end }}

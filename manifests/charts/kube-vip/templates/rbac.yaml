@@ -94,7 +94,7 @@ subjects:
   name: {{ $name }}
   namespace: {{ $namespace }}
 {{- end }}
-{{- if $features.readsPools }}
+{{- if $features.services }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
