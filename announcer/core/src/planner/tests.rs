@@ -6,6 +6,7 @@ pub(super) mod control_plane;
 mod isolation;
 mod memory;
 mod needs;
+mod pool_edits;
 mod service_report;
 
 use super::*;

@@ -1,6 +1,8 @@
 //! Parsing of valid and invalid pools, and their sizes.
 
+mod announcement;
 mod named;
+mod peer;
 
 use super::{ParsePoolsError, Pool, Pools, Supply};
 use crate::address::Family;

@@ -1,5 +1,5 @@
 why: >-
-  Nodes read the pools only if tenants are isolated. The annotation withholds only the addresses in it, and only from its own Service.
+  Nodes check most pools only if tenants are isolated. The annotation withholds only the addresses in it, and only from its own Service.
 steps:
   - given:
       - kind: Service
