@@ -1,10 +1,12 @@
 //! The network: who sends hellos, and who answers for the addresses.
 
+use super::cluster::candidates;
 use super::{Facts, Finding, ProcessState, SegmentFacts, announced_vips};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::planner::Plan;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use types::address::{MacAddress, Vip};
 use types::kubernetes::NodeName;
 use types::text::short_list;
@@ -149,6 +151,8 @@ fn check_vip_owners(
             format!("one node answers on {interface} for each of {}", short_list(answered));
         findings.push(Finding::ok("owner", message));
     }
+    let elsewhere = addresses_without_candidate_here(facts, segment);
+    silent.retain(|vip| !elsewhere.contains(&vip.ip()));
     // Before kube-vip runs anywhere, nobody should answer.
     let is_expected = !members.is_empty() || facts.process != ProcessState::NotRunning;
     if is_expected && !silent.is_empty() {
@@ -160,6 +164,21 @@ fn check_vip_owners(
         ));
     }
     findings
+}
+
+/// Returns the addresses that have no candidate on this segment, so that nobody should answer for them here.
+fn addresses_without_candidate_here(facts: &Facts, segment: &SegmentFacts) -> BTreeSet<IpAddr> {
+    let mut here: BTreeSet<&String> = segment.members.keys().map(|sender| &sender.node.0).collect();
+    here.insert(&facts.config.node.0);
+    let mut addresses = BTreeSet::new();
+    for entry in candidates(facts) {
+        if let Some(nodes) = &entry.nodes
+            && !nodes.iter().any(|node| here.contains(node))
+        {
+            addresses.extend(entry.addresses);
+        }
+    }
+    addresses
 }
 
 /// Addresses by the hosts that answer for them.

@@ -156,7 +156,7 @@ pub(super) struct ServiceGroups {
     members: BTreeMap<ServiceKey, Member>,
     /// Members that only some nodes may announce.
     restricted: BTreeSet<(GroupId, ServiceKey)>,
-    /// Candidates for the groups of pools and subnets. When they change, all Services are planned again.
+    /// Candidates for the groups of pools and subnets. When they change, all their Services are planned again.
     candidates: BTreeMap<InterfaceChoice, Arc<Candidates>>,
 }
 
@@ -224,6 +224,12 @@ impl ServiceGroups {
             members.insert(eligible.service.key.clone(), member);
         }
         self.replace_members(services, members, &default_group, state);
+        // Candidates change without any membership, as by an edit of a BGP peer.
+        for group in placed_groups.values() {
+            if self.candidates.contains_key(&group.choice) {
+                self.update_nodes(group, &default_group, state);
+            }
+        }
     }
 
     fn replace_members(
@@ -261,10 +267,6 @@ impl ServiceGroups {
                 let vip_group = self.group_mut(&member.group);
                 vip_group.vips.extend(&member.vips);
                 vip_group.services.insert(key.clone());
-            }
-            // Its group may be new, and then allows all nodes so far.
-            if !is_known && self.candidates.contains_key(&member.group.choice) {
-                changed_groups.insert(Arc::clone(&member.group));
             }
             if !is_known {
                 self.members.insert(key, member);
