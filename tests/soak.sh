@@ -27,6 +27,7 @@ PARTS=(
   'e2e-dsr        the same with svc_dsr=true, with IPv4 and kube-proxy in the modes nftables and iptables'
   'linux-5.10     the failover scenarios on the kernel of Debian 11, in a virtual machine'
   'bonds          active-backup, 802.3ad, balance-alb and a VLAN on a bridge, in that virtual machine'
+  'vlans          VLAN interfaces and gateways of pools, in that virtual machine'
   'networks       kube-proxy in the modes iptables and ipvs, Flannel, Cilium, and a cluster with IPv6 alone'
   'kubernetes     whole clusters of the oldest and of the newest version'
   'arm            arm64 and armv7: wire formats and command lines in qemu-user, a VIP in a virtual machine'
@@ -77,11 +78,11 @@ booted_tests() {
   tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
 }
 
-bond_tests() {
+tests_in_vm() {
   local program
   "$BED" need
   program=$(test_program netns)
-  KUBE_VIP_BIN_DIR=$PWD/target/test/bin tests/platforms/bonds.sh "$program" --test-threads=1 bonds::
+  KUBE_VIP_BIN_DIR=$PWD/target/test/bin tests/platforms/bonds.sh "$program" --test-threads=1 "$1"
 }
 
 # Runs the unit tests of the packages with property tests, with other seeds than that of .cargo/config.toml.
@@ -147,7 +148,8 @@ run() {
       build static
       booted_tests standalone::failover:: older_kernels::kernel_without older_kernels::load_balancer
       ;;
-    bonds) bond_tests ;;
+    bonds) tests_in_vm bonds:: ;;
+    vlans) tests_in_vm kernel::vlans:: ;;
     networks)
       "$BED" build
       build images

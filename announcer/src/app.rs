@@ -10,7 +10,8 @@ use crate::instance_lock::InstanceLock;
 use crate::reload::{self, ConfigSources};
 use crate::{
     address_probes, admin, balancer, bgp, cloud, cluster, dhcp, dns, dsr, egress, election,
-    free_memory, health, leases, port_mapping, raft, routing_table, standalone, subnets, vip,
+    free_memory, health, leases, pool_networks, port_mapping, raft, routing_table, standalone,
+    subnets, vip,
 };
 use anyhow::Context as _;
 use shared::signals;
@@ -58,6 +59,7 @@ fn start_features(context: &Context, daemon: &mut Daemon) -> anyhow::Result<()> 
     routing_table::start(context, daemon);
     bgp::start(context, daemon);
     dhcp::start(context, daemon)?;
+    pool_networks::start(context, daemon);
     dsr::start(context, daemon);
     egress::start(context, daemon);
     port_mapping::start(context, daemon);

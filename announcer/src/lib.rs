@@ -30,6 +30,7 @@ mod kept_routes;
 pub mod kernel_features;
 pub mod leases;
 pub mod net;
+pub mod pool_networks;
 pub mod port_filter;
 pub mod port_mapping;
 pub mod raft;

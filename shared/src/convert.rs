@@ -30,7 +30,7 @@ use types::egress::EgressOptions;
 use types::kubernetes::{
     AppliedFields, DsrOptions, DsrRequest, EndpointAddresses, EndpointSlice, FamilyPolicy, Ingress,
     Node, NodeHealth, NodeName, ObjectKey, Protocol, ResourceVersion, Service, ServiceOptions,
-    ServicePort, ServiceType, TrafficPolicy, UnsupportedFeature,
+    ServicePort, ServiceType, TrafficPolicy, VlanRequest,
 };
 use types::labels::Labels;
 use types::metal::Location;
@@ -144,7 +144,7 @@ fn service_options(
         flush_conntrack: is_true(annotations, FLUSH_CONNTRACK),
         ignore_service_security: is_true(annotations, IGNORE_SERVICE_SECURITY),
         vip_host: text(VIP_HOST),
-        unsupported: unsupported_features(annotations),
+        vlan: text(SERVICE_VLAN).map(VlanRequest::new).map(Box::new),
         dhcp: DhcpAnnotations::read(annotations).map(Box::new),
         bgp_attributes: ServiceBgpAttributes::parse(annotations).map(Box::new),
         port_mapping: PortMappingOptions::parse(annotations).map(Box::new),
@@ -177,11 +177,6 @@ fn selectable_labels(labels: &BTreeMap<String, String>, spec: &core::ServiceSpec
     let pairs = labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     // Our own label comes with the address, and must not change which pools admit the Service.
     Labels::new(pairs.filter(|pair| *pair != (IMPLEMENTATION_LABEL, IMPLEMENTATION)))
-}
-
-fn unsupported_features(annotations: &BTreeMap<String, String>) -> Box<[UnsupportedFeature]> {
-    let has_vlan = annotations.get(SERVICE_VLAN).is_some_and(|vlan| !vlan.is_empty());
-    has_vlan.then_some(UnsupportedFeature::Vlan).into_iter().collect()
 }
 
 fn is_true(annotations: &BTreeMap<String, String>, name: &str) -> bool {

@@ -29,4 +29,5 @@ mod packet_socket;
 mod port_filter;
 mod routes;
 mod vip_manager;
+mod vlans;
 mod vm;

@@ -11,6 +11,7 @@ mod kernel;
 mod l2_failover;
 mod monitoring;
 mod platforms;
+mod pool_networks;
 mod port_mapping;
 mod standalone;
 mod switches;

@@ -25,6 +25,7 @@ pub mod leases;
 pub mod manifest;
 pub mod model;
 pub mod planner;
+pub mod pool_networks;
 pub mod port_filter;
 pub mod port_mapping;
 pub mod raft;

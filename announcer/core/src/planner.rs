@@ -65,6 +65,7 @@ use crate::planner::route_withdrawal::{RouteDrain, StaleRouteHold};
 use crate::planner::service_plan::ServicePlan;
 use crate::planner::state::{Event, PlannerState};
 use crate::planner::status_limiter::{RemovalLimiter, RewriteLimiter, StatusLimiter};
+use crate::pool_networks::plan::NetworkPlan;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::status::ServiceReport;
 use ipnet::IpNet;
@@ -325,6 +326,8 @@ pub struct Plan {
     pub dsr: Arc<DsrServices>,
     /// Services whose pods connect from their addresses.
     pub egress: Arc<EgressPlan>,
+    /// VLAN interfaces and gateways. Kept during shutdown, and for the next process.
+    pub networks: NetworkPlan,
     /// Service statuses that need an update.
     pub status_updates: BTreeMap<ServiceKey, StatusUpdate>,
     /// Addresses to probe before they are written there.

@@ -6,7 +6,7 @@
 use crate::config::{control_plane, process, services};
 use announcer_core::{
     balancer, bgp, cloud, dhcp, dns, dsr, egress, election, forwarding, health, leases,
-    port_filter, port_mapping, raft, vip,
+    pool_networks, port_filter, port_mapping, raft, vip,
 };
 use types::join_settings;
 use types::settings::Setting;
@@ -27,6 +27,7 @@ pub const SETTINGS: &[Setting] = join_settings![
     port_mapping::options::SETTINGS,
     forwarding::options::SETTINGS,
     dsr::options::SETTINGS,
+    pool_networks::options::SETTINGS,
     egress::options::SETTINGS,
     bgp::options::SETTINGS,
     cloud::options::SETTINGS,

@@ -8,6 +8,7 @@ use announcer_core::forwarding::options::KEEP_CONNECTIONS;
 use announcer_core::model::config::{ClassRule, Config, OwnershipMode, RouteType, RoutingTable};
 use announcer_core::model::interface::InterfaceName;
 use announcer_core::model::options::parse_namespace;
+use announcer_core::pool_networks::options::{GATEWAY_MARK_MASK, SERVICE_VLANS};
 use announcer_core::port_filter::options::ENABLE_SERVICE_SECURITY;
 use announcer_core::port_mapping::options::ENABLE_UPNP;
 use announcer_core::vip::options::SERVICES_INTERFACE;
@@ -113,6 +114,8 @@ pub(super) fn config(
         keep_connections: options.get(&KEEP_CONNECTIONS),
         dsr: options.get(&DSR),
         egress: egress::options::config(options),
+        service_vlans: options.configured(&SERVICE_VLANS).unwrap_or_default(),
+        gateway_mark_mask: options.get(&GATEWAY_MARK_MASK),
         ..Config::new(node)
     }
 }

@@ -50,7 +50,7 @@ pub const EGRESS_PORTS: &str = "kube-vip.io/egress-ports";
 pub const ACTIVE_ENDPOINT: &str = "kube-vip.io/active-endpoint";
 /// The same for IPv6.
 pub const ACTIVE_ENDPOINT_IPV6: &str = "kube-vip.io/active-endpoint-ipv6";
-/// VLAN on which the Service is announced, as `INTERFACE.ID`. Not supported.
+/// VLAN on which the Service is announced, as `INTERFACE.ID`.
 pub const SERVICE_VLAN: &str = "kube-vip.io/serviceVLAN";
 /// `true`: ask the router to forward its ports, by PCP, NAT-PMP or UPnP.
 pub const FORWARD_UPNP: &str = "kube-vip.io/forwardUPNP";

@@ -63,11 +63,25 @@ pub struct Ingress {
     pub ports: Vec<ServicePort>,
 }
 
-/// Feature of kube-vip that a Service can request and that this version does not have.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum UnsupportedFeature {
-    /// [`crate::annotations::SERVICE_VLAN`]
-    Vlan,
+/// The VLAN that a Service asks for, and what the announcer has decided about it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct VlanRequest {
+    /// Value of [`crate::annotations::SERVICE_VLAN`], not parsed.
+    pub annotation: String,
+    /// [`Service::interface`] is the interface of this VLAN.
+    pub is_applied: bool,
+    /// What [`Service::interface`] was before that.
+    pub replaced_interface: Option<String>,
+    /// Why the annotation is ignored.
+    pub refusal: Option<String>,
+}
+
+impl VlanRequest {
+    /// Creates a request about which nothing is decided yet.
+    #[must_use]
+    pub fn new(annotation: String) -> Self {
+        Self { annotation, ..Self::default() }
+    }
 }
 
 /// Options of a Service, from annotations and labels.
@@ -94,9 +108,9 @@ pub struct ServiceOptions {
     /// Value of [`crate::annotations::VIP_HOST`], written by the announcer.
     #[serde(default)]
     pub vip_host: Option<String>,
-    /// Features that annotations request and this version does not have.
-    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
-    pub unsupported: Box<[UnsupportedFeature]>,
+    /// Its VLAN; boxed because few Services have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vlan: Option<Box<VlanRequest>>,
     /// BGP attributes from annotations; boxed because few Services have any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "route")]

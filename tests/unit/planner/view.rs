@@ -9,6 +9,7 @@ use announcer_core::model::problems::{NodeError, Warnings};
 use announcer_core::model::traffic_rules::OpenPorts;
 use announcer_core::model::vip_groups::{EligibleNodes, VipGroups};
 use announcer_core::planner::{Plan, StatusUpdate};
+use announcer_core::pool_networks::plan::NetworkPlan;
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -48,6 +49,7 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
         dhcp,
         dsr,
         egress,
+        networks,
         port_mappings,
         status_updates: statuses,
         label_changes: labels,
@@ -99,8 +101,20 @@ pub(crate) fn readable(plan: &Plan, config: &Config) -> Map<String, Value> {
     })));
     view.insert("poolGateways".to_owned(), by_text(pool_gateways, |ips| json!(texts(ips))));
     view.extend(peers_of_config_map(named_peers));
+    view.extend(vlans_and_gateways(networks));
     view.insert("soleVips".to_owned(), json!(texts(sole_vips)));
     view
+}
+
+/// Shows the VLANs, and the addresses whose return traffic goes to a gateway.
+fn vlans_and_gateways(networks: &NetworkPlan) -> Map<String, Value> {
+    let vlans: Vec<String> = networks.vlans.keys().map(ToString::to_string).collect();
+    let mut routed: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (network, prefixes) in &networks.gateways {
+        let on_interface = routed.entry(network.interface.to_string()).or_default();
+        on_interface.extend(prefixes.iter().map(ToString::to_string));
+    }
+    object(json!({"vlans": vlans, "routedToGateway": routed}))
 }
 
 /// Shows the VIP groups that this node is a candidate for.

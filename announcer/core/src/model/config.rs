@@ -4,6 +4,7 @@ use crate::model::bgp_peer::{PeerSpec, RouterId, UpdateSource};
 use crate::model::hello::Sender;
 use crate::model::interface::InterfaceName;
 use crate::model::peer_vip::PeerVip;
+use crate::model::vlan::Vlan;
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -77,6 +78,10 @@ pub struct Config {
     pub dsr: bool,
     /// Settings of egress.
     pub egress: EgressConfig,
+    /// VLANs that Services may ask for, beside those of pools (`svc_vlans`).
+    pub service_vlans: BTreeSet<Vlan>,
+    /// Bits of the marks that route return traffic to the gateway of a pool (`gateway_mark_mask`).
+    pub gateway_mark_mask: u32,
     /// Nodes send hellos; otherwise the holder of the Lease owns everything (`vip_hello_interval=0`).
     pub hellos: bool,
     /// Tenants are isolated, by the pools in this ConfigMap (`tenant_isolation`).
@@ -113,6 +118,8 @@ impl Config {
             keep_connections: true,
             dsr: false,
             egress: EgressConfig::default(),
+            service_vlans: BTreeSet::new(),
+            gateway_mark_mask: 0x1070,
             hellos: true,
             tenant_pools: None,
             pools_config_map: ObjectKey::new("kube-system", "kubevip"),

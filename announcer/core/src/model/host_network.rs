@@ -4,7 +4,9 @@
 //! these is kept until something replaces it.
 
 use crate::model::affected::Affected;
-use crate::model::interface::{AddressOwner, HostAddress, Interface, InterfaceName};
+use crate::model::interface::{
+    AddressOwner, HostAddress, Interface, InterfaceName, PLACEHOLDER_ADDRESS,
+};
 use crate::model::links::{Links, is_host_link};
 use ipnet::IpNet;
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +71,8 @@ impl HostNetwork {
                 self.removed_addresses.retain(|address| address.interface != name);
                 self.other_addresses.retain(|address| address.interface != name);
             }
+            NetworkEvent::AddressUpdated(address)
+                if address.ip == PLACEHOLDER_ADDRESS && address.is_host_prefix() => {}
             NetworkEvent::AddressUpdated(address) => {
                 self.remove_address(&address);
                 self.removed_addresses.retain(|removed| !is_successor(&address, removed));
@@ -313,6 +317,19 @@ mod tests {
             owner,
             is_temporary: false,
         })
+    }
+
+    #[test]
+    fn placeholder_is_no_address_of_the_node() {
+        let mut network = HostNetwork::default();
+        network.apply(NetworkEvent::AddressUpdated(HostAddress {
+            interface: InterfaceName("eth1".to_owned()),
+            ip: PLACEHOLDER_ADDRESS,
+            prefix_len: 32,
+            owner: AddressOwner::OtherProgram,
+            is_temporary: false,
+        }));
+        assert_eq!(network, HostNetwork::default());
     }
 
     #[test]

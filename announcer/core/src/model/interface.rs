@@ -3,9 +3,13 @@
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 use types::address::{Family, MacAddress, Vip};
+
+/// Address that stays on an interface with the gateway of a pool, because the kernel deletes the IPv4 routes of an interface with
+/// its last IPv4 address. All nodes have the same, so it is no address of a node.
+pub const PLACEHOLDER_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 21, 19));
 
 /// Name of a network interface, such as `eth0`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -6,13 +6,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use types::address::{InvalidVipError, Vip};
-use types::annotations::{
-    IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, SERVICE_INTERFACE, SERVICE_VLAN,
-    WITHOUT_ENDPOINTS,
-};
-use types::kubernetes::{
-    NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy, UnsupportedFeature,
-};
+use types::annotations::{IGNORE, LEASE_NAME, LOADBALANCER_IPS, METALLB_POOL, WITHOUT_ENDPOINTS};
+use types::kubernetes::{NodeName, ObjectKey, Service, ServiceKey, TrafficPolicy};
 
 /// Reason why no node announces a Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -208,8 +203,6 @@ pub enum ServiceWarning {
     LeaseNameIgnored(String),
     /// It needs a pod on the announcing node, and the cluster has no Node of the name that this process has.
     NodeUnknown(NodeName),
-    /// It requests features that this version does not have. It is announced without.
-    FeatureUnsupported(Box<[UnsupportedFeature]>),
     /// It is not announced: the only enabled announcement mode is not supported.
     ModeUnsupported(UnusableMode),
 }
@@ -244,7 +237,7 @@ impl ServiceWarning {
             Self::NoCommonNode(_) => "NoCommonNode",
             Self::LeaseNameIgnored(_) => "LeaseNameIgnored",
             Self::NodeUnknown(_) => "NodeUnknown",
-            Self::FeatureUnsupported(_) | Self::ModeUnsupported(_) => "FeatureUnsupported",
+            Self::ModeUnsupported(_) => "FeatureUnsupported",
         }
     }
 }
@@ -272,11 +265,6 @@ impl fmt::Display for ServiceWarning {
                  externalTrafficPolicy Local needs a pod on the node; set vip_nodename on that \
                  host to the name of its Node"
             ),
-            Self::FeatureUnsupported(features) => {
-                let explanations: Vec<_> =
-                    features.iter().map(unsupported_feature_message).collect();
-                f.write_str(&explanations.join("; "))
-            }
             Self::ModeUnsupported(mode) => {
                 write!(f, "not announced: {}", unusable_mode_message(*mode))
             }
@@ -289,16 +277,6 @@ impl fmt::Display for ServiceWarning {
 
 fn unusable_mode_message(mode: UnusableMode) -> String {
     format!("{mode}: enable ARP (vip_arp), BGP (bgp_enable) or routes (vip_routingtable)")
-}
-
-/// Says what happens instead of `feature`, and what to do.
-fn unsupported_feature_message(feature: &UnsupportedFeature) -> String {
-    match feature {
-        UnsupportedFeature::Vlan => format!(
-            "ignoring {SERVICE_VLAN}, which is not supported yet: create the VLAN's interface on the nodes and name it in \
-             {SERVICE_INTERFACE}"
-        ),
-    }
 }
 
 /// Problem of this node, logged when it begins.

@@ -29,12 +29,14 @@ use crate::planner::admission::check_scope;
 use crate::planner::groups::{PlannedGroups, default_group};
 use crate::planner::service_eligibility::ClassifiedServices;
 use crate::planner::service_plan::{ConnectedServices, ServicePlan};
+use crate::pool_networks::plan::NetworkProblems;
+use crate::pool_networks::service_vlans::ServiceVlans;
 use crate::port_filter::DHCP_CLIENT_PORT;
 use crate::port_mapping::plan::PlannedMappings;
 use crate::port_mapping::record::Outcomes;
 use crate::port_mapping::removal::MappingRemovals;
 use crate::status::{ServiceReport, ServiceStatus};
-use crate::{bgp, dhcp, dsr, egress, port_mapping};
+use crate::{bgp, dhcp, dsr, egress, pool_networks, port_mapping};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::address::{AddressRequest, AddressSource, InvalidVipError, MacAddress, Vip};
@@ -54,6 +56,8 @@ pub enum FeatureEvent {
     Dsr(Problems),
     /// The problems of egress on this node, and the ports that it uses.
     Egress(NodeReport),
+    /// The VLANs and gateways that the kernel of this node has refused.
+    PoolNetworks(NetworkProblems),
     /// The assignments of owned addresses, and the state of the cloud API.
     Cloud(CloudState),
     /// BGP peers in the annotations of this Node or in the API of its cloud, or why there are no valid ones.
@@ -70,6 +74,8 @@ pub(super) struct Features {
     port_mappings: Outcomes,
     dsr_problems: Problems,
     egress: EgressState,
+    pub(super) vlans: ServiceVlans,
+    network_problems: NetworkProblems,
     cloud: CloudState,
     bgp_peers: DiscoveredPeers,
     bgp_passwords: Passwords,
@@ -78,7 +84,8 @@ pub(super) struct Features {
 impl Features {
     pub(super) fn new(config: &Config, cluster: &Cluster) -> Self {
         let (names, dhcp) = (ServiceNames::new(config.dns_mode), DhcpServices::new(config));
-        let mut features = Self { names, dhcp, ..Self::default() };
+        let mut features =
+            Self { names, dhcp, vlans: ServiceVlans::new(config), ..Self::default() };
         features.apply_tenant_rules(cluster);
         features
     }
@@ -94,6 +101,11 @@ impl Features {
                 dsr::planning::apply_problems(&mut self.dsr_problems, problems)
             }
             FeatureEvent::Egress(report) => self.egress.apply(report),
+            FeatureEvent::PoolNetworks(problems) => {
+                Affected::by_replacing(&mut self.network_problems, problems, |_, _| {
+                    Affected::Everything
+                })
+            }
             FeatureEvent::Cloud(state) => self.cloud.apply(state),
             FeatureEvent::BgpPeers(peers) => self.bgp_peers.apply(peers),
             FeatureEvent::BgpPasswords(files) => self.bgp_passwords.apply(files),
@@ -225,6 +237,12 @@ impl Features {
             ))
             .and(bgp::routes::contribution(eligible))
             .and(bgp::pool_rules::contribution(eligible, state, config))
+            .and(pool_networks::planning::contribution(
+                eligible,
+                &self.network_problems,
+                state,
+                config,
+            ))
             .and(self.cloud.contribution(eligible))
     }
 
@@ -267,6 +285,7 @@ impl Features {
     ) {
         if config.services && state.is_synced() {
             plan.dns_names = self.dns_names(state, config, services.owns_default_group);
+            plan.networks = pool_networks::planning::plan(state, config);
         }
         plan.port_mappings = Arc::clone(&services.features.port_mappings);
         plan.dsr = Arc::clone(&services.features.dsr);

@@ -132,9 +132,7 @@ fn not_announced_warning(
 
 /// Returns what a Service asks for and does not get, although it has an address.
 fn ignored_request_warnings(eligible: &EligibleService<'_>) -> Vec<ServiceWarning> {
-    let unsupported = &eligible.service.options.unsupported;
     let warnings = [
-        (!unsupported.is_empty()).then(|| ServiceWarning::FeatureUnsupported(unsupported.clone())),
         requested_lease(eligible.service).err().map(ServiceWarning::LeaseNameIgnored),
         eligible.placement.ignored.clone().map(ServiceWarning::AddressShared),
         ignored_interface_warning(eligible),

@@ -57,7 +57,8 @@ impl PlannerState {
     pub fn apply(&mut self, event: Event) -> Affected {
         let affected = match event {
             Event::Cluster(event @ ClusterEvent::PoolsChanged(_)) => {
-                return self.apply_pools(event);
+                let affected = self.apply_pools(event);
+                return affected.and(self.decide_vlans_again());
             }
             Event::Cluster(event) => return self.apply_to_cluster(event),
             Event::Network(event) => return HostNetwork::update(&mut self.common.network, event),
@@ -108,8 +109,23 @@ impl PlannerState {
         affected.and(Affected::services(changed))
     }
 
+    /// The ConfigMap has a say in which VLANs Services may ask for.
+    fn decide_vlans_again(&mut self) -> Affected {
+        let services = self.common.cluster.services();
+        let with_vlan: Vec<Service> =
+            services.filter(|service| service.options.vlan.is_some()).cloned().collect();
+        let mut affected = Affected::Nothing;
+        for service in with_vlan {
+            affected = affected.and(self.apply_to_cluster(ClusterEvent::ServiceUpdated(service)));
+        }
+        affected
+    }
+
     /// Applies an event, and passes what has changed about Services on to the features.
-    fn apply_to_cluster(&mut self, event: ClusterEvent) -> Affected {
+    fn apply_to_cluster(&mut self, mut event: ClusterEvent) -> Affected {
+        if let ClusterEvent::ServiceUpdated(service) = &mut event {
+            self.features.vlans.apply_to(service, &self.common.cluster);
+        }
         let cluster = &mut self.common.cluster;
         let service = event.service_key().cloned();
         let affected = cluster.apply(event);

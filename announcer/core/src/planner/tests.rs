@@ -275,7 +275,7 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, requested_interfaces, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, ..
+            vip_groups, requested_interfaces, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, networks, ..
         } = before;
         let expected = Plan {
             vip_groups,
@@ -289,7 +289,7 @@ proptest! {
             dns_names,
             dhcp,
             dsr,
-            egress,
+            egress, networks,
             ..Plan::default()
         };
         prop_assert_eq!(plan(&state, &config()), expected);

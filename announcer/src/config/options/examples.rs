@@ -17,7 +17,7 @@ const PREREQUISITES: [(&str, &str); 10] = [
 ];
 
 /// Values by option name; of switches only those that are on by default.
-const EXAMPLE_VALUES: [(&str, &str); 75] = [
+const EXAMPLE_VALUES: [(&str, &str); 77] = [
     ("address", "192.0.2.40"),
     ("dnsMode", "dual"),
     ("port", "7443"),
@@ -42,6 +42,8 @@ const EXAMPLE_VALUES: [(&str, &str); 75] = [
     ("helloKeyFile", "/etc/kube-vip/key"),
     ("instanceName", "edge"),
     ("svc_namespace", "blue"),
+    ("servicesVLANs", "eth0.200"),
+    ("gatewayMarkMask", "15"),
     ("lbClassName", "example.com/class"),
     ("lbClassNameLegacyHandling", "false"),
     ("ddns", "true"),

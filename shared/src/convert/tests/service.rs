@@ -164,7 +164,7 @@ fn announcer_annotations_are_kept() {
         flush_conntrack: true,
         ignore_service_security: true,
         vip_host: Some("n1".to_owned()),
-        unsupported: [UnsupportedFeature::Vlan].into(),
+        vlan: Some(Box::new(VlanRequest::new("eth0.100".to_owned()))),
         egress: Some(Box::new(EgressOptions {
             request: Some(Default::default()),
             ..Default::default()

@@ -52,7 +52,10 @@ pub(crate) const CT_ORIGINAL_PROTO_DST: Field =
 pub(crate) const CT_REPLY_PROTO_SRC: Field =
     field(Source::Ct(NFT_CT_PROTO_SRC, Some(IP_CT_DIR_REPLY)));
 pub(crate) const META_L4PROTO: Field = field(Source::Meta(NFT_META_L4PROTO));
+pub(crate) const CT_DIRECTION: Field = field(Source::Ct(NFT_CT_DIRECTION, None));
 // These are numbers in host order.
+pub(crate) const CT_MARK: Field = field(Source::Ct(NFT_CT_MARK, None));
+pub(crate) const META_MARK: Field = field(Source::Meta(NFT_META_MARK));
 pub(crate) const IIF: Field = field(Source::Meta(NFT_META_IIF));
 pub(crate) const OIF: Field = field(Source::Meta(NFT_META_OIF));
 pub(crate) const META_IIFTYPE: Field = field(Source::Meta(NFT_META_IIFTYPE));
@@ -227,6 +230,19 @@ impl Rule {
         rule.expression("hash", hash).expression("lookup", lookup(set))
     }
 
+    /// `<field> & <mask> == <value>`, for a mark.
+    pub(crate) fn has_bits(self, field: Field, mask: u32, value: u32) -> Self {
+        self.load(field).bitwise(&mask.to_ne_bytes()).cmp(NFT_CMP_EQ, &value.to_ne_bytes())
+    }
+
+    /// `iifname <name>`
+    pub(crate) fn iifname(self, name: &str) -> Self {
+        const IFNAMSIZ: usize = 16;
+        let mut padded = name.as_bytes().to_vec();
+        padded.resize(IFNAMSIZ, 0);
+        self.eq(field(Source::Meta(NFT_META_IIFNAME)), padded)
+    }
+
     /// `meta protocol <protocol>`
     pub(crate) fn protocol(self, protocol: EtherType) -> Self {
         self.eq(field(Source::Meta(NFT_META_PROTOCOL)), protocol.0.to_be_bytes())
@@ -287,6 +303,11 @@ impl Rule {
     /// `<field> set <value>`, for payload and metadata.
     pub(crate) fn set(self, field: Field, value: impl AsRef<[u8]>) -> Self {
         self.immediate(NFT_REG_1, value.as_ref()).store(field)
+    }
+
+    /// `<field> set <field> & ~<mask> | <value>`, for a mark.
+    pub(crate) fn set_bits(self, field: Field, mask: u32, value: u32) -> Self {
+        self.load(field).mask_and_xor(&(!mask).to_ne_bytes(), &value.to_ne_bytes()).store(field)
     }
 
     /// `<field> set <key> map @<map>`; the rule ends if the map lacks the key.
@@ -463,6 +484,10 @@ impl Rule {
                 let data = Attributes::new().be32(NFTA_META_KEY, key);
                 self.expression("meta", data.be32(NFTA_META_SREG, NFT_REG_1))
             }
+            Source::Ct(key, None) => {
+                let data = Attributes::new().be32(NFTA_CT_KEY, key);
+                self.expression("ct", data.be32(NFTA_CT_SREG, NFT_REG_1))
+            }
             // These cannot be set. The kernel rejects a batch with an incomplete expression.
             Source::Exthdr { .. } | Source::Ct(..) | Source::FibDaddrType => {
                 self.expression("payload", Attributes::new())
@@ -471,13 +496,17 @@ impl Rule {
     }
 
     fn bitwise(self, mask: &[u8]) -> Self {
+        self.mask_and_xor(mask, &vec![0; mask.len()])
+    }
+
+    fn mask_and_xor(self, mask: &[u8], xor: &[u8]) -> Self {
         let data = Attributes::new()
             .be32(NFTA_BITWISE_SREG, NFT_REG_1)
             .be32(NFTA_BITWISE_DREG, NFT_REG_1)
             .be32(NFTA_BITWISE_OP, NFT_BITWISE_MASK_XOR)
             .be32(NFTA_BITWISE_LEN, u32::try_from(mask.len()).unwrap_or(u32::MAX))
             .nested(NFTA_BITWISE_MASK, data_value(mask))
-            .nested(NFTA_BITWISE_XOR, data_value(&vec![0; mask.len()]));
+            .nested(NFTA_BITWISE_XOR, data_value(xor));
         self.expression("bitwise", data)
     }
 

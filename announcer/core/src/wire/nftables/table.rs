@@ -47,6 +47,10 @@ pub enum TableKind {
     EgressA,
     /// The same; the two replace each other in turns.
     EgressB,
+    /// [`crate::pool_networks::table`].
+    GatewayA,
+    /// The same; the two replace each other in turns.
+    GatewayB,
     /// [`crate::dhcp::mac_translation`].
     MacTranslation,
     /// [`crate::balancer::redirect`].
@@ -70,6 +74,8 @@ impl TableKind {
             | Self::ForwardingB
             | Self::EgressA
             | Self::EgressB
+            | Self::GatewayA
+            | Self::GatewayB
             | Self::Redirect
             | Self::ConnectionCounters => &[TableFamily::Ip, TableFamily::Ip6],
         }
@@ -88,6 +94,8 @@ impl TableKind {
             Self::SteeringB => "kube-vip.dsr.b-",
             Self::EgressA => "kube-vip.egress.a-",
             Self::EgressB => "kube-vip.egress.b-",
+            Self::GatewayA => "kube-vip.gateway.a-",
+            Self::GatewayB => "kube-vip.gateway.b-",
             Self::ForwardingA => "kube-vip.forward.a-",
             Self::ForwardingB => "kube-vip.forward.b-",
         }
