@@ -92,7 +92,8 @@ impl SimulatedDrain {
             });
         }
         let owned = status.groups.iter().filter(|group| group.owner.as_deref() == Some(node));
-        let owned = owned.flat_map(|group| owned_addresses(group, node));
+        let owned = owned
+            .flat_map(|group| owned_addresses(group, node, is_only_candidate(status, group, node)));
         let routed = status.routed.iter().filter_map(|address| routed_address(address, node));
         Ok(Self {
             drained: node.to_owned(),
@@ -103,15 +104,28 @@ impl SimulatedDrain {
     }
 }
 
+/// Returns whether the pool or the subnet of `group` allows no running node but `node`, wherever its pods are.
+fn is_only_candidate(status: &Status, group: &VipGroupStatus, node: &str) -> bool {
+    let Some(first) = group.addresses.first() else { return false };
+    let entry = status.candidates.iter().find(|entry| entry.addresses.contains(&first.address));
+    let Some(candidates) = entry.and_then(|entry| entry.nodes.as_ref()) else { return false };
+    let heard = status.members.iter().filter(|member| !member.silent).map(|member| &member.node);
+    !heard.chain([&status.node]).any(|other| other != node && candidates.contains(other))
+}
+
 /// Returns the addresses of a VIP group that `node` owns.
 fn owned_addresses<'a>(
     group: &'a VipGroupStatus,
     node: &'a str,
+    is_only_candidate: bool,
 ) -> impl Iterator<Item = DrainedAddress> {
     let when = group.next.as_ref().map(|_| move_time(group));
     let why = match when {
         Some(MoveTime::Cordoned) => format!("as soon as {node} is cordoned"),
         Some(MoveTime::Stopped) => stopped_reason(group, node),
+        None if is_only_candidate => {
+            format!("no other candidate of its pool or subnet is heard on {}", group.interface)
+        }
         None => no_next_reason(group, node),
     };
     group.addresses.iter().map(move |address| DrainedAddress {
@@ -262,6 +276,15 @@ mod tests {
         assert_eq!(moves, expected);
         assert!(found[1].why.contains("n2 is excluded"), "{found:?}");
         assert_eq!(drained(&groups, &[], "n3"), []);
+    }
+
+    #[test]
+    fn last_candidate_of_a_pool_is_not_blamed_on_pods() {
+        let mut status = status(&[group("192.0.2.1", &json!({"noNext": "noEndpoint"}))], &[]);
+        let entry = json!({"addresses": ["192.0.2.1"], "nodes": ["n1", "n4"], "preferredNodes": [], "lacking": {}});
+        status.candidates.push(serde_json::from_value(entry).unwrap());
+        let found = SimulatedDrain::new(&status, "n1").unwrap().addresses;
+        assert!(found[0].why.contains("no other candidate"), "{found:?}");
     }
 
     #[test]
