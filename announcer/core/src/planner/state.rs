@@ -99,9 +99,14 @@ impl PlannerState {
         if affected == Affected::Everything {
             return affected;
         }
+        let has_other_peers = before.peers().ne(cluster.pools.peers());
         let mut changed = Vec::new();
         for service in cluster.services() {
             let vips = self.vips_of(service);
+            // The candidates and warnings of a pool depend on its peers.
+            if has_other_peers && vips.iter().any(|vip| cluster.pools.of(*vip).is_some()) {
+                changed.push(service.key.clone());
+            }
             if vips.iter().any(|vip| cluster.pools.differs_for(&before, service, *vip)) {
                 changed.push(service.key.clone());
             }

@@ -41,6 +41,18 @@ fn edit_affects_only_the_services_of_its_pool() {
 }
 
 #[test]
+fn new_peer_affects_no_service_outside_the_pools() {
+    let mut state = PlannerState::default();
+    let web = service("web", "192.0.2.1");
+    state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(web.clone())));
+    state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(service("mail", "192.0.2.2"))));
+    let pool = ("pool-a", "{addresses: 192.0.2.1, announce: bgp}");
+    edit(&mut state, &[pool]);
+    let peer = ("peer-a", "{address: gateway, as: 64501}");
+    assert_eq!(edit(&mut state, &[pool, peer]), Affected::services([web.key]));
+}
+
+#[test]
 fn peer_stays_until_its_key_is_removed() {
     let mut state = PlannerState::default();
     edit(&mut state, &[("peer-a", "{address: gateway, as: 64501}")]);
