@@ -7,14 +7,15 @@ use kube::api::{Api, ListParams, PostParams};
 use serde_json::{Value, json};
 use std::net::IpAddr;
 use tests::cluster::service::{NewService, TestService, reported};
-use tests::cluster::{LATER, SYSTEM};
+use tests::cluster::{LATER, SYSTEM, wait};
 use tests::e2e_hosts::ipv4;
 use tests::l2_cluster::BareSegment;
 use tests::local::{ScratchFile, cloud_provider_with, program};
 use tests::process::output;
 use tests::segment::carrying;
 use types::annotations::{
-    FORWARD_UPNP, HWADDR, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE, WITHOUT_ENDPOINTS,
+    ANNOUNCED_BY_POOL, FORWARD_UPNP, HWADDR, LEASE_NAME, LOADBALANCER_IPS, SERVICE_INTERFACE,
+    WITHOUT_ENDPOINTS,
 };
 
 const TENANT: &str = "tenant";
@@ -133,6 +134,43 @@ async fn tenant_cannot_move_vips_write_leases_or_take_cluster_addresses() -> Res
     Ok(())
 }
 
+/// Leaves the announcers with a role of before named pools.
+async fn forbid_pools(segment: &BareSegment) -> Result<()> {
+    output(segment.api.kubectl(&["-n", SYSTEM, "delete", "role", "kube-vip-pools"])).await?;
+    let account = "--as=system:serviceaccount:kube-system:kube-vip";
+    wait::answer("the loss of the right to read the pools", LATER, || async {
+        let list = segment.api.kubectl(&["-n", SYSTEM, "auth", "can-i", "--list", account]);
+        let rights = output(list).await?;
+        ensure!(!rights.contains("configmaps"), "{rights}");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test]
+async fn older_role_is_quiet_and_a_marked_service_has_the_pools_read_again() -> Result<()> {
+    let mut segment = BareSegment::with_slow_hellos(1).await?;
+    let nodes = segment.nodes().to_vec();
+    segment.api.make_namespace(TENANT).await?;
+    let pools = json!({"pool-dmz": "{addresses: 198.18.0.110, announce: layer2}"});
+    segment.api.set_pools(&pools).await?;
+    forbid_pools(&segment).await?;
+    segment.start_announcers(&[])?;
+    let web = segment.expose("web", &[ipv4(100)], &nodes).await?;
+    assert_eq!(web.addresses_within(LATER).await?, [ipv4(100)]);
+    let lines = segment.announcer(&nodes[0])?.lines();
+    let warns = |line: &String| line.contains("watch failed") && line.contains("ConfigMap");
+    ensure!(!lines.iter().any(warns), "{lines:#?}");
+
+    let mut manifest = program("kube-vip")?;
+    manifest.args(["manifest", "rbac"]);
+    segment.api.apply(ScratchFile::with(&output(manifest).await?)?.path()).await?;
+    let mark = json!({ANNOUNCED_BY_POOL: "198.18.0.110"});
+    let marked = create(&segment, "dmz", "198.18.0.110", 80, mark).await?;
+    assert_eq!(marked.addresses_within(LATER).await?, [ipv4(110)]);
+    Ok(())
+}
+
 #[tokio::test]
 async fn isolated_tenants_get_only_their_configured_addresses() -> Result<()> {
     let mut segment = BareSegment::with_slow_hellos(1).await?;
@@ -140,6 +178,7 @@ async fn isolated_tenants_get_only_their_configured_addresses() -> Result<()> {
     segment.api.make_namespace(TENANT).await?;
     let mut pools = json!({"range-default": "198.18.0.100-198.18.0.101", "range-tenant": "198.18.0.110-198.18.0.119"});
     segment.api.set_pools(&pools).await?;
+    forbid_pools(&segment).await?;
     let on = [("tenant_isolation", "true")];
     segment.start_announcers(&on)?;
     let web = segment.expose("web", &[ipv4(100)], &nodes).await?;
