@@ -78,7 +78,8 @@ booted_tests() {
   tests/platforms/vm.sh "$program" --test-threads=1 --nocapture "$@"
 }
 
-tests_in_vm() {
+# netns_tests_in_vm FILTER: runs these tests on a kernel with bonds and VLANs.
+netns_tests_in_vm() {
   local program
   "$BED" need
   program=$(test_program netns)
@@ -148,8 +149,8 @@ run() {
       build static
       booted_tests standalone::failover:: older_kernels::kernel_without older_kernels::load_balancer
       ;;
-    bonds) tests_in_vm bonds:: ;;
-    vlans) tests_in_vm kernel::vlans:: ;;
+    bonds) netns_tests_in_vm bonds:: ;;
+    vlans) netns_tests_in_vm kernel::vlans:: ;;
     networks)
       "$BED" build
       build images

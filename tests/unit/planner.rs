@@ -90,6 +90,8 @@
 //! | `probes: [192.0.2.10]` | addresses to probe before they go into a status |
 //! | `requestedInterfaces: [eth1]` | interfaces that only Services need |
 //! | `poolGateways: {eth1: [203.0.113.1]}` | gateways of pools, which the election asks as witnesses |
+//! | `vlans: [eth1.200]` | VLAN interfaces to create |
+//! | `routedToGateway: {eth1: [203.0.113.96/28]}` | addresses whose return traffic goes to the gateway of their pool |
 //! | `problems: [no default route]` | problems of this node |
 //!
 //! Fields of a status: `ingress`, `ports` and `ipMode` of its entries, `shared` (addresses that another Service had first), `node`, `epoch`, `portMappings` and `resourceVersion`; `null` is

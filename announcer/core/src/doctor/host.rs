@@ -145,6 +145,12 @@ fn has_subnet_of(address: &HostAddress, vip: Vip) -> bool {
         && IpNet::new(address.ip, address.prefix_len).is_ok_and(|subnet| subnet.contains(&vip.ip()))
 }
 
+/// Returns whether the pool of `vip` has a gateway for it. The node then needs no address in that network.
+fn has_pool_gateway(state: &State, vip: Vip) -> bool {
+    let Some(pool) = state.cluster.pools.of(vip) else { return false };
+    pool.announcement.gateways.iter().any(|gateway| Family::of(gateway.addr()) == vip.family())
+}
+
 /// Checks that clients and this node have a route to each other: an address of the interface's subnet needs nothing else.
 fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -154,6 +160,7 @@ fn check_subnets(state: &State, interface: &InterfaceName, vips: &BTreeSet<Vip>)
         let outside: Vec<&Vip> = vips
             .iter()
             .filter(|vip| vip.family() == family)
+            .filter(|vip| !has_pool_gateway(state, **vip))
             .filter(|vip| !own.clone().any(|address| has_subnet_of(address, **vip)))
             .collect();
         let Some(first) = outside.first() else { continue };
