@@ -275,11 +275,12 @@ proptest! {
         let before = plan(&state, &config());
         state.apply(Event::ShutdownRequested);
         let Plan {
-            vip_groups, requested_interfaces, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, networks, ..
+            vip_groups, requested_interfaces, pool_gateways, health, failed_checks, candidate_for, incomplete, is_only_node, traffic_rules, dns_names, dhcp, dsr, egress, networks, ..
         } = before;
         let expected = Plan {
             vip_groups,
             requested_interfaces,
+            pool_gateways,
             health,
             failed_checks,
             candidate_for,

@@ -345,9 +345,19 @@ impl Cluster {
                 Affected::Everything
             });
         }
+        // The last node with the interface of a pool may have gone.
+        let pools = &self.pools;
+        let is_in_pool = |service: &Service| {
+            service
+                .ingress
+                .iter()
+                .flat_map(|entry| Vip::new(entry.ip))
+                .any(|vip| pools.of(vip).is_some())
+        };
         let needs_node = |service: &Service| {
             service.traffic_policy == TrafficPolicy::Local
                 || service.interface.is_some()
+                || is_in_pool(service)
                 || service.wants_egress()
         };
         let affected = self.services.iter().filter(|(_, service)| needs_node(service));
