@@ -290,7 +290,8 @@ proptest! {
             dns_names,
             dhcp,
             dsr,
-            egress, networks,
+            egress,
+            networks,
             ..Plan::default()
         };
         prop_assert_eq!(plan(&state, &config()), expected);
