@@ -6,11 +6,16 @@ use kube::Client;
 use shared::watch::config_map::{ConfigMapUpdate, read_config_map, watch_config_map};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use types::kubernetes::ObjectKey;
 
 /// Time between reads while RBAC denies them and no Service needs them. A watch is renewed about as often.
 const FORBIDDEN_RETRY_DELAY: Duration = Duration::from_secs(300);
+/// How long all Services wait for a ConfigMap whose reads fail. Without a wait, one failure during a restart would take the
+/// addresses of pools off this node.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time between those reads.
+const FAILED_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// What the watch of Services has seen so far.
 #[derive(Debug, Clone, Copy, Default)]
@@ -53,19 +58,31 @@ async fn wait_until_allowed_or_needed<F: Future<Output = Option<ConfigMapUpdate>
     }
     let mut was_forbidden = false;
     loop {
-        if let Some(update) = read().await {
+        let event = if let Ok(update) = timeout(READ_TIMEOUT, read_until_answered(&read)).await {
             was_forbidden = update == ConfigMapUpdate::Forbidden;
-            if events_tx.send(pools_event(update)).await.is_err() {
-                return;
-            }
-        }
-        if !was_forbidden {
+            pools_event(update)
+        } else {
+            // Services without a mark go on as under an older role. The watch retries, and logs the error.
+            Event::Cluster(ClusterEvent::PoolsForbidden)
+        };
+        if events_tx.send(event).await.is_err() || !was_forbidden {
             return;
         }
         if timeout(FORBIDDEN_RETRY_DELAY, services_rx.wait_for(|seen| seen.has_mark)).await.is_ok()
         {
             return;
         }
+    }
+}
+
+async fn read_until_answered<F: Future<Output = Option<ConfigMapUpdate>>>(
+    read: &impl Fn() -> F,
+) -> ConfigMapUpdate {
+    loop {
+        if let Some(update) = read().await {
+            return update;
+        }
+        sleep(FAILED_RETRY_DELAY).await;
     }
 }
 
@@ -80,6 +97,34 @@ fn pools_event(update: ConfigMapUpdate) -> Event {
 mod tests {
     use super::*;
     use futures::FutureExt;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    async fn first_event<F: Future<Output = Option<ConfigMapUpdate>>>(
+        read: impl Fn() -> F,
+    ) -> Event {
+        let listed = SeenServices { is_listed: true, has_mark: false };
+        let (_services_tx, services_rx) = watch::channel(listed);
+        let (events_tx, mut events_rx) = mpsc::channel(8);
+        wait_until_allowed_or_needed(read, services_rx, &events_tx).await;
+        events_rx.try_recv().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn services_stop_waiting_for_reads_that_fail_or_hang() {
+        let unreadable = Event::Cluster(ClusterEvent::PoolsForbidden);
+        assert_eq!(first_event(|| std::future::ready(None)).await, unreadable);
+        assert_eq!(first_event(std::future::pending).await, unreadable);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_failed_read_withholds_nothing() {
+        let has_failed = AtomicBool::new(false);
+        let read = || {
+            let is_retry = has_failed.swap(true, Ordering::Relaxed);
+            std::future::ready(is_retry.then_some(ConfigMapUpdate::Data(None)))
+        };
+        assert_eq!(first_event(read).await, Event::Cluster(ClusterEvent::PoolsChanged(None)));
+    }
 
     #[tokio::test]
     async fn forbidden_config_map_is_read_once_until_a_service_needs_it() {

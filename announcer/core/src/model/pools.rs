@@ -268,7 +268,7 @@ impl KnownPools {
     fn withheld_message(&self, vip: Vip, config_map: &ObjectKey) -> String {
         let cause = match (self.answer, self.latest.named_covering(vip)) {
             (Answer::NotYet | Answer::Forbidden, _) => format!(
-                "kube-vip may not read the ConfigMap {config_map}: ask the administrator to grant list and watch on that ConfigMap"
+                "kube-vip cannot read the ConfigMap {config_map}: ask the administrator to grant list and watch on that ConfigMap, or to check the log of kube-vip"
             ),
             (Answer::Missing, _) => format!(
                 "the ConfigMap {config_map} does not exist: restore it, or give kube-vip the KUBEVIP_NAMESPACE and KUBEVIP_CONFIG_MAP of the cloud provider"

@@ -65,7 +65,7 @@ pub enum ClusterEvent {
     PoolsRequested,
     /// The `data` of that ConfigMap; `None`: it does not exist.
     PoolsChanged(Option<BTreeMap<String, String>>),
-    /// RBAC forbids access to that ConfigMap. What was read before stays in use.
+    /// RBAC forbids access to that ConfigMap, or its first reads have failed. What was read before stays in use.
     PoolsForbidden,
     /// Outside a cluster: all peers with their addresses. They are asked as witnesses, and a single one waits for none.
     PeersConfigured(BTreeMap<NodeName, Vec<IpAddr>>),
