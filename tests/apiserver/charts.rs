@@ -153,7 +153,8 @@ async fn named_pool_in_values_is_a_mapping_or_text() -> Result<()> {
         "namespaces": ["shop"], "services": ["!internal", "tier in (a,b)"], "priority": 10,
     });
     let lab = "addresses: 192.0.2.32/28\npriority: 1\n";
-    let values = json!({"cm": {"data": {"pool-dmz": dmz, "pool-lab": lab}}});
+    let tor = json!({"address": "gateway", "as": 4_200_000_001_u32});
+    let values = json!({"cm": {"data": {"pool-dmz": dmz, "pool-lab": lab, "peer-tor": tor}}});
     let rendered = Helm::built().await?.render(CLOUD_PROVIDER, CLOUD_PROVIDER, &values).await?;
     let objects = rendered.map_err(anyhow::Error::msg)?;
     let data: BTreeMap<String, String> =
@@ -161,6 +162,35 @@ async fn named_pool_in_values_is_a_mapping_or_text() -> Result<()> {
     assert_eq!(serde_saphyr::from_str::<Value>(&data["pool-dmz"])?, dmz);
     assert_eq!(data["pool-lab"], lab);
     assert_eq!(Pools::parse(&data).valid().count(), 2, "{data:?}");
+    assert_eq!(serde_saphyr::from_str::<Value>(&data["peer-tor"])?, tor);
+    Ok(())
+}
+
+/// The variables by which a chart names the ConfigMap with the pools.
+async fn pools_variables(
+    helm: &Helm,
+    chart: &str,
+    values: &Value,
+) -> Result<BTreeMap<String, String>> {
+    let objects = helm.render(chart, chart, values).await?.map_err(anyhow::Error::msg)?;
+    let kind = if chart == ANNOUNCER { "DaemonSet" } else { "Deployment" };
+    let mut found = variables(container(object(&objects, kind)?));
+    found.retain(|(name, _)| name == "KUBEVIP_NAMESPACE" || name == "KUBEVIP_CONFIG_MAP");
+    Ok(found.into_iter().collect())
+}
+
+#[tokio::test]
+async fn both_charts_read_one_config_map_unless_tenants_may_be_isolated() -> Result<()> {
+    let helm = Helm::built().await?;
+    let usual = json!({"namespaceOverride": "edge"});
+    let of_provider = pools_variables(&helm, CLOUD_PROVIDER, &usual).await?;
+    assert_eq!(pools_variables(&helm, ANNOUNCER, &usual).await?, of_provider);
+    for values in [
+        json!({"env": {"tenant_isolation": true}}),
+        json!({"envFrom": [{"configMapRef": {"name": "settings"}}]}),
+    ] {
+        assert_eq!(pools_variables(&helm, ANNOUNCER, &values).await?, BTreeMap::new(), "{values}");
+    }
     Ok(())
 }
 
@@ -182,8 +212,9 @@ async fn charts_grant_what_the_manifests_grant() -> Result<()> {
     // The names that the manifest has for the ConfigMap and the Lease.
     let names =
         json!({"configMapName": "kubevip", "fullnameOverride": "kube-vip-cloud-controller"});
+    let pools = json!({"env": {"KUBEVIP_CONFIG_MAP": "kubevip"}});
     for (file, chart, values) in
-        [("announcer.yaml", ANNOUNCER, json!({})), ("cloud-provider.yaml", CLOUD_PROVIDER, names)]
+        [("announcer.yaml", ANNOUNCER, pools), ("cloud-provider.yaml", CLOUD_PROVIDER, names)]
     {
         let manifest = read_to_string(root().join("manifests").join(file))?;
         let expected = rules(&serde_saphyr::from_multiple::<Value>(&manifest)?);

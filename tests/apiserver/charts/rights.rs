@@ -176,7 +176,8 @@ async fn cp_namespace_moves_neither_the_leases_of_a_pod_nor_its_rights() -> Resu
 #[tokio::test]
 async fn settings_that_the_chart_cannot_read_keep_the_rights_for_services() -> Result<()> {
     let helm = Helm::built().await?;
-    let usual = rules(&render(&helm, &json!({})).await?);
+    // With such settings the chart leaves the ConfigMap to the program's default.
+    let usual = rules(&render(&helm, &json!({"env": {"KUBEVIP_CONFIG_MAP": "kubevip"}})).await?);
     for mut values in [
         json!({"envFrom": [{"configMapRef": {"name": "settings"}}]}),
         json!({"envValueFrom": {"svc_enable": {"configMapKeyRef": {"name": "settings", "key": "services"}}}}),

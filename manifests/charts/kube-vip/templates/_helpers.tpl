@@ -57,6 +57,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- range $name, $value := $env -}}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $all $name (dict "value" (include "kube-vip.text" $value)) }}{{ end -}}
 {{- end -}}
+{{- range $name, $value := (include "kube-vip.features" . | fromJson).poolsVariables }}{{ $_ := set $all $name (dict "value" $value) }}{{ end -}}
 {{- range $name, $source := .Values.envValueFrom }}{{ $_ := set $all $name (dict "valueFrom" $source) }}{{ end -}}
 {{- range $name, $variable := $all }}
 - name: {{ $name }}

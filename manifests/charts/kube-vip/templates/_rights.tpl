@@ -11,6 +11,7 @@ some may come from a Secret, a ConfigMap or a file, which a chart cannot read.
   (list "svc_leasename" "servicesLeaseName")
   (list "vip_leasename" "leaseName")
   (list "enable_node_labeling" "enableNodeLabeling")
+  (list "tenant_isolation" "tenantIsolation")
   (list "KUBEVIP_NAMESPACE" "poolsNamespace")
   (list "KUBEVIP_CONFIG_MAP" "poolsConfigMap")
   (list "bgp_enable" "bgp")
@@ -80,13 +81,23 @@ some may come from a Secret, a ConfigMap or a file, which a chart cannot read.
 {{- $loadBalancer := or $settings.lb_backends (and $controlPlane $on.lb_enable (not $singleNode)) -}}
 {{- $port := atoi $settings.lb_port | default 6443 -}}
 
+{{- /*
+By default the pools are in the ConfigMap of the chart kube-vip-cloud-provider. A release that may isolate tenants keeps the default of
+the program: it already reads that ConfigMap, and an upgrade to another one could take the addresses from its Services.
+*/ -}}
+{{- $pools := dict -}}
+{{- if and $services (not (or $settings.KUBEVIP_NAMESPACE $settings.KUBEVIP_CONFIG_MAP $on.tenant_isolation $settings.hasUnknown)) -}}
+  {{- $pools = dict "KUBEVIP_NAMESPACE" (include "kube-vip.namespace" .) "KUBEVIP_CONFIG_MAP" "kube-vip-cloud-provider" -}}
+{{- end -}}
+
 {{- dict
   "services" $services
   "leaseNamespaces" (uniq $leaseNamespaces)
   "readsNodes" (or $services $peersFromNode $providerIDFromNode $on.enable_node_labeling)
   "labelsNode" $on.enable_node_labeling
-  "poolsNamespace" ($settings.KUBEVIP_NAMESPACE | default "kube-system")
-  "poolsConfigMap" ($settings.KUBEVIP_CONFIG_MAP | default "kubevip")
+  "poolsVariables" $pools
+  "poolsNamespace" ($settings.KUBEVIP_NAMESPACE | default $pools.KUBEVIP_NAMESPACE | default "kube-system")
+  "poolsConfigMap" ($settings.KUBEVIP_CONFIG_MAP | default $pools.KUBEVIP_CONFIG_MAP | default "kubevip")
   "loadBalancer" $loadBalancer
   "bindsLowPort" (or (and $on.bgp_enable $on.bgp_listen) (and $loadBalancer (lt $port 1024)))
   | toJson
