@@ -149,7 +149,7 @@ async fn chart_follows_every_setting_that_changes_the_rights_of_manifests() -> R
             }
         }
     }
-    ensure!(followed.len() >= 15, "the search finds only {followed:?}");
+    ensure!(followed.len() >= 16, "the search finds only {followed:?}");
     Ok(())
 }
 
