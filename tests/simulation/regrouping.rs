@@ -63,7 +63,7 @@ impl Grouping {
         for vip in vips {
             let empty = empty_group(match self {
                 Self::Default => DEFAULT_GROUP.to_owned(),
-                Self::Pool => format!("{DEFAULT_GROUP}/pool/dmz"),
+                Self::Pool => format!("{DEFAULT_GROUP}@pool:dmz"),
                 Self::ByAddress => format!("vip:{vip}"),
             });
             let group = groups.entry(GroupId::from(&empty.name)).or_insert(empty);

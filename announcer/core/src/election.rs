@@ -30,6 +30,7 @@ mod provisional;
 mod ranking;
 mod rebalance;
 mod receive;
+mod regrouping;
 pub mod report;
 mod restart;
 mod rivals;

@@ -64,7 +64,15 @@ impl HelloElection {
         for (member, theirs) in self.ranking(now, group_id, group).candidates() {
             if theirs.is_preferred.0 && theirs.health_with_access.is_healthy() {
                 let key = (member.id, member.process_start, Advantage::Preferred);
-                successors.insert(key, held.successors.get(&key).copied().unwrap_or(now));
+                // It may lack the pool or its interface, and would otherwise be asked every second for ever.
+                let has_refused = held.handover.as_ref().is_some_and(|offer| {
+                    offer.to == member.sender && !offer.accepted && now >= offer.until
+                });
+                let since = match held.successors.get(&key) {
+                    Some(since) if !has_refused => *since,
+                    _ => now,
+                };
+                successors.insert(key, since);
             }
         }
         successors

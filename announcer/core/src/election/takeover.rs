@@ -83,6 +83,7 @@ impl HelloElection {
         self.timers.stop(Timer::Evaluation);
         self.update_heard_members(now);
         self.release_unwanted(now);
+        self.take_regrouped_addresses(now);
         self.sync_probes_and_install_state(now);
         self.end_waits_for_records(now);
         if !self.is_settled(now) {

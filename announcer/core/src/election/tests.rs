@@ -7,6 +7,7 @@ mod network;
 mod peer_vips;
 mod preferred_nodes;
 mod process_pairs;
+mod regrouping;
 mod report;
 mod restart;
 mod rivals;

@@ -64,6 +64,16 @@ pub(super) fn no_candidate_reason(
         };
         return Some(format!("no node has {}: {remedy}", candidates.describe()));
     }
+    if !config.hellos && eligible.has_owner() {
+        if nodes.contains_key(&config.node) {
+            return None;
+        }
+        return Some(format!(
+            "without hellos only the holder of the Lease announces, and the holder {} does not have {}: turn hellos on",
+            config.node,
+            candidates.describe()
+        ));
+    }
     if let EligibleNodes::Only(of_pods) = &eligible.eligible_nodes {
         let mut usable = of_pods.keys().filter(|node| nodes.contains_key(*node));
         if !eligible.placement.restricts_nodes || !usable.all(has_no_process) {

@@ -72,3 +72,34 @@ fn nodes_that_prefer_each_other_keep_the_group_for_a_minute_each() {
         network.run(SECOND);
     }
 }
+
+/// As on a node that lacks the pool or its interface, or runs version 0.3.0.
+fn remove_groups(network: &mut SimulatedNetwork, number: usize) {
+    network.set_desired(number, |desired| desired.groups = Arc::default());
+}
+
+#[test]
+fn preferred_node_without_the_group_is_passed_over() {
+    let (mut network, owner) = three_nodes_with_owner();
+    let preferred = (owner + 1) % 3;
+    prefer(&mut network, preferred);
+    remove_groups(&mut network, preferred);
+    network.nodes[owner].is_running = false;
+    network.run(SECOND / 2);
+    assert_eq!(network.owner(), (owner + 2) % 3);
+}
+
+#[test]
+fn preferred_node_that_does_not_accept_is_asked_again_after_a_minute() {
+    let (mut network, owner) = three_nodes_with_owner();
+    let preferred = (owner + 1) % 3;
+    prefer(&mut network, preferred);
+    remove_groups(&mut network, preferred);
+    network.run(SECOND * 61);
+    let groups = Arc::clone(&network.nodes[owner].election.desired.groups);
+    network.set_desired(preferred, |desired| desired.groups = groups);
+    network.run(SECOND * 58);
+    assert_eq!(network.owner(), owner);
+    network.run(SECOND * 2);
+    assert_eq!(network.owner(), preferred);
+}
