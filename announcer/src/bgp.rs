@@ -127,7 +127,7 @@ fn follow_named_peers(context: &Context, daemon: &mut Daemon) {
     let recorder = context.recorder.clone();
     let mut reported: LogOnce<(String, String)> = LogOnce::new();
     daemon.add_plan_sink(move |plan, _| {
-        for (name, problem) in reported.update(std::mem::take(&mut plan.named_peers.problems)) {
+        for (name, problem) in reported.update(plan.named_peers.problems.clone()) {
             report_problem(&node, &recorder, name, problem);
         }
     });
@@ -183,8 +183,8 @@ struct SpeakerInputs {
     advertisements_rx: watch::Receiver<Arc<Advertisements>>,
     shutdown_rx: watch::Receiver<bool>,
     status_requests_rx: mpsc::Receiver<oneshot::Sender<BgpStatus>>,
-    /// Gets the number of established sessions.
-    sessions_tx: watch::Sender<usize>,
+    /// Gets the peers with an established session.
+    sessions_tx: watch::Sender<BTreeSet<PeerName>>,
 }
 
 /// Runs the BGP speaker until shutdown is requested. Then it marks the routes that are not kept with the GRACEFUL_SHUTDOWN
@@ -335,12 +335,7 @@ fn desired_session(config: &Arc<PeerConfig>, advertisements: &Advertisements) ->
         Cow::Owned(routes) => Arc::new(routes),
     };
     let desired_routes = DesiredRoutes { routes, complete: advertisements.is_complete };
-    DesiredSession {
-        config: Arc::clone(config),
-        routes: desired_routes,
-        is_named: named_routes.is_some(),
-        stop: None,
-    }
+    DesiredSession { config: Arc::clone(config), routes: desired_routes, stop: None }
 }
 
 /// Returns the TCP MD5 keys for incoming connections. The address of an unnumbered peer is not known in advance: with a

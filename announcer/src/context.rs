@@ -8,6 +8,7 @@ use crate::k8s::cluster_id::ClusterIdState;
 use announcer_core::balancer::Frontend;
 use announcer_core::election::ElectionEvent;
 use announcer_core::model::arp_budget::ArpBudget;
+use announcer_core::model::bgp_peer::PeerName;
 use announcer_core::model::forwarding_advert::{RingRequest, RingState};
 use announcer_core::model::heard_members::HeardMembers;
 use announcer_core::model::hello::BootId;
@@ -73,8 +74,8 @@ pub(crate) struct Context {
     pub(crate) report_requests_tx: mpsc::Sender<oneshot::Sender<ServiceReport>>,
     /// From the controller: why this node is not ready; `None` when it is.
     pub(crate) not_ready: watch::Sender<Option<String>>,
-    /// Number of established sessions with the BGP peers of the settings.
-    pub(crate) bgp_sessions: watch::Sender<usize>,
+    /// The BGP peers with an established session.
+    pub(crate) bgp_sessions: watch::Sender<BTreeSet<PeerName>>,
     /// From the controller: an owned address, and the host that keeps answering for it.
     pub(crate) conflicts: broadcast::Sender<(IpAddr, MacAddress)>,
     /// From the controller: interfaces, each with the VIP groups that this node is a candidate for.
@@ -159,7 +160,7 @@ impl Context {
             events_tx,
             election_events_tx,
             report_requests_tx,
-            bgp_sessions: watch::Sender::new(0),
+            bgp_sessions: watch::Sender::new(BTreeSet::new()),
             not_ready: watch::Sender::new(Some("starting".to_owned())),
             conflicts: broadcast::Sender::new(CONFLICT_QUEUE),
             interfaces: watch::Sender::default(),

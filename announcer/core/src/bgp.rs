@@ -12,5 +12,6 @@ pub mod options;
 pub mod peers;
 pub(crate) mod pool_rules;
 pub mod routes;
+pub mod session_health;
 pub mod session_status;
 pub mod update;

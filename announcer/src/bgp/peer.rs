@@ -17,7 +17,7 @@ use announcer_core::bgp::update::encode::LocalAddresses;
 use announcer_core::model::bgp_peer::{PeerConfig, PeerName};
 use shared::clock::{self, Clock};
 use shared::tasks::{self, AbortOnDrop};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
@@ -44,8 +44,6 @@ pub(super) struct DesiredSession {
     pub(super) config: Arc<PeerConfig>,
     /// Routes to advertise.
     pub(super) routes: DesiredRoutes,
-    /// The peer is from the ConfigMap. It gets only some routes, so its session says nothing about the health of this node.
-    pub(super) is_named: bool,
     /// Set to close the session, with how to do it.
     pub(super) stop: Option<ShutdownRequest>,
 }
@@ -58,8 +56,8 @@ pub(super) struct SpeakerContext {
     pub(super) predecessor: PreviousSpeaker,
     pub(super) prefix_limit: usize,
     pub(super) events_tx: mpsc::Sender<PeerEvent>,
-    /// Number of established sessions.
-    pub(super) sessions_tx: watch::Sender<usize>,
+    /// The peers with an established session.
+    pub(super) sessions_tx: watch::Sender<BTreeSet<PeerName>>,
     pub(super) bfd: BfdHandle,
 }
 
@@ -131,18 +129,21 @@ impl PeerHandle {
 }
 
 /// Counts as an established session until it is dropped.
-struct CountedSession(watch::Sender<usize>);
+struct CountedSession {
+    peer: PeerName,
+    sessions_tx: watch::Sender<BTreeSet<PeerName>>,
+}
 
 impl CountedSession {
-    fn new(sessions_tx: &watch::Sender<usize>) -> Self {
-        sessions_tx.send_modify(|count| *count = count.saturating_add(1));
-        Self(sessions_tx.clone())
+    fn new(peer: &PeerName, sessions_tx: &watch::Sender<BTreeSet<PeerName>>) -> Self {
+        sessions_tx.send_if_modified(|peers| peers.insert(peer.clone()));
+        Self { peer: peer.clone(), sessions_tx: sessions_tx.clone() }
     }
 }
 
 impl Drop for CountedSession {
     fn drop(&mut self) {
-        self.0.send_modify(|count| *count = count.saturating_sub(1));
+        self.sessions_tx.send_if_modified(|peers| peers.remove(&self.peer));
     }
 }
 
@@ -183,11 +184,10 @@ impl PeerTask {
             self.queue_events(&config, events);
             let status = session.state_machine().status();
             self.metrics.update(&status);
-            let is_named = self.desired_rx.borrow().is_named;
-            if is_named || status.current_state != SessionState::Established {
+            if status.current_state != SessionState::Established {
                 counted = None;
             } else if counted.is_none() {
-                counted = Some(CountedSession::new(&self.context.sessions_tx));
+                counted = Some(CountedSession::new(&config.name, &self.context.sessions_tx));
             }
             events = tokio::select! {
                 events = session.next_events() => events,

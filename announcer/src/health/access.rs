@@ -5,17 +5,20 @@
 use crate::context::Context;
 use crate::daemon::Daemon;
 use crate::health::reason::ReasonReporter;
+use announcer_core::bgp::session_health::WantedSessions;
 use announcer_core::health::access::{
     AccessMonitor, AccessSchedule, CheckResult, FAST_SCHEDULE, SLOW_SCHEDULE,
 };
+use announcer_core::model::bgp_peer::PeerName;
 use announcer_core::model::state::health::{HealthEvent, Need};
 use announcer_core::planner::state::Event;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use shared::kube_client::local_api_server::LocalApiServer;
+use std::collections::BTreeSet;
 use std::future::ready;
 use std::pin::pin;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use types::kubernetes::{Access, ObjectKey};
 
@@ -37,10 +40,23 @@ pub(super) fn start(context: &Context, daemon: &mut Daemon) {
         let check = move || check_api(client.clone(), lease.clone());
         daemon.spawn("API check", run_access_check(Need::Api, SLOW_SCHEDULE, check, events_tx()));
     }
+    let wanted_rx = daemon.watch_plan_part(|plan, _| WantedSessions::new(&plan.named_peers));
+    if config.services {
+        let sessions_rx = context.bgp_sessions.subscribe();
+        let task = run_pool_session_check(wanted_rx.clone(), sessions_rx.clone(), events_tx());
+        daemon.spawn("BGP session check of pools", task);
+        let wanted_rx = wanted_rx.clone();
+        daemon.add_status_part(move |status| {
+            status.notes.extend(wanted_rx.borrow().notes(&sessions_rx.borrow()));
+        });
+    }
     let has_other_way = config.arp || config.routing_table.is_some();
     if config.bgp.is_some() && !has_other_way {
         let sessions_rx = context.bgp_sessions.subscribe();
-        let check = move || ready(check_bgp_sessions(*sessions_rx.borrow()));
+        let check = move || {
+            let established = wanted_rx.borrow().count_of_settings(&sessions_rx.borrow());
+            ready(check_bgp_sessions(established))
+        };
         daemon.spawn(
             "BGP session check",
             run_access_check(Need::BgpSession, SLOW_SCHEDULE, check, events_tx()),
@@ -77,6 +93,26 @@ fn check_bgp_sessions(established: usize) -> CheckResult {
         return CheckResult::Failed("none is established, see kube-vip bgp".to_owned());
     }
     CheckResult::Passed
+}
+
+/// Checks the sessions with peers of the ConfigMap, from the first pool on that needs one.
+async fn run_pool_session_check(
+    mut wanted_rx: watch::Receiver<WantedSessions>,
+    sessions_rx: watch::Receiver<BTreeSet<PeerName>>,
+    events_tx: mpsc::Sender<Event>,
+) {
+    if wanted_rx.wait_for(WantedSessions::are_needed).await.is_err() {
+        return;
+    }
+    let check = move || ready(check_pool_sessions(&wanted_rx.borrow(), &sessions_rx.borrow()));
+    run_access_check(Need::PoolSessions, SLOW_SCHEDULE, check, events_tx).await;
+}
+
+fn check_pool_sessions(wanted: &WantedSessions, established: &BTreeSet<PeerName>) -> CheckResult {
+    match wanted.pool_without_session(established) {
+        Some(pool) => CheckResult::Failed(format!("pool {pool} has none, see kube-vip bgp")),
+        None => CheckResult::Passed,
+    }
 }
 
 /// Calls `check` as `schedule` says, and sends [`HealthEvent::AccessChanged`] to `events_tx` after the first result and with each

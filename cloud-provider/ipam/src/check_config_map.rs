@@ -59,6 +59,7 @@ pub fn validate(data: &BTreeMap<String, String>, snapshot: Option<Snapshot>) -> 
     let pools = Pools::parse(data);
     findings.extend(check_named_pools(&pools, namespaces));
     findings.extend(check_peers(&pools));
+    findings.extend(check_aggregates(&pools));
     let has_cloud = snapshot.as_ref().is_some_and(|snapshot| snapshot.has_cloud);
     if !has_cloud && !pools.has_named() && !data.keys().any(|key| is_pool_key(key)) {
         let message = "the ConfigMap has no address pool, so no Service would get an address: add one, for example cidr-global";
@@ -404,6 +405,8 @@ pub enum Rule {
     Overlap,
     /// A DHCP marker is ignored, because the pool has addresses of the same family.
     MarkerUnused,
+    /// An aggregate would reach beyond its pool.
+    AggregateTooWide,
     /// A pool has addresses of nodes or of the control plane.
     AddressReserved,
     /// Services keep addresses that are not in their pool any more.
@@ -414,7 +417,7 @@ pub enum Rule {
 
 impl Rule {
     /// All rules, errors first.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::NotYaml,
         Self::NoConfigMap,
         Self::Repeated,
@@ -434,6 +437,7 @@ impl Rule {
         Self::NamespaceUnknown,
         Self::Overlap,
         Self::MarkerUnused,
+        Self::AggregateTooWide,
         Self::AddressReserved,
         Self::AddressKept,
         Self::NoPoolFits,
@@ -462,6 +466,7 @@ impl Rule {
             | Self::NamespaceUnknown
             | Self::Overlap
             | Self::MarkerUnused
+            | Self::AggregateTooWide
             | Self::AddressReserved
             | Self::AddressKept
             | Self::NoPoolFits => Severity::Warning,
@@ -518,6 +523,31 @@ fn check_peers(pools: &Pools) -> Vec<Finding> {
             let message =
                 format!("peers: there is no key {PEER_PREFIX}{name}; add it, or correct the name");
             findings.push(Finding::for_key(&pool.key, Rule::PeerUnknown, message));
+        }
+    }
+    findings
+}
+
+/// Returns a warning for each pool that is advertised in longer prefixes than it asks for.
+fn check_aggregates(pools: &Pools) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut prefixes = pools.named_prefixes();
+    for pool in pools.valid_named() {
+        let Some(announcement) = &pool.announcement else { continue };
+        for prefix in prefixes.remove(pool.key.as_str()).unwrap_or_default() {
+            let (field, length) = match Family::of(prefix.addr()) {
+                Family::V4 => ("aggregation", announcement.aggregation.v4),
+                Family::V6 => ("aggregation-v6", announcement.aggregation.v6),
+            };
+            if let Some(length) = length
+                && length < prefix.prefix_len()
+            {
+                let message = format!(
+                    "{field}: /{length} reaches beyond the pool, so {prefix} is advertised instead; give the pool the whole prefix, or raise the length"
+                );
+                findings.push(Finding::for_key(&pool.key, Rule::AggregateTooWide, message));
+                break;
+            }
         }
     }
     findings

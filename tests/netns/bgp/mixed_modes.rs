@@ -85,7 +85,7 @@ async fn arp_and_ecmp_services_keep_their_connections_on_one_interface() -> Resu
 
     let pools = json!({
         "pool-public": "{addresses: 192.0.2.0/24, announce: bgp}",
-        "peer-router": format!("{{address: 198.18.0.1, as: {THEIRS}, local-as: {OURS}}}"),
+        "peer-router": format!("{{address: gateway, as: {THEIRS}, local-as: {OURS}}}"),
     });
     segment.api.set_pools(&pools).await?;
     segment.expose("public", &[ROUTED], &nodes).await?;

@@ -9,13 +9,16 @@ use super::fixture::{NODE, OURS, SOON, THEIRS, none, one, told};
 use announcer_core::model::bgp_peer::PeerName;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use std::net::IpAddr;
 use tests::l2_cluster::BareSegment;
 use tests::routers::{Program, Router, neighbor};
 use tests::scratch::ScratchFolder;
+use tests::wait;
 use types::bgp::community::Community;
 use types::pools::PASSWORD_DIRECTORY;
 
 const INTERNAL: &str = "192.0.2.7";
+const BOTH: &str = "fd98:18::107";
 const PUBLIC: &str = "203.0.113.7";
 
 async fn start_bird(segment: &BareSegment, host: &str, password: Option<&str>) -> Result<Router> {
@@ -46,17 +49,27 @@ async fn each_peer_gets_its_pool_and_edits_reset_no_other_session() -> Result<()
     let mut data = json!({
         "pool-internal": "{addresses: 192.0.2.0/28, announce: bgp, peers: [plain]}",
         "pool-public": "{addresses: 203.0.113.0/28, announce: bgp, peers: [signed]}",
+        "pool-lan": "{addresses: 'fd98:18::100/124', announce: both, peers: [plain]}",
         "peer-signed": "{address: 198.18.0.13, as: 65002, local-as: 65001, password-file: tor}",
     });
     segment.api.set_pools(&data).await?;
     segment.expose("internal", &[INTERNAL.parse()?], &[NODE.to_owned()]).await?;
     segment.expose("public", &[PUBLIC.parse()?], &[NODE.to_owned()]).await?;
+    let both: IpAddr = BOTH.parse()?;
+    segment.expose("lan", &[both], &[NODE.to_owned()]).await?;
     segment.start_announcer(NODE, &[])?;
     logs(&mut segment, "session not started").await?;
+    wait::answer("the layer 2 address, which needs no session", SOON, || async {
+        let addresses = segment.addresses(NODE).await?;
+        ensure!(addresses.contains(&both), "{addresses:?}");
+        Ok(())
+    })
+    .await?;
 
     data["peer-plain"] = json!("{address: 198.18.0.12, as: 65002, local-as: 65001}");
     segment.api.set_pools(&data).await?;
     told(&plain, INTERNAL, one).await.with_context(|| segment.last_lines())?;
+    told(&plain, BOTH, one).await.with_context(|| segment.last_lines())?;
 
     set_password(&secret, "first-s3cret")?;
     told(&signed, PUBLIC, one).await.with_context(|| segment.last_lines())?;

@@ -1,6 +1,7 @@
 //! Sessions with the peers that the keys `peer-NAME` of the ConfigMap describe.
 
 use crate::bgp::peers::LocalAddresses;
+use crate::bgp::pool_rules::needed_peers;
 use crate::bgp::routes::{AdvertisedRoutes, Routes};
 use crate::model::affected::Affected;
 use crate::model::bgp_peer::{
@@ -28,6 +29,8 @@ pub struct NamedPeers {
     pub password_files: BTreeSet<String>,
     /// What is wrong with a peer on this node, by the NAME of its key.
     pub problems: BTreeMap<String, String>,
+    /// For each pool that only keys get the routes of: their NAMEs. One of them needs a session.
+    pub(super) names_by_pool: BTreeMap<String, BTreeSet<String>>,
     /// Router ID of the sessions whose keys have none.
     pub(crate) default_router_id: Option<RouterId>,
 }
@@ -93,7 +96,8 @@ pub(crate) fn plan_sessions(
     state: &State,
     config: &Config,
 ) -> NamedPeers {
-    let mut plan = NamedPeers::default();
+    let mut plan =
+        NamedPeers { names_by_pool: needed_peers(state, config), ..NamedPeers::default() };
     // Includes keys that wait for a password: a second key must not connect to their router without it.
     let mut names_by_router: BTreeMap<PeerName, &str> = BTreeMap::new();
     for peer in state.cluster.pools.peers().filter(|peer| is_for_this_node(peer, state, config)) {

@@ -1,12 +1,15 @@
 //! What a pool means for BGP routes: which peers get them, and with which attributes.
 
 use crate::bgp::named_peers::is_for_this_node;
+use crate::model::announcement::Announcement;
+use crate::model::candidates::selects_this_node;
 use crate::model::config::Config;
 use crate::model::eligible_service::{Contribution, EligibleService};
 use crate::model::pools::AnnouncedPool;
 use crate::model::problems::ServiceWarning;
 use crate::model::state::State;
 use ipnet::IpNet;
+use std::collections::{BTreeMap, BTreeSet};
 use types::address::Vip;
 use types::bgp::Attributes;
 use types::pools::{NamedPeer, PoolAnnouncement};
@@ -48,6 +51,31 @@ pub(super) fn recipients(pool: Option<&PoolAnnouncement>, config: &Config) -> Ve
         all.push(Recipients::AllNamed);
     }
     all
+}
+
+/// Returns the pools that reach this node only through peers of the ConfigMap, each with the names of those peers.
+pub(super) fn needed_peers(state: &State, config: &Config) -> BTreeMap<String, BTreeSet<String>> {
+    let pools = &state.cluster.pools;
+    let peers: Vec<&NamedPeer> =
+        pools.peers().filter(|peer| is_for_this_node(peer, state, config)).collect();
+    let mut by_pool: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for pool in pools.announced() {
+        let announcement = Announcement::resolve(config, Some(pool), false);
+        let recipients = recipients(Some(&pool.announcement), config);
+        let has_other_way = announcement.layer2
+            || announcement.routing_table
+            || recipients.contains(&Recipients::Settings);
+        let is_selected = selects_this_node(&pool.announcement.nodes, state, config) == Some(true);
+        if !announcement.bgp || has_other_way || !is_selected {
+            continue;
+        }
+        for peer in &peers {
+            if recipients.iter().any(|some| some.includes(&peer.name)) {
+                by_pool.entry(pool.name.clone()).or_default().insert(peer.name.clone());
+            }
+        }
+    }
+    by_pool
 }
 
 /// Returns the attributes of a route. What the pool sets replaces what the Service has `requested`, because tenants write that.

@@ -2,7 +2,7 @@
 
 use super::{Facts, Finding, ProcessState};
 use crate::balancer::{Frontend, LoadBalancerStatus, firewall};
-use crate::model::needs::FAILED_CHECK_PREFIX;
+use crate::model::needs::{FAILED_CHECK_PREFIX, PEER_NOTE_PREFIX};
 use crate::raft::RaftStatus;
 use types::text::short_list;
 
@@ -18,6 +18,14 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
                 "check that this component runs and that kube-vip can reach it; see the log of kube-vip",
             )
         }));
+        for note in status.notes.iter().filter(|note| note.starts_with(PEER_NOTE_PREFIX)) {
+            findings.push(Finding::warning(
+                "health",
+                note.as_str(),
+                "without a session, this peer gets no routes from this node",
+                "compare its key in the ConfigMap with the router; see \"kube-vip bgp\"",
+            ));
+        }
         findings.extend(status.load_balancers.iter().flat_map(check_load_balancer));
         findings.extend(status.raft.as_ref().map(check_raft));
     }

@@ -195,7 +195,9 @@ impl HelloElection {
                 .map(|(node, health)| (node, NodeHealthByRole::services(health)));
             let all_nodes = self.live_members_in_role(now, role).chain(known_by_lease);
             let healthier = all_nodes.filter(|(_, their_health)| {
+                // The second condition keeps the routes here while the other node has no session.
                 our_health.yields_to(their_health.ignoring_bgp(), role)
+                    && self.desired.health.yields_to(*their_health, role)
             });
             healthier.map(|(node, _)| node.clone()).collect()
         };

@@ -11,6 +11,9 @@ use types::kubernetes::{Access, NodeHealth, NodeHealthByRole};
 /// Start of the notes about failed checks, by which `kube-vip doctor` finds them in the status.
 pub const FAILED_CHECK_PREFIX: &str = "failed check of ";
 
+/// Start of the notes about BGP peers of the ConfigMap, for the same purpose.
+pub(crate) const PEER_NOTE_PREFIX: &str = "BGP peer ";
+
 /// Reason of a failed check where nothing listens, or nothing answers in time.
 pub const NO_ANSWER: &str = "it does not answer";
 
@@ -72,9 +75,12 @@ pub fn assess(state: &State, config: &Config, cloud: CloudAccess) -> Assessment 
         unmet.push(Need::KubeProxy);
     }
     let is_elected = config.ownership_mode != OwnershipMode::AllNodes;
-    health.services_access = worse(access_to(Need::Api), bgp_session(is_elected));
+    // A cloud would move all its addresses for it, and that interrupts them.
+    let pool_sessions = access_to(Need::PoolSessions).filter(|_| !config.routed_by_cloud);
+    let sessions = bgp_session(is_elected).max(pool_sessions);
+    health.services_access = worse(access_to(Need::Api), sessions);
     let api = access_to(Need::Api).unwrap_or_default();
-    if health.services_access > api && has_pool_with_own_mode(state) {
+    if health.services_access > api && (pool_sessions.is_some() || has_pool_with_own_mode(state)) {
         if api == Access::Confirmed {
             health.lacks_only_bgp = true;
         } else {
@@ -138,7 +144,7 @@ fn failed_check(need: Need, state: &State, config: &Config) -> FailedCheck {
         // With ARP the address is announced before any server runs, and for one that does not listen on loopback.
         Need::ApiServer => !config.arp,
         // Routers often peer with some of the nodes only; the others must not stop a rollout.
-        Need::BgpSession => false,
+        Need::BgpSession | Need::PoolSessions => false,
         // It may have been removed for good, in favour of a network plugin.
         Need::KubeProxy => reason != NO_ANSWER,
         Need::Etcd | Need::HealthUrl | Need::Api => true,

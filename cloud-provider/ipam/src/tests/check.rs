@@ -227,6 +227,17 @@ fn invalid_and_missing_peers_are_errors() {
 }
 
 #[test]
+fn aggregate_beyond_its_pool_is_a_warning() {
+    let found = findings_without_cluster(&[
+        ("peer-a", "{address: gateway, as: 64501}"),
+        ("pool-part", "{addresses: 192.0.2.16/28, announce: bgp, aggregation: 24}"),
+        ("pool-whole", "{addresses: 203.0.113.0/24, announce: bgp, aggregation: 24}"),
+    ]);
+    let message = "pool-part: aggregation: /24 reaches beyond the pool, so 192.0.2.16/28 is advertised instead; give the pool the whole prefix, or raise the length";
+    assert_eq!(found, expected(Rule::AggregateTooWide, message));
+}
+
+#[test]
 fn findings_are_sorted_by_severity_and_rule() {
     let found =
         findings_without_cluster(&[("aaa", ""), ("cidr-shop", "x"), ("range-shop", "192.0.2.1")]);

@@ -126,6 +126,18 @@ fn lost_bgp_session_moves_only_a_routed_group() {
 }
 
 #[test]
+fn cordoned_node_keeps_its_routes_while_no_other_has_a_session() {
+    let (mut network, _) = three_nodes_with_owner();
+    lose_bgp_session(&mut network, 1);
+    lose_bgp_session(&mut network, 2);
+    network.set_desired(0, |desired| desired.health.services = NodeHealth::EXCLUDED);
+    set_access(&mut network, 0, Access::Confirmed);
+    assert!(!withdraws_routes(&network, 0));
+    set_access(&mut network, 1, Access::Unsure);
+    assert!(withdraws_routes(&network, 0));
+}
+
+#[test]
 fn node_without_bgp_session_takes_a_layer2_group_from_one_without_the_api() {
     let (mut network, owner) = three_nodes_with_owner();
     let other = (owner + 1) % 3;

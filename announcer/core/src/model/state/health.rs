@@ -18,8 +18,10 @@ pub enum Need {
     Api,
     /// kube-proxy on this host.
     KubeProxy,
-    /// A BGP session with any peer.
+    /// A BGP session with any peer of the settings.
     BgpSession,
+    /// A BGP session for each pool that only peers of the ConfigMap get.
+    PoolSessions,
 }
 
 impl Need {
@@ -33,6 +35,7 @@ impl Need {
             Self::Api => "the Kubernetes API",
             Self::KubeProxy => "kube-proxy",
             Self::BgpSession => "the BGP sessions",
+            Self::PoolSessions => "the BGP sessions of pools",
         }
     }
 }

@@ -76,6 +76,20 @@ fn node_without_bgp_session_yields_only_elected_addresses() {
 }
 
 #[test]
+fn lost_session_of_a_pool_counts_only_for_routed_services() {
+    let state = checked([
+        HealthEvent::ServerHealthChanged(ServerHealth::Healthy),
+        HealthEvent::AccessChanged(Need::Etcd, Access::Confirmed),
+        HealthEvent::AccessChanged(Need::Api, Access::Confirmed),
+        HealthEvent::AccessChanged(Need::PoolSessions, Access::Lost),
+    ]);
+    let health = plan(&state, &control_plane_config()).health;
+    assert_eq!(health.services_access, Access::Lost);
+    assert_eq!(health.ignoring_bgp().services_access, Access::Confirmed);
+    assert_eq!(health.control_plane_access, Access::Confirmed);
+}
+
+#[test]
 fn lost_bgp_session_does_not_count_for_a_layer2_pool() {
     let pool = "{addresses: 198.51.100.0/28, announce: layer2}";
     let config = Config { arp: false, ..config() };
