@@ -205,7 +205,7 @@ fn links(known: &[(String, Option<ServiceKey>)]) -> InterfaceInputs {
             name: name(text),
             vips: BTreeSet::new(),
             nodes: EligibleNodes::All,
-            preferred_nodes: BTreeSet::new(),
+            preferred_nodes: Arc::default(),
             services: service.iter().cloned().collect(),
             role: Role::Services,
             routed: false,

@@ -459,7 +459,7 @@ impl Run {
             name,
             vips: Vip::new(ADDRESS).into_iter().collect(),
             nodes: EligibleNodes::All,
-            preferred_nodes: BTreeSet::new(),
+            preferred_nodes: Arc::default(),
             services: BTreeSet::new(),
             role: Role::Services,
             routed: false,

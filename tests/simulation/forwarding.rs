@@ -131,7 +131,7 @@ pub(crate) fn forwarding_plan(ip: Ipv4Addr, vip: Vip) -> ForwardingPlan {
         name: GroupName("services".to_owned()),
         vips: [vip].into(),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed: false,

@@ -82,7 +82,7 @@ fn empty_group(name: String) -> Arc<VipGroup> {
         name: GroupName(name),
         vips: BTreeSet::new(),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed: false,

@@ -214,7 +214,7 @@ fn collector(
         name: owned.name.clone(),
         vips: owned.vips.clone(),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed: false,

@@ -66,7 +66,7 @@ pub(crate) fn facts(namespace: &Namespace, mac: MacAddress, vips: &[&str]) -> In
         name: GroupName("vip:192.0.2.7".to_owned()),
         vips: vips.iter().map(|vip| vip.parse().unwrap()).collect(),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed: false,

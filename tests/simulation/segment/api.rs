@@ -73,7 +73,7 @@ impl Claim {
             name: self.name.clone(),
             vips,
             nodes: self.nodes.clone(),
-            preferred_nodes: BTreeSet::new(),
+            preferred_nodes: Arc::default(),
             services: BTreeSet::new(),
             role: self.role,
             routed: false,

@@ -11,6 +11,7 @@ use super::{FaultMix, Run, SimEvent};
 use announcer_core::election::Input;
 use announcer_core::model::vip_groups::EligibleNodes;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use types::kubernetes::NodeHealth;
 
@@ -328,7 +329,7 @@ impl Run {
             0 => claim.exists = !claim.exists,
             1 => claim.wanted_vips = self.rng.between(1, claim.vips.len().max(1)),
             2 => claim.nodes = EligibleNodes::All,
-            _ => claim.nodes = EligibleNodes::Only(only),
+            _ => claim.nodes = EligibleNodes::Only(Arc::new(only)),
         }
         self.note(|| format!("FAULT edit {deed} of c{number}"));
         self.change();

@@ -46,7 +46,7 @@ impl CloudState {
             if groups.contains_key(id)
                 && let Some(group) = Arc::make_mut(groups).get_mut(id)
             {
-                Arc::make_mut(group).nodes = EligibleNodes::Only(BTreeMap::new());
+                Arc::make_mut(group).nodes = EligibleNodes::Only(Arc::new(BTreeMap::new()));
             }
         }
     }

@@ -96,7 +96,7 @@ mod tests {
             name: name.clone(),
             vips,
             nodes: EligibleNodes::All,
-            preferred_nodes: BTreeSet::new(),
+            preferred_nodes: Arc::default(),
             services: BTreeSet::new(),
             role: Role::Services,
             routed: false,

@@ -82,8 +82,10 @@ mod tests {
     fn groups() -> VipGroups {
         let vips = BTreeSet::from(["198.51.100.8".parse().unwrap()]);
         let elsewhere = BTreeMap::from([(NodeName("n2".to_owned()), NodeHealth::HEALTHY)]);
-        let each =
-            [("everywhere", EligibleNodes::All), ("elsewhere", EligibleNodes::Only(elsewhere))];
+        let each = [
+            ("everywhere", EligibleNodes::All),
+            ("elsewhere", EligibleNodes::Only(Arc::new(elsewhere))),
+        ];
         let each = each.map(|(name, nodes)| {
             let name = GroupName(name.to_owned());
             let id = GroupId::from(&name);
@@ -93,7 +95,7 @@ mod tests {
                     name,
                     vips: vips.clone(),
                     nodes,
-                    preferred_nodes: BTreeSet::new(),
+                    preferred_nodes: Arc::default(),
                     services: BTreeSet::new(),
                     role: Role::Services,
                     routed: false,

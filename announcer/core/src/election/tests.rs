@@ -69,7 +69,8 @@ fn single_node_takes_over_at_once() {
 
 #[test]
 fn last_node_of_a_subnet_yields_only_to_a_lease_holder_that_may_have_the_group() {
-    let only_us = EligibleNodes::Only([(NodeName("n0".to_owned()), NodeHealth::HEALTHY)].into());
+    let only_us =
+        EligibleNodes::Only(Arc::new([(NodeName("n0".to_owned()), NodeHealth::HEALTHY)].into()));
     for (nodes, owners) in [(only_us, 1), (EligibleNodes::All, 0)] {
         let mut network = SimulatedNetwork::with_nodes(1);
         network.set_desired(0, |desired| {

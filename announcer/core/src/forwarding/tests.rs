@@ -28,7 +28,7 @@ fn group(addresses: &[&str], routed: bool) -> Arc<VipGroup> {
         name: GroupName("services".to_owned()),
         vips: vips(addresses),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed,

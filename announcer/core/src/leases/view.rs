@@ -371,7 +371,7 @@ mod tests {
                 name: name(text),
                 vips,
                 nodes: EligibleNodes::All,
-                preferred_nodes: BTreeSet::new(),
+                preferred_nodes: Arc::default(),
                 services,
                 role: Role::Services,
                 routed: false,

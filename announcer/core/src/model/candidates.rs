@@ -14,18 +14,18 @@ use types::labels::{Labels, Selector};
 use types::pools::AnnounceMode;
 
 /// The candidates for the addresses of one pool and subnet.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Candidates {
     /// What a candidate has to meet, each with the nodes that do.
     pub(crate) conditions: Vec<(Condition, BTreeSet<NodeName>)>,
     /// The nodes that meet all conditions.
     pub(crate) nodes: Arc<EligibleNodes>,
     /// Those of them that `preferred-nodes` selects.
-    pub(crate) preferred: BTreeSet<NodeName>,
+    pub(crate) preferred: Arc<BTreeSet<NodeName>>,
 }
 
 /// What a candidate has to meet.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Condition {
     /// The `nodes` of the pool with this name select it.
     PoolNodes(String, Vec<Selector>),
@@ -89,7 +89,7 @@ impl Candidates {
             nodes = intersection(&nodes, allowed);
         }
         preferred.retain(|node| nodes.health_of(node).is_some());
-        Self { conditions, nodes: Arc::new(nodes), preferred }
+        Self { conditions, nodes: Arc::new(nodes), preferred: Arc::new(preferred) }
     }
 
     pub(crate) fn contains(&self, node: &NodeName) -> bool {
@@ -98,6 +98,9 @@ impl Candidates {
 
     /// Returns those of `nodes` that are candidates.
     pub(crate) fn restrict(&self, mut nodes: EligibleNodes) -> EligibleNodes {
+        if nodes == EligibleNodes::All {
+            return EligibleNodes::clone(&self.nodes);
+        }
         for (_, allowed) in &self.conditions {
             nodes = intersection(&nodes, allowed);
         }
@@ -122,9 +125,9 @@ impl Candidates {
 fn intersection(nodes: &EligibleNodes, allowed: &BTreeSet<NodeName>) -> EligibleNodes {
     // The nodes of pods are few, and a pool may have thousands.
     if let EligibleNodes::Only(nodes) = nodes {
-        let mut nodes = nodes.clone();
+        let mut nodes = BTreeMap::clone(nodes);
         nodes.retain(|node, _| allowed.contains(node));
-        return EligibleNodes::Only(nodes);
+        return EligibleNodes::Only(Arc::new(nodes));
     }
     let mut both: BTreeMap<NodeName, NodeHealth> = BTreeMap::new();
     for node in allowed {
@@ -132,7 +135,7 @@ fn intersection(nodes: &EligibleNodes, allowed: &BTreeSet<NodeName>) -> Eligible
             both.insert(node.clone(), health);
         }
     }
-    EligibleNodes::Only(both)
+    EligibleNodes::Only(Arc::new(both))
 }
 
 fn selected_nodes(selectors: &[Selector], state: &State, config: &Config) -> BTreeSet<NodeName> {

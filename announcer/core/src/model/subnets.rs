@@ -23,13 +23,16 @@ impl NodeSubnets {
         self.subnets.iter().any(|(_, known)| *known == subnet)
     }
 
-    fn has_on(&self, subnet: IpNet, scope: &SubnetScope) -> bool {
-        let is_in_scope = |interface: &InterfaceName| match scope {
+    fn in_scope(&self, scope: &SubnetScope) -> impl Iterator<Item = IpNet> {
+        let is_in_scope = move |interface: &InterfaceName| match scope {
             SubnetScope::Default => self.default.as_ref() == Some(interface),
             SubnetScope::Named(names) => names.contains(interface),
             SubnetScope::Any => true,
         };
-        self.subnets.iter().any(|(interface, known)| *known == subnet && is_in_scope(interface))
+        self.subnets
+            .iter()
+            .filter(move |(interface, _)| is_in_scope(interface))
+            .map(|(_, subnet)| *subnet)
     }
 }
 
@@ -78,8 +81,9 @@ impl KnownSubnets {
     /// depend on which nodes are alive.
     pub(crate) fn subnet_of_some_nodes(&self, vip: Vip, scope: &SubnetScope) -> Option<IpNet> {
         let subnet = with_supernets(IpNet::from(vip.ip()))
-            .find(|subnet| !self.nodes_with(*subnet, scope).is_empty())?;
-        if self.nodes_in(subnet, scope).len() == self.by_node.len() {
+            .find(|subnet| self.is_on_any_node(*subnet, scope))?;
+        // This runs for each address, so it builds no list of nodes.
+        if self.by_node.values().all(|node| node.in_scope(scope).any(|own| own.contains(&subnet))) {
             return None;
         }
         Some(subnet)
@@ -93,7 +97,7 @@ impl KnownSubnets {
     /// Returns whether a process is known to run on one of those nodes.
     pub(crate) fn is_live(&self, subnet: IpNet, scope: &SubnetScope) -> bool {
         with_supernets(subnet)
-            .any(|subnet| self.live.contains(&subnet) && !self.nodes_with(subnet, scope).is_empty())
+            .any(|subnet| self.live.contains(&subnet) && self.is_on_any_node(subnet, scope))
     }
 
     /// Returns whether `vip` is the first or last address of a published IPv4 subnet. A /31 has no such addresses (RFC 3021).
@@ -107,14 +111,19 @@ impl KnownSubnets {
             .any(|subnet| subnet.network() == ip || subnet.broadcast() == ip)
     }
 
+    fn is_on_any_node(&self, subnet: IpNet, scope: &SubnetScope) -> bool {
+        self.by_subnet.get(&subnet).into_iter().flatten().any(|node| self.has(node, subnet, scope))
+    }
+
     fn nodes_with(&self, subnet: IpNet, scope: &SubnetScope) -> Vec<&NodeName> {
-        let mut nodes = Vec::new();
-        for node in self.by_subnet.get(&subnet).into_iter().flatten() {
-            if self.by_node.get(node).is_some_and(|published| published.has_on(subnet, scope)) {
-                nodes.push(node);
-            }
-        }
-        nodes
+        let nodes = self.by_subnet.get(&subnet).into_iter().flatten();
+        nodes.filter(|node| self.has(node, subnet, scope)).collect()
+    }
+
+    fn has(&self, node: &NodeName, subnet: IpNet, scope: &SubnetScope) -> bool {
+        self.by_node
+            .get(node)
+            .is_some_and(|published| published.in_scope(scope).any(|own| own == subnet))
     }
 }
 

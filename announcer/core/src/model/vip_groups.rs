@@ -20,7 +20,7 @@ pub struct VipGroup {
     /// Nodes that may own the group.
     pub nodes: EligibleNodes,
     /// Nodes that rank first among equally healthy ones, and get the group back after a stable minute.
-    pub preferred_nodes: BTreeSet<NodeName>,
+    pub preferred_nodes: Arc<BTreeSet<NodeName>>,
     /// Services that use these addresses. If a legacy kube-vip node was elected for one of them, no other node takes
     /// the group over.
     pub services: BTreeSet<ServiceKey>,
@@ -54,7 +54,8 @@ pub enum EligibleNodes {
     All,
     /// These nodes only, with their health for this group. With `externalTrafficPolicy: Local`, a node needs a serving
     /// endpoint; it is healthy if one is ready, and excluded if all of them are terminating.
-    Only(BTreeMap<NodeName, NodeHealth>),
+    /// The groups of a pool share the map: there may be thousands of both groups and nodes.
+    Only(Arc<BTreeMap<NodeName, NodeHealth>>),
     /// All nodes, but others only where none of these can: they have pods with egress.
     Preferred(BTreeSet<NodeName>),
 }

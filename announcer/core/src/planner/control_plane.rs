@@ -13,6 +13,7 @@ use crate::model::vip_groups::{EligibleNodes, VipGroup};
 use crate::planner::features::Features;
 use crate::planner::groups::PlannedGroups;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::address::{Family, Vip};
 use types::kubernetes::{Access, NodeHealth, Role};
 use types::text::short_list;
@@ -142,13 +143,13 @@ fn add_vip_group(
     let nodes = if config.arp || !configured.is_elected || configured.is_usable {
         EligibleNodes::All
     } else {
-        EligibleNodes::Only(BTreeMap::new())
+        EligibleNodes::Only(Arc::new(BTreeMap::new()))
     };
     let group = VipGroup {
         name: configured.name,
         vips,
         nodes,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::ControlPlane,
         routed: !config.arp,

@@ -206,6 +206,7 @@ impl ServiceGroups {
         }
         let mut placed_groups: BTreeMap<GroupKey, Arc<PlacedGroup>> = BTreeMap::new();
         let mut members = BTreeMap::new();
+        let mut new_candidates = BTreeMap::new();
         for eligible in announced.iter_mut().filter(|eligible| eligible.has_owner()) {
             let new = |key: &GroupKey| {
                 Arc::new(PlacedGroup::new(key.clone(), eligible.announcement(), state))
@@ -215,13 +216,19 @@ impl ServiceGroups {
             let interface = resolver.interface(&group.choice).ok();
             eligible.group = interface.map(|interface| (interface.name.clone(), group.id));
             if let Some(candidates) = &eligible.candidates {
-                self.candidates.insert(group.choice.clone(), Arc::clone(candidates));
+                new_candidates.insert(group.choice.clone(), Arc::clone(candidates));
             }
             // A Service that follows another namespace has no say in the owner.
             let is_restricted =
                 eligible.placement.restricts_nodes && eligible.eligible_nodes != EligibleNodes::All;
             let member = Member { group, vips: eligible.vips().collect(), is_restricted };
             members.insert(eligible.service.key.clone(), member);
+        }
+        for (choice, candidates) in new_candidates {
+            // Equal candidates are kept, so that a new group shares them with the older ones.
+            if self.candidates.get(&choice) != Some(&candidates) {
+                self.candidates.insert(choice, candidates);
+            }
         }
         self.replace_members(services, members, &default_group, state);
         // Candidates change without any membership, as by an edit of a BGP peer.
@@ -294,9 +301,9 @@ impl ServiceGroups {
         let of_members = services.filter_map(|service| eligible_nodes(service, state));
         let (nodes, preferred_nodes) = match self.candidates.get(&group.choice) {
             Some(candidates) => {
-                (common_candidates(of_members, candidates), candidates.preferred.clone())
+                (common_candidates(of_members, candidates), Arc::clone(&candidates.preferred))
             }
-            None => (common_nodes(of_members), BTreeSet::new()),
+            None => (common_nodes(of_members), Arc::default()),
         };
         let groups = self.by_choice.get(&group.choice);
         let Some(known) = groups.and_then(|groups| groups.get(&group.id)) else { return };
@@ -374,12 +381,12 @@ impl ServiceGroups {
     }
 }
 
-const fn empty_group(name: GroupName, routed: bool) -> VipGroup {
+fn empty_group(name: GroupName, routed: bool) -> VipGroup {
     VipGroup {
         name,
         vips: BTreeSet::new(),
         nodes: EligibleNodes::All,
-        preferred_nodes: BTreeSet::new(),
+        preferred_nodes: Arc::default(),
         services: BTreeSet::new(),
         role: Role::Services,
         routed,
@@ -417,7 +424,7 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
     for member_nodes in all {
         match member_nodes {
             EligibleNodes::All => {}
-            EligibleNodes::Only(nodes) => required.push(nodes),
+            EligibleNodes::Only(nodes) => required.push(Arc::unwrap_or_clone(nodes)),
             EligibleNodes::Preferred(nodes) => preferred.extend(nodes),
         }
     }
@@ -431,9 +438,9 @@ fn common_nodes(all: impl Iterator<Item = EligibleNodes>) -> EligibleNodes {
     let common = nodes_in_all(&required);
     if common.is_empty() {
         // An owner that serves some members is better than none. The others get a warning.
-        return EligibleNodes::Only(nodes_in_any(&required));
+        return EligibleNodes::Only(Arc::new(nodes_in_any(&required)));
     }
-    EligibleNodes::Only(common)
+    EligibleNodes::Only(Arc::new(common))
 }
 
 /// Returns the nodes that all `members` have, each with its worst health: it has to serve them all.

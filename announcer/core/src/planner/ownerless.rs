@@ -123,7 +123,7 @@ fn required_nodes<'a>(
     eligible: &'a EligibleService<'_>,
 ) -> Option<&'a BTreeMap<NodeName, NodeHealth>> {
     match &eligible.eligible_nodes {
-        EligibleNodes::Only(nodes) if eligible.placement.restricts_nodes => Some(nodes),
+        EligibleNodes::Only(nodes) if eligible.placement.restricts_nodes => Some(nodes.as_ref()),
         _ => None,
     }
 }

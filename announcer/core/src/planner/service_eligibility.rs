@@ -18,6 +18,7 @@ use crate::planner::shared_routes;
 use crate::planner::sharing::{self, Requester};
 use crate::planner::state::PlannerState;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use types::kubernetes::{NodeHealth, NodeName, Service, TrafficPolicy};
 
 /// Services sorted by whether they are announced.
@@ -68,7 +69,8 @@ pub(super) fn classify_services<'a>(
         } else {
             &mut classified.without_endpoints
         };
-        let eligible_nodes = nodes.unwrap_or_else(|| EligibleNodes::Only(BTreeMap::new()));
+        let eligible_nodes =
+            nodes.unwrap_or_else(|| EligibleNodes::Only(Arc::new(BTreeMap::new())));
         match placement {
             Ok(placement) => {
                 let contribution = Contribution::default();
@@ -106,7 +108,9 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
         TrafficPolicy::Cluster if !with_egress.is_empty() => {
             Some(EligibleNodes::Preferred(with_egress.into_keys().collect()))
         }
-        TrafficPolicy::Local if !with_egress.is_empty() => Some(EligibleNodes::Only(with_egress)),
+        TrafficPolicy::Local if !with_egress.is_empty() => {
+            Some(EligibleNodes::Only(Arc::new(with_egress)))
+        }
         TrafficPolicy::Cluster => {
             let has_endpoint =
                 state.cluster.endpoint_slices(&service.key).any(|slice| slice.endpoint_count > 0);
@@ -115,7 +119,7 @@ pub(super) fn eligible_nodes(service: &Service, state: &State) -> Option<Eligibl
         }
         TrafficPolicy::Local => {
             let serving_nodes = serving_nodes(service, state);
-            (!serving_nodes.is_empty()).then_some(EligibleNodes::Only(serving_nodes))
+            (!serving_nodes.is_empty()).then_some(EligibleNodes::Only(Arc::new(serving_nodes)))
         }
     }
 }

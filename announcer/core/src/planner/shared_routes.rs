@@ -33,7 +33,7 @@ pub(super) fn set_common_nodes<'a>(
     let mut common_nodes = BTreeMap::new();
     for (vip, local) in local_services_by_vip(announced) {
         if local.nodes.keys().any(|node| may_run_announcer(node, resolver, state, config)) {
-            common_nodes.insert(vip, Arc::new(EligibleNodes::Only(local.nodes)));
+            common_nodes.insert(vip, Arc::new(EligibleNodes::Only(Arc::new(local.nodes))));
         } else {
             // Routes that work for some connections are better than none, so each Service keeps its own.
             let warning = no_common_node_warning(vip, &local.services);
@@ -75,9 +75,10 @@ fn local_services_by_vip<'a>(
             if !shared.contains(&vip) {
                 continue;
             }
-            let local = by_vip
-                .entry(vip)
-                .or_insert_with(|| LocalServices { services: Vec::new(), nodes: nodes.clone() });
+            let local = by_vip.entry(vip).or_insert_with(|| LocalServices {
+                services: Vec::new(),
+                nodes: BTreeMap::clone(nodes),
+            });
             local.services.push(eligible.service);
             local.nodes.retain(|node, _| nodes.get(node) == Some(&NodeHealth::HEALTHY));
             if let Some(candidates) = &eligible.candidates {

@@ -23,7 +23,7 @@ fn show_endpoint(network: &mut SimulatedNetwork, node: usize, endpoint: usize) {
     network.set_desired(node, |desired| {
         let group = Arc::make_mut(&mut desired.groups).get_mut(&default_group_id()).unwrap();
         let nodes = [(NodeName(format!("n{endpoint}")), NodeHealth::HEALTHY)];
-        Arc::make_mut(group).nodes = EligibleNodes::Only(nodes.into());
+        Arc::make_mut(group).nodes = EligibleNodes::Only(Arc::new(nodes.into()));
     });
 }
 

@@ -61,7 +61,7 @@ fn vip_groups(role: Role, vips: &[&str]) -> VipGroups {
     let name = GroupName("lease:kube-system/plndr-svcs-lock".to_owned());
     let services = BTreeSet::new();
     let nodes = EligibleNodes::All;
-    let preferred_nodes = BTreeSet::new();
+    let preferred_nodes = Arc::default();
     VipGroups::from([(
         default_group_id(),
         Arc::new(VipGroup { name, vips, nodes, preferred_nodes, services, role, routed: false }),

@@ -10,7 +10,8 @@ use types::kubernetes::{NodeHealth, NodeName};
 fn prefer_on(network: &mut SimulatedNetwork, viewer: usize, preferred: usize) {
     network.set_desired(viewer, |desired| {
         for group in Arc::make_mut(&mut desired.groups).values_mut() {
-            Arc::make_mut(group).preferred_nodes = [NodeName(format!("n{preferred}"))].into();
+            Arc::make_mut(group).preferred_nodes =
+                Arc::new([NodeName(format!("n{preferred}"))].into());
         }
     });
 }

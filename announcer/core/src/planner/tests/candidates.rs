@@ -1,17 +1,21 @@
 //! Preferred nodes, the report of candidates, and when subnets are exchanged.
 
 use super::{config, endpoint, service, state_after};
+use crate::model::config::{Config, OwnershipMode};
 use crate::model::host_network::NetworkEvent;
 use crate::model::interface::{AddressOwner, HostAddress, InterfaceName};
 use crate::model::reserved_addresses::{NodeAddressKind, ReservedAddressEvent};
 use crate::model::state::cluster::ClusterEvent;
 use crate::model::subnets::KnownSubnets;
-use crate::planner::plan;
+use crate::model::vip_groups::EligibleNodes;
+use crate::planner::service_plan::ServicePlan;
 use crate::planner::service_report::service_report;
 use crate::planner::state::tests::generators::start;
 use crate::planner::state::{Event, PlannerState};
+use crate::planner::{next_plan, plan};
 use crate::subnets::planning::{SubnetPlan, plan_subnets};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use types::kubernetes::{Node, NodeHealth, NodeName};
 use types::labels::Labels;
 
@@ -56,7 +60,7 @@ fn group_and_report_have_the_preferred_candidates() {
     let plan = plan(&state, &config());
     let mut groups = plan.vip_groups.values().flat_map(|groups| groups.values());
     let group = groups.find(|group| !group.vips.is_empty()).unwrap();
-    assert_eq!(group.preferred_nodes, BTreeSet::from([NodeName("n2".to_owned())]));
+    assert_eq!(*group.preferred_nodes, BTreeSet::from([NodeName("n2".to_owned())]));
 
     let report = service_report(&state, &config()).candidates;
     assert_eq!(report[0].pool.as_deref(), Some("edge"));
@@ -90,4 +94,29 @@ fn services_wait_for_the_first_answer_about_subnets() {
     assert_eq!(plan_subnets(&[], &state.common, &config()), SubnetPlan::Off);
     apply(&mut state, ClusterEvent::SubnetsChanged(KnownSubnets::default()));
     assert!(!plan(&state, &config()).incomplete);
+}
+
+#[test]
+fn groups_that_are_added_one_by_one_share_their_candidates() {
+    let config = Config { ownership_mode: OwnershipMode::PerService, ..config() };
+    let mut state = three_racks();
+    let pool = "{addresses: 192.0.2.8/29, nodes: [rack=b, rack=c]}";
+    let data = BTreeMap::from([("pool-edge".to_owned(), pool.to_owned())]);
+    apply(&mut state, ClusterEvent::PoolsChanged(Some(data)));
+    let mut service_plan = ServicePlan::default();
+    let mut latest = next_plan(&mut service_plan, &state, &config);
+    for added in [service("a", "192.0.2.10"), service("b", "192.0.2.11")] {
+        service_plan.mark_affected(state.apply(endpoint(&added)));
+        service_plan
+            .mark_affected(state.apply(Event::Cluster(ClusterEvent::ServiceUpdated(added))));
+        latest = next_plan(&mut service_plan, &state, &config);
+    }
+    let mut maps = Vec::new();
+    for group in latest.vip_groups.values().flat_map(|groups| groups.values()) {
+        if let EligibleNodes::Only(nodes) = &group.nodes {
+            maps.push(nodes);
+        }
+    }
+    assert_eq!(maps.len(), 2);
+    assert!(Arc::ptr_eq(maps[0], maps[1]));
 }
